@@ -6,15 +6,11 @@
 
 const TEXT_BYTES_MAX = 160;
 const HEX_BYTES_MAX = 32;
-/**
- * Matches a control character or the replacement for invalid UTF-8. Either means that the bytes are
- * not readable text.
- */
+/** Matches a control character or the replacement for invalid UTF-8. */
 const CONTROL = /[\p{Cc}\ufffd]/u;
 
 /**
- * Formats bytes as a quoted string if they are readable text, and as hexadecimal otherwise. Long
- * values are truncated.
+ * Formats readable text as a quoted string, and other bytes as hexadecimal. Truncates long values.
  */
 export function describeBytes(bytes: Uint8Array): string {
   const text = new TextDecoder().decode(bytes.subarray(0, TEXT_BYTES_MAX));

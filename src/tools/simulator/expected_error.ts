@@ -23,9 +23,7 @@ const OTHERS = [
   StorageError,
 ];
 
-/**
- * Returns true if a request may legitimately fail with this error. Any other error indicates a bug.
- */
+/** Any other error from a request indicates a bug. */
 export function isExpected(error: unknown): error is RaftError {
   return error instanceof RaftError && !OTHERS.some((type) => error instanceof type);
 }

@@ -1,23 +1,16 @@
 /**
- * Early checks for common mistakes in a user's state machine and simulation options, such as
- * returning a string or a promise instead of bytes. Without these checks, the mistakes would cause
- * confusing failures elsewhere.
- *
- * @module
+ * Early checks for common mistakes in a user's state machine and simulation options, which would
+ * otherwise cause confusing failures elsewhere.
  */
 import { plainBytes } from "../../base/bytes.ts";
 import { checkBytes, checkMethods, describeValue, invalid, isBytes } from "../../base/checks.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 
-/** The methods that every state machine must implement. */
 export const MACHINE_METHODS: readonly (keyof StateMachine)[] = [
   ...["apply", "query", "takeSnapshot", "restoreSnapshot"] as const,
 ];
 
-/**
- * Validates that a state machine returned bytes. The bytes are not copied, so the state machine may
- * still modify them.
- */
+/** Does not copy the bytes, so the state machine may still modify them. */
 export function answerBytes(name: "apply" | "query", answer: unknown): Uint8Array {
   if (isBytes(answer)) return plainBytes(answer);
   throw new TypeError(
@@ -26,11 +19,6 @@ export function answerBytes(name: "apply" | "query", answer: unknown): Uint8Arra
   );
 }
 
-/**
- * Validates the options of a state machine simulation.
- *
- * @throws {InvalidRequestError} If an option is invalid.
- */
 export function checkTrial(
   options: {
     readonly createMachine: () => StateMachine;

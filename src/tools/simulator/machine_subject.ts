@@ -1,9 +1,6 @@
 /**
- * Connects a user's state machine to a simulation run. It provides three parts: state machines that
- * are checked against a reference, a simulated operator who rolls out new releases, and clients
- * that treat commands as opaque bytes.
- *
- * @module
+ * Connects a user's state machine to a simulation run. Provides the checked state machines, the
+ * rollout of releases, and clients that treat commands as opaque bytes.
  */
 import { checkBytes } from "../../base/checks.ts";
 import { StateMachineError } from "../../base/errors.ts";
@@ -31,14 +28,12 @@ const PAUSE_MS_MAX = 100;
 const RETRIES_MAX = 2;
 const QUERY_CHANCE = 0.2;
 
-/** The state machine under test, and how to generate commands for it. */
 export interface MachineTrial extends Omit<MachineWatchOptions, "threw" | "versionAt" | "found"> {
   readonly createCommand: (prng: Prng) => Uint8Array;
-  /** Increments a named counter of events during the rollout of releases. */
+  /** Increments a named counter of rollout events. */
   readonly count: (what: string) => void;
 }
 
-/** The state of a run after it has started. */
 interface Run extends SubjectScene {
   readonly trial: MachineTrial;
   readonly watch: MachineWatch;
@@ -68,7 +63,7 @@ export function machineSubject(
     },
   });
   return {
-    // Do not simulate older raft binaries, because they do not support state machine versions.
+    // Older raft binaries do not support state machine versions.
     ...(first.newest > MACHINE_VERSION_MIN ? { olderChance: 0 } : {}),
     begin: (scene) => {
       const rollout = releases.length > 1 ? new Rollout(scene, trial) : null;
@@ -81,8 +76,7 @@ export function machineSubject(
       if (what !== "stuck" && !(what instanceof StateMachineError)) {
         return run.rollout?.explains(id, what) ?? false;
       }
-      // The failure is expected if a state machine threw an allowed exception. `MachineWatch` has
-      // already reported any other exception as a defect.
+      // `MachineChecker` has already reported any exception that is not allowed.
       if (hasThrown) count(what === "stuck" ? "stuck_alarms" : "stuck_alone");
       return hasThrown;
     },
@@ -91,8 +85,8 @@ export function machineSubject(
 }
 
 /**
- * Sends a query and a snapshot request to a node whose state machine has just thrown. The stuck
- * node must not pass them to the state machine, and `MachineWatch` reports a defect if it does.
+ * Sends requests to a node whose state machine has just thrown. `MachineChecker` reports a defect
+ * if the node passes them to the state machine.
  */
 function askStuck(node: SimulatedNode): void {
   node.machine.runtime?.process.schedule(() => {
@@ -102,10 +96,7 @@ function askStuck(node: SimulatedNode): void {
   }, 1);
 }
 
-/**
- * Clients that send commands and queries. They do not check the results, because `MachineWatch`
- * checks them on the nodes.
- */
+/** These clients ignore the results, because `MachineChecker` checks them on the nodes. */
 class MachineClients implements Workload {
   calledCount = 0;
   answeredCount = 0;
@@ -162,9 +153,9 @@ class MachineClients implements Workload {
   }
 
   /**
-   * Sends a command. If the command needs a state machine version that is not active yet, it is
-   * sent only in ways that are allowed for a real application: from outside if all older releases
-   * reject it, or from inside a node that supports the version.
+   * If the command needs a version that is not active yet, it is sent only as a real application
+   * may send it: from outside if all older releases reject it, or from inside a node that supports
+   * it.
    */
   #send(worker: Worker, command: Uint8Array): Promise<unknown> | void {
     const { trial: { releases, count }, watch, rollout, cluster } = this.#run;

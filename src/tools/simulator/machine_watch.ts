@@ -2,17 +2,12 @@
  * Compares every node's state machine with a reference model, which applies the whole log and never
  * crashes.
  *
- * At each entry, a node must return the same result as the model and have the same state, as far as
- * queries reveal it. A restored snapshot must equal a state that existed earlier. Together with the
- * simulator's checks of the log and of reads, this verifies linearizability without searching for a
- * valid order of operations.
+ * At each entry, a node must return the same command and query results as the model. A restored
+ * snapshot must equal an earlier state. Together with the simulator's checks of the log and of
+ * reads, this verifies linearizability without searching for a valid order of operations.
  *
- * If there are several releases, the earliest release that supports a state machine version defines
- * the correct behavior for that version. If none of the releases that support the version can
- * replay the log from the first entry, the first node that applies an entry defines the expected
- * result.
- *
- * @module
+ * The earliest release that supports a version defines its correct behavior. If no such release can
+ * replay the log from the start, the first node that applies an entry defines the result.
  */
 import { isSameBytes } from "../../base/bytes.ts";
 import { beginSnapshot, type ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
@@ -38,60 +33,45 @@ import { answerBytes } from "./machine_checks.ts";
 import type { Release } from "./releases.ts";
 
 export interface MachineWatchOptions {
-  /** The releases of the state machine, oldest first. The last one is the release under test. */
+  /** Oldest first. The last release is the one under test. */
   readonly releases: readonly Release[];
-  /** Creates the reference model. If undefined, instances of the releases serve as the models. */
   readonly createModel: (() => ModelMachine) | undefined;
   readonly queries: readonly Uint8Array[];
-  /**
-   * Checks the invariants of a state machine of the last release, and throws if one is violated.
-   */
   readonly check: (machine: StateMachine) => void;
-  /**
-   * If true, earlier releases are allowed to throw while they apply an entry, because the last
-   * release fixes that bug.
-   */
+  /** If true, earlier releases may throw while they apply an entry. */
   readonly mendsThrows: boolean;
   /** Called when an earlier release throws such an allowed exception on a node. */
   readonly threw: (node: NodeId) => void;
-  /**
-   * Returns the state machine version that is active at an index according to the node's log, or
-   * null if unknown.
-   */
+  /** Returns the active version at an index according to the node's log, or null if unknown. */
   readonly versionAt: (node: NodeId, index: Index) => MachineVersion | null;
-  /** Records a property violation. */
   readonly found: (error: unknown) => void;
 }
 
 /**
- * The methods that a reference model must implement. The simulator never crashes a model, so a
- * model needs no snapshot methods. If the model declares `machineVersions`, it receives the active
- * version, as a `VersionedStateMachine` does.
+ * The methods of a reference model. A model never crashes, so it needs no snapshot methods. If it
+ * declares `machineVersions`, it receives the active version, as a `VersionedStateMachine` does.
  */
 export type ModelMachine = Pick<StateMachine, "apply" | "query" | "tick">;
 
 /**
- * The result of applying an entry, followed by the result of each query after that entry. A query
- * result is null if the release or version does not support the query.
+ * The result of an entry, followed by the result of each query after that entry. Null means that
+ * the release or version does not support the query.
  */
 type Answers = readonly (Uint8Array | null)[];
 
-/** A log entry in the form in which it is passed to the state machine. */
 interface Entry {
   readonly context: ApplyContext & Partial<VersionContext>;
   readonly command: Uint8Array | "tick" | "upgrade";
 }
 
-/** A state machine instance, on a node or used as a model. */
 interface Replica {
   readonly machine: ToldMachine & Partial<VersionedStateMachine>;
   /** Null for a model from `createModel`. */
   readonly release: Release | null;
-  /** The state machine version of the instance's current state. */
   version: MachineVersion;
 }
 
-/** The state machine instance of one node process, from its start until it ends. */
+/** The state machine instance of one node process. */
 interface Life extends Replica {
   readonly node: NodeId;
   readonly release: Release;
@@ -100,38 +80,26 @@ interface Life extends Replica {
   stuckIndex: Index;
 }
 
-/** The expected results after an entry, and the release that produced them. */
 interface Known extends VersionContext {
   readonly answers: Answers;
   readonly release: Release | null;
 }
 
-/**
- * The context for the comparison queries. A log time of 0 means that they see the state as of the
- * last entry.
- */
+/** A log time of 0 makes a query see the state as of the last entry. */
 const AT_LAST_ENTRY = { logTimeMs: 0 };
 const NO_ANSWER = new Uint8Array(0);
 
 export class MachineWatch {
-  /** One line of text for each applied entry, for failure reports. */
   readonly lines: string[] = [];
   /** The latest version that any node has applied. */
   version: MachineVersion;
   readonly #options: MachineWatchOptions;
   readonly #last: Release;
-  /**
-   * The models that are still in use. A model is dropped if it throws or does not support the
-   * active version.
-   */
+  /** A model is dropped if it throws or does not support the active version. */
   readonly #models = new Set<Replica & { readonly inForce: VersionInForce }>();
-  /**
-   * The expected results, keyed by entry index and version. The key includes the version because
-   * one entry can upgrade through several versions.
-   */
+  /** Keyed by index and version, because one entry can upgrade through several versions. */
   readonly #known = new Map<string, Known>();
 
-  /** Creates the models and records their initial state. */
   constructor(options: MachineWatchOptions) {
     this.#options = options;
     const { releases, createModel } = options;
@@ -147,7 +115,6 @@ export class MachineWatch {
     this.#known.set("first", { answers, version, release: first!.release });
   }
 
-  /** Creates a node's state machine, wrapped so that every call to it is checked. */
   create(node: NodeId, release: Release): StateMachine {
     const machine: Replica["machine"] = release.create();
     const version = release.oldest;
@@ -161,8 +128,7 @@ export class MachineWatch {
       },
       takeSnapshot: (...told) => {
         this.#checkCall(life, "takes a snapshot", told[0]);
-        // Report snapshot failures here. The node would just continue with a longer log, so no
-        // other check would detect them.
+        // No other check detects a failed snapshot, because the node just keeps a longer log.
         const what = () => "taking a snapshot failed";
         const chunks = this.#call(what, () => beginSnapshot(machine, ...told as []));
         return {
@@ -214,10 +180,6 @@ export class MachineWatch {
     return answer;
   }
 
-  /**
-   * Checks that the entry is applied with the version that is active at its index, and that this
-   * version supports the command.
-   */
   #checkVersion(life: Life, { command, context: { index } }: Entry): void {
     const version = this.#options.versionAt(life.node, index) ?? life.version;
     if (version !== life.version) {
@@ -231,10 +193,6 @@ export class MachineWatch {
     );
   }
 
-  /**
-   * Checks that a call passes the version of the current state, and that the state machine is not
-   * called again after it has thrown.
-   */
   #checkCall(life: Life, does: string, context: object | undefined): void {
     const { version = MACHINE_VERSION_MIN } = (context ?? {}) as Partial<VersionContext>;
     if (life.stuckIndex > 0) {
@@ -246,8 +204,8 @@ export class MachineWatch {
   }
 
   /**
-   * Restores a snapshot. A state machine must be able to read every snapshot of a version that it
-   * supports, so any failure other than a disk error is a defect.
+   * A state machine must be able to read every snapshot of a version that it supports, so any
+   * failure other than a disk error is a defect.
    */
   async #restore(life: Life, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     let isRead = true;
@@ -290,10 +248,7 @@ export class MachineWatch {
     );
   }
 
-  /**
-   * Returns the expected results for an entry. When the first node reaches the entry, the models
-   * apply it too, and their results are cached.
-   */
+  /** The models apply an entry when the first node reaches it, and their results are cached. */
   #knownAt(entry: Entry, own: Known): Known {
     const { version } = own;
     const key = `${entry.context.index} ${version}`;
@@ -314,10 +269,7 @@ export class MachineWatch {
     return known;
   }
 
-  /**
-   * Applies an entry to a model and returns the result. Returns null if the model throws or does
-   * not support the version.
-   */
+  /** Returns null if the model throws or does not support the version. */
   #feedModel(
     model: Replica & { readonly inForce: VersionInForce },
     { command, context: { index, term, logTimeMs } }: Entry,
@@ -339,7 +291,6 @@ export class MachineWatch {
     }
   }
 
-  /** Checks that the state restored from a snapshot equals a state that existed earlier. */
   #recognize(life: Life): void {
     const found = this.#ask(life);
     for (const { answers: [, ...state], version } of this.#known.values()) {
@@ -367,8 +318,7 @@ export class MachineWatch {
       try {
         return answerBytes("query", machine.query(query, context)).slice();
       } catch (cause) {
-        // An earlier release or version may not support this query, so a failure there is not a
-        // defect.
+        // An earlier release or version may not support this query.
         const isEarlier = (release ?? this.#last) !== this.#last || version < this.#last.newest;
         if (isEarlier) return null;
         this.#failed(`query failed on ${describeBytes(query)}`, cause);
@@ -408,7 +358,6 @@ export class MachineWatch {
   }
 }
 
-/** Applies an entry to a state machine and returns the result. */
 function feed(machine: Replica["machine"], { command, context }: Entry): Uint8Array {
   if (typeof command !== "string") return answerBytes("apply", machine.apply(command, context));
   machine[command]?.(context as ApplyContext & VersionContext);

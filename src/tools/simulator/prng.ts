@@ -1,15 +1,11 @@
 /**
  * The only source of randomness in a simulation.
  *
- * The generator is sfc32 (Chris Doty-Humphrey's Small Fast Counter). It uses 32-bit integer
- * arithmetic, which gives the same results on every JavaScript engine. It avoids logarithms, powers
- * and other functions that engines approximate differently.
+ * The generator is sfc32 (Chris Doty-Humphrey's Small Fast Counter). It uses only 32-bit integer
+ * arithmetic, which gives the same results on every JavaScript engine.
  *
- * A forked generator depends only on the seed and its label, not on how many numbers were drawn
- * before. A change in one part of a run therefore does not affect the random numbers of other
- * parts.
- *
- * @module
+ * A fork does not depend on how many numbers were drawn before, so a change in one part of a run
+ * does not affect the random numbers of other parts.
  */
 import { assert } from "../../base/assert.ts";
 import type { Random } from "../../base/runtime/runtime.ts";
@@ -17,7 +13,7 @@ import type { Random } from "../../base/runtime/runtime.ts";
 const TWO_TO_32 = 4294967296;
 const WARM_UP_ROUNDS = 12;
 
-/** Returns a seeded 32-bit hash of `text`. The final mixing step is the MurmurHash3 finalizer. */
+/** The final mixing step is the MurmurHash3 finalizer. */
 function hashText(text: string, seed: number): number {
   let hash = (seed ^ 0x9e3779b9) >>> 0;
   for (let position = 0; position < text.length; position++) {
@@ -33,7 +29,7 @@ function hashText(text: string, seed: number): number {
  * A seeded pseudorandom number generator. The same seed gives the same numbers on every runtime.
  */
 export class Prng implements Random {
-  /** The seed as a string. It identifies a run, and you can use it to replay that run. */
+  /** The seed as a string. Use it to replay a run. */
   readonly seed: string;
   #a: number;
   #b: number;
@@ -49,10 +45,7 @@ export class Prng implements Random {
     for (let round = 0; round < WARM_UP_ROUNDS; round++) this.uint32();
   }
 
-  /**
-   * Returns an independent generator derived from the seed and `label`. The same label always gives
-   * the same sequence.
-   */
+  /** Returns an independent generator that depends only on the seed and `label`. */
   fork(label: string): Prng {
     return new Prng(`${this.seed}/${label}`);
   }

@@ -1,9 +1,4 @@
-/**
- * The releases of an application's state machine that are deployed, one after another, to a
- * simulated cluster.
- *
- * @module
- */
+/** The releases of an application's state machine that are deployed to a simulated cluster. */
 import { checkMethods, invalid } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import type { ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
@@ -13,21 +8,16 @@ import { describeVersions } from "../../core/state_machine/versioned_state_machi
 import type { MachineVersion, MachineVersions } from "../../base/types.ts";
 import { MACHINE_METHODS } from "./machine_checks.ts";
 
-/** One release of the state machine code, with the range of versions that it supports. */
 export class Release implements MachineVersions {
-  /**
-   * The name used in messages. It is the option that supplied the release, such as
-   * `earlierReleases[0]`.
-   */
+  /** The option that supplied the release, such as `earlierReleases[0]`. */
   readonly name: string;
   readonly create: () => StateMachine;
   readonly oldest: MachineVersion;
   readonly newest: MachineVersion;
-  /** A state machine instance that is used only to inspect commands. It never applies an entry. */
+  /** Used only to inspect commands. It never applies an entry. */
   readonly #machine: ToldMachine;
   readonly #inForce: VersionInForce;
 
-  /** Creates one state machine instance to find out which versions the release supports. */
   constructor(name: string, create: () => StateMachine) {
     if (typeof create !== "function") {
       throw invalid(name, create, "a function that creates a state machine");
@@ -41,14 +31,11 @@ export class Release implements MachineVersions {
     this.newest = this.#inForce.versions.newest;
   }
 
-  /** Returns the state machine version that `command` requires, according to this release. */
   neededBy(command: Uint8Array): MachineVersion {
     return this.#inForce.neededBy(command);
   }
 
-  /**
-   * True if a leader that runs this release rejects `command` instead of appending it to the log.
-   */
+  /** True if a leader that runs this release rejects `command`. */
   refuses(command: Uint8Array): boolean {
     if (this.neededBy(command) > this.newest) return true;
     const told = this.#inForce.isTold ? [{ version: this.newest }] : [];
@@ -60,12 +47,7 @@ export class Release implements MachineVersions {
   }
 }
 
-/**
- * Returns all releases, oldest first.
- *
- * @throws {InvalidRequestError} If a release does not support the newest version of the previous
- *   release, and so can never be deployed after it.
- */
+/** Returns all releases, oldest first. Throws if they cannot be deployed in that order. */
 export function releasesOf(
   { createMachine, earlierReleases = [] }: {
     readonly createMachine: () => StateMachine;

@@ -1,19 +1,14 @@
 /**
  * A simulated operator that deploys the releases of a state machine node by node, while faults are
- * being injected. For each release, the operator picks from these scenarios at random:
+ * injected. For each release, it picks from these scenarios at random:
  *
  * - Upgrade directly.
  * - Deploy with `holdVersion`, and then either roll back or complete the upgrade.
  * - Deploy to some of the nodes without a hold, and then roll back.
+ * - Deploy a release that lacks a required version to one node, which should refuse to run.
  *
- * Sometimes the operator deploys a wrong release to one node: a release that is too old for the
- * cluster, or one that has dropped a version that is still needed. The node is expected to refuse
- * to run, and then gets the correct release.
- *
- * Two properties are checked. The leader must not upgrade to a version unless every server has
- * agreed to it. Every version upgrade must eventually happen.
- *
- * @module
+ * The leader must not upgrade to a version unless every server has agreed to it, and every upgrade
+ * must eventually happen.
  */
 import { allServers } from "../../core/consensus/witness_quorum.ts";
 import { DeniedError } from "../../base/errors.ts";
@@ -25,10 +20,8 @@ import type { Prng } from "./prng.ts";
 import type { Release } from "./releases.ts";
 import { isRefusing, type SimulatedNode } from "./cluster/simulated_cluster.ts";
 
-/** How often the operator polls a condition that it is waiting for. */
 const LOOK_EVERY_MS = 100;
 
-/** Choices for the maximum pause between deploying to two nodes. Each seed picks one value. */
 const PAUSES_MS = [20, 200, 600];
 
 /** The maximum time that a release runs before the next step of the rollout. */
@@ -38,44 +31,31 @@ const STAY_MS_MAX = 1_500;
 export interface Program {
   readonly release: Release;
   readonly holdVersion: boolean;
-  /**
-   * True if the release may lack a version that the cluster needs, so the node may refuse to run.
-   */
+  /** True if the node may refuse to run, because the release may lack a required version. */
   readonly isRisky: boolean;
 }
 
-/** A record of one start of a node. */
 interface Start {
   readonly program: Program;
   readonly atMs: number;
 }
 
-/**
- * A sequence of rollout steps. Each yielded number is the delay before the next step, in
- * milliseconds.
- */
+/** Each yielded number is the delay before the next step, in milliseconds. */
 type Steps = Generator<number, void>;
 
 export class Rollout {
-  /**
-   * A description of the current step, for failure messages. Null after the last release runs on
-   * every node and its version is active.
-   */
+  /** Describes the current step for failure messages. Null after the rollout is complete. */
   unfinished: string | null = "the first release is deployed";
   readonly #scene: SubjectScene;
   readonly #count: (what: string) => void;
   readonly #prng: Prng;
   readonly #pauseMs: number;
-  /** The release and flags that each node will use at its next start. */
+  /** What each node will run at its next start. */
   readonly #programs = new Map<NodeId, Program>();
   readonly #starts = new Map<NodeId, Start[]>();
-  /** The version upgrade entries that were already checked, keyed by index and term. */
+  /** The upgrade entries that were already checked, keyed by index and term. */
   readonly #seen = new Set<string>();
 
-  /**
-   * Assigns the first release to every node and schedules the rollout. `count` is called with the
-   * name of each rollout event, for statistics.
-   */
   constructor(
     scene: SubjectScene,
     { releases, count }: {
@@ -100,22 +80,16 @@ export class Rollout {
     scene.world.scheduler.schedule(go, 0);
   }
 
-  /** Records that a node is starting, and returns the release and flags that it must use. */
   start(id: NodeId): Program {
     const program = this.#programs.get(id)!;
     this.#starts.get(id)!.push({ program, atMs: this.#scene.world.scheduler.nowMs });
     return program;
   }
 
-  /** Returns the release and flags of the node's most recent start. */
   programAt(id: NodeId): Program | undefined {
     return this.#starts.get(id)!.at(-1)?.program;
   }
 
-  /**
-   * True if `error` is expected, because the node was deliberately given a release that lacks a
-   * required version.
-   */
   explains(id: NodeId, error: Error): boolean {
     const isRefused = this.programAt(id)?.isRisky === true &&
       hasReasonCode(error, "machine_version_missing");
@@ -148,9 +122,8 @@ export class Rollout {
   }
 
   /**
-   * Deploys `next` and then rolls back to `before`. Without a hold, a rollback is possible only
-   * until the last member has the new release. The operator cannot know when that happens, so the
-   * rollback may be refused.
+   * Deploys `next` and then rolls back. Without a hold, the rollback may be refused, because it is
+   * possible only until the last member has the new release.
    */
   *#tryAndUndo(before: Release, next: Release): Steps {
     const prng = this.#prng;
@@ -164,10 +137,7 @@ export class Rollout {
     this.#count(holdVersion ? "held_and_back" : "back_without_hold");
   }
 
-  /**
-   * Runs the wrong release on one node for a while. Prefers a node that was removed from the
-   * cluster.
-   */
+  /** Runs the wrong release on one node for a while. */
   *#mistake(what: string, release: Release): Steps {
     const { nodes } = this.#scene.cluster;
     const node = nodes.find(({ removed }) => removed) ?? this.#prng.pick(nodes);
@@ -180,9 +150,7 @@ export class Rollout {
     yield* this.#deploy(right, [node]);
   }
 
-  /**
-   * Restarts `nodes` one at a time with `program`. A node that is down gets it at its next start.
-   */
+  /** Restarts `nodes` one at a time. A node that is down gets `program` at its next start. */
   *#deploy(program: Program, nodes = this.#scene.cluster.nodes): Steps {
     const { cluster, timeline } = this.#scene;
     const prng = this.#prng;
@@ -209,8 +177,8 @@ export class Rollout {
       const status = leader?.running?.status();
       const waits = status?.machine?.waits.map(({ id, reason }) => ` (node ${id}: ${reason})`);
       this.unfinished = `version ${version} is not active${waits?.join("") ?? ""}`;
-      // In a single-node cluster whose state machine throws, the node stops as soon as it becomes
-      // leader. So read the version from its log instead of waiting for a leader.
+      // A single node whose state machine throws stops as soon as it becomes leader, so read the
+      // version from its log.
       const alone = cluster.nodes.length === 1 ? cluster.nodes[0]!.watch.configuration : null;
       if (alone !== null && machineVersionOf(alone) >= version) return;
       if (status === undefined || status.configurationIndex > status.commitIndex) continue;
@@ -219,10 +187,7 @@ export class Rollout {
     }
   }
 
-  /**
-   * Waits until no node needs a version older than `version`. Triggers snapshots, so that nodes do
-   * not have to replay old entries.
-   */
+  /** Triggers snapshots until no node needs a version older than `version`. */
   *#awaitUnneeded(version: MachineVersion): Steps {
     const ready = new Set<string>();
     for (;; yield LOOK_EVERY_MS) {
@@ -233,16 +198,12 @@ export class Rollout {
       if (needing.length === 0) return;
       const node = this.#prng.pick(needing);
       this.unfinished = `node ${node.id} still needs a version before ${version}`;
-      // Ignore a failed snapshot, because the loop retries.
       node.running?.raft.triggerSnapshot().catch(() => {});
       this.#replaceGone();
     }
   }
 
-  /**
-   * Replaces a member that cannot start because its data is corrupt. The member is removed and then
-   * joins again.
-   */
+  /** Replaces a member that cannot start because its data is corrupt. */
   #replaceGone(): void {
     const { cluster } = this.#scene;
     const node = cluster.nodes.find((one) => isRefusing(one) && !one.lost);
@@ -250,8 +211,8 @@ export class Rollout {
   }
 
   /**
-   * Checks that every server has agreed to a newly appended version upgrade. Each entry is checked
-   * only on the first node that appends it, which is the leader that created it.
+   * Checks that every server has agreed to a new upgrade entry. The first node that appends the
+   * entry is the leader that created it.
    */
   #checkRaises(node: SimulatedNode): void {
     const [before, latest] = node.watch.configurations.slice(-2);
@@ -281,9 +242,6 @@ function programOf(release: Release): Program {
   return { release, holdVersion: false, isRisky: false };
 }
 
-/**
- * Returns the highest version that a node with this release and these flags agrees to upgrade to.
- */
 function agreedBy({ release, holdVersion }: Program): MachineVersion {
   return holdVersion ? release.oldest : release.newest;
 }

@@ -1,8 +1,6 @@
 /**
  * Tests an application's state machine in simulated clusters, with crashes, network partitions and
- * disk failures. Each cluster runs on virtual time and is determined by one seed.
- *
- * @module
+ * disk failures.
  */
 import { checkNumber } from "../../base/checks.ts";
 import { detectMicrotaskDrain } from "../../base/runtime/detect.ts";
@@ -28,40 +26,38 @@ export interface StateMachineSimulationOptions<Machine extends StateMachine = St
   /** Creates a state machine in its initial state. */
   readonly createMachine: () => Machine;
   /**
-   * Factories for the releases that came before `createMachine`, oldest first. Each cluster starts
-   * with the first release. The later releases are deployed node by node while faults are injected.
-   * The scenarios include a direct upgrade, an upgrade with a version hold that is then rolled back
-   * or completed, and dropping old versions after no member needs them.
+   * Factories for the releases before `createMachine`, oldest first. Each cluster starts with the
+   * first release. The later ones are deployed node by node while faults are injected, with and
+   * without version holds and rollbacks.
    */
   readonly earlierReleases?: readonly (() => StateMachine)[];
   /**
-   * Set this to true if the new release fixes an exception in an earlier release. An earlier
-   * release may then throw at an entry, and its node stays stuck until it gets a release that does
-   * not throw. Default: false, so every exception fails the simulation.
+   * Set this if the new release fixes an exception in an earlier release. An earlier release may
+   * then throw, and its node stays stuck until it gets the fix. Default: false, so every exception
+   * fails the simulation.
    */
   readonly mendsThrows?: boolean;
   /**
    * Creates a command for a client to send. Use `prng` as the only source of variation.
    *
-   * A command that requires a later version is also sent before that version is active. It is sent
-   * through the `client` of a node whose release supports the version. If the earlier releases
-   * reject the command, it is also sent by external clients.
+   * A command is also sent before the version that it requires is active: through the `client` of a
+   * node that supports the version and, if the earlier releases reject it, by external clients.
    */
   readonly createCommand: (prng: Prng) => Uint8Array;
   /** Queries whose results together reveal the state. They are used to compare the nodes. */
   readonly queries: readonly Uint8Array[];
   /**
-   * Checks your invariants, and throws if the state violates one. It is called on every node that
-   * runs the `createMachine` release, after each applied entry and each restored snapshot.
+   * Throws if the state violates one of your invariants. It is called on every node that runs the
+   * `createMachine` release, after each applied entry and each restored snapshot.
    */
   readonly check?: (machine: Machine) => void;
   /**
-   * Creates the reference model that defines the expected results. This is a second implementation,
-   * simple enough to be obviously correct. Default: an instance of your state machine that never
-   * crashes, from the earliest release that supports the active version.
+   * Creates the reference model: a simple second implementation that defines the expected results.
+   * Default: an instance of your state machine that never crashes, from the earliest release that
+   * supports the active version.
    */
   readonly createModel?: () => ModelMachine;
-  /** The first seed. A seed determines everything that happens in its run. Default: 1. */
+  /** The first seed. Default: 1. */
   readonly seed?: number;
   /** The number of consecutive seeds to run. Default: 10. */
   readonly seeds?: number;
@@ -86,7 +82,7 @@ export interface StateMachineSimulationOptions<Machine extends StateMachine = St
 
 /** Statistics of a successful {@linkcode simulateStateMachine} call. */
 export interface StateMachineSimulationReport {
-  /** The number of seeds that were run. Each seed is one cluster. */
+  /** The number of seeds that were run. */
   readonly seeds: number;
   /** The number of commands and queries that clients sent. */
   readonly operations: number;
@@ -157,7 +153,7 @@ export async function simulateStateMachine<Machine extends StateMachine>(
       hooks: { subject, drain },
       shrinkRunsMax: faults === undefined ? SHRINK_RUNS_MAX : 0,
     });
-    // The outcome is null only if a hook stops the run, and no such hook is set here.
+    // The outcome is null only if a hook stops the run.
     const { failure, result } = outcome!;
     if (failure !== null) throw new StateMachineSimulationError(failure);
     results.push(result);
@@ -171,10 +167,7 @@ export async function simulateStateMachine<Machine extends StateMachine>(
 export class StateMachineSimulationError extends Error {
   /** The class name, stable under minification. */
   override readonly name = "StateMachineSimulationError";
-  /**
-   * The options that reproduce the run. Pass them together with the options that define your state
-   * machine.
-   */
+  /** The options that reproduce the run. Add them to those that define your state machine. */
   readonly replay: SimulationOptions & { readonly seeds: 1 };
 
   /** Creates the error from the failure of a simulation run. */

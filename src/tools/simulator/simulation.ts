@@ -1,10 +1,7 @@
 /**
- * Runs one simulated cluster from one seed. First, nodes and clients run while faults are injected.
- * Then the faults stop, and the cluster must settle. The run checks the safety properties in Figure
- * 3 of the Raft paper, the durability of every acknowledged write, and the linearizability of the
- * client history.
- *
- * @module
+ * Runs one simulated cluster from one seed. Nodes and clients first run under faults. Then the
+ * faults stop, and the cluster must settle. The run checks the safety properties in Figure 3 of the
+ * Raft paper, the durability of acknowledged writes, and linearizability.
  */
 import { checkNumber, checkWord } from "../../base/checks.ts";
 import { counted } from "../../base/counted.ts";
@@ -31,26 +28,14 @@ import {
 import { SimulatedCrashError } from "./world/simulated_process.ts";
 import { SimulatedWorld } from "./world/simulated_runtime.ts";
 
-/**
- * The virtual time between two calls of the `breathe` hook, which yields to the real event loop.
- */
 const SLICE_MS = 2_000;
 
-/**
- * After the faults end, a write must succeed within this many election timeouts, plus
- * `RECONNECT_MS_MAX`.
- */
+/** After the faults end, a write must succeed within this limit plus `RECONNECT_MS_MAX`. */
 const SERVE_ELECTION_TIMEOUTS_MAX = 20;
-/**
- * Extra time for reconnects and TCP retransmissions, which do not scale with the election timeout.
- */
+/** Reconnects and TCP retransmissions do not scale with the election timeout. */
 const RECONNECT_MS_MAX = 4_000;
-/** The time limit for every node to apply all entries after the faults end. */
 const REST_MS_MAX = 60_000;
-/**
- * The time limit for completing a release rollout after the faults end. It is long because each
- * failed snapshot causes a delay of one minute.
- */
+/** The time limit for completing a rollout. Each failed snapshot delays it by one minute. */
 const FINISH_MS_MAX = 300_000;
 
 /**
@@ -100,7 +85,6 @@ class Simulation {
   readonly #faults: SimulatedFaults;
   readonly #unfinished: () => string | null;
   #servedAtMs: number | null = null;
-  /** The node that was destroyed at the end of a run with a witness, or null. */
   #destroyed: SimulatedNode | null = null;
 
   constructor(options: SimulationOptions, hooks: SimulationHooks) {
@@ -185,10 +169,7 @@ class Simulation {
     if (!(error instanceof SimulatedCrashError)) this.#cluster.defects.push(error);
   }
 
-  /**
-   * Advances virtual time until `end.untilMs`, or until `end.until` returns true. Throws the first
-   * defect that is detected.
-   */
+  /** Advances virtual time. Throws the first defect that is detected. */
   async #pass(end: { readonly untilMs: number; readonly until: () => boolean }): Promise<void> {
     const { scheduler } = this.#world;
     const { defects } = this.#cluster;
@@ -202,10 +183,7 @@ class Simulation {
     }
   }
 
-  /**
-   * Keeps the clients running until the subject under test has completed its remaining work, such
-   * as a release rollout.
-   */
+  /** Keeps the clients running until remaining work, such as a rollout, is complete. */
   async #finish(): Promise<void> {
     const untilMs = this.#world.scheduler.nowMs + FINISH_MS_MAX;
     await this.#pass({ untilMs, until: () => this.#unfinished() === null });
@@ -218,13 +196,13 @@ class Simulation {
 
   /**
    * Destroys one node and its disk. The other nodes must stay available and keep every acknowledged
-   * write. In some runs, this happens just as servers that have missed a write are restarting.
+   * write, even if servers that have missed a write are just restarting.
    */
   async #destroyOne(): Promise<void> {
     const cluster = this.#cluster;
     const prng = this.#world.prng.fork("destruction");
     // A node with corrupt data can fail at any time, and the cluster cannot tolerate a second loss.
-    // If there is such a node, destroy it and take no other server offline.
+    // So destroy such a node, and take no other server offline.
     const rotten = cluster.nodes.filter(({ rot }) => rot !== null);
     const mayMiss = rotten.length === 0 && !cluster.mayBeOnlyCopy(cluster.servers[0]!);
     const missed = mayMiss && prng.chance(0.5) ? drawMissed(cluster, prng) : [];
@@ -246,10 +224,7 @@ class Simulation {
     this.#check();
   }
 
-  /**
-   * Checks that a write succeeds within the time limit, and returns the virtual time of that write.
-   * `what` describes the preceding event for the error message.
-   */
+  /** Returns the virtual time of the first successful write. `what` names the preceding event. */
   async #serve(what: string): Promise<number> {
     const fromMs = this.#world.scheduler.nowMs;
     let servedAtMs: number | null = null;
@@ -268,10 +243,6 @@ class Simulation {
     );
   }
 
-  /**
-   * Waits for the cluster to settle. Every node must catch up, and a node that lost its data must
-   * become a voter again.
-   */
   async #rest(what: string, fromMs: number): Promise<void> {
     const atRest = () =>
       this.#clients.idle && this.#cluster.leader !== null && isCaughtUp(this.#nodesAtRest()) &&
@@ -285,10 +256,7 @@ class Simulation {
     );
   }
 
-  /**
-   * True if the witness stores no entries and every node is a voter. Also true if there is no
-   * witness, or if a node is permanently down.
-   */
+  /** Also true if there is no witness, or if a node is permanently down. */
   #isWitnessAtRest(): boolean {
     const { witness, nodes } = this.#cluster;
     if (witness === null || this.#destroyed !== null || nodes.some(isRefusing)) return true;
@@ -303,10 +271,7 @@ class Simulation {
     this.#cluster.checkers.checkAtRest(this.#cluster.logs(this.#nodesAtRest()));
   }
 
-  /**
-   * Returns the servers that must catch up. Excludes the destroyed server, and servers that are
-   * down with corrupt data and are not being repaired.
-   */
+  /** Excludes the destroyed server, and corrupt servers that are not being repaired. */
   #nodesAtRest(): SimulatedNode[] {
     return this.#cluster.servers.filter((node) =>
       node !== this.#destroyed && (node.lost || !isRefusing(node))

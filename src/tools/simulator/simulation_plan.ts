@@ -1,11 +1,8 @@
 /**
- * Derives the plan of a run from its seed: the cluster size, the timeouts, the kinds and frequency
- * of faults, and the client workload.
+ * Derives the plan of a run from its seed: cluster size, timeouts, faults and workload.
  *
- * Each seed enables only some kinds of faults and operations (swarm testing, Groce et al. 2012). If
- * all kinds are enabled together, one kind often hides a bug that another kind would expose.
- *
- * @module
+ * Each seed enables only some kinds of faults and operations, because one kind often hides a bug
+ * that another would expose (swarm testing, Groce et al. 2012).
  */
 import { type FaultKind, faultKinds, witnessFaultKinds } from "./faults/fault_table.ts";
 import type { FaultPlan } from "./faults/simulated_faults.ts";
@@ -25,90 +22,62 @@ export const workloadFeatures = [
   "transfers",
 ] as const;
 
-/** One of {@linkcode workloadFeatures}. */
 export type WorkloadFeature = (typeof workloadFeatures)[number];
 
-/** The workload of the clients that read and write keys. */
 export interface WorkloadPlan {
   readonly clientCount: number;
   readonly features: readonly WorkloadFeature[];
   readonly keyCount: number;
-  /** The maximum pause between two operations of a client, in milliseconds. */
+  /** The maximum pause between two operations of a client. */
   readonly pauseMs: number;
-  /** True if some reads are lease reads. */
   readonly leaseReads: boolean;
-  /** How long a client waits for a response, in milliseconds. */
   readonly timeoutMs: number;
 }
 
-/** Additional clients that some runs have: watchers, transaction clients and lock holders. */
+/** Additional clients that some runs have. */
 export interface PartyPlan {
-  /** The number of clients that watch keys. */
   readonly watcherCount: number;
-  /** The number of clients that watch keys through the etcd API. */
   readonly etcdWatcherCount: number;
-  /** The number of clients that run multi-key transactions and read earlier revisions. */
+  /** These clients run multi-key transactions and read earlier revisions. */
   readonly transactionCount: number;
-  /** The number of clients that acquire locks. */
   readonly holderCount: number;
-  /**
-   * The history retention that the clients set, as a number of changes. Null means the nodes'
-   * default.
-   */
+  /** The history retention as a number of changes, or null for the default. */
   readonly historyMax: number | null;
-  /**
-   * The quota that the clients set and later remove, in bytes. Null means that they never set a
-   * quota.
-   */
+  /** A quota that the clients set and later remove, or null. */
   readonly quotaBytes: number | null;
 }
 
-/** All parameters of a run that are derived from the seed before the run starts. */
 export interface SimulationPlan {
   readonly nodeCount: number;
-  /** True if the last node is a witness. Absent if the cluster has no witness. */
   readonly witness?: true;
-  /**
-   * The witness's capacity for log entries. Set only in runs that make it small enough to fill up.
-   */
+  /** Set only in runs that make the witness's log small enough to fill up. */
   readonly witnessStoreBytes?: number;
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
   readonly segmentBytes: number;
   readonly appendBytesMax: number;
-  /**
-   * The size of the in-memory cache of recent log entries. With 1 byte, only the last batch is
-   * cached, and older entries are read from disk for replication.
-   */
+  /** With 1 byte, only the last batch is cached, and replication reads older entries from disk. */
   readonly tailCacheBytesMax: number;
-  /**
-   * The number of bytes in flight to a peer above which entries use a second connection. Small
-   * values exercise that connection often.
-   */
+  /** Above this many bytes in flight to a peer, entries use a second connection. */
   readonly unreceivedBytesMax: number;
   /** The number of applied entries between two snapshots. */
   readonly snapshotEvery: number;
   readonly trailingEntries: number;
-  /**
-   * True if lease reads are enabled and clients use them. Clock drift then stays within the bound
-   * that lease reads tolerate.
-   */
+  /** If true, clock drift stays within the bound that lease reads tolerate. */
   readonly leaseReads: boolean;
-  /** The probability that a node starts with an older binary. It is 0 in most runs. */
+  /** The probability that a node starts with an older binary. */
   readonly olderChance: number;
   /**
-   * The virtual time at which the remaining older binaries are upgraded, in milliseconds. Null
-   * means that a node is upgraded only when the cluster's format requires it.
+   * When the remaining older binaries are upgraded. Null means that a node is upgraded only when
+   * the cluster's format requires it.
    */
   readonly upgradeAtMs: number | null;
   readonly intensity: Intensity;
   readonly faults: FaultPlan;
   readonly workload: WorkloadPlan;
-  /** The additional clients, or null in most runs. */
   readonly parties: PartyPlan | null;
 }
 
-/** A level that sets how often faults occur and how long they last. */
 export type Intensity = keyof typeof intensities;
 
 const intensities = {
@@ -120,29 +89,21 @@ const intensities = {
 
 const KIB = 1024;
 
-/**
- * Pairs of heartbeat interval and election timeout, in milliseconds. In a cluster with few faults,
- * most simulated events are heartbeats.
- */
+/** Pairs of heartbeat interval and election timeout, in milliseconds. */
 const TIMINGS = [[30, 200], [50, 300], [75, 500], [100, 600], [100, 1_000]] as const;
 
-/**
- * Most runs use an odd size, as production clusters do. Even sizes are included because their
- * quorums behave differently.
- */
+/** Most sizes are odd, as in production. Even sizes have different quorum behavior. */
 const NODE_COUNTS = [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
 
 /**
- * Most runs have few clients with long pauses, which keeps runs cheap. Bugs are found by injecting
- * faults in as many seeds as possible. Client operations only reveal the effects of those faults.
+ * Few clients with long pauses keep runs cheap. Running more seeds finds more bugs than running
+ * more operations.
  */
 const CLIENT_COUNTS = [1, 1, 1, 2, 2, 2, 3, 5];
 const PAUSES_MS = [80, 150, 300, 400, 600];
 
-/** The fraction of runs that have additional clients (see `PartyPlan`). */
 const PARTIES_CHANCE = 0.3;
 
-/** Values that replace the random choices of the seed. */
 export interface PlanOverrides {
   readonly witness?: boolean;
   readonly nodeCount?: number;
@@ -150,10 +111,7 @@ export interface PlanOverrides {
   readonly kinds?: readonly FaultKind[];
 }
 
-/**
- * Returns the plan for a seed. Each part uses its own forked generator, so an override does not
- * change the other parts.
- */
+/** Each part uses its own forked generator, so an override does not change the other parts. */
 export function drawPlan(seed: number | string, overrides: PlanOverrides = {}): SimulationPlan {
   const prng = new Prng(seed).fork("plan");
   const [heartbeatMs, electionTimeoutMs] = prng.fork("timing").pick(TIMINGS);
@@ -186,14 +144,11 @@ export function drawPlan(seed: number | string, overrides: PlanOverrides = {}): 
   return overrides.witness === true ? withWitness(plan, prng.fork("witness"), overrides) : plan;
 }
 
-/**
- * Adapts a plan to a cluster of two or four servers and a witness. About a third of the faults
- * target the witness.
- */
+/** About a third of the faults target the witness. */
 function withWitness(plan: SimulationPlan, prng: Prng, overrides: PlanOverrides): SimulationPlan {
   const { kinds } = plan.faults;
   const aimed = drawSubset(prng.fork("kinds"), witnessFaultKinds);
-  // Fault kinds are picked uniformly from the list, so repeating a kind makes it more frequent.
+  // Repeating a kind in the list makes it more frequent.
   const often = Array.from(
     { length: Math.max(aimed.length, Math.round(kinds.length / 2)) },
     (_, at) => aimed[at % aimed.length]!,
@@ -237,10 +192,6 @@ function drawParties(prng: Prng): PartyPlan | null {
   };
 }
 
-/**
- * Returns a random subset of `choices` with at least one element. The subset is small in some runs
- * and large in others.
- */
 function drawSubset<Choice>(prng: Prng, choices: readonly Choice[]): Choice[] {
   const chance = prng.pick([0.15, 0.3, 0.5, 0.8]);
   const chosen = choices.filter(() => prng.chance(chance));

@@ -21,8 +21,8 @@ export interface SimulationOptions {
   /** The number of nodes in the cluster. */
   readonly nodeCount?: number;
   /**
-   * If true, the last node is a witness, in addition to two or four servers. At the end of the run,
-   * one node and its disk are destroyed, and writes must still succeed.
+   * If true, the last of three or five nodes is a witness. At the end of the run, one node and its
+   * disk are destroyed, and writes must still succeed.
    */
   readonly witness?: boolean;
   /** The number of clients that write and read. */
@@ -42,23 +42,11 @@ export interface SimulationHooks {
    * @ignore
    */
   readonly subject?: ((found: (error: unknown) => void) => SimulationSubject) | undefined;
-  /**
-   * Runs all pending microtasks at once, on JavaScript engines that support this. See
-   * `SimulatedScheduler`.
-   */
+  /** Runs all pending microtasks at once, on engines that support this. */
   readonly drain?: MicrotaskDrain | undefined;
-  /**
-   * Receives the state transitions of every node's Raft core, in the order in which they happen.
-   *
-   * @ignore
-   */
+  /** Receives the state transitions of every node's Raft core, in order. */
   readonly tracer?: Tracer | undefined;
-  /**
-   * Enables a flight recorder of `bytes` bytes on every node. After a successful run, `take` is
-   * called with the simulated cluster and world.
-   *
-   * @ignore
-   */
+  /** Enables a flight recorder on every node. `take` is called after a successful run. */
   readonly blackBoxes?: { readonly bytes: number; readonly take: (scene: SubjectScene) => void };
   /** Awaited periodically, so that the real event loop can run. Resolve to true to stop the run. */
   readonly breathe?: () => Promise<boolean>;
@@ -68,13 +56,9 @@ export interface SimulationHooks {
 export interface SimulationReport {
   /** The seed of the run. */
   readonly seed: string;
-  /**
-   * The parameters that were derived from the seed before the run.
-   *
-   * @ignore
-   */
+  /** The parameters derived from the seed. */
   readonly plan: SimulationPlan;
-  /** A hash of all events. Two runs with identical events have the same hash. */
+  /** A hash of all events in the run. */
   readonly traceHash: string;
   /** The elapsed virtual time, in milliseconds. */
   readonly virtualMs: number;
@@ -86,23 +70,19 @@ export interface SimulationReport {
   readonly answeredCount: number;
   /** The index of the last log entry at the end of the run. */
   readonly lastIndex: number;
-  /**
-   * The term of the last log entry. It is roughly the number of elections, including failed ones.
-   */
+  /** The term of the last log entry, roughly the number of elections. */
   readonly lastTerm: number;
-  /** The number of times that a node installed a snapshot from the leader in place of its log. */
+  /** The number of snapshots that nodes installed from a leader. */
   readonly installations: number;
   /** The faults that were injected. */
   readonly faults: readonly FaultEvent[];
-  /** The notable events of the run, in order, with one line of text each. */
+  /** The notable events of the run, in order. */
   readonly timeline: readonly TimelineEntry[];
   /** The time from the end of the faults to the first successful write, in election timeouts. */
   readonly electionTimeoutsToServe: number;
   /** The number of nodes that stayed down because their data was corrupt. */
   readonly refusingNodes: number;
-  /**
-   * The number of keys whose history was too long for the linearizability check to reach a result.
-   */
+  /** The number of keys whose history was too long for the linearizability check. */
   readonly undecidedKeys: number;
 }
 
@@ -110,22 +90,15 @@ export interface SimulationReport {
 export interface SimulationFailureFields {
   /** The options of the run. */
   readonly options: SimulationOptions;
-  /**
-   * The parameters that were derived from the seed before the run.
-   *
-   * @ignore
-   */
+  /** The parameters derived from the seed. */
   readonly plan: SimulationPlan;
   /** The faults that were injected before the failure. */
   readonly faults: readonly FaultEvent[];
-  /** The notable events of the run, in order, with one line of text each. */
+  /** The notable events of the run, in order. */
   readonly timeline: readonly TimelineEntry[];
   /** The virtual time at which the failure was detected, in milliseconds. */
   readonly atMs: number;
-  /**
-   * The last operations on the affected key, one per line. If the failure is not about one key, the
-   * last operations on all keys.
-   */
+  /** The last operations on the affected key, or on all keys if no single key is affected. */
   readonly operations: readonly string[];
   /** The cause of the failure: a {@linkcode PropertyViolation} or another error. */
   readonly cause: unknown;
@@ -154,7 +127,6 @@ export class SimulationFailure extends Error {
 export class SimulationStopped extends Error {
   override readonly name = "SimulationStopped";
 
-  /** Creates the error. */
   constructor() {
     super("The run was stopped");
   }
@@ -164,10 +136,8 @@ function describe(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
-/** The maximum number of timeline lines to print. Earlier lines are omitted. */
 const TIMELINE_LINES_MAX = 80;
 
-/** Returns the command line arguments that reproduce a run exactly. */
 export function replayArguments(options: SimulationOptions): string[] {
   const { seed, durationMs, nodeCount, clientCount, kinds, faults } = options;
   const words = ["--seed", String(seed), "--for", `${durationMs}ms`];
@@ -189,7 +159,6 @@ function nodesText({ nodeCount, witness, witnessStoreBytes: bytes }: SimulationP
   return `${counted(nodeCount - 1, "server")} and a witness${room}`;
 }
 
-/** Formats a plan as a few lines of text. */
 export function describePlan(plan: SimulationPlan): string[] {
   const { workload, faults, parties } = plan;
   return [
@@ -214,14 +183,13 @@ export function describePlan(plan: SimulationPlan): string[] {
   ];
 }
 
-/** Returns the number of faults of each kind, most frequent first. */
+/** The most frequent kind comes first. */
 export function countKinds(faults: readonly FaultEvent[]): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const { kind } of faults) counts[kind] = (counts[kind] ?? 0) + 1;
   return Object.fromEntries(Object.entries(counts).sort(([, one], [, other]) => other - one));
 }
 
-/** Formats a failed run as lines of text: the plan, the timeline and the last operations. */
 export function describeFailure(failure: SimulationFailure): string[] {
   const { plan, timeline, operations, atMs } = failure.fields;
   return [
@@ -234,7 +202,7 @@ export function describeFailure(failure: SimulationFailure): string[] {
   ];
 }
 
-/** Formats the end of a timeline as lines of text. The last entry must be the violation. */
+/** The last entry must be the violation. */
 export function describeTimeline(timeline: readonly TimelineEntry[]): string[] {
   const skipped = Math.max(0, timeline.length - 1 - TIMELINE_LINES_MAX);
   return [
@@ -249,9 +217,7 @@ export function describeTimeline(timeline: readonly TimelineEntry[]): string[] {
 const NONE = "none";
 const RANGE = /^(\d{1,6})(?:-(\d{1,6}))?$/;
 
-/**
- * Formats ascending fault numbers as ranges, such as `3,8-12`. Returns `none` for an empty list.
- */
+/** Formats ascending fault numbers as ranges, such as `3,8-12`. */
 export function formatFaultNumbers(numbers: readonly number[]): string {
   const parts: string[] = [];
   for (let start = 0; start < numbers.length;) {
@@ -263,7 +229,7 @@ export function formatFaultNumbers(numbers: readonly number[]): string {
   return parts.length === 0 ? NONE : parts.join(",");
 }
 
-/** Parses the output of {@linkcode formatFaultNumbers}. Returns null if the text is invalid. */
+/** Returns null if the text is invalid. */
 export function parseFaultNumbers(text: string): number[] | null {
   if (text === NONE) return [];
   const numbers: number[] = [];

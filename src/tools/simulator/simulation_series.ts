@@ -25,31 +25,23 @@ export interface SeedResult {
   readonly operations: number;
   readonly faults: Readonly<Record<string, number>>;
   readonly traceHash: string | null;
-  /**
-   * The time from the end of the faults to the first successful write, in election timeouts. Null
-   * if it was not measured.
-   */
+  /** The time from the end of the faults to the first successful write, or null if not measured. */
   readonly electionTimeoutsToServe: number | null;
   readonly undecidedKeys: number;
   /**
-   * The message of the violation, or null if the seed passed. `replay` then holds the command line
-   * arguments that reproduce the smallest failing run.
+   * Null if the seed passed. Otherwise `replay` holds the command line arguments that reproduce the
+   * smallest failing run.
    */
   readonly violation: string | null;
   readonly replay: readonly string[] | null;
 }
 
-/** Totals over the results of many seeds. */
 export interface SeriesSummary {
   readonly seeds: number;
   readonly virtualHours: number;
   readonly events: number;
   readonly operations: number;
   readonly undecidedKeys: number;
-  /**
-   * The longest time to the first write after the faults, in election timeouts. Null if no run
-   * measured it.
-   */
   readonly electionTimeoutsToServeMax: number | null;
   readonly faults: Readonly<Record<string, number>>;
   readonly violations: readonly number[];
@@ -58,7 +50,6 @@ export interface SeriesSummary {
 export interface SeedOptions {
   readonly options: SimulationOptions & { readonly seed: number };
   readonly hooks?: SimulationHooks;
-  /** The maximum number of additional runs for shrinking a failure. */
   readonly shrinkRunsMax: number;
 }
 
@@ -118,10 +109,7 @@ function resultOf(seed: number, report: SimulationReport): SeedResult {
   };
 }
 
-/**
- * Builds the result of a failed seed. The statistics come from the original failure. The violation
- * and the replay arguments come from the smallest failure.
- */
+/** The statistics come from the original failure, and the violation from the smallest one. */
 function failureResult(
   seed: number,
   found: SimulationFailure,
@@ -165,7 +153,6 @@ export function summarize(results: Iterable<SeedResult>): SeriesSummary {
   };
 }
 
-/** Formats a summary as lines of text. */
 export function describeSummary(summary: SeriesSummary): string[] {
   const { seeds, virtualHours, events, operations, faults, violations } = summary;
   const toServe = summary.electionTimeoutsToServeMax;
@@ -188,27 +175,20 @@ export function describeSummary(summary: SeriesSummary): string[] {
 }
 
 export interface ShrinkOptions {
-  /** Runs a simulation. Rejects with a `SimulationFailure` if the run violates a property. */
+  /** Rejects with a `SimulationFailure` if the run violates a property. */
   readonly run: (options: SimulationOptions) => Promise<unknown>;
-  /** The maximum number of runs to try. */
   readonly runsMax: number;
-  /** Called before each run. Return true to stop shrinking. */
   readonly isOver?: () => boolean;
 }
 
 export interface ShrinkResult {
-  /** The smallest failing run that was found. */
   readonly failure: SimulationFailure;
   readonly runCount: number;
 }
 
 /**
- * Shrinks a failing run, and returns the smallest run that still fails. It tries fewer kinds of
- * faults, fewer faults, fewer clients, and a duration that ends at the failure. Each attempt is a
- * complete simulation run.
- *
- * Removing something changes the rest of the run. A smaller run may therefore pass, or it may
- * violate a different property. A different violation also counts as a failure.
+ * Returns the smallest run that still fails. Removing something changes the rest of the run, so a
+ * smaller run may violate a different property. That also counts as a failure.
  */
 export async function shrinkFailure(
   failure: SimulationFailure,
@@ -233,17 +213,12 @@ class Shrinker {
     this.#options = options;
   }
 
-  /**
-   * Tries a duration that ends just after the failure, if the failure occurred while faults were
-   * still being injected.
-   */
   async endEarly(): Promise<void> {
     const { options, atMs } = this.best.fields;
     const durationMs = Math.ceil(atMs) + 1;
     if (durationMs < options.durationMs) await this.#try({ durationMs });
   }
 
-  /** Tries removing all faults of one kind, for each kind in turn. */
   async dropKinds(): Promise<void> {
     const kinds = new Set(this.best.fields.faults.map(({ kind }) => kind));
     for (const dropped of kinds) {
@@ -255,10 +230,7 @@ class Shrinker {
     }
   }
 
-  /**
-   * Tries removing consecutive groups of faults, earliest first. The group size is halved down to a
-   * single fault.
-   */
+  /** Tries removing consecutive groups of faults, halving the group size down to one. */
   async dropFaults(): Promise<void> {
     const count = this.best.fields.faults.length;
     for (let size = Math.ceil(count / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
@@ -271,7 +243,6 @@ class Shrinker {
     }
   }
 
-  /** Tries halving the number of clients. If that run passes, tries removing one client. */
   async dropClients(): Promise<void> {
     for (;;) {
       const { clientCount } = this.best.fields.plan.workload;
@@ -282,10 +253,7 @@ class Shrinker {
     }
   }
 
-  /**
-   * Runs the simulation with `change` applied. If that run also fails, stores it as `best` and
-   * returns true.
-   */
+  /** If the changed run also fails, stores it as `best` and returns true. */
   async #try(change: Partial<SimulationOptions>): Promise<boolean> {
     const { runsMax, run, isOver } = this.#options;
     if (this.runCount >= runsMax || isOver?.() === true) return false;

@@ -1,11 +1,6 @@
 /**
  * A fingerprint of a run. Two runs with the same digest executed the same events in the same order.
- *
- * The hash has two 32-bit lanes, about 64 bits in total. Each lane is a multiply-and-rotate mix
- * with its own constants. The hash is order-sensitive. It is not cryptographic, because a
- * simulation has no attacker.
- *
- * @module
+ * The hash has two 32-bit multiply-and-rotate lanes, and is not cryptographic.
  */
 import { assert } from "../../base/assert.ts";
 

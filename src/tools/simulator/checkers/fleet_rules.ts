@@ -17,20 +17,15 @@ import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 import type { ConfigurationAt } from "./raft_rules.ts";
 
-/** Checks the autopilot safety rules for one simulated cluster. */
 export class FleetRules {
   /** The latest committed configuration, or null before the first commit. */
   committed: ConfigurationAt | null = null;
   #clusterId: ClusterId | "" = "";
-  /**
-   * The instances that have used each node id: the original data directory, and the instances that
-   * replaced it through repairs.
-   */
+  /** The instances that have used each node id: the original data directory and its repairs. */
   readonly #holders = new Map<NodeId, Set<InstanceId>>();
   /** The time at which each node last responded to a leader. */
   readonly #answeredMs = new Map<NodeId, number>();
 
-  /** Called when a node starts with the given identity. */
   onStart({ clusterId, nodeId, instanceId, replaces }: Identity): void {
     this.#clusterId ||= clusterId;
     if (clusterId !== "" && clusterId !== this.#clusterId) {
@@ -45,7 +40,6 @@ export class FleetRules {
     this.#hold(nodeId, instanceId);
   }
 
-  /** Called when a node learns that a configuration is committed. */
   onCommitted(next: ConfigurationAt): void {
     if (next.index <= (this.committed?.index ?? 0)) return;
     this.committed = next;
@@ -67,7 +61,6 @@ export class FleetRules {
     );
   }
 
-  /** Called when a node responds to a leader. */
   onAnswer(id: NodeId, nowMs: number): void {
     this.#answeredMs.set(id, nowMs);
   }
@@ -97,7 +90,6 @@ export class FleetRules {
     );
   }
 
-  /** Called when a node starts to quarantine the files of its data directory. */
   onAside(instanceId: InstanceId): void {
     const { voters = [], votersOld = [] } = this.committed?.configuration ?? {};
     const voter = [...voters, ...votersOld].find((one) => one.instanceId === instanceId);
@@ -109,7 +101,6 @@ export class FleetRules {
     );
   }
 
-  /** Returns true if the committed configuration has a member with this id. */
   isMember(id: NodeId): boolean {
     return this.committed !== null &&
       allMembers(this.committed.configuration).some((member) => member.id === id);

@@ -38,13 +38,12 @@ import { PropertyViolation } from "./raft_properties.ts";
 const NO_BYTES: Bytes = new Uint8Array(0);
 const INTEGER = /^(?:0|-?[1-9][0-9]{0,15})$/;
 
-/** The field values of a key that does not exist. */
 const NOTHING = { value: NO_BYTES, createRevision: 0, version: 0, leaseId: 0 };
 
 interface Lease {
   readonly ttlMs: number;
   readonly deadlineMs: LogTimeMs;
-  /** The lease id that a client of the etcd API chose, or 0 if no id was chosen. */
+  /** The id that an etcd client chose, or 0. */
   readonly etcdId: bigint;
 }
 
@@ -53,17 +52,10 @@ export class KeyValueChronicle {
   readonly changes: KvChange[] = [];
   /** The log index of the last applied command or tick. */
   lastIndex: Index = 0;
-  /**
-   * The first revision that the nodes record in their history. Null until a node has enabled its
-   * history.
-   */
+  /** The first revision in the nodes' history. Null until a node has enabled its history. */
   historyFrom: Index | null = null;
-  /**
-   * A violation message, set if a node read its state while an entry was only partly applied.
-   * Otherwise null.
-   */
+  /** A violation message, set if a node read its state while an entry was only partly applied. */
   seenHalf: string | null = null;
-  /** The changes of each key. */
   readonly #keys = new Map<string, KvChange[]>();
   readonly #leases = new Map<Index, Lease>();
   /** The expiry times of the keys that have their own TTL instead of a lease. */
@@ -78,10 +70,7 @@ export class KeyValueChronicle {
     return Math.max(last?.revision ?? 0, (this.historyFrom ?? 1) - 1);
   }
 
-  /**
-   * Checks a "compacted" response to a read at `revision`. Throws if the node should still have
-   * retained that revision.
-   */
+  /** Checks a "compacted" response. Throws if the node should have retained `revision`. */
   checkForgotten(revision: Index, { keptFrom }: Pick<KvCompacted, "keptFrom">): void {
     const forgotten = this.changes.findLast((change) => change.revision < keptFrom);
     const kept = this.changes.filter((change) => change.revision >= (forgotten?.revision ?? 0));
@@ -111,12 +100,10 @@ export class KeyValueChronicle {
     if (bytes !== null) this.#carryOut(decodeKvCommand(bytes.slice()));
   }
 
-  /** Returns all changes of a key, oldest first. */
   changesOf(key: Uint8Array): readonly KvChange[] {
     return this.#keys.get(toByteString(key)) ?? [];
   }
 
-  /** Returns the key's entry at a revision, or null if the key did not exist then. */
   entryAt(key: Uint8Array, revision: Index): KvEntry | null {
     return entryAmong(this.changesOf(key), revision);
   }
@@ -136,10 +123,7 @@ export class KeyValueChronicle {
     return this.entryAt(key, Infinity);
   }
 
-  /**
-   * Expires the leases in order of their ids, and then the keys with a TTL in order of their
-   * deadlines.
-   */
+  /** Expires leases in id order, and then keys with a TTL in deadline order. */
   #expire(): void {
     for (const [id, { deadlineMs }] of this.#leases) {
       if (deadlineMs <= this.#nowMs) this.#endLease(id, "expire");
@@ -189,8 +173,7 @@ export class KeyValueChronicle {
         this.#changesMax = command.changesMax;
         return;
       case "setQuota":
-        // A quota only rejects commands before they enter the log. It does not affect how entries
-        // are applied.
+        // A quota only rejects commands before they enter the log.
         return;
       default:
         throw new TypeError(`No client sends a ${command.type}`);
@@ -355,17 +338,12 @@ const encoder = new TextEncoder();
 const ALL: KvKeys = { key: NO_BYTES, end: new Uint8Array(1) };
 const NOTHING_THERE: KvEntry = { key: NO_BYTES, revision: 0, ...NOTHING };
 
-/** Returns true if the range contains the key. */
 export function holds({ key: first, end }: KvKeys, key: Uint8Array): boolean {
   if (end.length === 0) return isSameBytes(key, first);
   const isOpen = end.length === 1 && end[0] === 0;
   return !comesBefore(key, first) && (isOpen || comesBefore(key, end));
 }
 
-/**
- * Returns a key's entry at a revision, given all changes of that key. Returns null if the key did
- * not exist then.
- */
 function entryAmong(changes: readonly KvChange[], revision: Index): KvEntry | null {
   const change = changes.findLast((one) => one.revision <= revision);
   return change?.op === "put" ? entryOf(change) : null;

@@ -66,7 +66,6 @@ export interface KeyValueState {
   readonly revisionFloor: number;
 }
 
-/** An integer in the format that increment writes: an optional minus sign and no leading zeros. */
 const DECIMAL_INTEGER = /^(?:0|-?[1-9][0-9]{0,15})$/;
 
 type Call = { input: KeyValueInput; output: KeyValueOutput | null };
@@ -116,10 +115,7 @@ function step(state: KeyValueState, call: Call): KeyValueState | null {
   }
 }
 
-/**
- * Returns the state after a refused write whose response showed `current`. Returns null if the
- * write could not have been refused in this state.
- */
+/** Returns the next state, or null if the write could not have been refused in this state. */
 function refuse(
   state: KeyValueState,
   refusal: { input: KeyValueInput; current: KeyValueSeen | undefined },
@@ -134,10 +130,7 @@ function refuse(
   return refused ? seen : null;
 }
 
-/**
- * Refines the state with the value and revision that a response showed. Returns null if they
- * contradict the state.
- */
+/** Refines the state with what a response showed. Returns null on a contradiction. */
 function withSeen(state: KeyValueState, seen: KeyValueSeen | undefined): KeyValueState | null {
   if (seen === undefined) return state;
   if (seen === null) return state.value === null ? state : null;
@@ -151,7 +144,7 @@ function observe(state: KeyValueState, output: KeyValueOutput): KeyValueState | 
   return output.revision === undefined ? state : withRevision(state, output.revision);
 }
 
-/** Refines the state with the key's exact revision. Returns null if that revision is impossible. */
+/** Refines the state with the exact revision. Returns null if that revision is impossible. */
 function withRevision(state: KeyValueState, revision: number): KeyValueState | null {
   if (state.revision !== null) return state.revision === revision ? state : null;
   if (revision <= state.revisionFloor) return null;
@@ -181,8 +174,7 @@ function conditionHolds(
 }
 
 /**
- * Refines the state by assuming that the write's condition holds. Returns null if the condition
- * cannot hold.
+ * Refines the state by assuming that the write's condition holds. Returns null if it cannot hold.
  */
 function pin(state: KeyValueState, input: KeyValueInput): KeyValueState | null {
   const condition = input.kind === "put" || input.kind === "delete" ? input.condition : undefined;
@@ -205,10 +197,7 @@ function written(
   return { value, revision: value === null ? null : revision, revisionFloor: revision };
 }
 
-/**
- * Returns the incremented value, or null if the value is not an integer or the sum is not a safe
- * integer.
- */
+/** Returns null if the value is not an integer or the sum is not a safe integer. */
 function incremented(state: KeyValueState, by: number): number | null {
   const number = state.value === null ? 0 : Number(state.value);
   const isNumber = state.value === null || DECIMAL_INTEGER.test(state.value);

@@ -20,7 +20,7 @@ import { counted } from "../../../base/counted.ts";
 import { Prng } from "../prng.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
-/** The default limit on search steps for one key. This many steps take about a second. */
+/** This many steps take about a second. */
 const STEPS_MAX_DEFAULT = 2_000_000;
 
 const RETURNS_FIRST = 16;
@@ -79,7 +79,6 @@ export function checkLinearizability<State, Input, Output>(
   return { keyCount: keys.size, operationCount: operations.length, undecidedKeys, steps };
 }
 
-/** Checks the operations on one key for linearizability. */
 class KeyCheck<State, Input, Output> {
   readonly #model: SequentialModel<State, Input, Output>;
   readonly #operations: readonly Operation<Input, Output>[];
@@ -99,8 +98,8 @@ class KeyCheck<State, Input, Output> {
   }
 
   /**
-   * Returns a description of a counterexample, null if the history is linearizable, or "undecided"
-   * if the search reached its step limit.
+   * Returns a counterexample, null if the history is linearizable, or "undecided" at the step
+   * limit.
    */
   findViolation(): string | "undecided" | null {
     let good = 0;
@@ -141,9 +140,8 @@ class KeyCheck<State, Input, Output> {
   }
 
   /**
-   * Describes the shortest prefix that is not linearizable, omitting reads that are not needed to
-   * show the violation. The prefix with `good` returns is linearizable, and the prefix with `bad`
-   * returns is not.
+   * Describes the shortest failing prefix, omitting unnecessary reads. The prefix with `good`
+   * returns is linearizable, and the one with `bad` returns is not.
    */
   #describe(good: number, bad: number): string {
     let low = good;
@@ -286,24 +284,19 @@ export class History<Input, Output> {
   }
 }
 
-/** The result of a search for a valid sequential order of operations. */
 export interface SearchResult<State> {
   /** Null if the search reached its step limit. */
   readonly linearizable: boolean | null;
   readonly steps: number;
   /** The longest valid order that was found, as indexes into `operations`. */
   readonly longest: readonly number[];
-  /** The model's state after the operations in `longest`. */
   readonly longestState: State;
 }
 
 const HEAD = 0;
 const NONE = -1;
 
-/**
- * A doubly linked list of the calls and returns that the search has not ordered yet, in
- * chronological order.
- */
+/** A doubly linked, chronological list of the calls and returns that are not ordered yet. */
 class EventList {
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
@@ -331,7 +324,7 @@ class EventList {
     if (next !== NONE) this.#previous[next] = previous;
   }
 
-  /** Undoes the removal of `event`. Removals must be undone in reverse order. */
+  /** Removals must be undone in reverse order. */
   restore(event: number): void {
     const previous = this.#previous[event] as number;
     const next = this.#next[event] as number;
@@ -345,10 +338,7 @@ const returnOf = (operation: number): number => 2 * operation + 2;
 const operationOf = (event: number): number => (event - 1) >> 1;
 const isReturn = (event: number): boolean => event === NONE || event % 2 === 0;
 
-/**
- * Caches the combinations of operation set and resulting state that the search has visited, so that
- * it does not explore them again.
- */
+/** Caches the visited combinations of operation set and state, so that the search skips them. */
 class TriedSets {
   readonly #codes: Uint32Array;
   readonly #bits: Uint32Array;
@@ -369,8 +359,8 @@ class TriedSets {
   }
 
   /**
-   * Adds an operation to the current set. Returns false and leaves the set unchanged if an
-   * equivalent set with the same state fingerprint was already visited.
+   * Returns false and leaves the set unchanged if an equivalent set with this fingerprint was
+   * already visited.
    */
   add(operation: number, fingerprint: string): boolean {
     this.#toggle(operation);
@@ -385,7 +375,6 @@ class TriedSets {
     return true;
   }
 
-  /** Removes an operation from the current set. */
   takeBack(operation: number): void {
     this.#toggle(operation);
   }
@@ -397,9 +386,8 @@ class TriedSets {
   }
 
   /**
-   * Returns true if the visited set `bits` makes the current set redundant. Both must contain the
-   * same operations with a known outcome, and every other operation in `bits` must also be in the
-   * current set.
+   * The visited set `bits` makes the current set redundant if it is a subset and has the same
+   * operations with a known outcome.
    */
   #isAsGood(bits: Uint32Array): boolean {
     for (let word = 0; word < bits.length; word++) {
@@ -428,18 +416,14 @@ function sortedEvents<Input, Output>(operations: readonly Operation<Input, Outpu
   return events.map(({ event }) => event);
 }
 
-/** An operation that the search has added to the order, with the data needed to backtrack. */
 interface Frame<State> {
   readonly operation: number;
   /** The model's state before the operation. */
   readonly state: State;
-  /** The saved value of `Search.#unknownAt`. Backtracking restores it together with `orderMax`. */
+  /** Backtracking restores `#unknownAt` and `#orderMax` from these fields. */
   readonly unknownAt: number;
   readonly orderMax: number;
-  /**
-   * True if the search need not try other operations at this position, because this operation does
-   * not change the state.
-   */
+  /** True if this operation does not change the state, so no alternative needs to be tried. */
   readonly isForced: boolean;
 }
 
@@ -462,10 +446,7 @@ class Search<State, Input, Output> {
    * outcome are tried first.
    */
   #at = HEAD;
-  /**
-   * The index in `#unknown` of the next operation to try, or -1 while operations with a known
-   * outcome are being tried.
-   */
+  /** The next index in `#unknown` to try, or -1 while operations with a known outcome are tried. */
   #unknownAt = -1;
   /**
    * The `returnOrder` of the earliest remaining return. An operation that was called after that
@@ -524,10 +505,6 @@ class Search<State, Input, Output> {
     return this.#operations[operation] as Operation<Input, Output>;
   }
 
-  /**
-   * Returns the next untried operation that may come at the current position, or null if there is
-   * none.
-   */
   #nextCandidate(): number | null {
     if (this.#unknownAt < 0) {
       const event = this.#list.next(this.#at);
@@ -591,8 +568,8 @@ class Search<State, Input, Output> {
   }
 
   /**
-   * Undoes operations up to and including the last one that has alternatives to try. Returns false
-   * if no operation has alternatives.
+   * Undoes operations up to and including the last one with alternatives. Returns false if there is
+   * none.
    */
   #takeBack(): boolean {
     for (;;) {
@@ -620,13 +597,8 @@ class Search<State, Input, Output> {
   }
 }
 
-/** The maximum number of operations printed in a counterexample. Only the last ones are printed. */
 const LINES_MAX = 24;
 
-/**
- * Formats a violation: its operations, the longest valid order that was found, and the operations
- * that do not fit into that order.
- */
 function describeCounterexample<State, Input, Output>(
   { model, operations }: LinearizabilityOptions<State, Input, Output>,
   result: SearchResult<State>,

@@ -2,9 +2,8 @@
  * Checkers for the safety properties in Figure 3 of the Raft paper, and for the durability of
  * acknowledged writes.
  *
- * The test harness reads a node's state right after each change, and reports the change to the
- * checkers as a plain record. Checkers never call into a node. They therefore cannot affect its
- * behavior, and they can also check a history that is replayed from a file.
+ * Checkers receive each change as a plain record and never call into a node, so they cannot affect
+ * its behavior.
  *
  * @module
  */
@@ -37,7 +36,7 @@ export interface ObservedEntry {
 
 /** The complete log of a node at one point in time. */
 export interface ObservedLog {
-  /** The last index covered by the snapshot that precedes the log, or 0 if there is no snapshot. */
+  /** The last index that the snapshot covers, or 0 if there is no snapshot. */
   readonly lastIncludedIndex: Index;
   /** The term of the entry at `lastIncludedIndex`, or 0 if there is no snapshot. */
   readonly lastIncludedTerm: Term;
@@ -47,7 +46,7 @@ export interface ObservedLog {
 
 /** Reports that a node won an election. */
 export interface LeaderObservation {
-  /** The id of the new leader. */
+  /** The new leader. */
   readonly nodeId: NodeId;
   /** The term in which the node was elected. */
   readonly term: Term;
@@ -57,7 +56,7 @@ export interface LeaderObservation {
 
 /** Reports that a node appended an entry to its log. */
 export interface AppendObservation extends ObservedEntry {
-  /** The id of the node that appended the entry. */
+  /** The node that appended the entry. */
   readonly nodeId: NodeId;
   /** The term of the preceding entry, or 0 if there is none. */
   readonly previousTerm: Term;
@@ -65,7 +64,7 @@ export interface AppendObservation extends ObservedEntry {
 
 /** Reports that a node learned that an entry is committed. */
 export interface CommitObservation extends ObservedEntry {
-  /** The id of the node that learned of the commit. */
+  /** The node that learned of the commit. */
   readonly nodeId: NodeId;
   /** The node's current term when it learned of the commit. */
   readonly commitTerm: Term;
@@ -73,22 +72,19 @@ export interface CommitObservation extends ObservedEntry {
 
 /** Reports that a node applied an entry to its state machine. */
 export interface ApplyObservation extends ObservedEntry {
-  /** The id of the node that applied the entry. */
+  /** The node that applied the entry. */
   readonly nodeId: NodeId;
 }
 
-/**
- * Reports that a node started or installed a snapshot, which sets its state machine to the state at
- * `lastApplied`.
- */
+/** Reports that a node started or installed a snapshot. */
 export interface RestoreObservation {
-  /** The id of the node whose state was restored. */
+  /** The node whose state was restored. */
   readonly nodeId: NodeId;
   /** The index of the last entry included in the restored state. */
   readonly lastApplied: Index;
 }
 
-/** Reports that a client received an acknowledgement that its command was applied. */
+/** Reports that a command was acknowledged to a client. */
 export interface AcknowledgeObservation {
   /** The log index of the command. */
   readonly index: Index;
@@ -98,10 +94,7 @@ export interface AcknowledgeObservation {
   readonly label: string;
 }
 
-/**
- * Receives the events that a test harness observes. Each method throws if the event violates a
- * property.
- */
+/** Receives the events of a test. Each method throws if the event violates a property. */
 export interface Observations {
   /** Call this when a node wins an election. */
   onLeader(observation: LeaderObservation): void;
@@ -113,7 +106,7 @@ export interface Observations {
   onApplied(observation: ApplyObservation): void;
   /** Call this when a node starts or installs a snapshot. */
   onRestored(observation: RestoreObservation): void;
-  /** Call this when a client receives an acknowledgement that its command was applied. */
+  /** Call this when a command is acknowledged to a client. */
   onAcknowledged(observation: AcknowledgeObservation): void;
 }
 
@@ -151,17 +144,11 @@ const LOG_MATCHING = "Log Matching";
  * Checks Log Matching (Figure 3 of the Raft paper): "if two logs contain an entry with the same
  * index and term, then the logs are identical in all entries up through the given index."
  *
- * The check runs on every append. All entries with the same index and term must have the same
- * payload, and their preceding entries must have the same term. By induction, all earlier entries
- * are then equal too.
- *
- * `checkLogs` also compares complete logs, which detects changes that were not reported.
+ * Each append compares the payload and the term of the preceding entry. By induction, all earlier
+ * entries are then equal too. `checkLogs` also detects changes that were not reported.
  */
 export class LogMatching {
-  /**
-   * The first observation of each entry, by index. An index has one observation per term, and
-   * usually only one in total.
-   */
+  /** The first observation of each index and term. */
   readonly #entries = new Map<Index, AppendObservation[]>();
 
   /**
@@ -195,10 +182,6 @@ export class LogMatching {
     }
   }
 
-  /**
-   * Returns the first observation with the same index and term. If there is none, stores and
-   * returns `observation`.
-   */
   #firstOf(observation: AppendObservation): AppendObservation {
     const terms = this.#entries.get(observation.index) ?? [];
     for (const known of terms) if (known.term === observation.term) return known;
@@ -223,8 +206,7 @@ function checkPair(
 ): void {
   const first = Math.max(log.lastIncludedIndex, other.lastIncludedIndex) + 1;
   let matched = false;
-  // Scan backwards. After the first index at which the terms match, all earlier entries must be
-  // equal.
+  // Once the terms match at an index, all earlier entries must be equal.
   for (let index = Math.min(lastIndexOf(log), lastIndexOf(other)); index >= first; index--) {
     const one = entryAt(log, index);
     const two = entryAt(other, index);
@@ -258,7 +240,6 @@ function describe(entry: ObservedEntry): string {
   return `entry ${entry.index} of term ${entry.term} (${entry.payloadHash})`;
 }
 
-/** The start of a sequence of entries with the same term. */
 interface TermRun {
   readonly term: Term;
   readonly firstIndex: Index;
@@ -273,10 +254,7 @@ interface ElectedLog {
   readonly runs: readonly TermRun[];
 }
 
-/**
- * The term of a committed entry. `commitTerm` is the lowest term in which any node knew that the
- * entry was committed.
- */
+/** `commitTerm` is the lowest term in which any node knew that the entry was committed. */
 interface Committed {
   readonly term: Term;
   commitTerm: Term;
@@ -286,9 +264,8 @@ interface Committed {
  * Checks Leader Completeness (Figure 3 of the Raft paper): "if a log entry is committed in a given
  * term, then that entry will be present in the logs of the leaders for all higher-numbered terms."
  *
- * A commit may be reported only after the next leader was elected. The check therefore runs in both
- * directions: each new leader is checked against the known commits, and each new commit is checked
- * against the leaders elected earlier.
+ * A commit may be reported after the next leader was elected, so each new commit is also checked
+ * against the known leaders.
  */
 export class LeaderCompleteness {
   readonly #committed = new Map<Index, Committed>();
@@ -349,8 +326,7 @@ function lastIndexOf(log: ObservedLog): Index {
 }
 
 function check(leader: ElectedLog, index: Index, entry: Committed): void {
-  // Skip entries covered by the leader's snapshot. A snapshot contains only committed entries, and
-  // State Machine Safety covers its content.
+  // A snapshot contains only committed entries, and State Machine Safety checks its content.
   if (entry.commitTerm >= leader.term || index <= leader.lastIncludedIndex) return;
   let held: Term | null = null;
   if (index <= leader.lastIndex) {
@@ -378,10 +354,7 @@ export class StateMachineSafety {
   readonly #applied = new Map<Index, ApplyObservation>();
   readonly #lastApplied = new Map<NodeId, Index>();
 
-  /**
-   * Returns the first observation of an entry applied at `index`, or null if no node has applied
-   * that index.
-   */
+  /** Returns the first observation of an entry applied at `index`, or null. */
   appliedAt(index: Index): ApplyObservation | null {
     return this.#applied.get(index) ?? null;
   }
@@ -428,10 +401,8 @@ export class StateMachineSafety {
 const DURABILITY = "Acknowledged-write durability";
 
 /**
- * Checks that an acknowledged write is never lost. Regardless of crashes, every node must apply the
- * command at the index that the client received in the acknowledgement.
- *
- * `LeaderCompleteness` checks separately that the log of every later leader contains the entry.
+ * Checks that an acknowledged write is never lost: every node must apply the command at the
+ * acknowledged index.
  */
 export class AcknowledgedDurability {
   readonly #acknowledged = new Map<Index, AcknowledgeObservation>();

@@ -1,7 +1,6 @@
 /**
- * Checkers for the protocol rules that the safety properties in Figure 3 of the Raft paper depend
- * on. The rules are checked directly, because a cluster that breaks one can appear correct for a
- * long time, until a particular node crashes.
+ * Checkers for the protocol rules on which Raft's safety properties depend. The rules are checked
+ * directly, because a cluster that breaks one can appear correct until a particular node crashes.
  *
  * @module
  */
@@ -18,32 +17,24 @@ import type {
 } from "../../../base/types.ts";
 import { type ObservedEntry, type ObservedLog, PropertyViolation } from "./raft_properties.ts";
 
-/** The index and term of the last entry of a log. */
 export interface LogEnd {
   readonly index: Index;
   readonly term: Term;
 }
 
 /**
- * Checks that a node votes only for a candidate whose log is at least as up-to-date as its own.
- *
- * §5.4.1 of the Raft paper: "the voter denies its vote if its own log is more up-to-date than that
- * of the candidate. Raft determines which of two logs is more up-to-date by comparing the index and
- * term of the last entries in the logs."
- *
- * A wrong vote has visible effects only if it decides an election and the winner lacks a committed
- * entry.
+ * Checks that "the voter denies its vote if its own log is more up-to-date than that of the
+ * candidate" (Raft paper, §5.4.1).
  */
 export class VoteRule {
-  /** The last log entry of each candidate, keyed by term and candidate id. */
+  /** Keyed by term and candidate id. */
   readonly #candidates = new Map<string, LogEnd>();
 
-  /** Records the log of a node that starts an election. */
   onCandidate(nodeId: NodeId, term: Term, log: ObservedLog): void {
     this.#candidates.set(`${term}/${nodeId}`, endOf(log));
   }
 
-  /** Checks a granted vote. `log` is the voter's log at the time of its decision. */
+  /** `log` is the voter's log at the time of its decision. */
   onVote(voterId: NodeId, candidateId: NodeId, term: Term, log: ObservedLog): void {
     const candidate = this.#candidates.get(`${term}/${candidateId}`);
     if (candidate === undefined) return;
@@ -67,19 +58,14 @@ function endOf({ lastIncludedIndex, lastIncludedTerm, entries }: ObservedLog): L
 const PERSISTENCE = "Persistence";
 
 /**
- * Checks that a node still has its term, its vote and its acknowledged entries after a restart, if
- * it has sent messages that depend on them.
- *
- * Figure 2 of the Raft paper requires that the "Persistent state on all servers" is "Updated on
- * stable storage before responding to RPCs".
+ * Checks that a restarted node still has the term, vote and entries on which its sent messages
+ * depend. They must be "Updated on stable storage before responding to RPCs" (Raft paper, Figure
+ * 2).
  */
 export class Persistence {
   readonly #nodeId: NodeId;
   #term: Term = 0;
-  /**
-   * The candidate that the node voted for in `#term`, or 0 if the node has sent no vote in that
-   * term.
-   */
+  /** The vote sent in `#term`, or 0. */
   #votedFor: NodeId = 0;
   /** The last entry that the node acknowledged and has not truncated since. */
   #acknowledged: { readonly index: Index; readonly term: Term } = { index: 0, term: 0 };
@@ -88,10 +74,7 @@ export class Persistence {
     this.#nodeId = nodeId;
   }
 
-  /**
-   * Records the term, vote or acknowledgement in an outgoing message. `log` is the sender's current
-   * log.
-   */
+  /** `log` is the sender's current log. */
   onSaid(message: Message, log: ObservedLog, to: NodeId): void {
     const isQuestion = (message.type === "requestVoteRequest" ||
       message.type === "requestVoteResponse") && message.preVote;
@@ -111,12 +94,10 @@ export class Persistence {
     }
   }
 
-  /** Forgets the acknowledged entry, because a snapshot from the leader replaced the log. */
   onInstalled(): void {
     this.#acknowledged = { index: 0, term: 0 };
   }
 
-  /** Forgets the acknowledged entry if a leader made the node truncate it. */
   onTruncated(lastIndexKept: Index): void {
     if (this.#acknowledged.index > lastIndexKept) this.#acknowledged = { index: 0, term: 0 };
   }
@@ -165,19 +146,12 @@ export class Persistence {
   }
 }
 
-/**
- * The number of heartbeat rounds to remember. It exceeds the number of rounds that can be in
- * flight, so older rounds are not needed.
- */
+/** Exceeds the number of heartbeat rounds that can be in flight. */
 const ROUNDS_MAX = 4_096;
 
-/** An outgoing message, with its sender and send time. */
 export interface SaidMessage {
   readonly nodeId: NodeId;
-  /**
-   * The instance id of the sender's data directory. A lease promise does not bind a later directory
-   * with the same node id.
-   */
+  /** A lease promise does not bind a later data directory with the same node id. */
   readonly instanceId: InstanceId;
   readonly message: Message;
   readonly to: NodeId;
@@ -193,18 +167,15 @@ export interface SaidMessage {
  */
 export class PromiseRule {
   /**
-   * The time at which a leader first sent each heartbeat round, keyed by term and sequence number.
-   * The lease is measured from that time.
+   * The time at which each heartbeat round was first sent, keyed by term and sequence number. The
+   * lease starts at that time.
    */
   readonly #rounds = new Map<string, number>();
   readonly #promisedUntilMs = new Map<InstanceId, number>();
-  /** The elections that were started by a leadership transfer, keyed by term and candidate id. */
+  /** Elections started by a leadership transfer, keyed by term and candidate id. */
   readonly #transfers = new Set<string>();
 
-  /**
-   * Records the heartbeat round or promise in an outgoing message. Throws if the message is a vote
-   * that breaks a promise.
-   */
+  /** Throws if the message is a vote that breaks a promise. */
   onSaid(said: SaidMessage): void {
     const { message, nodeId, to, nowMs } = said;
     switch (message.type) {
@@ -257,7 +228,6 @@ export class PromiseRule {
 /** A live view of a leader's log. */
 export interface LeaderLog {
   readonly lastIndex: Index;
-  /** Returns the term of the entry at `index`, or null if unknown. */
   termAt(index: Index): Term | null;
 }
 
@@ -265,7 +235,6 @@ export interface LeaderLog {
 export interface Acknowledgement {
   readonly nodeId: NodeId;
   readonly leaderId: NodeId;
-  /** The term of the leader. */
   readonly term: Term;
   readonly index: Index;
   /** The term of the follower's entry at `index`, or null if unknown. */
@@ -273,25 +242,18 @@ export interface Acknowledgement {
 }
 
 /**
- * Checks that an entry that a follower acknowledges exists in the leader's log with the same term.
- *
- * The Raft paper (§5.3) defines matchIndex as the "index of highest log entry known to be
- * replicated". A follower must therefore not acknowledge extra entries that the leader does not
- * have, or entries that differ from the leader's.
+ * Checks that an entry that a follower acknowledges exists in the leader's log with the same term
+ * (`matchIndex` in §5.3 of the Raft paper).
  */
 export class AcknowledgementRule {
   readonly #leaders = new Map<NodeId, { readonly term: Term; readonly log: LeaderLog }>();
 
-  /**
-   * Records that a node is the leader of `term`, with a live view of its log. A `term` of 0 means
-   * that the node is not a leader.
-   */
+  /** `term` is 0 if the node is not a leader. */
   onRole(nodeId: NodeId, term: Term, log: LeaderLog): void {
     if (term === 0) this.#leaders.delete(nodeId);
     else this.#leaders.set(nodeId, { term, log });
   }
 
-  /** Checks a follower's acknowledgement against the leader's log. */
   onAcknowledged({ nodeId, leaderId, term, index, entryTerm }: Acknowledgement): void {
     const leader = this.#leaders.get(leaderId);
     if (leader?.term !== term) return;
@@ -311,31 +273,24 @@ type Ends = Map<Term, Index>;
 
 /**
  * Tracks which entries in one data directory would survive a power loss. An entry is durable if it
- * was in the log at the start of an fsync that has completed, if it was loaded at startup, or if a
- * snapshot covers it.
+ * was in the log at the start of a completed fsync, was loaded at startup, or is covered by a
+ * snapshot.
  *
- * The tracking uses only log operations, so that the claims of the Raft core can be checked against
- * it. Storing the last index of each term is enough, because the entries of a term are consecutive.
+ * The tracking uses only log operations, so it is independent of what the Raft core claims.
  */
 export class DurableCopy {
-  /**
-   * For a witness, the entry after which its log starts. The witness has no data up to and
-   * including that entry. Null for other nodes.
-   */
+  /** The entry after which a witness's log starts. Null for other nodes. */
   base: LogEnd | null = null;
-  /**
-   * True if injected disk corruption may have removed durable entries without the node noticing.
-   */
+  /** True if injected corruption may have silently removed durable entries. */
   mayHaveLost = false;
   #ends: Ends = new Map();
   /** The entries covered by each fsync in progress, oldest first. */
   #pending: Ends[] = [];
-  /** The last index that a snapshot covers. */
   #coveredIndex: Index = 0;
   /** The last index recorded in `#ends` or `#pending`. */
   #notedIndex: Index = 0;
 
-  /** Resets the state to the entries and the snapshot index that the node loaded at startup. */
+  /** Resets the state to what the node loaded at startup. */
   found(baseIndex: Index, coveredIndex: Index, entries: readonly ObservedEntry[]): void {
     this.#pending = [];
     this.#notedIndex = baseIndex;
@@ -344,19 +299,17 @@ export class DurableCopy {
     this.#note(this.#ends, entries);
   }
 
-  /** Records the start of an fsync. `entries` is the current log after `baseIndex`. */
+  /** `entries` is the current log after `baseIndex`. */
   syncBegins(baseIndex: Index, entries: readonly ObservedEntry[]): void {
     const ends: Ends = new Map();
     this.#note(ends, entries.slice(Math.max(0, this.#notedIndex - baseIndex)));
     this.#pending.push(ends);
   }
 
-  /** Marks the entries of the oldest pending fsync as durable. */
   syncCompletes(): void {
     for (const [term, index] of this.#pending.shift() ?? []) this.#ends.set(term, index);
   }
 
-  /** Discards the durable and pending entries after `lastIndexKept`. */
   truncated(lastIndexKept: Index): void {
     this.#notedIndex = Math.min(this.#notedIndex, lastIndexKept);
     for (const ends of [this.#ends, ...this.#pending]) {
@@ -364,7 +317,6 @@ export class DurableCopy {
     }
   }
 
-  /** Records that a snapshot replaced the log. */
   installed(lastIncludedIndex: Index): void {
     this.#coveredIndex = lastIncludedIndex;
     this.#notedIndex = lastIncludedIndex;
@@ -390,14 +342,8 @@ export class DurableCopy {
 }
 
 /**
- * Checks that a leader advances its commit index only to entries of its own term. The commit index
- * that it knew at its election is exempt.
- *
- * §5.4.2 of the Raft paper: "Raft never commits log entries from previous terms by counting
- * replicas. Only log entries from the leader's current term are committed by counting replicas".
- *
- * The rule is checked directly, because a violation loses data only in rare sequences of events
- * (Figure 8).
+ * Checks that a leader advances its commit index only to entries of its own term: "Raft never
+ * commits log entries from previous terms by counting replicas" (Raft paper, §5.4.2 and Figure 8).
  */
 export class CommitRule {
   readonly #nodeId: NodeId;
@@ -408,7 +354,7 @@ export class CommitRule {
     this.#nodeId = nodeId;
   }
 
-  /** Checks the commit index in an outgoing message. `log` is the sender's current log. */
+  /** `log` is the sender's current log. */
   onSaid(message: Message, log: ObservedLog): void {
     if (message.type !== "appendEntriesRequest") return;
     const { term, leaderCommit } = message;
@@ -430,14 +376,11 @@ export class CommitRule {
 }
 
 /**
- * Throws if two consecutive configurations in a log could have disjoint quorums.
+ * Throws if two consecutive configurations could have disjoint quorums, which would allow two
+ * leaders in one term (Raft paper, §6).
  *
- * §6 of the Raft paper says that a membership change is safe if "there is no point during the
- * transition where it is possible for two leaders to be elected for the same term". Every quorum of
- * a configuration must therefore share a voter with every quorum of the previous configuration.
- *
- * Voters are compared by node id and instance id. A new data directory with the same node id is a
- * different voter, because it has none of the old directory's votes or entries.
+ * A new data directory with the same node id is a different voter, because it has none of the old
+ * directory's votes or entries.
  */
 export function checkChange(before: ConfigurationAt, after: ConfigurationAt): void {
   const nobody = after.configuration.voters.find(({ instanceId }) => instanceId === "");
@@ -471,9 +414,7 @@ function majority(count: number): number {
   return Math.floor(count / 2) + 1;
 }
 
-/**
- * Returns the voter sets that each need a majority: two for a joint configuration, otherwise one.
- */
+/** Returns the voter sets that each need a majority. */
 function halves({ voters, votersOld }: Configuration): ReadonlySet<string>[] {
   return [voters, votersOld].filter(({ length }) => length > 0).map(directoriesOf);
 }
@@ -487,23 +428,19 @@ function describe({ configuration: { voters, votersOld } }: ConfigurationAt): st
   return lists.map((list) => list.map(({ id }) => id).join(", ")).join(" and ");
 }
 
-/** A configuration and its log index. */
 export interface ConfigurationAt {
   readonly index: Index;
   readonly configuration: Configuration;
 }
 
-/** The configurations in a leader's log. */
 export interface LeaderConfigurations {
-  /** All configurations in the log, in index order. The last one is in effect. */
+  /** In index order. The last one is in effect. */
   readonly all: readonly ConfigurationAt[];
   /** The configuration that was in effect before the current simulator event. */
   readonly before: ConfigurationAt | null;
 }
 
-/**
- * Reports that a leader has committed all entries up to `index`, which is an entry of its own term.
- */
+/** A leader's commit of `index`, which is an entry of its own term. */
 export interface LeaderCommit {
   readonly nodeId: NodeId;
   readonly index: Index;
@@ -514,25 +451,15 @@ export interface LeaderCommit {
 const QUORUM_RULE = "Quorum rule";
 
 /**
- * Checks that every election and every commit in a cluster has a quorum:
+ * Checks that every leader has votes from a quorum (Raft paper, §5.2), and that every committed
+ * entry is durable on a quorum (§5.3). A joint configuration needs both majorities (§6).
  *
- * - A leader must have votes from a quorum of the configuration in its log (§5.2).
- * - An entry that a leader commits must be durable on a quorum (§5.3).
- * - In a joint configuration, a quorum is a majority of the old voters and a majority of the new
- *   voters (§6).
- *
- * The rules are checked directly, because a violation has visible effects only if particular nodes
- * crash afterwards.
- *
- * Votes and entries are attributed to data directories, by the instance ids in the configuration.
- * The checker counts majorities independently of the code under test.
+ * Votes and entries are attributed to data directories. The checker counts majorities independently
+ * of the code under test.
  */
 export class QuorumRule {
   readonly #copies = new Map<InstanceId, DurableCopy>();
-  /**
-   * The current instance of each node id. Used for members that have no instance id in their
-   * configuration.
-   */
+  /** Used for members that have no instance id in their configuration. */
   readonly #instances = new Map<NodeId, InstanceId>();
   /** The instances that granted a vote, keyed by term and candidate id. */
   readonly #votes = new Map<string, Set<InstanceId>>();
@@ -540,15 +467,11 @@ export class QuorumRule {
   /** The last committed entry, and the latest configuration at or before it. */
   #committed: (LogEnd & { readonly configuration: Configuration }) | null = null;
 
-  /** The highest index that any leader has committed. */
   get committedIndex(): Index {
     return this.#committedIndex;
   }
 
-  /**
-   * Returns the `DurableCopy` of a data directory, and records that `nodeId` now runs on that
-   * directory.
-   */
+  /** Also records that `nodeId` now runs on that directory. */
   copyOf(nodeId: NodeId, instanceId: InstanceId): DurableCopy {
     this.#instances.set(nodeId, instanceId);
     let copy = this.#copies.get(instanceId);
@@ -556,13 +479,11 @@ export class QuorumRule {
     return copy;
   }
 
-  /** Records a vote for a candidate. */
   onVote(voter: InstanceId, vote: { readonly term: Term; readonly candidateId: NodeId }): void {
     const name = `${vote.term}/${vote.candidateId}`;
     this.#votes.set(name, (this.#votes.get(name) ?? new Set<InstanceId>()).add(voter));
   }
 
-  /** Throws unless the new leader has votes from a quorum of the given configuration. */
   onLeader(nodeId: NodeId, term: Term, { configuration }: ConfigurationAt): void {
     const voters = this.#votes.get(`${term}/${nodeId}`) ?? new Set();
     const lacking = lackingHalf(configuration, (member) => voters.has(this.#instanceOf(member)));
@@ -573,12 +494,11 @@ export class QuorumRule {
     );
   }
 
-  /** Throws unless the entry that a leader commits is durable on a quorum. */
   onCommit(commit: LeaderCommit): void {
     const { index, configurations: { all, before } } = commit;
     if (index <= this.#committedIndex || before === null) return;
-    // Check each newly committed configuration entry. It must be durable on a quorum of the
-    // configuration that was in effect before this event.
+    // A newly committed configuration entry must be durable on a quorum of the configuration that
+    // was in effect before this event.
     for (const { index: at } of all) {
       if (at > this.#committedIndex && at <= index) this.#check({ ...commit, index: at }, [before]);
     }
@@ -618,7 +538,6 @@ export class QuorumRule {
     }
   }
 
-  /** Throws if a follower's commit index is higher than any index that a leader has committed. */
   onFollowerCommit(nodeId: NodeId, index: Index): void {
     if (index <= this.#committedIndex) return;
     throw new PropertyViolation(
@@ -649,8 +568,8 @@ export class QuorumRule {
 }
 
 /**
- * Returns the ids of a voter set in which no majority passes `test`, formatted for a message.
- * Returns null if every voter set has such a majority.
+ * Returns the ids of a voter set in which no majority passes `test`, or null if there is no such
+ * set.
  */
 function lackingHalf(
   { voters, votersOld }: Configuration,

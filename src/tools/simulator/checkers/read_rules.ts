@@ -19,11 +19,9 @@ export interface ReadObservation {
 }
 
 /**
- * Throws if a linearizable read returned a state that is too old. The state must include every
- * entry that any leader had committed when the read started (Raft dissertation §6.4).
- *
- * This is stricter than the linearizability check. It covers all keys at once, and it detects an
- * old state even if the only missing entry is the no-op of a new leader.
+ * Throws unless a linearizable read includes every entry that any leader had committed when the
+ * read started (Raft dissertation §6.4). Unlike the linearizability check, this detects even a
+ * missing no-op entry.
  */
 export function checkRead({ committedIndex, index, servedBy, label }: ReadObservation): void {
   if (index >= committedIndex) return;
@@ -34,14 +32,10 @@ export function checkRead({ committedIndex, index, servedBy, label }: ReadObserv
   );
 }
 
-/** Reports that a stale read completed. */
 export interface StaleReadObservation {
-  /** The time at which the client sent the read. The node measured the age after this time. */
+  /** The time at which the client sent the read. The node measured the age later. */
   readonly askedAtMs: number;
-  /**
-   * The age of the state, as reported by the node. The node's clock advances by at least `rate`
-   * milliseconds per simulated millisecond.
-   */
+  /** The age that the node reported. Its clock advances by at least `rate` ms per simulated ms. */
   readonly ageMs: number;
   readonly rate: number;
   /** The last applied index of the state that the read returned. */
@@ -49,17 +43,15 @@ export interface StaleReadObservation {
   readonly servedBy: NodeId;
 }
 
-/** The tolerance for clock rounding errors, in milliseconds. */
+/** The tolerance for clock rounding errors. */
 const ROUNDING_MS = 0.001;
 
 /**
- * Checks the age that a stale read reports. If the age is N ms, the returned state must include
- * every entry that any leader committed more than N ms earlier. This applies to all keys, and also
- * to entries that were never acknowledged to a client.
+ * Checks that a stale read with a reported age of N ms includes every entry that any leader
+ * committed more than N ms earlier.
  */
 export class StaleAge {
   readonly #commits: { readonly atMs: number; readonly index: Index }[] = [];
-  /** The number of stale reads checked. */
   checkedCount = 0;
 
   /** Records the time at which a leader first committed `index`. */
@@ -83,7 +75,6 @@ export class StaleAge {
   }
 }
 
-/** The revision and value of a key, as shown in a response. */
 export interface SeenRevision {
   readonly key: string;
   /** 0 if the key was absent. Such responses are not checked. */
@@ -92,16 +83,12 @@ export interface SeenRevision {
 }
 
 /**
- * Checks that all responses show the same value for the same revision of a key. This check also
- * applies to stale reads, which may return a state from any time.
+ * Checks that all responses, including stale reads, show the same value for the same revision of a
+ * key.
  */
 export class RevisionAgreement {
   readonly #seen = new Map<string, string | null>();
 
-  /**
-   * Records a key from a response. Throws if an earlier response showed a different value for the
-   * same revision.
-   */
   onSeen({ key, revision, value }: SeenRevision): void {
     if (revision === 0) return;
     const name = `${key}@${revision}`;

@@ -13,23 +13,19 @@ import { type ApplyObservation, PropertyViolation } from "./raft_properties.ts";
 export interface RejectedRetry {
   /** The hash of the log entry that any attempt of the command produces. */
   readonly payloadHash: string;
-  /** The name of the command, for violation messages. */
   readonly label: string;
 }
 
-/** Detects a command that is applied before or after its retry was reported as not applied. */
 export class RetryRule {
   readonly #applied = new Set<string>();
   /** The labels of rejected retries, by payload hash. */
   readonly #rejected = new Map<string, string>();
 
-  /** Records that a node has applied an entry. */
   onApplied({ payloadHash }: Pick<ApplyObservation, "payloadHash">): void {
     this.#applied.add(payloadHash);
     this.#check(payloadHash);
   }
 
-  /** Records that a client received `applied: "no"` for a retry. */
   onRejected({ payloadHash, label }: RejectedRetry): void {
     this.#rejected.set(payloadHash, label);
     this.#check(payloadHash);

@@ -24,16 +24,11 @@ import { AcknowledgementRule, PromiseRule, QuorumRule, VoteRule } from "./raft_r
 import { checkRead, type ReadObservation, StaleAge } from "./read_rules.ts";
 import { RetryRule } from "./retry_rule.ts";
 
-/**
- * Runs all Raft safety checkers together, by forwarding each observation to the checkers that need
- * it.
- */
+/** Forwards each observation to the Raft safety checkers that need it. */
 export class SafetyCheckers implements Observations {
   /** Checks that each term has at most one leader. */
   readonly electionSafety: ElectionSafety = new ElectionSafety();
-  /**
-   * Checks that two logs with an entry of the same index and term are identical up to that entry.
-   */
+  /** Checks that logs that share an entry are identical up to that entry. */
   readonly logMatching: LogMatching = new LogMatching();
   /** Checks that a committed entry is in the log of every later leader. */
   readonly leaderCompleteness: LeaderCompleteness = new LeaderCompleteness();
@@ -60,20 +55,19 @@ export class SafetyCheckers implements Observations {
    */
   readonly acknowledgementRule: AcknowledgementRule = new AcknowledgementRule();
   /**
-   * Checks that no node votes during a leader lease that it has promised to respect.
+   * Checks that no node votes during a lease that it promised to respect.
    *
    * @ignore
    */
   readonly promiseRule: PromiseRule = new PromiseRule();
   /**
-   * Checks that the state returned by a stale read is no older than its reported age.
+   * Checks that a stale read is no older than its reported age.
    *
    * @ignore
    */
   readonly staleAge: StaleAge = new StaleAge();
   /**
-   * Checks that the log time of a witness's base snapshot is no earlier than that of the entry at
-   * which it ends.
+   * Checks the log time of a witness's base.
    *
    * @ignore
    */
@@ -114,7 +108,7 @@ export class SafetyCheckers implements Observations {
     this.acknowledgedDurability.onRestored(observation);
   }
 
-  /** Call this when a client receives an acknowledgement that its command was applied. */
+  /** Call this when a command is acknowledged to a client. */
   onAcknowledged(observation: AcknowledgeObservation): void {
     this.acknowledgedDurability.onAcknowledged(observation);
   }

@@ -11,9 +11,7 @@ import { describeBytes } from "../describe_bytes.ts";
 import { holds, type KeyValueChronicle } from "./key_value_chronicle.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
-/** The keys and options of the watch to check. */
 export interface WatchedRange {
-  /** The name of the watch, for violation messages. */
   readonly name: string;
   readonly keys: KvKeys;
   /** The first revision whose changes the watch must deliver. */
@@ -30,10 +28,7 @@ export interface WatchedRange {
 export class WatchRule {
   readonly #chronicle: KeyValueChronicle;
   readonly #range: WatchedRange;
-  /**
-   * The existing keys that the watch must deliver first. `#initialTold` counts those already
-   * delivered.
-   */
+  /** The existing keys that the watch must deliver first. */
   readonly #initial: readonly KvEntry[];
   #initialTold = 0;
   /** The index in `KeyValueChronicle.changes` of the next change to consider. */
@@ -79,10 +74,7 @@ export class WatchRule {
   }
 }
 
-/**
- * Compares two changes, or other messages of the key-value store, for deep equality. An undefined
- * field equals a missing field.
- */
+/** Deep equality in which an undefined field equals a missing field. */
 export function isSameMessage(one: unknown, other: unknown): boolean {
   if (typeof one !== "object" || typeof other !== "object" || one === null || other === null) {
     return one === other;
@@ -93,10 +85,7 @@ export function isSameMessage(one: unknown, other: unknown): boolean {
     Object.keys(others).every((name) => name in ones || others[name] === undefined);
 }
 
-/**
- * Formats a message of the key-value store as JSON for violation messages. Fields are sorted, so
- * that equal messages have the same text.
- */
+/** Formats a message as JSON with sorted fields, so that equal messages have the same text. */
 export function textOf(message: object): string {
   return JSON.stringify(message, (_, value) => {
     if (value instanceof Uint8Array) return toByteString(value);
@@ -105,7 +94,6 @@ export function textOf(message: object): string {
   });
 }
 
-/** Formats a change as one line, for violation messages. */
 export function describeChange({ op, key, value, revision, version }: KvChange): string {
   const what = op === "put" ? ` to ${describeBytes(value)}, version ${version}` : "";
   return `${revision}: ${op} ${describeBytes(key)}${what}`;

@@ -1,8 +1,6 @@
 /**
- * A minimal gRPC client for the etcd API, with one call per HTTP/2 connection.
- *
- * It can simulate a busy application that stops reading. The node may then send only as much data
- * as the flow control window still allows.
+ * A minimal gRPC client for the etcd API, with one call per HTTP/2 connection. It can simulate a
+ * busy application that stops reading.
  *
  * @module
  */
@@ -27,7 +25,6 @@ import type { MessageType, Sendable } from "../../../core/wire/protobuf/message_
 const STREAM = 1;
 const NO_BYTES = new Uint8Array(0);
 
-/** The gRPC method to call, and the callbacks for its responses. */
 export interface EtcdCallOptions<Request, Response> {
   /** The service and method, such as `etcdserverpb.Watch/Watch`. */
   readonly path: string;
@@ -36,10 +33,7 @@ export interface EtcdCallOptions<Request, Response> {
   /** The initial flow control window of the stream, in bytes. Default: the HTTP/2 default. */
   readonly windowBytes?: number;
   readonly answered: (response: Response) => void;
-  /**
-   * Called once when the call ends, with the gRPC status code, or with null if the stream or
-   * connection was aborted. No callback is called afterwards.
-   */
+  /** The last callback. `status` is the gRPC status code, or null if the call was aborted. */
   readonly ended: (status: number | null) => void;
 }
 
@@ -53,9 +47,7 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
   #isReading = true;
   #isOver = false;
 
-  /**
-   * Starts the call on `stream`, which must be a new connection that is not used for anything else.
-   */
+  /** `stream` must be a new connection that is used only for this call. */
   constructor(stream: ByteStream, options: EtcdCallOptions<Request, Response>) {
     this.#stream = stream;
     this.#options = options;
@@ -87,22 +79,17 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
     this.#send(FrameType.data, STREAM, bytes, isLast ? Flag.endStream : 0);
   }
 
-  /**
-   * Pauses or resumes reading. While reading is paused, the client sends no flow control window
-   * updates.
-   */
+  /** While this is false, the client sends no flow control window updates. */
   set isReading(isReading: boolean) {
     this.#isReading = isReading;
     if (isReading) this.#allowMore();
   }
 
-  /** Aborts the connection and calls `ended`. */
   cut(): void {
     this.#stream.destroy();
     this.#end(null);
   }
 
-  /** Parses the HTTP/2 frames received from the node. */
   data(chunk: Uint8Array): void {
     this.#frames.push(chunk);
     for (let frame = this.#frames.next(); frame !== null; frame = this.#frames.next()) {

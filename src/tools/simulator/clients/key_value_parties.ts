@@ -31,7 +31,6 @@ const CHANGES_SHOWN = 30;
 /** Matches the violations that only the additional clients of this workload can detect. */
 const OF_PARTIES = /^(?:Watch|Transaction|Older revisions|Lock|Fencing):/;
 
-/** Returns the state machine and the clients for a simulation with this workload. */
 export function keyValueParties(
   plan: PartyPlan & Pick<PartyOptions, "clocksAgree">,
 ): SimulationSubject {
@@ -44,10 +43,7 @@ export function keyValueParties(
 
 /** A key-value store that forwards every entry it applies to the reference model. */
 class ToldStore extends KeyValueStore {
-  /**
-   * Do one step at a time, so that every command that accesses two or more keys is applied in
-   * several parts.
-   */
+  /** Forces every command that accesses two or more keys to be applied in several parts. */
   override stepsAtOnce = 1;
   override dropsState = true;
   readonly #chronicle: KeyValueChronicle;
@@ -96,10 +92,7 @@ class ToldStore extends KeyValueStore {
     this.#isWithin = false;
   }
 
-  /**
-   * Records a violation if the state is read while an entry is partly applied. Such a read could
-   * return a state that never existed at any log index.
-   */
+  /** A read while an entry is partly applied could return a state that never existed. */
   #asked(what: string): void {
     if (!this.#isWithin) return;
     this.#chronicle.seenHalf ??= `${what} was requested while entry ${this.#toldTo} was applied`;
@@ -116,14 +109,10 @@ class ToldStore extends KeyValueStore {
   }
 }
 
-/** Combines the basic clients, watchers, transaction clients and lock holders into one workload. */
 class Parties implements Workload {
   readonly #chronicle: KeyValueChronicle;
   readonly #watchers: readonly (SimulatedWatcher | SimulatedEtcdWatcher)[];
-  /**
-   * The basic key-value clients. Like `#others`, they stop at the end of a run, while the watchers
-   * keep running.
-   */
+  /** These clients and `#others` stop at the end of a run, while the watchers keep running. */
   readonly #clients: SimulatedClients;
   readonly #others: readonly (SimulatedTransactions | SimulatedHolder)[];
 

@@ -1,10 +1,6 @@
 /**
- * The basic key-value clients of a simulated cluster. Each client runs on its own simulated host,
- * and records its requests and responses in a shared history.
- *
- * A client sees only the outcome of a command: applied, not applied or unknown. After an unknown
- * outcome, it may retry with the same command id. The history records the outcome of the last
- * attempt.
+ * The basic key-value clients of a simulated cluster. They record their requests and responses in a
+ * shared history. For a retried command, the history records the outcome of the last attempt.
  *
  * Key names change over time, so that the history of each key stays short enough for the
  * linearizability check.
@@ -49,7 +45,7 @@ import {
   type WorkloadOptions,
 } from "./workload.ts";
 
-/** The interval at which clients switch to new key names, in milliseconds. */
+/** The interval at which clients switch to new key names. */
 const ROTATION_MS = 3_000;
 const HOT_CHANCE = 0.6;
 const TRANSFER_CHANCE = 0.2;
@@ -60,26 +56,21 @@ const OPERATIONS_SHOWN = 20;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** A client, with the last value and revision that it saw for each key. */
 interface KeyValueWorker extends Worker {
   readonly lastSeen: Map<string, LastSeen>;
 }
 
-/** A client operation in progress. */
 interface Call {
   readonly key: string;
   readonly input: KeyValueInput;
   readonly pending: PendingOperation<KeyValueOutput>;
 }
 
-/** Runs the basic key-value clients and records their shared history. */
 export class SimulatedClients implements Workload {
   readonly history: History<KeyValueInput, KeyValueOutput>;
-  /** The number of operations started, including stale reads. */
+  /** Includes stale reads. */
   calledCount = 0;
-  /** The number of operations that received a result. */
   answeredCount = 0;
-  /** Set to true to make every client stop after its current operation. */
   stopping = false;
   readonly #options: WorkloadOptions;
   readonly #features: ReadonlySet<WorkloadFeature>;
@@ -88,7 +79,6 @@ export class SimulatedClients implements Workload {
   #working = 0;
   #probeCount = 0;
 
-  /** Creates the clients and starts them. */
   constructor(options: WorkloadOptions) {
     const { world } = options;
     this.#options = options;
@@ -102,12 +92,10 @@ export class SimulatedClients implements Workload {
     }
   }
 
-  /** True if every client has stopped. */
   get idle(): boolean {
     return this.#working === 0;
   }
 
-  /** Checks liveness: retries a write until it succeeds, and then calls `served`. */
   probe(served: () => void): void {
     this.#probeCount += 1;
     const worker = this.#hire(`client-probe${this.#probeCount > 1 ? `-${this.#probeCount}` : ""}`);
@@ -139,10 +127,6 @@ export class SimulatedClients implements Workload {
     read().catch(this.#options.found);
   }
 
-  /**
-   * Throws if the history is not linearizable. Returns the number of keys for which the check
-   * reached its step limit.
-   */
   check(): number {
     const { operations } = this.history;
     return checkLinearizability({ model: keyValueModel, operations }).undecidedKeys.length;
@@ -213,7 +197,7 @@ export class SimulatedClients implements Workload {
     return { key, input, pending: this.history.call({ client: worker.name, key, input }) };
   }
 
-  /** Performs a linearizable read. Returns true if it succeeded. */
+  /** Returns true if the linearizable read succeeded. */
   async #read(worker: KeyValueWorker, { key, pending, input }: Call): Promise<boolean> {
     const { prng, client } = worker;
     const query = encodeKvQuery({ type: "get", key: encoder.encode(key) });
@@ -239,8 +223,8 @@ export class SimulatedClients implements Workload {
   }
 
   /**
-   * Performs a stale read. The result may be from any time, but it must be no older than its
-   * reported age, and must agree with other responses for the same revision.
+   * The result must be no older than its reported age, and must agree with other responses for the
+   * same revision.
    */
   async #readStale(worker: KeyValueWorker, key: string): Promise<void> {
     const { prng, client } = worker;
@@ -264,7 +248,7 @@ export class SimulatedClients implements Workload {
     }
   }
 
-  /** Performs a write. Returns true if the client received its result. */
+  /** Returns true if the client received the result. */
   async #write(worker: KeyValueWorker, call: Call): Promise<boolean> {
     const command = encodeKvCommand(commandOf(call.key, call.input));
     const retries = this.#features.has("retries") ? worker.prng.range(0, RETRIES_MAX) : 0;
@@ -272,8 +256,7 @@ export class SimulatedClients implements Workload {
     const label = `${call.input.kind} ${call.key}`;
     const outcome = await proposeUntilKnown(worker, command, { retries, label, observations });
     if (outcome === "notApplied") call.pending.notApplied();
-    // An operation with an unknown outcome stays pending in the history, because it may take effect
-    // at any later time, or never.
+    // An operation with an unknown outcome stays pending, because it may still take effect.
     if (typeof outcome === "string") return false;
     this.#answered(worker, call, outputOf(decodeKvResult(outcome.result)));
     return true;
@@ -294,15 +277,13 @@ const LARGE_BYTES_MIN = 8_000;
 const LARGE_BYTES_MAX = 60_000;
 const LARGE_CHANCE = 0.02;
 
-/** The revision and value of a key in the last response that a client received for it. */
+/** A key as shown in a client's last response. */
 export interface LastSeen {
   readonly revision: number;
   readonly value: string | null;
 }
 
 /**
- * Picks a random operation from the enabled features.
- *
  * The history stores a large value as a short name, such as `B7:40000`. The bytes are derived from
  * the name, and are verified when a read returns them.
  */
@@ -339,7 +320,6 @@ function drawCondition(prng: Prng, lastSeen: LastSeen | undefined): KeyValueCond
   return { kind, revision: lastSeen?.revision ?? 0 };
 }
 
-/** Converts a write in the model's format to a command for the key-value store. */
 function commandOf(key: string, input: KeyValueInput): KvCommand {
   const bytes = encoder.encode(key);
   switch (input.kind) {
@@ -373,7 +353,6 @@ function conditionOf(condition: KeyValueCondition | undefined): KvCondition {
   }
 }
 
-/** Converts a result from the key-value store to the model's format. */
 function outputOf(result: KvResult): KeyValueOutput {
   switch (result.type) {
     case "put":
@@ -394,10 +373,7 @@ function outputOf(result: KvResult): KeyValueOutput {
   }
 }
 
-/**
- * Returns the key's value and revision after the operation, or undefined if the response does not
- * show them.
- */
+/** Returns the key's value and revision after the operation, if the response shows them. */
 function seenIn(input: KeyValueInput, output: KeyValueOutput): LastSeen | undefined {
   if (output.kind === "absent") return { revision: 0, value: null };
   if (output.kind === "refused" || output.revision === undefined) return undefined;

@@ -22,7 +22,7 @@ import { EtcdCall } from "./etcd_call.ts";
 import { hire, type PartyOptions, pause, type Worker } from "./workload.ts";
 
 const encoder = new TextEncoder();
-/** The ranges that each client watches: all keys, a frequently written prefix, and a single key. */
+/** All keys, a frequently written prefix, and a single key. */
 const RANGES: readonly KvKeys[] = [
   prefixRange(encoder.encode("")),
   prefixRange(encoder.encode("key-")),
@@ -30,17 +30,15 @@ const RANGES: readonly KvKeys[] = [
 ];
 const CONNECT_TIMEOUT_MS = 1_000;
 const RETRY_PAUSE_MS_MAX = 500;
-/** The maximum time before a client aborts its stream, in milliseconds. */
 const LASTS_MS_MAX = 8_000;
 const SLOW_PAUSE_MS_MAX = 800;
-/** The HTTP/2 flow control window of a slow client. */
 const SLOW_WINDOW_BYTES = 500;
 
 /** The state of a watch, which is preserved across reconnections. */
 interface Watched {
   readonly keys: KvKeys;
   readonly prevKv: boolean;
-  /** The checker for the watch's events. Null until a node has confirmed the watch. */
+  /** Null until a node has confirmed the watch. */
   rule: WatchRule | null;
   /** The revision from which the watch resumes, or 0 to watch only future changes. */
   next: Index;
@@ -54,9 +52,7 @@ export class SimulatedEtcdWatcher {
   readonly #worker: Worker;
   readonly #watched: readonly Watched[];
   readonly #isSlow: boolean;
-  /** The current stream. */
   #call: EtcdCall<WatchRequest, WatchResponse> | null = null;
-  /** The watches on the current stream, by watch id. */
   #byId = new Map<bigint, Watched>();
   /** The highest revision received on the current stream. */
   #heardRevision: Index = 0;
@@ -70,16 +66,12 @@ export class SimulatedEtcdWatcher {
     this.#work().catch(options.found);
   }
 
-  /**
-   * True if every watch has received all its changes. Also true while the cluster has not enabled
-   * its history, because no events are expected then.
-   */
+  /** True if every watch has received all its changes, or if the history is not enabled yet. */
   get idle(): boolean {
     if (this.#options.chronicle.historyFrom === null) return true;
     return this.#watched.every(({ rule }) => rule !== null && rule.next === null);
   }
 
-  /** A description of what the client is still waiting for, or an empty string if it is idle. */
   get unfinished(): string {
     if (this.idle) return "";
     const missing = this.#watched.map(({ rule }) => rule?.next ?? null);
@@ -102,7 +94,6 @@ export class SimulatedEtcdWatcher {
     }
   }
 
-  /** Runs the watches on a new stream until either side ends the stream. */
   async #watchOn(stream: ByteStream): Promise<void> {
     const { prng, runtime: { clock } } = this.#worker;
     this.calledCount += 1;
@@ -168,8 +159,8 @@ export class SimulatedEtcdWatcher {
   }
 
   /**
-   * Handles a progress notification for the whole stream. Every watch must have received all
-   * changes up to `revision`.
+   * After a progress notification for the whole stream, every watch must have all changes up to
+   * `revision`.
    */
   #toldProgress(revision: Index): void {
     this.#checkProgress(revision);
@@ -197,10 +188,7 @@ export class SimulatedEtcdWatcher {
     );
   }
 
-  /**
-   * Handles a watch that the node canceled. The only valid reason is that its next revision was
-   * compacted. The client then starts a new watch on a new stream.
-   */
+  /** A node may cancel a watch only because its next revision was compacted. */
   #cancelled(watchId: bigint, { compactRevision, cancelReason }: WatchResponse): void {
     const watched = this.#byId.get(watchId)!;
     if (compactRevision <= watched.next) {
@@ -211,7 +199,6 @@ export class SimulatedEtcdWatcher {
     this.#call!.cut();
   }
 
-  /** Randomly sends a progress request. A slow client may also pause reading for a while. */
   #doSomething(): void {
     const { prng, runtime: { clock } } = this.#worker;
     const call = this.#call!;

@@ -13,11 +13,11 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isExpected } from "../expected_error.ts";
 import { hire, type PartyOptions, pause, type Worker } from "./workload.ts";
 
-/** The lock names. The clients that hold or wait for a lock each have a key under `NAME/`. */
+/** Each client that holds or waits for a lock has a key under `NAME/`. */
 export const LOCKS = ["lock/1", "lock/2"] as const;
 /**
- * The prefix of the key that a lock protects, followed by the lock's name. The value contains the
- * fencing token and the writer's name.
+ * A lock protects the key with this prefix and the lock's name. The value is the fencing token and
+ * the writer's name.
  */
 export const GUARDED = "guarded/";
 
@@ -28,22 +28,15 @@ const WORK_MS_MAX = 300;
 const CUT_CHANCE = 0.2;
 
 export class SimulatedHolder {
-  /**
-   * The number of attempts to acquire a lock. `answeredCount` is the number of successful writes
-   * under a lock.
-   */
+  /** Counts attempts to acquire a lock. `answeredCount` counts successful writes under a lock. */
   calledCount = 0;
   answeredCount = 0;
   idle = false;
-  /** Set to true to make the client stop after its current operation. */
   stopping = false;
   readonly #options: PartyOptions;
   readonly #worker: Worker;
   readonly #store: KeyValueClient;
-  /**
-   * The lock handle of the client that believes it holds each lock, by lock name. Shared by all
-   * clients.
-   */
+  /** The handle of the presumed holder of each lock, by lock name. Shared by all clients. */
   readonly #holders: Map<string, HeldLock>;
 
   constructor(name: string, options: PartyOptions, holders: Map<string, HeldLock>) {

@@ -34,12 +34,8 @@ const QUOTA_CHANCE = 0.1;
 const LEASE_CHANCE = 0.1;
 /** The maximum number of revisions by which a read goes back. */
 const PAST_MAX = 80;
-/** The maximum nesting depth of transactions. */
 const DEPTH_MAX = 2;
-/**
- * The size of a large value. Two such values do not fit into one watch message, so the node must
- * split the events of one revision across messages.
- */
+/** Two such values do not fit into one watch message, so the node must split a revision. */
 const LARGE_BYTES = 40_000;
 const LARGE_CHANCE = 0.15;
 
@@ -48,7 +44,6 @@ const encoder = new TextEncoder();
 export class SimulatedTransactions {
   calledCount = 0;
   answeredCount = 0;
-  /** Set to true to make the client stop after its current operation. */
   stopping = false;
   idle = false;
   readonly #options: PartyOptions;
@@ -66,8 +61,7 @@ export class SimulatedTransactions {
     let isBounded = historyMax === null;
     while (!this.stopping) {
       if (quotaBytes !== null && worker.prng.chance(QUOTA_CHANCE)) {
-        // Randomly set or remove the quota. A permanent quota would block the writes of all clients
-        // after the store is full.
+        // A permanent quota would block the writes of all clients after the store is full.
         await this.#propose({ type: "setQuota", quotaBytes: worker.prng.pick([0, quotaBytes]) });
       }
       if (worker.prng.chance(LEASE_CHANCE)) await this.#grantLease();
@@ -96,8 +90,7 @@ export class SimulatedTransactions {
   }
 
   /**
-   * Requests a lease with an etcd id close to the current log index. The id may then collide with
-   * an existing lease, or with the id of a lease that is granted soon afterwards.
+   * Uses an etcd id close to the current log index, so that it may collide with another lease's id.
    */
   async #grantLease(): Promise<void> {
     const { prng } = this.#worker;
@@ -173,8 +166,7 @@ export class SimulatedTransactions {
 function drawTransaction(prng: Prng, keys: string[], depth: number): KvTransaction {
   const draw = (): KvOperation[] => {
     const left = keys.filter(() => prng.chance(0.7));
-    // Write the same value to several keys, so that a partly applied transaction is visible to
-    // readers.
+    // Several keys get the same value, so that readers can detect a partly applied transaction.
     const value = prng.chance(LARGE_CHANCE)
       ? new Uint8Array(LARGE_BYTES).fill(prng.range(0, 255))
       : encoder.encode(String(prng.range(1, 999_999)));

@@ -34,7 +34,6 @@ const decoder = new TextDecoder();
 
 const ALL: KvRange = { ...PLAIN_RANGE, keys: prefixRange(encoder.encode("account-")) };
 
-/** Runs and checks the transfers of all clients in a simulation. */
 export class SimulatedTransfers {
   readonly #observations: WorkloadOptions["observations"];
   /** The balances of all accounts as text, by store revision. */
@@ -45,8 +44,8 @@ export class SimulatedTransfers {
   }
 
   /**
-   * Reads the accounts, sometimes at an older revision. After a read of the current state,
-   * transfers a random amount, or creates the accounts if they do not exist.
+   * Reads the accounts, sometimes at an older revision. After a current read, creates the accounts
+   * or transfers a random amount.
    */
   async transfer(worker: Worker): Promise<void> {
     const { prng } = worker;
@@ -66,8 +65,8 @@ export class SimulatedTransfers {
   }
 
   /**
-   * Checks the balances in a response and returns the accounts, or null if the result is not a
-   * range. `past` is the requested revision, or 0 for the current state.
+   * Checks and returns the accounts in a response. `past` is the requested revision, or 0 for the
+   * current state.
    */
   #see(result: KvResult, past: Index): readonly KvEntry[] | null {
     if (result.type === "futureRevision") {
@@ -76,8 +75,7 @@ export class SimulatedTransfers {
         `revision ${past} was read earlier but is now missing`,
       );
     }
-    // Other results are acceptable: the cluster's format may not support transactions yet, or the
-    // revision may be compacted.
+    // The cluster's format may not support transactions yet, or the revision may be compacted.
     if (result.type !== "range") return null;
     const { entries } = result;
     const revision = past === 0 ? result.revision : past;
@@ -102,7 +100,6 @@ export class SimulatedTransfers {
   }
 }
 
-/** The conditions and branches of a transaction. */
 interface Steps {
   readonly compares: readonly KvCompare[];
   readonly then: readonly KvOperation[];
@@ -116,10 +113,7 @@ function opening(): Steps {
   return { compares: [compare], then: [...puts, ALL], else: [ALL] };
 }
 
-/**
- * Builds a transaction that moves an amount between two accounts, unless one of them has changed
- * since it was read.
- */
+/** Moves an amount between two accounts, unless one of them has changed since it was read. */
 function moving({ prng }: Worker, accounts: readonly KvEntry[]): Steps {
   const from = prng.pick(accounts);
   const to = prng.pick(accounts.filter((account) => account !== from));

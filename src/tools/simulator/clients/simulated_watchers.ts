@@ -1,7 +1,6 @@
 /**
- * Simulated clients that watch keys through `KeyValueClient`, as applications do. A watch starts at
- * the current revision, with the existing keys, at an older revision, or where the client's
- * previous watch ended. Some clients consume events slowly.
+ * Simulated clients that watch keys through `KeyValueClient`, as applications do. Some clients
+ * consume events slowly.
  *
  * @module
  */
@@ -17,9 +16,7 @@ import type { Prng } from "../prng.ts";
 import type { KvChange } from "../../../core/wire/messages/kv_messages.ts";
 import { hire, type PartyOptions, pause, type Worker } from "./workload.ts";
 
-/**
- * The prefixes to watch. They include all keys, and both frequently and rarely written prefixes.
- */
+/** Covers all keys, and both frequently and rarely written prefixes. */
 const PREFIXES = ["", "", "key-", "t/", "t/1", "lock/"] as const;
 const KEY = "t/2";
 const CHANGES_MAX = 60;
@@ -31,10 +28,7 @@ const PAST_MAX = 80;
 
 const encoder = new TextEncoder();
 
-/**
- * The starting point of a watch. `initial` first delivers the existing keys, and `onward` resumes
- * after the previous watch.
- */
+/** `initial` first delivers the existing keys, and `onward` resumes after the previous watch. */
 type Beginning = "now" | "initial" | "past" | "onward";
 const BEGINNINGS: readonly Beginning[] = ["now", "initial", "past", "onward", "onward"];
 
@@ -48,10 +42,7 @@ export class SimulatedWatcher {
   readonly #store: KeyValueClient;
   readonly #isSlow: boolean;
   #rule: WatchRule | null = null;
-  /**
-   * The resume point from the previous watch: its prefix (null for the single key), and the
-   * revision up to which it delivered all changes. Null if there is nothing to resume.
-   */
+  /** The previous watch's prefix (null for the single key) and last complete revision. */
   #last: { readonly prefix: string | null; readonly revision: Index } | null = null;
 
   constructor(name: string, options: PartyOptions) {
@@ -62,16 +53,12 @@ export class SimulatedWatcher {
     this.#work().catch(options.found);
   }
 
-  /**
-   * True if the watch has received all its changes. Also true while the cluster has not enabled its
-   * history, because no events are expected then.
-   */
+  /** True if the watch has received all its changes, or if the history is not enabled yet. */
   get idle(): boolean {
     if (this.#options.chronicle.historyFrom === null) return true;
     return this.#rule !== null && this.#rule.next === null;
   }
 
-  /** A description of what the client is still waiting for, or an empty string if it is idle. */
   get unfinished(): string {
     if (this.idle) return "";
     const next = this.#rule?.next;
@@ -112,10 +99,7 @@ export class SimulatedWatcher {
     return Math.max(historyFrom, lastIndex - prng.range(0, PAST_MAX));
   }
 
-  /**
-   * Receives and checks a random number of changes. Then closes the watch, even if more changes are
-   * pending.
-   */
+  /** Checks a random number of changes, and then closes the watch. */
   async #follow(
     watch: KeyValueWatch,
     prefix: string | null,
@@ -129,7 +113,7 @@ export class SimulatedWatcher {
       ? keyRange(encoder.encode(KEY))
       : prefixRange(encoder.encode(prefix));
     await watch.ready();
-    // Close the watch after a random time, so that a watch on rarely written keys also ends.
+    // The timer ensures that a watch on rarely written keys also ends.
     runtime.clock.setTimer(() => watch.close(), prng.range(1, LASTS_MS_MAX));
     const present = initial ? await takePresent(watch) : [];
     if (present === null) return;
@@ -149,8 +133,8 @@ export class SimulatedWatcher {
   }
 
   /**
-   * Checks the start revision of a watch without a `from` option. It must be after every change
-   * committed before the watch was requested, and must not skip any future change.
+   * A watch without `from` must start after every change committed before the request, and must not
+   * skip any future change.
    */
   #checkBeginning(from: Index, committedIndex: Index): void {
     const { changes, lastIndex } = this.#options.chronicle;
@@ -164,10 +148,7 @@ export class SimulatedWatcher {
   }
 }
 
-/**
- * Collects the existing keys that a watch with `initial` delivers first. Returns null if the watch
- * is closed before all of them arrive.
- */
+/** Collects the existing keys that a watch delivers first. Returns null if it is closed early. */
 async function takePresent(watch: KeyValueWatch): Promise<KvChange[] | null> {
   const present: KvChange[] = [];
   while (watch.revision === 0) {

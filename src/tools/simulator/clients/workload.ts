@@ -21,19 +21,15 @@ import type { Prng } from "../prng.ts";
 import type { PartyPlan, WorkloadPlan } from "../simulation_plan.ts";
 import type { SimulatedRuntime, SimulatedWorld } from "../world/simulated_runtime.ts";
 
-/** The settings of a workload, and the simulated cluster that it runs against. */
 export interface WorkloadOptions extends WorkloadPlan {
   readonly world: SimulatedWorld;
   readonly endpoints: readonly Address[];
   readonly observations: SafetyCheckers;
-  /** Called with any violation or unexpected error that a client encounters. */
+  /** Receives any violation or unexpected error. */
   readonly found: (error: unknown) => void;
 }
 
-/**
- * Options for the watch, transaction and lock clients, including the reference model against which
- * they check results.
- */
+/** Options for the watch, transaction and lock clients. */
 export interface PartyOptions extends WorkloadOptions, PartyPlan {
   readonly chronicle: KeyValueChronicle;
   /**
@@ -43,7 +39,6 @@ export interface PartyOptions extends WorkloadOptions, PartyPlan {
   readonly clocksAgree: boolean;
 }
 
-/** The clients of a simulation. */
 export interface Workload {
   /** The number of operations started. `answeredCount` is the number that received a result. */
   readonly calledCount: number;
@@ -52,16 +47,13 @@ export interface Workload {
   stopping: boolean;
   /** True if every client has stopped. */
   readonly idle: boolean;
-  /**
-   * A description of what the clients that are not idle are waiting for, if the workload provides
-   * one.
-   */
+  /** Describes what the clients are still waiting for. */
   readonly unfinished?: string;
   /** Checks liveness: retries a write until it succeeds, and then calls `served`. */
   probe(served: () => void): void;
   /**
-   * Checks the responses that the clients received, at the end of a simulation. Returns the number
-   * of keys for which the check reached its step limit.
+   * Checks the clients' responses at the end of a run. Returns the number of keys for which the
+   * check reached its step limit.
    *
    * @throws {PropertyViolation} If the responses violate a property.
    */
@@ -70,7 +62,6 @@ export interface Workload {
   lastOperations(violation: string): string[];
 }
 
-/** The parts of a simulation that a `SimulationSubject` can access. */
 export interface SubjectScene {
   readonly world: SimulatedWorld;
   readonly cluster: SimulatedCluster;
@@ -84,14 +75,11 @@ export interface SimulationSubject
   extends Pick<SimulatedClusterOptions, "holdsVersion" | "explains" | "olderChance"> {
   /** Called before the first node starts. */
   readonly begin?: (scene: SubjectScene) => void;
-  /**
-   * Describes work that must finish before the simulation lets the cluster settle, even if faults
-   * have ended. Returns null if there is none.
-   */
+  /** Describes work that must finish before the cluster may settle, or returns null. */
   readonly unfinished?: () => string | null;
-  /** Creates the state machine of a node. Called each time that the node starts. */
+  /** Called each time that a node starts. */
   readonly createMachine: (id: NodeId) => StateMachine;
-  /** Creates and starts the clients for this state machine. */
+  /** Creates and starts the clients. */
   readonly hire: (options: WorkloadOptions) => Workload;
 }
 
@@ -110,7 +98,6 @@ export function hire(name: string, { world, endpoints, timeoutMs }: WorkloadOpti
   return { name, runtime, prng: world.prng.fork(name), client };
 }
 
-/** Sleeps for a random time of up to `msMax` milliseconds. */
 export function pause({ runtime, prng }: Worker, msMax: number): Promise<void> {
   return sleep(runtime.clock, prng.range(0, msMax));
 }
@@ -118,11 +105,8 @@ export function pause({ runtime, prng }: Worker, msMax: number): Promise<void> {
 const RETRY_PAUSE_MS_MAX = 400;
 
 /**
- * Proposes a command and follows the documented retry rule. After an unknown outcome, it retries
- * with the same command id, at most `retries` times.
- *
- * It trusts `applied: "no"` from any attempt, so the checkers detect a `RaftClient` that reports
- * "no" for a command that is applied.
+ * Proposes a command. After an unknown outcome, retries with the same command id. Trusts `applied:
+ * "no"` from any attempt, so that the checkers detect a wrong "no".
  */
 export async function proposeUntilKnown(
   worker: Worker,

@@ -1,7 +1,6 @@
 /**
  * Checks one node's messages and log operations against the protocol rules, mostly by forwarding
- * them to the checkers in raft_rules.ts. The checks run on every event, so they detect a violation
- * even if it causes no visible damage.
+ * them to the checkers in raft_rules.ts.
  *
  * @module
  */
@@ -18,23 +17,16 @@ import { CommitRule, type DurableCopy, Persistence } from "../checkers/raft_rule
 import type { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import type { NodeWatch } from "./node_watch.ts";
 
-/** The checkers, and the functions through which `NodeRules` reads the node's state. */
 export interface NodeRulesOptions {
   readonly nodeId: NodeId;
   readonly checkers: SafetyCheckers;
   readonly watch: NodeWatch;
   readonly nowMs: () => number;
-  /**
-   * Returns the number of simulator events run so far. Actions with the same count happen within
-   * the same event.
-   */
+  /** The number of simulator events so far. Actions with the same count are in the same event. */
   readonly eventCount: () => number;
-  /** Returns the index of the configuration that the node is using, or null if unavailable. */
+  /** The index of the configuration in use, or null if unavailable. */
   readonly configurationIndex: () => Index | null;
-  /**
-   * Returns the node's commit index, which may include entries that are not yet durable on this
-   * node. Returns null if unavailable.
-   */
+  /** May include entries that are not yet durable on this node. Null if unavailable. */
   readonly commitIndex: () => Index | null;
 }
 
@@ -45,48 +37,37 @@ export class NodeRules {
   #persistence: Persistence;
   #instanceId: InstanceId = "";
   #copy: DurableCopy | null = null;
-  /** The term in which the node is the leader, or 0 if it is not the leader. */
+  /** 0 if the node is not the leader. */
   #leadingTerm: Term = 0;
-  /** The latest term in which the node was the leader and then lost leadership. */
+  /** The latest term in which the node lost leadership. */
   #endedTerm: Term = 0;
   /** The `eventCount` at the last change of the log. */
   #changedIn = -1;
-  /** The index of the log's latest configuration when `#compareConfigurations` last checked it. */
+  /** The configuration index that `#compareConfigurations` last checked. */
   #comparedIndex: Index = -1;
 
-  /** Creates the checks for a node that has not started yet. */
   constructor(options: NodeRulesOptions) {
     this.#options = options;
     this.#commitRule = new CommitRule(options.nodeId);
     this.#persistence = new Persistence(options.nodeId);
   }
 
-  /**
-   * The instance id of the data directory that the node last started with. Empty before the first
-   * start.
-   */
+  /** Empty before the first start. */
   get instanceId(): InstanceId {
     return this.#instanceId;
   }
 
-  /**
-   * Called before the node starts with an empty data directory. Its earlier votes and
-   * acknowledgements then no longer bind it.
-   */
+  /** Discards the node's votes and acknowledgements before it starts with an empty directory. */
   startAnew(): void {
     this.#instanceId = "";
     this.#persistence = new Persistence(this.#options.nodeId);
   }
 
-  /** Called when the node's process ends, which also ends its leadership. */
   ended(): void {
     this.#leads(0);
   }
 
-  /**
-   * Called when the node has opened its data directory. `isWhole` is false if the simulator has
-   * corrupted the directory.
-   */
+  /** The last argument is false if the simulator has corrupted the data directory. */
   opened(hardState: HardState, instanceId: InstanceId, isWhole: boolean): void {
     const { nodeId, checkers, watch } = this.#options;
     this.#instanceId = instanceId;
@@ -98,25 +79,22 @@ export class NodeRules {
     this.#noteBase();
   }
 
-  /** Called when the node appends to its log. */
   appended(): void {
     this.#changedIn = this.#options.eventCount();
   }
 
-  /** Called when the node truncates the end of its log. */
   truncated(lastIndexKept: Index): void {
     this.#copy?.truncated(lastIndexKept);
     this.#persistence.onTruncated(lastIndexKept);
   }
 
   /**
-   * Called before the node stores a snapshot from the leader. A witness may accept a base (a
-   * snapshot without data) only if its log lacks the entry at which the base ends.
+   * A witness may accept a base (a snapshot without data) only if its log lacks the base's last
+   * entry.
    */
   receiving({ lastIncludedIndex: index, lastIncludedTerm: term }: InstallSnapshotRequest): void {
     const { nodeId, watch, eventCount } = this.#options;
-    // Skip the check if the log changed in this event, because the change may have happened after
-    // the witness accepted the base.
+    // If the log changed in this event, the change may have come after the base was accepted.
     if (!watch.isWitness || this.#changedIn === eventCount()) return;
     if (index <= watch.coveredIndex || watch.termAt(index) !== term) return;
     throw new PropertyViolation(
@@ -125,7 +103,6 @@ export class NodeRules {
     );
   }
 
-  /** Called when a snapshot has replaced the node's log. */
   installed(lastIncludedIndex: Index): void {
     this.#changedIn = this.#options.eventCount();
     this.#copy?.installed(lastIncludedIndex);
@@ -133,24 +110,20 @@ export class NodeRules {
     this.#noteBase();
   }
 
-  /** Called when the node starts an fsync of its log. */
   syncBegins(): void {
     const { lastIncludedIndex, entries } = this.#options.watch.log;
     this.#copy?.syncBegins(lastIncludedIndex, entries);
   }
 
-  /** Called when the oldest pending fsync completes. */
   syncCompletes(): void {
     this.#copy?.syncCompletes();
   }
 
-  /** Called when the node advances its commit index to `index`. */
   committed(index: Index): void {
     if (this.#leadingTerm === 0) this.#quorumRule.onFollowerCommit(this.#options.nodeId, index);
     else this.#leaderCommits(index);
   }
 
-  /** Checks a message that the node sends. */
   said(message: Message, to: NodeId): void {
     const { nodeId, watch, checkers, nowMs } = this.#options;
     const { log } = watch;
@@ -169,8 +142,7 @@ export class NodeRules {
       this.#acknowledges(message.lastIncludedIndex, message.term, to);
     } else if (message.type === "appendEntriesRequest") this.#leaderCommits(message.leaderCommit);
     else if (message.type === "installSnapshotRequest") {
-      // A snapshot or a witness's base covers only committed entries. This message may be the first
-      // evidence that the leader has committed them.
+      // A snapshot covers only committed entries, and may be the first evidence of their commit.
       this.#leaderCommits(message.lastIncludedIndex);
     } else if (message.type === "requestVoteRequest" && !message.preVote) {
       checkers.voteRule.onCandidate(nodeId, message.term, log);
@@ -182,12 +154,11 @@ export class NodeRules {
   }
 
   /**
-   * Checks that the node does not send entries for a term in which it has lost leadership. Entries
-   * that it reads from its log so late may have been overwritten by a later leader.
+   * A node must not send entries after it has lost leadership, because a later leader may have
+   * overwritten them.
    */
   sentEntries({ term, prevLogIndex }: AppendEntriesRequest): void {
-    // Compare with `#endedTerm` instead of `#leadingTerm`, because a new leader sends its first
-    // entries before it reports its role change.
+    // A new leader sends entries before it reports its role, so `#leadingTerm` cannot be used.
     if (term > this.#endedTerm) return;
     throw new PropertyViolation(
       "Sender rule",
@@ -196,12 +167,10 @@ export class NodeRules {
     );
   }
 
-  /** Called when the node's role changes. Checks that a new leader has a quorum of votes. */
   roleChanged({ role, term }: SoftState): void {
     const { nodeId, watch } = this.#options;
     const wasLeading = this.#leadingTerm;
-    // Check the final commit index of a leader that steps down. If it has just committed its own
-    // removal, it sends no message with that index.
+    // A leader that has committed its own removal sends no message with that commit index.
     if (role !== "leader") this.#leaderCommits(this.#options.commitIndex() ?? 0);
     this.#leads(role === "leader" ? term : 0);
     if (role === "leader" && wasLeading !== term) {
@@ -239,8 +208,7 @@ export class NodeRules {
   #votes(candidateId: NodeId, term: Term): void {
     const { nodeId, watch, checkers, eventCount } = this.#options;
     this.#quorumRule.onVote(this.#instanceId, { term, candidateId });
-    // Skip the check if the log changed in this event, because the change may have happened after
-    // the node decided to vote.
+    // If the log changed in this event, the change may have come after the decision to vote.
     if (this.#changedIn === eventCount()) return;
     checkers.voteRule.onVote(nodeId, candidateId, term, watch.log);
   }
@@ -248,8 +216,7 @@ export class NodeRules {
   #leaderCommits(index: Index): void {
     const { nodeId, watch, eventCount, checkers, nowMs } = this.#options;
     if (index <= this.#quorumRule.committedIndex || this.#leadingTerm === 0) return;
-    // Check only entries of the leader's own term. The leader learned of older commits from earlier
-    // leaders, and `CommitRule` checks that it does not commit old entries itself.
+    // `CommitRule` checks that the leader does not commit entries of older terms itself.
     const term = this.#leadingTerm;
     if (watch.termAt(index) !== term) return;
     const configurations = watch.configurationsIn(eventCount());
@@ -257,10 +224,7 @@ export class NodeRules {
     checkers.staleAge.onCommitted(index, nowMs());
   }
 
-  /**
-   * Checks that the node uses the latest configuration in its log or snapshot. §6 of the Raft
-   * paper: "A server always uses the latest configuration in its log".
-   */
+  /** "A server always uses the latest configuration in its log" (Raft paper, §6). */
   #compareConfigurations(): void {
     const { nodeId, watch, configurationIndex } = this.#options;
     const index = watch.configurationIndex;

@@ -1,9 +1,8 @@
 /**
  * Observes one simulated node and reports its activity to the safety checkers.
  *
- * The observer maintains its own copy of the node's log, built from the events that the node
- * reports. At each start it reloads the copy from the node's disk, so entries that a crash lost
- * disappear from the copy too. Entries that the node compacts stay in the copy until that reload.
+ * The observer builds its own copy of the node's log from the node's events, and reloads the copy
+ * from disk at each start. Compacted entries stay in the copy until that reload.
  *
  * @module
  */
@@ -39,12 +38,10 @@ import {
 
 const READ_BYTES_MAX = 1024 * 1024;
 
-/** Returns a short fingerprint of an entry's kind and payload. */
 export function payloadHash(kind: number, payload: Uint8Array): string {
   return `${kind}:${payload.length}:${crc32(payload)}`;
 }
 
-/** Data that all node observers share in a cluster that has a witness. */
 interface WitnessFacts {
   readonly witnessId: NodeId;
   readonly logTimeRule: LogTimeRule;
@@ -54,9 +51,7 @@ interface WitnessFacts {
 export class NodeWatch implements RaftObserver {
   readonly #nodeId: NodeId;
   readonly #observations: Observations;
-  /**
-   * Index and term of the entry just before the first entry of `#log`. The term is null if unknown.
-   */
+  /** The entry just before `#log`. The term is null if unknown. */
   #baseIndex: Index = 0;
   #baseTerm: Term | null = 0;
   #log: ObservedEntry[] = [];
@@ -70,36 +65,33 @@ export class NodeWatch implements RaftObserver {
    */
   #configurations: ConfigurationAt[] = [];
   /**
-   * The number of the scheduler event in which `#configurations` last changed, and the
-   * configuration that was in effect before that event.
+   * The scheduler event in which `#configurations` last changed, and the configuration before that
+   * event.
    */
   #before: { readonly event: number; readonly latest: ConfigurationAt | null } | null = null;
   readonly #eventCount: () => number;
-  /** Number of times that a snapshot from the leader replaced the log, counted across restarts. */
+  /** The number of snapshots installed, counted across restarts. */
   installations = 0;
-  /** The term in which the node is the leader, or 0 if it is not the leader. */
+  /** 0 if the node is not the leader. */
   leadingTerm: Term = 0;
-  /** The witness's id and the checker for its log time. Null if the cluster has no witness. */
+  /** Null if the cluster has no witness. */
   witnessFacts: WitnessFacts | null = null;
   /**
-   * Position of the newest base (a snapshot without data) on a witness's disk. Null for a server,
-   * and for a witness that has not started yet.
+   * The newest base (a snapshot without data) on a witness's disk. Null for a server, and before
+   * the first start.
    */
   base: LogEnd | null = null;
 
-  /** Creates the observer for a node that has not started yet. */
   constructor(nodeId: NodeId, observations: Observations, eventCount: () => number) {
     this.#nodeId = nodeId;
     this.#observations = observations;
     this.#eventCount = eventCount;
   }
 
-  /** True if the node is a witness. */
   get isWitness(): boolean {
     return this.witnessFacts?.witnessId === this.#nodeId;
   }
 
-  /** The observer's copy of the node's log. */
   get log(): ObservedLog {
     return {
       lastIncludedIndex: this.#baseIndex,
@@ -108,7 +100,6 @@ export class NodeWatch implements RaftObserver {
     };
   }
 
-  /** Index of the last log entry. */
   get lastIndex(): Index {
     return this.#baseIndex + this.#log.length;
   }
@@ -118,50 +109,38 @@ export class NodeWatch implements RaftObserver {
     return this.#coveredIndex;
   }
 
-  /** Index of the latest configuration in the log or the snapshot, or 0 if there is none. */
+  /** 0 if there is no configuration. */
   get configurationIndex(): Index {
     return this.#configurations.at(-1)?.index ?? 0;
   }
 
-  /** The latest configuration in the log or the snapshot, or null if there is none. */
+  /** The latest configuration in the log or the snapshot. */
   get configuration(): Configuration | null {
     return this.#configurations.at(-1)?.configuration ?? null;
   }
 
-  /**
-   * The snapshot's configuration, followed by the later configurations in the log, in index order.
-   */
   get configurations(): readonly ConfigurationAt[] {
     return this.#configurations;
   }
 
-  /**
-   * Returns the log's configurations, together with the configuration that was in effect before the
-   * scheduler event with the number `event`.
-   */
+  /** Returns the log's configurations, and the one in effect before the scheduler event `event`. */
   configurationsIn(event: number): LeaderConfigurations {
     const latest = this.#configurations.at(-1) ?? null;
     const before = this.#before?.event === event ? this.#before.latest : latest;
     return { all: this.#configurations, before };
   }
 
-  /** Returns the term of the entry at `index`, or null if the term is unknown. */
   termAt(index: Index): Term | null {
     if (index === this.#baseIndex) return this.#baseTerm;
     return this.#log[index - this.#baseIndex - 1]?.term ?? null;
   }
 
-  /**
-   * Index of the last entry that the node has applied. A restart resets it to the snapshot's index.
-   */
+  /** A restart resets this index to the snapshot's index. */
   get lastApplied(): Index {
     return this.#lastApplied;
   }
 
-  /**
-   * Called when the node starts. Reloads the copy of the log from disk, and resets the commit index
-   * and the applied index to the snapshot's index.
-   */
+  /** Reloads the copy of the log from disk when the node starts. */
   async opened({ log, snapshot }: NodeStart): Promise<void> {
     this.leadingTerm = 0;
     const baseIndex = log.firstIndex - 1;
@@ -177,7 +156,6 @@ export class NodeWatch implements RaftObserver {
     }
   }
 
-  /** Called when the node appends records to its log. */
   appended(batch: RecordBatch): void {
     let offset = 0;
     while (offset < batch.bytes.length) {
@@ -189,23 +167,18 @@ export class NodeWatch implements RaftObserver {
       if (kind === EntryKind.configuration) this.#configured(index, batch.bytes, offset);
       const previousTerm = this.termAt(index - 1);
       this.#log.push(entry);
-      // The previous term can be unknown for the first entry of a compacted log. It is safe to skip
-      // that entry, because the checkers saw it when it was first appended.
+      // The previous term can be unknown for the first entry of a compacted log. The checkers saw
+      // that entry when it was first appended.
       if (previousTerm !== null) {
         const { payloadHash } = entry;
         const nodeId = this.#nodeId;
-        // List the fields explicitly, because an object spread would cost more than the rest of
-        // this loop.
+        // An object spread would cost more than the rest of this loop.
         this.#observations.onAppended({ nodeId, previousTerm, index, term, payloadHash });
       }
       offset = recordEnd(batch.bytes, offset);
     }
   }
 
-  /**
-   * Called when a snapshot from the leader replaces the log. The state machine continues with the
-   * entry after the snapshot.
-   */
   installed(meta: SnapshotMeta): void {
     const { lastIncludedIndex, lastIncludedTerm } = meta;
     this.installations += 1;
@@ -213,7 +186,6 @@ export class NodeWatch implements RaftObserver {
     this.#startAt(lastIncludedIndex, meta);
   }
 
-  /** Called when the node removes all log entries after `lastIndexKept`. */
   truncated(lastIndexKept: Index): void {
     this.#log.length = Math.min(this.#log.length, Math.max(0, lastIndexKept - this.#baseIndex));
     this.#logTimeMs = 0;
@@ -222,10 +194,7 @@ export class NodeWatch implements RaftObserver {
     this.#configurations = this.#configurations.filter(({ index }) => index <= lastIndexKept);
   }
 
-  /**
-   * Called when the node's commit index advances. `term` is the node's current term, which
-   * `roleChanged` may not have reported yet.
-   */
+  /** `term` is the node's current term, which `roleChanged` may not have reported yet. */
   committed(index: Index, term: Term): void {
     for (let next = this.#committedIndex + 1; next <= index; next += 1) {
       const entry = this.#log[next - this.#baseIndex - 1];
@@ -244,7 +213,6 @@ export class NodeWatch implements RaftObserver {
     this.#committedIndex = Math.max(this.#committedIndex, index);
   }
 
-  /** Called just before the node applies an entry. */
   applying(header: EntryHeader, payload: Uint8Array): void {
     const { index, term, kind } = header;
     if (this.isWitness) {
@@ -259,7 +227,6 @@ export class NodeWatch implements RaftObserver {
     });
   }
 
-  /** Called when the node's role, term or leader changes. */
   roleChanged(state: SoftState): void {
     this.leadingTerm = state.role === "leader" ? state.term : 0;
     if (this.leadingTerm === 0) return;
@@ -291,7 +258,6 @@ export class NodeWatch implements RaftObserver {
   }
 
   #configured(index: Index, bytes: Uint8Array, offset: number): void {
-    // Skip a configuration that is not newer than the snapshot's configuration.
     if (index <= this.configurationIndex) return;
     this.#configurationsChange();
     const configuration = decodeConfiguration(recordPayload(bytes, offset));
@@ -301,8 +267,7 @@ export class NodeWatch implements RaftObserver {
   }
 
   /**
-   * Checks that log time never decreases along the log. Leases and TTLs depend on this to expire in
-   * the same order on every node.
+   * Log time must never decrease, so that leases and TTLs expire in the same order on every node.
    */
   #checkLogTime(index: Index, timestampMs: LogTimeMs): void {
     const before = this.#logTimeMs;

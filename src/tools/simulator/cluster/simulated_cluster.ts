@@ -91,8 +91,8 @@ export interface SimulatedClusterOptions {
   /** If true, a leader that holds a leader lease serves reads without contacting a quorum. */
   readonly leaseReads?: boolean;
   /**
-   * Probability, from 0 to 1, that a node starts as an older release that supports only an older
-   * data format. Does not apply to the witness or to a node that was already upgraded. Default: 0.
+   * Probability, from 0 to 1, that a server that was not upgraded yet starts as a release with an
+   * older data format. Default: 0.
    */
   readonly olderChance?: number;
   /**
@@ -105,15 +105,15 @@ export interface SimulatedClusterOptions {
   /** Creates the state machine for a node. Default: the key-value store. */
   readonly createMachine?: (id: NodeId) => StateMachine;
   /**
-   * Returns true if the node should postpone the state machine version upgrade, as `--hold-version`
-   * does. Called after `createMachine`. By default, no node postpones it.
+   * Returns true if the node should run with `--hold-version`. Called after `createMachine`.
+   * Default: false for all nodes.
    *
    * @ignore
    */
   readonly holdsVersion?: (id: NodeId) => boolean;
   /**
-   * Returns true if the test expects the node to stop with this error, or to be stuck. An expected
-   * failure is not recorded as a defect. By default, no failure is expected.
+   * Returns true if the test expects this failure, which is then not recorded as a defect. By
+   * default, no failure is expected.
    *
    * @ignore
    */
@@ -150,15 +150,13 @@ export const ETCD_PORT = 2379;
 const ETCD_WATCH_PROGRESS_MS = 1_000;
 
 /**
- * The buffer for missed watch events on nodes with an odd id. It is smaller than one large value,
- * so these nodes handle a split revision as they do under load. No run fills the default buffer.
+ * Nodes with an odd id buffer less than one large value of missed watch events, so they handle a
+ * split revision as they do under load. No run fills the default buffer.
  */
 const ETCD_MISSED_BYTES_MAX = 32 * 1024;
 
-/** Delay before a stopped node is restarted. */
 const RESTART_PAUSE_MS = 500;
 
-/** Interval between checks of whether a node that runs an older release must be upgraded. */
 const UPGRADE_PAUSE_MS = 1_000;
 
 /** An injected corruption of one byte in a file. */
@@ -167,8 +165,7 @@ export interface Rot {
   readonly offset: number;
   readonly mask: number;
   /**
-   * True if the corruption turned the byte into zero. The byte can then look as if it was never
-   * written, so the node may lose data without detecting the loss.
+   * True if the byte became zero. It can then look unwritten, so the node may silently lose data.
    */
   readonly mayHide: boolean;
 }
@@ -185,13 +182,13 @@ export interface SimulatedNode {
    */
   dataPath: string;
   /**
-   * The observer that tracks the node's log and role. Used by fault injection.
+   * Tracks the node's log and role.
    *
    * @ignore
    */
   readonly watch: NodeWatch;
   /**
-   * The safety rules that are checked against the node's messages and log.
+   * Checks the node's messages and log.
    *
    * @ignore
    */
@@ -200,9 +197,7 @@ export interface SimulatedNode {
   running: RunningNode | null;
   /** True if the node was started and has not crashed or stopped since. */
   up: boolean;
-  /**
-   * The error with which the node stopped by itself. Null if there was none since the last start.
-   */
+  /** The error with which the node stopped by itself since its last start, or null. */
   lastError: Error | null;
   /** True if the node was removed from the cluster. It stays down until `startAnew` is called. */
   removed: boolean;
@@ -219,23 +214,17 @@ export interface SimulatedNode {
   lost: boolean;
   /** True while a simulated operator runs a repair command on the node's host. */
   inRepair: boolean;
-  /**
-   * True if the node was upgraded to the current release. It never starts as an older release
-   * again.
-   */
+  /** True if the node was permanently upgraded to the current release. */
   isUpgraded: boolean;
 }
 
 /**
- * Callbacks for node events. A callback must not act on the cluster synchronously. It must schedule
- * the action in the simulated world instead.
+ * Callbacks for node events. A callback must schedule any action on the cluster, and never act
+ * synchronously.
  */
 export interface ClusterTap {
-  /** Called after a node appends records to its log. */
   readonly appended?: (node: SimulatedNode) => void;
-  /** Called after a node's role, term or leader changes. */
   readonly roleChanged?: (node: SimulatedNode, state: SoftState) => void;
-  /** Called after a node's process ends, for any reason. */
   readonly crashed?: (node: SimulatedNode) => void;
 }
 
@@ -248,7 +237,7 @@ export class SimulatedCluster {
   /** The nodes that have a state machine: all nodes except the witness. */
   readonly servers: readonly SimulatedNode[];
   /**
-   * Adds and removes members. Used by fault injection.
+   * Adds and removes members.
    *
    * @ignore
    */
@@ -269,7 +258,6 @@ export class SimulatedCluster {
    */
   readonly taps: Set<ClusterTap> = new Set();
   readonly #options: SimulatedClusterOptions;
-  /** Number of replacement data directories created so far. Used to give each a unique path. */
   #directories = 0;
   readonly #prng: Prng;
 
@@ -306,8 +294,7 @@ export class SimulatedCluster {
   get leader(): SimulatedNode | null {
     let leader: SimulatedNode | null = null;
     let term = 0;
-    // Avoid `status()` here. This getter runs after every event, and building a status takes longer
-    // than the event itself.
+    // This getter runs after every event, so `status()` would be too slow.
     for (const node of this.nodes) {
       const { leadingTerm } = node.watch;
       if (leadingTerm <= term || !node.up || node.running?.raft.leader?.id !== node.id) continue;
@@ -381,8 +368,8 @@ export class SimulatedCluster {
    */
   async setUpAnew({ dataPath: path }: SimulatedNode, runtime: SimulatedRuntime): Promise<void> {
     const { segmentBytes } = this.#options;
-    // Verification can read a lot of data without a disk call. Schedule an empty event, so that the
-    // scheduler sees progress.
+    // Verification can run for long without a disk call. An empty event shows progress to the
+    // scheduler.
     const onProgress = () => void runtime.process.schedule(() => {}, 0);
     const { problems } = await verifyDirectory(runtime, path, { isThorough: true, onProgress });
     const size = segmentBytes === undefined ? {} : { segmentBytes };
@@ -430,7 +417,7 @@ export class SimulatedCluster {
     const runtime = node.machine.boot();
     node.up = true;
     node.lastError = null;
-    // A disk fault can crash the host directly, without a call to this class's `crash` method.
+    // A disk fault can crash the host without a call to `crash`.
     runtime.process.onCrash(() => {
       node.up = false;
       node.running = null;
@@ -448,7 +435,7 @@ export class SimulatedCluster {
       listen: { host: machineName(node.id), port: PORT },
       formation: this.#formation(node),
       observer: this.#observer(node, runtime),
-      // Discard log messages, because failures are intentional here and the timeline records them.
+      // Failures are intentional here, and the timeline records them.
       logger: silentLogger,
       ...(tracer === undefined ? {} : { tracer }),
       ...(heartbeatMs === undefined ? {} : { heartbeatMs }),
@@ -477,10 +464,7 @@ export class SimulatedCluster {
     });
   }
 
-  /**
-   * Crashes a node without a graceful shutdown. `kind` selects a killed process or a power loss of
-   * the host.
-   */
+  /** Crashes a node by killing its process or cutting its host's power. */
   crash(node: SimulatedNode, kind: CrashKind): void {
     node.up = false;
     node.running = null;
@@ -534,7 +518,6 @@ export class SimulatedCluster {
     return node;
   }
 
-  /** Returns the node options that differ between a server and the witness. */
   #partOf(node: SimulatedNode): Partial<NodeOptions> {
     const { createMachine, holdsVersion, answersEtcd, witnessStoreBytes } = this.#options;
     if (node === this.witness) {
@@ -580,10 +563,7 @@ export class SimulatedCluster {
     });
   }
 
-  /**
-   * Records an alarm about a diverged or stuck state machine. The alarm is a defect unless the
-   * test's own state machine is allowed to cause it.
-   */
+  /** An alarm is a defect unless the test's own state machine is allowed to cause it. */
   #alarmed(node: SimulatedNode, alarm: ToldAlarm, kind: AlarmKind): void {
     this.#note(`node ${node.id} raises an alarm: ${alarm.message}`);
     this.alarms.push(alarmOf(alarm));
@@ -596,8 +576,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * Simulates an operator who upgrades a node that runs an older release. The upgrade happens at
-   * `upgradeAtMs`, or earlier if the cluster moves to a format that the node does not support.
+   * Upgrades a node at `upgradeAtMs`, or earlier if the cluster moves to a format that the node
+   * does not support.
    */
   #upgradeLater(node: SimulatedNode, runtime: SimulatedRuntime, formatMax: Format): void {
     const { world, upgradeAtMs } = this.#options;
@@ -629,10 +609,7 @@ export class SimulatedCluster {
     this.startAfter(node, RESTART_PAUSE_MS);
   }
 
-  /**
-   * Records a defect if a full disk stopped a member. Only a node that is still initializing its
-   * data directory may stop for lack of space.
-   */
+  /** Only a node that is still initializing its data directory may stop for lack of space. */
   #checkRoom(node: SimulatedNode, running: RunningNode, error: Error | null): void {
     if (!(error instanceof NoRoomError) || running.status().configurationIndex === 0) return;
     const message = `a full disk stopped node ${node.id}: ${error.message}`;
@@ -644,7 +621,6 @@ export class SimulatedCluster {
   }
 }
 
-/** Initial path of each node's data directory. */
 const DATA_PATH = "data";
 
 /** Returns true if the node is down because it detected the injected corruption of its data. */
@@ -652,12 +628,10 @@ export function isRefusing(node: SimulatedNode): boolean {
   return !node.up && node.rot !== null && node.lastError instanceof BadDataError;
 }
 
-/** Returns true if the node must not be restarted automatically. */
 function staysDown(node: SimulatedNode): boolean {
   return node.removed || node.inRepair || isRefusing(node);
 }
 
-/** Returns the name of the node's simulated host. */
 export function machineName(id: NodeId): string {
   return `node-${id}`;
 }
@@ -671,10 +645,7 @@ function etcdOptions(id: NodeId): EtcdOptions {
   };
 }
 
-/**
- * Returns true if the error, or an error in its `cause` chain, indicates a bug instead of an
- * injected fault.
- */
+/** Returns true if the error or one of its causes indicates a bug instead of an injected fault. */
 function isDefect(error: unknown): boolean {
   if (error instanceof Error && error.cause !== undefined && isDefect(error.cause)) return true;
   return error instanceof AssertionError || error instanceof PropertyViolation ||

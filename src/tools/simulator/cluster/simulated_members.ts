@@ -13,36 +13,24 @@ import type { Address, MemberAction, MemberChange, NodeId } from "../../../base/
 import type { Prng } from "../prng.ts";
 import type { SimulatedWorld } from "../world/simulated_runtime.ts";
 
-/** Interval between membership checks. */
 const LOOK_EVERY_MS = 250;
 
 /** Probability, per check, that a member slot is reserved for a node that is not a member. */
 const RESERVATION_CHANCE = 0.2;
 
-/** The fields of a simulated node that membership changes need. */
 export interface MemberNode {
   readonly id: NodeId;
   /** True if the node has learned of its removal and has stopped permanently. */
   readonly removed: boolean;
-  /**
-   * True if corruption may have destroyed the node's votes or acknowledged entries, and the node
-   * has not become a voter again yet.
-   */
   lost: boolean;
 }
 
-/** The parts of the simulated cluster that {@linkcode SimulatedMembers} uses. */
 export interface MembersHost {
   readonly nodes: readonly MemberNode[];
-  /** The witness, or null if the cluster has none. */
   readonly witness: MemberNode | null;
-  /** The current leader, or null if there is none. */
   readonly leader: { readonly running: RunningNode | null } | null;
-  /** Returns the listen address of a node. */
   addressOf(id: NodeId): Address;
-  /**
-   * Returns true if the node is a voter with its current data directory, not with a previous one.
-   */
+  /** Returns true if the node is a voter with its current data directory. */
   isSeated(id: NodeId): boolean;
   /** Starts a removed node with an empty data directory, so that it joins again. */
   startAnew(id: NodeId): void;
@@ -53,31 +41,23 @@ export class SimulatedMembers {
   readonly #world: SimulatedWorld;
   readonly #prng: Prng;
   readonly #host: MembersHost;
-  /**
-   * Nodes that must not be restored as voters yet, because the fault that removed or demoted them
-   * is still active.
-   */
+  /** Nodes that must not be restored as voters yet, because their fault is still active. */
   readonly #away = new Set<NodeId>();
   /** Nodes that may have lost their vote, and are not yet confirmed to be voters again. */
   readonly #missing = new Set<NodeId>();
   #isLooking = false;
 
-  /** Creates the membership manager. It assumes that all nodes start as voters. */
   constructor(world: SimulatedWorld, host: MembersHost) {
     this.#world = world;
     this.#prng = world.prng.fork("members");
     this.#host = host;
   }
 
-  /** Number of nodes that may currently be without a vote. */
   get missingCount(): number {
     return this.#missing.size;
   }
 
-  /**
-   * Requests that the leader remove or demote the nodes in a single change. The leader may reject
-   * the change or fail to complete it.
-   */
+  /** Requests a single change that removes or demotes the nodes. The change may fail. */
   takeOut(ids: readonly NodeId[], action: "remove" | "demote"): void {
     for (const id of ids) {
       this.#away.add(id);
@@ -87,10 +67,7 @@ export class SimulatedMembers {
     this.#watch();
   }
 
-  /**
-   * Counts a node as missing until it is a voter again. Used for a node that returns as a new
-   * instance, which has no vote at first.
-   */
+  /** Counts a node that returns as a new instance as missing until it is a voter again. */
   lose(id: NodeId): void {
     this.#missing.add(id);
     this.#watch();
@@ -110,7 +87,7 @@ export class SimulatedMembers {
     return isOut;
   }
 
-  /** Allows the nodes to become voters again. The periodic membership check restores them. */
+  /** Allows the periodic check to make the nodes voters again. */
   takeBack(ids: readonly NodeId[]): void {
     for (const id of ids) this.#away.delete(id);
   }
@@ -133,8 +110,7 @@ export class SimulatedMembers {
       }
       if (this.#away.has(id)) continue;
       if (removed) this.#host.startAnew(id);
-      // A witness only needs to be a member, because the leader decides automatically whether it
-      // votes.
+      // A witness only needs to be a member, because the leader decides whether it votes.
       if (member?.voter === true || (isWitness && member !== undefined)) {
         if (hasSettled(status!) && this.#host.isSeated(id)) {
           this.#missing.delete(id);
@@ -154,16 +130,12 @@ export class SimulatedMembers {
       return { action, id, address, instanceId: "" };
     });
     const { leader } = this.#host;
-    // Ignore failures. The next check retries an addition or a promotion, and a removal or demotion
-    // is allowed to fail.
+    // The next check retries an addition or a promotion. A removal or demotion may fail.
     leader?.running?.raft.changeMembership({ changes, force: false }).catch(() => {});
   }
 }
 
-/**
- * Returns true if no membership change is in progress. During a change, the quorum may still need
- * the previous voters.
- */
+/** During a membership change, the quorum may still need the previous voters. */
 function hasSettled({ joint, configurationIndex, commitIndex }: RaftStatus): boolean {
   return !joint && configurationIndex <= commitIndex;
 }

@@ -20,12 +20,8 @@ import type { Index, NodeId, Term } from "../../../base/types.ts";
 import type { ToldAlarm } from "../../../core/wire/messages/node_status.ts";
 import type { NodeRules } from "./node_rules.ts";
 
-/** The callbacks that {@linkcode TappedObserver} calls. */
 export interface ObserverTaps {
-  /**
-   * Returns true if the node's process is alive. After a simulated crash, code of the process can
-   * still run to completion, but it must have no effect.
-   */
+  /** After a simulated crash, code of the process can still run, but it must have no effect. */
   readonly alive: () => boolean;
   /** Receives an error that a safety check threw. */
   readonly found: (error: unknown) => void;
@@ -33,17 +29,11 @@ export interface ObserverTaps {
    * Returns false if injected corruption may have silently dropped data that the node had stored.
    */
   readonly isWhole: () => boolean;
-  /** Called after a snapshot that ends at `lastIncludedIndex` replaces the log. */
   readonly installed: (lastIncludedIndex: Index) => void;
-  /** Called after the node appends records to its log. */
   readonly appended: () => void;
-  /** Called when the node raises an alarm about a diverged or stuck state machine. */
   readonly alarmed: (alarm: ToldAlarm, kind: AlarmKind) => void;
-  /** Called after the node's role, term or leader changes. */
   readonly roleChanged: (state: SoftState) => void;
-  /** Called when the node's commit index advances to `index`. */
   readonly committed?: (index: Index) => void;
-  /** Called when the node sends a message. */
   readonly said?: (message: Message) => void;
 }
 
@@ -59,20 +49,14 @@ export class TappedObserver implements RaftObserver {
     this.#taps = taps;
   }
 
-  /**
-   * Called after the node opens its log. A read error propagates to the node and is not recorded as
-   * a defect.
-   */
+  /** A read error propagates to the node and is not recorded as a defect. */
   async opened(start: NodeStart): Promise<void> {
     if (!this.#taps.alive()) return;
     await this.#watch.opened(start);
     this.#tell(() => this.#rules.opened(start.hardState, start.instanceId, this.#taps.isWhole()));
   }
 
-  /**
-   * Reports that the log was empty when the node opened it. Used if the observer is attached after
-   * the node has started.
-   */
+  /** Replaces `opened` if the observer is attached after the node has started with an empty log. */
   openedEmpty(start: NodeStart): void {
     const log = { firstIndex: 1, lastIndex: 0 } as NodeStart["log"];
     this.#tell(() => void this.#watch.opened({ ...start, log }));
@@ -89,10 +73,6 @@ export class TappedObserver implements RaftObserver {
     this.#tell(() => this.#rules.truncated(lastIndexKept));
   }
 
-  /**
-   * Called before the node stores a snapshot chunk, or before a witness stores a base (a snapshot
-   * without data).
-   */
   receiving(request: InstallSnapshotRequest): void {
     this.#tell(() => this.#rules.receiving(request));
   }
@@ -102,9 +82,6 @@ export class TappedObserver implements RaftObserver {
     this.#tell(() => this.#taps.installed(meta.lastIncludedIndex));
   }
 
-  /**
-   * Called when an fsync of the log begins. Returns the callback to call when the fsync completes.
-   */
   syncing(): () => void {
     this.#tell(() => this.#rules.syncBegins());
     return () => this.#tell(() => this.#rules.syncCompletes());
@@ -116,12 +93,10 @@ export class TappedObserver implements RaftObserver {
     this.#tell(() => this.#taps.committed?.(index));
   }
 
-  /** Called just before the node applies an entry. */
   applying(header: EntryHeader, payload: Uint8Array): void {
     this.#tell(() => this.#watch.applying(header, payload));
   }
 
-  /** Called after the node's role, term or leader changes. */
   roleChanged(state: SoftState): void {
     this.#tell(() => this.#watch.roleChanged(state));
     this.#tell(() => this.#taps.roleChanged(state));
@@ -131,7 +106,6 @@ export class TappedObserver implements RaftObserver {
     this.#tell(() => this.#taps.alarmed(alarm, kind));
   }
 
-  /** Called when the node sends a message. */
   said(message: Message, to: NodeId): void {
     this.#tell(() => {
       this.#rules.said(message, to);

@@ -16,8 +16,7 @@ import type { CoreNode, CoreObserver } from "./node.ts";
 import { WitnessChecker } from "./witness_checker.ts";
 
 /**
- * A node's state before a step. For a leader, `configuration` defines the quorum with which the
- * step may advance the commit index.
+ * A node's state before a step. A leader's commit in that step needs a quorum of `configuration`.
  */
 interface StateBefore {
   readonly isLeader: boolean;
@@ -26,44 +25,28 @@ interface StateBefore {
   readonly commitIndex: Index;
 }
 
-/**
- * Observes a cluster of consensus cores, and throws an assertion error if a safety property is
- * violated.
- */
 export class CoreChecker implements CoreObserver {
-  /** All committed entries. Each is copied from the first node that learned of its commit. */
+  /** Each entry is copied from the first node that learned of its commit. */
   readonly committed: CoreEntry[] = [];
-  /**
-   * For each entry in `committed`, the current term of the first node that learned of its commit.
-   */
+  /** The term of that node, for each entry in `committed`. */
   readonly #commitTerms: Term[] = [];
-  /** Number of times that a snapshot replaced a node's log. */
   installations = 0;
   readonly #nodes: ReadonlyMap<NodeId, CoreNode>;
   readonly #witness: WitnessChecker;
   readonly #leaders = new Map<Term, NodeId>();
-  /** The terms whose leader has already been checked for Leader Completeness. */
+  /** The terms that were already checked for Leader Completeness. */
   readonly #completeTerms = new Set<Term>();
-  /**
-   * Maps "index@term" to the entry's payload and the previous entry's term. Log Matching requires
-   * all nodes to agree on both.
-   */
+  /** Keyed by "index@term". */
   readonly #entries = new Map<string, { payload: string; termBefore: Term }>();
   readonly #votes = new Map<string, NodeId>();
   readonly #commitIndexes = new Map<NodeId, Index>();
   readonly #terms = new Map<NodeId, Term>();
-  /** Each node's state at the end of its previous step. */
   readonly #before = new Map<NodeId, StateBefore>();
   #configuration: Configuration | null;
-  /**
-   * Pending reads, keyed by "nodeId/readId". The value is the cluster's commit index when the read
-   * was issued.
-   */
+  /** The cluster's commit index at the start of each pending read, keyed by "nodeId/readId". */
   readonly #reads = new Map<string, Index>();
 
-  /**
-   * `configuration` is the initial configuration, which is in effect before the first log entry.
-   */
+  /** `configuration` is in effect before the first log entry. */
   constructor(
     nodes: ReadonlyMap<NodeId, CoreNode>,
     configuration: Configuration | null = null,
@@ -73,7 +56,6 @@ export class CoreChecker implements CoreObserver {
     this.#witness = new WitnessChecker(nodes, { committed: this.committed, first: configuration });
   }
 
-  /** The latest committed configuration, or null if none is known yet. */
   get configuration(): Configuration | null {
     return this.#configuration;
   }
@@ -86,10 +68,7 @@ export class CoreChecker implements CoreObserver {
     return [...this.#reads.keys()];
   }
 
-  /**
-   * Discards the pending reads and the commit index of a crashed node, because both are volatile
-   * state.
-   */
+  /** Discards the node's volatile state. */
   crashed(node: CoreNode): void {
     this.#commitIndexes.delete(node.id);
     this.#before.delete(node.id);
@@ -98,10 +77,7 @@ export class CoreChecker implements CoreObserver {
     }
   }
 
-  /**
-   * Forgets the term and the votes of a node that restarts with an empty data directory after a
-   * removal or a rejoin. They belong to the previous instance.
-   */
+  /** Discards the term and the votes of a node that restarts with an empty data directory. */
   startsAnew(node: CoreNode, instanceId: InstanceId): void {
     assert(
       !this.needs(node) || this.hasRejoined(node.id, instanceId),
@@ -113,10 +89,7 @@ export class CoreChecker implements CoreObserver {
     }
   }
 
-  /**
-   * Returns true if the committed configuration lists the member with this data directory, and is
-   * not a joint configuration.
-   */
+  /** Returns true if the committed configuration is not joint and lists this data directory. */
   hasRejoined(id: NodeId, instanceId: InstanceId): boolean {
     const configuration = this.#configuration;
     return configuration?.votersOld.length === 0 &&
@@ -138,18 +111,14 @@ export class CoreChecker implements CoreObserver {
     );
   }
 
-  /**
-   * Records the cluster's commit index at the start of a read, so that `readEnded` can detect a
-   * stale read.
-   */
   readIssued(node: CoreNode, readId: number): void {
     this.#reads.set(`${node.id}/${readId}`, this.committed.length);
   }
 
   /** Checks that an outgoing message is consistent with the sender's durable state. */
   sent(node: CoreNode, to: NodeId, message: Message): void {
-    // Record new commits first. A leader can commit an entry and, in the same batch of effects,
-    // send the witness a base (a snapshot without data) at that entry.
+    // A leader can commit an entry and send the witness a base at that entry in the same batch of
+    // effects.
     if (message.type === "installSnapshotRequest") this.#checkCommit(node);
     this.#witness.sent(node, to, message);
     // The term and the vote must be on stable storage "before responding to RPCs" (Raft paper,
@@ -163,8 +132,8 @@ export class CoreChecker implements CoreObserver {
       );
     }
     if (message.type === "requestVoteResponse" && message.voteGranted && !isPreVote) {
-      // A node with an empty data directory must not vote before it has joined. It does not know
-      // which entries the previous instance with its id acknowledged.
+      // An empty node must not vote before it has joined, because it does not know which entries
+      // its previous instance acknowledged.
       assert(
         node.hasJoined || node.instanceId === "",
         () => `vote rule: node ${node.id} votes for ${to} before it has joined`,
@@ -199,7 +168,6 @@ export class CoreChecker implements CoreObserver {
     );
   }
 
-  /** Checks that an installed snapshot contains only committed entries. */
   installed(node: CoreNode): void {
     this.installations += 1;
     node.log.forEach((entry, position) => {
@@ -211,12 +179,8 @@ export class CoreChecker implements CoreObserver {
     });
   }
 
-  /**
-   * Checks that an applied entry is committed, is durable on this node, and is the same on all
-   * nodes.
-   */
   applied(node: CoreNode, index: Index): void {
-    // Record new commits first, because a node can commit and apply an entry in the same step.
+    // A node can commit and apply an entry in the same step.
     this.#checkCommit(node);
     const entry = node.log[index - 1]!;
     assert(index <= this.committed.length, () => `node ${node.id} applies ${index}, not committed`);
@@ -245,10 +209,6 @@ export class CoreChecker implements CoreObserver {
     );
   }
 
-  /**
-   * Checks the state change of one step: the term never decreases, a commit has a quorum, and each
-   * term has at most one leader.
-   */
   stepped(node: CoreNode, input: Input): void {
     const { core } = node;
     const termBefore = this.#terms.get(node.id) ?? 0;
@@ -257,16 +217,14 @@ export class CoreChecker implements CoreObserver {
     const before = this.#before.get(node.id);
     const { isLeader, term, configuration, commitIndex } = core;
     this.#before.set(node.id, { isLeader, term, configuration, commitIndex });
-    // Use the role from before the step, because a leader that is being removed can advance the
-    // commit index and step down in the same step.
+    // A leader that is being removed can commit and step down in the same step.
     const hasCounted = before?.isLeader === true && before.term === term;
     if (hasCounted && commitIndex > before.commitIndex) {
       this.#checkQuorum(node, before.configuration);
     }
     if (!core.isLeader) return;
     if (hasCounted && configuration !== before.configuration) {
-      // Consider only entries committed in this leader's term or earlier. A deposed leader cannot
-      // know of later commits, and its configuration change will never commit.
+      // A deposed leader cannot know of commits in later terms, and its change will never commit.
       const index = this.#commitTerms.findLastIndex((commitTerm) => commitTerm <= term) + 1;
       this.#witness.begun(configuration, index);
     }
@@ -277,10 +235,7 @@ export class CoreChecker implements CoreObserver {
     if (input.type === "message") this.#checkMatches(node);
   }
 
-  /**
-   * Checks that the entry at each follower's match index is durable on that follower. Skips
-   * followers that have moved to a higher term.
-   */
+  /** Checks that the entry at each follower's match index is durable on that follower. */
   #checkMatches({ id: leaderId, core, log }: CoreNode): void {
     for (const { id, matchIndex } of core.status().followers) {
       const follower = this.#nodes.get(id);
@@ -298,10 +253,7 @@ export class CoreChecker implements CoreObserver {
     }
   }
 
-  /**
-   * Runs the checks that need the node's log to match its core, which is true after all effects
-   * have been performed.
-   */
+  /** Runs the checks that need the node's log to match its core. */
   performed(node: CoreNode): void {
     if (node.core.isLeader) this.#checkCompleteness(node);
     this.#checkCommit(node);
@@ -353,9 +305,8 @@ export class CoreChecker implements CoreObserver {
     message: { readonly term: Term; readonly matchIndex: Index },
   ): void {
     const index = message.matchIndex;
-    // Skip an acknowledgement if the node moved to a higher term in the same batch of effects. The
-    // acknowledgement was valid when it was created, so it is equivalent to a message that the
-    // network delayed.
+    // If the node moved to a higher term in the same batch of effects, the acknowledgement is
+    // equivalent to a delayed message.
     if (index === 0 || message.term < node.core.term) return;
     const durable = node.durableEntry(index);
     const held = node.log[index - 1];
@@ -398,9 +349,6 @@ export class CoreChecker implements CoreObserver {
     this.#configuration = entry.configuration;
   }
 
-  /**
-   * Checks that the entry at the leader's commit index is durable on a quorum of `configuration`.
-   */
   #checkQuorum(node: CoreNode, configuration: Configuration): void {
     const index = node.core.commitIndex;
     const entry = node.log[index - 1];
@@ -416,10 +364,7 @@ export class CoreChecker implements CoreObserver {
   }
 }
 
-/**
- * Checks that the voters change only through joint consensus: from the old voters to a joint
- * configuration, and from there to the new voters (Raft paper, §6).
- */
+/** Checks that the voters change only through joint consensus (Raft paper, §6). */
 function checkSuccession(before: Configuration, after: Configuration): void {
   const from = namesOf(before.voters);
   const isJoint = after.votersOld.length > 0;
@@ -435,9 +380,7 @@ function namesOf(members: readonly { readonly id: NodeId }[]): string {
   return members.map(({ id }) => id).join(" ");
 }
 
-/**
- * Checks that the timers for the node's role are armed. Without them, the node could wait forever.
- */
+/** Without the timers for its role, a node could wait forever. */
 function checkTimers(node: CoreNode): void {
   const { core, timers } = node;
   for (const timer of ["heartbeat", "quorum"] as const) {

@@ -25,13 +25,8 @@ import { CoreNode, type CoreNodeOptions, type CoreObserver } from "./node.ts";
 import type { ChangeRefusal } from "../../../core/consensus/change_refusal.ts";
 import { describeRefusal } from "../../../core/driver/requests/change_advice.ts";
 
-/**
- * Maximum number of messages that one call of {@linkcode CoreCluster.stabilize} delivers before it
- * fails.
- */
 const STABILIZE_MESSAGES_MAX = 100_000;
 
-/** Number of recent trace lines to retain. */
 const TRACE_LINES_MAX = 400;
 
 export interface InFlight {
@@ -44,25 +39,15 @@ export interface CoreClusterOptions
   extends
     Pick<CoreNodeOptions, "syncsAtOnce" | "fetchesAtOnce" | "entriesPerMessageMax">,
     Pick<CoreNodeOptions, "promiseMs" | "heartbeatsPerAnswer"> {
-  /**
-   * Number of nodes. Their ids start at 1. All are voters unless `configuration` is set. A node
-   * that `configuration` does not list starts with an empty configuration.
-   */
+  /** Node ids start at 1. All nodes are voters unless `configuration` is set. */
   readonly nodes: number;
   readonly configuration?: Configuration;
-  /**
-   * Id of the node that runs as a witness. It does not have to be a member. Default: the witness in
-   * `configuration`.
-   */
+  /** The witness does not have to be a member. Default: the witness in `configuration`. */
   readonly witness?: NodeId;
-  /**
-   * The initial log of each node, given as the terms of its entries. The last of these terms
-   * becomes the node's current term.
-   */
+  /** The terms of each node's initial entries. The last one becomes the node's current term. */
   readonly logs?: Readonly<Record<NodeId, readonly Term[]>>;
 }
 
-/** A cluster of consensus cores that a test drives step by step. */
 export class CoreCluster implements CoreObserver {
   readonly nodes = new Map<NodeId, CoreNode>();
   readonly checker: CoreChecker;
@@ -73,12 +58,8 @@ export class CoreCluster implements CoreObserver {
   #trace: (() => string)[] = [];
   #readId = 0;
   #proposals = 0;
-  /**
-   * Number of replacement data directories created so far. Used to give each a unique instance id.
-   */
   #directories = 0;
 
-  /** Starts the nodes as followers. */
   constructor(options: CoreClusterOptions) {
     const ids = Array.from({ length: options.nodes }, (_, position) => position + 1);
     const configuration = options.configuration ?? configurationOf(ids);
@@ -91,8 +72,7 @@ export class CoreCluster implements CoreObserver {
         instanceId: membersOf([id])[0]!.instanceId,
         isWitness: id === (options.witness ?? configuration.witness),
         formatMax: configuration.format,
-        // A node that is not a member yet starts with an empty configuration, and waits for the
-        // leader to send the real one.
+        // A node that is not a member yet receives its configuration from the leader.
         configuration: memberOf(configuration, id) === null ? configurationOf([]) : configuration,
         storage: { currentTerm: terms[terms.length - 1] ?? 0, entries: entriesOfTerms(terms) },
         observer: this,
@@ -108,7 +88,6 @@ export class CoreCluster implements CoreObserver {
     return node;
   }
 
-  /** The running nodes, in ascending order of id. */
   get nodesUp(): CoreNode[] {
     return [...this.nodes.values()].filter((node) => node.isUp);
   }
@@ -119,10 +98,7 @@ export class CoreCluster implements CoreObserver {
     return leaders.sort((a, b) => b.core.term - a.core.term)[0] ?? null;
   }
 
-  /**
-   * Fires the node's election timer, runs the cluster until it is idle, and asserts that the node
-   * became the leader.
-   */
+  /** Runs an election, and asserts that the node wins it. */
   elect(id: NodeId): void {
     for (const node of this.nodesUp) {
       if (node.timers.has("leaderContact")) node.fire("leaderContact");
@@ -133,10 +109,7 @@ export class CoreCluster implements CoreObserver {
     assert(this.node(id).core.isLeader, () => `node ${id} does not lead`);
   }
 
-  /**
-   * Proposes commands on a node and performs the resulting effects. Returns the node's last log
-   * index.
-   */
+  /** Returns the node's last log index. */
   propose(id: NodeId, ...payloads: string[]): Index {
     this.node(id).run(proposalOf(payloads));
     return this.node(id).core.lastIndex;
@@ -148,10 +121,7 @@ export class CoreCluster implements CoreObserver {
     this.node(id).step(proposalOf([`command ${this.#proposals}`]));
   }
 
-  /**
-   * Requests a membership change on a node and performs the resulting effects. Returns the outcome,
-   * or undefined if the change is still in progress.
-   */
+  /** Returns the outcome of the membership change, or undefined if it is still in progress. */
   change(
     id: NodeId,
     changes: readonly (Partial<MemberChange> & Pick<MemberChange, "action" | "id">)[],
@@ -163,14 +133,14 @@ export class CoreCluster implements CoreObserver {
     return node.changes.find((outcome) => outcome.source === source);
   }
 
-  /** Starts a linearizable read and performs the resulting effects. Returns the read id. */
+  /** Starts a linearizable read and returns its id. */
   read(id: NodeId): number {
     const readId = this.stepRead(id);
     this.node(id).perform();
     return readId;
   }
 
-  /** Starts a linearizable read without performing the resulting effects. Returns the read id. */
+  /** Like `read`, but does not perform the resulting effects. */
   stepRead(id: NodeId): number {
     this.#readId += 1;
     this.checker.readIssued(this.node(id), this.#readId);
@@ -178,7 +148,6 @@ export class CoreCluster implements CoreObserver {
     return this.#readId;
   }
 
-  /** Returns the outcome of a read, or undefined if the read is still pending. */
   outcome(id: NodeId, readId: number): ReadOutcome | undefined {
     return this.node(id).reads.find((outcome) => outcome.readId === readId);
   }
@@ -190,20 +159,15 @@ export class CoreCluster implements CoreObserver {
     this.drop((one) => this.cuts.has(`${one.from}>${one.to}`));
   }
 
-  /** Cuts the links between a node and all other nodes. */
   isolate(id: NodeId): void {
     for (const other of this.nodes.keys()) if (other !== id) this.cut(id, other);
   }
 
-  /** Restores all links that were cut. */
   heal(): void {
     this.cuts.clear();
   }
 
-  /**
-   * Breaks the connection between two nodes. Drops the messages in flight between them, and
-   * notifies both nodes.
-   */
+  /** Drops the messages in flight between two nodes, and notifies both of the lost connection. */
   disconnect(a: NodeId, b: NodeId): void {
     this.drop(({ from, to }) => (from === a && to === b) || (from === b && to === a));
     for (const [id, peer] of [[a, b], [b, a]] as const) {
@@ -220,7 +184,6 @@ export class CoreCluster implements CoreObserver {
     }
   }
 
-  /** Drops the in-flight messages that match `which`. Default: all messages. */
   drop(which: (one: InFlight) => boolean = () => true): void {
     this.inFlight = this.inFlight.filter((one) => !which(one));
   }
@@ -231,9 +194,6 @@ export class CoreCluster implements CoreObserver {
     return position < 0 ? undefined : this.inFlight.splice(position, 1)[0];
   }
 
-  /**
-   * Delivers the messages that are currently in flight and match `which`. Default: all messages.
-   */
   deliver(which: (one: InFlight) => boolean = () => true): void {
     const now = this.inFlight.filter(which);
     this.inFlight = this.inFlight.filter((one) => !which(one));
@@ -266,17 +226,13 @@ export class CoreCluster implements CoreObserver {
     this.stabilize();
   }
 
-  /** Crashes a node. See {@linkcode CoreNode.crash} for the options. */
   crash(id: NodeId, options: Parameters<CoreNode["crash"]>[0] = {}): void {
     this.note(() => `${id} crashes ${JSON.stringify(options)}`);
     this.node(id).crash(options);
     this.checker.crashed(this.node(id));
   }
 
-  /**
-   * Stops a node permanently and destroys its disk. Messages that it already sent can still be
-   * delivered.
-   */
+  /** Stops a node permanently and destroys its disk. Its sent messages can still be delivered. */
   destroy(id: NodeId): void {
     if (this.node(id).isUp) this.crash(id);
     this.note(() => `${id} is destroyed`);
@@ -289,9 +245,8 @@ export class CoreCluster implements CoreObserver {
   }
 
   /**
-   * Returns true if the node's data must not be lost. That is the case if the node is a member in
-   * the committed configuration, or in an uncommitted configuration in a log or an in-flight
-   * message.
+   * Returns true if the node is a member in the committed configuration, or in an uncommitted one
+   * in a log or a message. Its data must then not be lost.
    */
   isNeeded(node: CoreNode): boolean {
     const { length: committed } = this.checker.committed;
@@ -304,13 +259,12 @@ export class CoreCluster implements CoreObserver {
       );
   }
 
-  /** Returns an unused instance id for a new data directory. */
   newDirectory(): InstanceId {
     this.#directories += 1;
     return `${this.#directories}`.padStart(32, "d");
   }
 
-  /** Stops a node, and starts a new instance with the same node id and an empty data directory. */
+  /** Restarts a node with an empty data directory. */
   startAnew(id: NodeId, instanceId: InstanceId = this.newDirectory()): void {
     const node = this.node(id);
     if (node.isUp) this.crash(id);
@@ -324,12 +278,10 @@ export class CoreCluster implements CoreObserver {
     if (this.#trace.length > 2 * TRACE_LINES_MAX) this.#trace = this.#trace.slice(TRACE_LINES_MAX);
   }
 
-  /** Returns the last lines of the trace as text, for debugging. */
   trace(linesMax: number = TRACE_LINES_MAX): string {
     return this.#trace.slice(-linesMax).map((line) => line()).join("\n");
   }
 
-  /** Checks an outgoing message, and adds it to `inFlight` unless its link is cut. */
   sent(node: CoreNode, to: NodeId, message: Message): void {
     const from = node.id;
     this.note(() => `${from} sends to ${to}: ${describe(message)}`);
@@ -368,10 +320,7 @@ export class CoreCluster implements CoreObserver {
   }
 }
 
-/**
- * Builds a `MemberChange`. If the action adds a member, the address and the instance id default to
- * placeholder values.
- */
+/** Fills in a placeholder address and instance id if the action adds a member. */
 export function memberChange(
   change: Partial<MemberChange> & Pick<MemberChange, "action" | "id">,
 ): MemberChange {
@@ -381,7 +330,6 @@ export function memberChange(
     : { address: "", instanceId: "", ...change };
 }
 
-/** Returns the core input that proposes these commands. */
 export function proposalOf(payloads: readonly string[]): Input {
   const { length: count } = payloads;
   return { type: "propose", kind: EntryKind.command, count, bytes: count, source: payloads };
@@ -416,10 +364,7 @@ function describe(message: Message): string {
   return `${type} ${parts.join(", ")}`;
 }
 
-/**
- * Returns the error message that a real node would send when it rejects a membership change for
- * this reason.
- */
+/** Returns the error message that a real node would send. */
 export function refusalMessage(refusal: ChangeRefusal): string {
   return describeRefusal(refusal).message;
 }

@@ -21,36 +21,26 @@ import {
   WITNESS_FORMAT,
 } from "../../../base/types.ts";
 
-/** An entry in a test node's log. The entry with index i is stored at array position i - 1. */
+/** The entry with index i is stored at array position i - 1. */
 export interface CoreEntry {
   readonly term: Term;
-  /**
-   * Identifies the entry's content. Two entries with the same index and term must have the same
-   * payload.
-   */
+  /** Entries with the same index and term must have the same payload. */
   readonly payload: string;
   readonly configuration?: Configuration;
   /** Set on the no-op entry that a new leader appends (Raft paper, §8). */
   readonly isNoop?: true;
 }
 
-/**
- * A test node's snapshot. Instead of state machine data, it contains the entries that it covers.
- */
+/** Contains the entries that it covers, from index 1, instead of state machine data. */
 export interface CoreSnapshot extends SnapshotSummary {
-  /** The entries from index 1 to `lastIncludedIndex`. */
   readonly entries: readonly CoreEntry[];
   /**
-   * Set on a base, the snapshot without data that a witness receives. `entries` is then filled only
-   * so that tests can inspect it.
+   * Set on a witness's base (a snapshot without data). `entries` is then only for tests to inspect.
    */
   readonly isBase?: true;
 }
 
-/**
- * Returns a snapshot of a log whose entries have these terms. `carried` is the snapshot's
- * configuration and its index.
- */
+/** Returns a snapshot of a log whose entries have these terms. */
 export function snapshotOf(
   terms: readonly Term[],
   carried: IndexedConfiguration = { index: 0, configuration: configurationOf([1, 2, 3]) },
@@ -67,16 +57,12 @@ export function snapshotOf(
   };
 }
 
-/**
- * The `source` of an `EntriesSlice` in tests. The receiving test node reads the message's entries
- * from this object.
- */
+/** The `source` of an `EntriesSlice` in tests. */
 export interface CoreEntriesSource {
   readonly firstIndex: Index;
   readonly entries: readonly CoreEntry[];
 }
 
-/** Returns members with placeholder addresses and instance ids. */
 export function membersOf(ids: readonly NodeId[]): Member[] {
   return ids.map((id) => ({
     id,
@@ -85,7 +71,7 @@ export function membersOf(ids: readonly NodeId[]): Member[] {
   }));
 }
 
-/** Builds a configuration from node ids. Set `votersOld` for a joint configuration. */
+/** Set `votersOld` for a joint configuration. */
 export function configurationOf(
   voters: readonly NodeId[],
   others: { readonly votersOld?: readonly NodeId[]; readonly learners?: readonly NodeId[] } = {},
@@ -100,10 +86,7 @@ export function configurationOf(
   };
 }
 
-/**
- * Builds a configuration of servers and a witness. The witness is a voter if the number of servers
- * is even, and a learner otherwise.
- */
+/** The witness is a voter if the number of servers is even, and a learner otherwise. */
 export function configurationWithWitness(
   servers: readonly NodeId[],
   witness: NodeId,
@@ -114,15 +97,11 @@ export function configurationWithWitness(
   return { ...configuration, format: WITNESS_FORMAT, witness };
 }
 
-/**
- * Returns one entry for each element of `terms`. The payload depends only on the index and the
- * term.
- */
+/** The payload depends only on the index and the term. */
 export function entriesOfTerms(terms: readonly Term[], firstIndex: Index = 1): CoreEntry[] {
   return terms.map((term, position) => ({ term, payload: `${firstIndex + position}@${term}` }));
 }
 
-/** Returns the term and the first index of each run of consecutive entries that share a term. */
 export function termRunsOf(entries: readonly CoreEntry[], firstIndex: Index = 1): TermRun[] {
   const runs: TermRun[] = [];
   entries.forEach((entry, position) => {
@@ -134,7 +113,6 @@ export function termRunsOf(entries: readonly CoreEntry[], firstIndex: Index = 1)
   return runs;
 }
 
-/** Returns the configurations that the entries contain, with their indexes. */
 export function configurationsOf(
   entries: readonly CoreEntry[],
   firstIndex: Index = 1,
@@ -147,7 +125,6 @@ export function configurationsOf(
   return found;
 }
 
-/** Wraps entries in the `EntriesSlice` form that an AppendEntries request carries. */
 export function sliceOf(firstIndex: Index, entries: readonly CoreEntry[]): EntriesSlice {
   assert(entries.length > 0, () => `a slice at ${firstIndex} without entries`);
   const source: CoreEntriesSource = { firstIndex, entries };

@@ -62,20 +62,13 @@ export interface CoreSnapshotRequest extends InstallSnapshotRequest {
   readonly snapshot: CoreSnapshot;
 }
 
-/** Receives the events of a {@linkcode CoreNode}. */
 export interface CoreObserver {
-  /** Called when the node sends a message. */
   sent(node: CoreNode, to: NodeId, message: Message): void;
   /** Called after an entry is appended to the log, before the entry is durable. */
   appended(node: CoreNode, index: Index): void;
-  /** Called after a snapshot replaces the log. */
   installed(node: CoreNode): void;
-  /**
-   * Called for each entry that the node applies. A test node applies an entry as soon as the core
-   * allows it.
-   */
+  /** A test node applies an entry as soon as the core allows it. */
   applied(node: CoreNode, index: Index): void;
-  /** Called when a read succeeds or fails. */
   readEnded(node: CoreNode, outcome: ReadOutcome): void;
   /** Called after the core processes an input, before the resulting effects are performed. */
   stepped(node: CoreNode, input: Input): void;
@@ -83,12 +76,11 @@ export interface CoreObserver {
   performed(node: CoreNode): void;
 }
 
-/** The initial state of a test node, and the behavior of its simulated driver. */
 export interface CoreNodeOptions {
   readonly id: NodeId;
   /** Id of the node's data directory. Default: "", for tests that never reuse a node id. */
   readonly instanceId?: InstanceId;
-  /** The initial configuration, which is in effect before the first log entry. */
+  /** In effect before the first log entry. */
   readonly configuration: Configuration;
   readonly storage?: Partial<CoreStorage>;
   /**
@@ -101,22 +93,17 @@ export interface CoreNodeOptions {
    * they wait for `stepFetch` or `stepSnapshotSend`. Default: true.
    */
   readonly fetchesAtOnce?: boolean;
-  /** Maximum number of entries in one message. Default: unlimited. */
+  /** Default: unlimited. */
   readonly entriesPerMessageMax?: number;
   /**
-   * For lease reads: how long the node promises not to vote for another candidate after a message
-   * from the leader. Default: 0, which disables lease reads.
+   * How long the node promises not to vote after a message from the leader. Default: 0, which
+   * disables lease reads.
    */
   readonly promiseMs?: number;
-  /**
-   * A follower that is caught up responds to one in this many heartbeats. Default: 1, which means
-   * every heartbeat.
-   */
+  /** A follower that is caught up responds to one in this many heartbeats. Default: 1. */
   readonly heartbeatsPerAnswer?: number;
   readonly observer?: CoreObserver;
-  /**
-   * True if the node is a witness. Default: true if `configuration` names this node as the witness.
-   */
+  /** Default: true if `configuration` names this node as the witness. */
   readonly isWitness?: boolean;
   /** The newest data format that the node supports. Default: the format of `configuration`. */
   readonly formatMax?: Format;
@@ -125,54 +112,39 @@ export interface CoreNodeOptions {
 /** The last kind of effect that a node performs before it crashes. */
 export type CrashPoint = "hardState" | "logChanges";
 
-/**
- * A consensus core, together with the log, storage and timers that the driver manages in
- * production.
- */
 export class CoreNode {
   readonly id: NodeId;
   instanceId: InstanceId;
   isWitness: boolean;
-  /**
-   * True if the node and its disk are permanently lost. `storage` still shows the disk's last
-   * contents, but the node cannot restart from it.
-   */
+  /** If true, the node cannot restart. `storage` still shows the disk's last contents. */
   isDestroyed = false;
   storage: CoreStorage;
   syncsAtOnce: boolean;
   fetchesAtOnce: boolean;
   entriesPerMessageMax: number;
-  /**
-   * True if the log has ever contained a configuration that lists this node with its current data
-   * directory.
-   */
+  /** True if the log has ever listed this node with its current data directory. */
   hasJoined = false;
   /** The role that the core reported most recently. */
   role: Role = "follower";
   /** All log entries, including those that are not durable yet. */
   log: CoreEntry[] = [];
   /**
-   * The armed timers. The value is a sequence number that increases each time any timer is armed,
-   * so a test can detect a reset.
+   * The armed timers. The value increases each time a timer is armed, so a test can detect a reset.
    */
   readonly timers = new Map<Timer, number>();
-  /** Pending requests from the core to send entries. `stepFetch` executes them. */
+  /** Pending requests for `stepFetch`. */
   fetches: SendEntries[] = [];
-  /** Pending requests from the core to send a snapshot. `stepSnapshotSend` executes them. */
+  /** Pending requests for `stepSnapshotSend`. */
   snapshotSends: SendSnapshot[] = [];
-  /** Incoming snapshots that are not stored yet. `stepReception` stores them. */
+  /** Incoming snapshots for `stepReception`. */
   receptions: CoreSnapshot[] = [];
   /** Index of the last compacted entry. */
   baseIndex: Index = 0;
   refusals: Refusal[] = [];
   reads: ReadOutcome[] = [];
-  /** Outcomes of membership changes. */
   changes: ChangeOutcome[] = [];
   transfers: TransferOutcome[] = [];
-  /**
-   * The leadership confirmation rounds that the core has started. A real driver uses them to
-   * calculate the leader lease.
-   */
+  /** The leadership confirmation rounds, from which a real driver calculates the lease. */
   roundsStarted: RoundStarted[] = [];
   roundPromised: RoundPromised | null = null;
   /** Sent messages, oldest first. Filled only if the node has no observer. */
@@ -205,7 +177,7 @@ export class CoreNode {
     this.perform();
   }
 
-  /** The consensus core. Throws if the node is down. */
+  /** Throws if the node is down. */
   get core(): Consensus {
     assert(this.#core !== null, () => `node ${this.id} is down`);
     return this.#core;
@@ -220,15 +192,11 @@ export class CoreNode {
     return this.#unsynced.length;
   }
 
-  /**
-   * Number of individual log changes that are not synced yet. A crash can preserve any prefix of
-   * them.
-   */
+  /** A crash can preserve any prefix of these log changes. */
   get unsyncedChangeCount(): number {
     return this.#unsynced.reduce((sum, record) => sum + record.changes.length, 0);
   }
 
-  /** The term of each log entry, in index order. */
   get terms(): Term[] {
     return this.log.map((entry) => entry.term);
   }
@@ -247,7 +215,6 @@ export class CoreNode {
     this.#observer?.stepped(this, input);
   }
 
-  /** Passes a message to the core and performs the resulting effects. */
   receive(from: NodeId, message: Message): void {
     this.run({ type: "message", from, message });
   }
@@ -266,32 +233,23 @@ export class CoreNode {
     this.#observer?.performed(this);
   }
 
-  /**
-   * Completes the oldest `count` pending fsyncs (default: all), without performing the resulting
-   * effects.
-   */
+  /** Like `sync`, but does not perform the resulting effects. */
   stepSync(count = this.#unsynced.length): void {
     const records = this.#unsynced.splice(0, count);
     for (const record of records) store(this.storage, record.changes);
-    // Persist `hasJoined` separately, because it must stay true even if the configuration entry
-    // that added the node is later truncated.
+    // `hasJoined` must stay true even if the entry that added the node is later truncated.
     if (this.#unsynced.length === 0) this.storage.hasJoined ||= this.hasJoined;
     const last = records[records.length - 1];
     if (last !== undefined) this.step({ type: "durable", sequence: last.sequence });
   }
 
-  /**
-   * Completes the oldest `count` pending fsyncs (default: all), and performs the resulting effects.
-   */
+  /** Completes the oldest `count` pending fsyncs. */
   sync(count = this.#unsynced.length): void {
     this.stepSync(count);
     this.perform();
   }
 
-  /**
-   * Executes the oldest pending request to send entries. If `isUnreachable` is true, reports to the
-   * core that nothing was sent.
-   */
+  /** Executes the oldest pending request to send entries. */
   stepFetch(isUnreachable = false): void {
     const send = this.fetches.shift();
     assert(send !== undefined, () => `node ${this.id} has nothing to fetch`);
@@ -299,8 +257,8 @@ export class CoreNode {
   }
 
   /**
-   * Executes the oldest pending request to send a snapshot. The snapshot is sent as one message,
-   * and is not retried before the next heartbeat. If `isUnreachable` is true, nothing is sent.
+   * Executes the oldest pending request to send a snapshot, without a retry before the next
+   * heartbeat.
    */
   stepSnapshotSend(isUnreachable = false): void {
     const send = this.snapshotSends.shift();
@@ -314,10 +272,7 @@ export class CoreNode {
     this.step({ type: "snapshotEnded", peer: to, term, session });
   }
 
-  /**
-   * Stores the oldest incoming snapshot durably, and reports to the core that it was received and
-   * restored.
-   */
+  /** Stores and restores the oldest incoming snapshot. */
   stepReception(): void {
     const snapshot = this.receptions.shift();
     assert(snapshot !== undefined, () => `node ${this.id} receives no snapshot`);
@@ -329,7 +284,6 @@ export class CoreNode {
     this.step({ type: "snapshotRestored", index: snapshot.lastIncludedIndex });
   }
 
-  /** Takes a snapshot at the applied index. */
   takeSnapshot(): void {
     const index = this.appliedIndex;
     assert(index > coveredIndex(this.storage), () => `nothing new at ${index}`);
@@ -345,7 +299,7 @@ export class CoreNode {
     };
   }
 
-  /** Compacts the log up to `index`. The snapshot must cover those entries. */
+  /** The snapshot must cover the entries up to `index`. */
   stepCompaction(index: Index): void {
     const covered = coveredIndex(this.storage);
     assert(
@@ -357,20 +311,18 @@ export class CoreNode {
     this.step({ type: "compacted", index });
   }
 
-  /** Returns the entry at `index` that would survive a crash, or undefined if there is none. */
+  /** Returns the entry at `index` that would survive a crash. */
   durableEntry(index: Index): CoreEntry | undefined {
     return durableEntry(this.storage, index);
   }
 
-  /** Returns the sent messages and clears `outgoing`. */
   takeOutgoing(): { to: NodeId; message: Message }[] {
     return this.outgoing.splice(0);
   }
 
   /**
-   * Crashes the node. The oldest `changesKept` unsynced log changes survive on disk, and the rest
-   * are lost. If `point` is set, the node first performs its pending effects up to and including
-   * that point.
+   * Only the oldest `changesKept` unsynced log changes survive. If `point` is set, the node first
+   * performs its pending effects up to and including that point.
    */
   crash(options: { readonly changesKept?: number; readonly point?: CrashPoint } = {}): void {
     if (options.point !== undefined) {
@@ -389,7 +341,6 @@ export class CoreNode {
     this.log = [...this.storage.entries];
   }
 
-  /** Restarts the node from its durable state. */
   restart(): void {
     assert(this.#core === null, () => `node ${this.id} is up`);
     assert(!this.isDestroyed, () => `node ${this.id} has lost its disk`);
@@ -398,10 +349,7 @@ export class CoreNode {
     this.perform();
   }
 
-  /**
-   * Starts the node with an empty data directory and a new instance id, as a removed member does
-   * when it joins again.
-   */
+  /** Starts the node with an empty data directory. */
   startAnew(instanceId: InstanceId): void {
     assert(this.#core === null, () => `node ${this.id} is up`);
     this.instanceId = instanceId;
@@ -452,12 +400,10 @@ export class CoreNode {
     );
   }
 
-  /** Returns the initial configuration, followed by the configurations in `entries`. */
   #configurations(entries: readonly CoreEntry[]): IndexedConfiguration[] {
     return [{ index: 0, configuration: this.#configuration }, ...configurationsOf(entries)];
   }
 
-  /** Performs one batch of effects, in the order that effects.ts specifies. */
   #performRecord(effects: Effects): void {
     // Freeze the lists to detect a core that modifies a batch after the driver has taken it.
     for (const list of Object.values(effects)) if (Array.isArray(list)) Object.freeze(list);
@@ -533,8 +479,8 @@ export class CoreNode {
   }
 
   /**
-   * Reads and sends the requested entries. Sends nothing if the term has changed, because entries
-   * that a newer leader wrote must not be sent with the old term.
+   * Sends nothing if the term has changed, because a newer leader's entries must not be sent with
+   * the old term.
    */
   #fetch(send: SendEntries, isUnreachable: boolean): void {
     const { message, to } = send;
@@ -550,10 +496,7 @@ export class CoreNode {
     this.step({ type: "sent", peer: to, term, lastIndex, bytes: entries.length });
   }
 
-  /**
-   * Sends a witness a base, which is a snapshot without data. The covered entries are attached only
-   * so that tests can inspect them.
-   */
+  /** The covered entries are attached only so that tests can inspect them. */
   #sendBase(send: SendBase): void {
     const { base } = send;
     const snapshotId = `base ${base.lastIncludedIndex}@${base.lastIncludedTerm}`;

@@ -7,16 +7,12 @@
 import type { Index, NodeId, Term } from "../../../base/types.ts";
 import type { CoreEntry, CoreSnapshot } from "./log.ts";
 
-/**
- * One log change that is waiting for an fsync. It is atomic: a crash either preserves it or loses
- * it completely.
- */
+/** A log change that is waiting for an fsync. A crash preserves or loses it atomically. */
 export type StoredChange =
   | { readonly type: "append"; readonly entry: CoreEntry }
   | { readonly type: "truncate"; readonly lastIndexKept: Index }
   | { readonly type: "install"; readonly snapshot: CoreSnapshot };
 
-/** A test node's durable state. */
 export interface CoreStorage {
   currentTerm: Term;
   votedFor: NodeId;
@@ -27,10 +23,7 @@ export interface CoreStorage {
   entries: CoreEntry[];
   baseIndex: Index;
   snapshot: CoreSnapshot | null;
-  /**
-   * True if the log has ever contained a configuration that lists this node with this data
-   * directory.
-   */
+  /** True if the log has ever listed this node with this data directory. */
   hasJoined: boolean;
 }
 
@@ -45,10 +38,7 @@ export function emptyStorage(): CoreStorage {
   };
 }
 
-/**
- * Makes log changes durable, in order. Callers pass a prefix of the pending changes, because
- * neither an fsync nor a crash reorders them.
- */
+/** Makes log changes durable. Callers pass a prefix of the pending changes. */
 export function store(storage: CoreStorage, changes: readonly StoredChange[]): void {
   for (const change of changes) {
     if (change.type === "append") storage.entries.push(change.entry);
@@ -69,12 +59,11 @@ export function logIsObsolete({ snapshot, entries }: CoreStorage): boolean {
   return entries[snapshot.lastIncludedIndex - 1]?.term !== snapshot.lastIncludedTerm;
 }
 
-/** Returns the last index that the stored snapshot covers, or 0 if there is no snapshot. */
 export function coveredIndex({ snapshot }: CoreStorage): Index {
   return snapshot?.lastIncludedIndex ?? 0;
 }
 
-/** Returns the entry at `index` that would survive a crash, or undefined if there is none. */
+/** Returns the entry at `index` that would survive a crash. */
 export function durableEntry(storage: CoreStorage, index: Index): CoreEntry | undefined {
   const { snapshot, entries } = storage;
   if (index <= coveredIndex(storage)) return snapshot!.entries[index - 1];

@@ -16,15 +16,13 @@ import type { CoreEntry } from "./log.ts";
 import type { CoreNode, CoreSnapshotRequest } from "./node.ts";
 import { coveredIndex } from "./storage.ts";
 
-/** The cluster history that `CoreChecker` shares with this checker. */
 interface History {
-  /** All committed entries. `CoreChecker` keeps appending to this array. */
+  /** `CoreChecker` keeps appending to this array. */
   readonly committed: readonly CoreEntry[];
-  /** The initial configuration, which is in effect before the first log entry. */
+  /** In effect before the first log entry. */
   readonly first: Configuration | null;
 }
 
-/** Throws an assertion error if a safety property that involves the witness is violated. */
 export class WitnessChecker {
   readonly #nodes: ReadonlyMap<NodeId, CoreNode>;
   readonly #history: History;
@@ -37,8 +35,8 @@ export class WitnessChecker {
   }
 
   /**
-   * Checks an outgoing message. A witness must not serve reads or send snapshots. It must receive
-   * only bases (snapshots without data) of committed entries.
+   * A witness must not serve reads or send snapshots. It must receive only bases of committed
+   * entries.
    */
   sent(node: CoreNode, to: NodeId, message: Message): void {
     if (message.type === "readIndexResponse" && message.readIndex !== null) this.served(node);
@@ -58,17 +56,15 @@ export class WitnessChecker {
     );
   }
 
-  /** Checks that a node that returned a read index is not the witness. */
   served(node: CoreNode): void {
     assert(!node.isWitness, () => `witness rule: the witness ${node.id} takes a read`);
   }
 
-  /** Checks a new entry on the leader that created it. A witness may create only no-op entries. */
+  /** Checks a leader's new entry. A witness may create only no-op entries. */
   created(node: CoreNode, index: Index): void {
     const { isNoop, payload, configuration } = node.log[index - 1]!;
     assert(
-      // A witness that has never voted has never been the leader, so its entries come from the
-      // test's initial log.
+      // If the witness has never voted, its entries come from the test's initial log.
       !node.isWitness || isNoop === true || node.storage.votedFor === 0,
       () => `witness rule: the witness ${node.id} appends ${payload}`,
     );
@@ -86,8 +82,7 @@ export class WitnessChecker {
   begun({ voters, votersOld, ...rest }: Configuration, index: Index): void {
     if (votersOld.length === 0 || !voters.some(({ id }) => id === rest.witness)) return;
     const target = { ...rest, voters, votersOld: [] };
-    // Accept a member whose data directory was replaced, because a leader that was deposed long ago
-    // may still count the old directory.
+    // Accept a replaced data directory, because a deposed leader may still count the old one.
     const has = (id: NodeId): boolean => {
       const node = this.#nodeOf(target, id);
       return node === undefined || this.#holds(node, index);
@@ -98,10 +93,7 @@ export class WitnessChecker {
     );
   }
 
-  /**
-   * Checks that no committed entry is lost. Runs only if the commit index has advanced or the
-   * witness's disk may have changed.
-   */
+  /** Runs the check only if the commit index or the witness's disk may have changed. */
   performed(node: CoreNode, configuration: Configuration | null): void {
     const { length } = this.#history.committed;
     if (configuration?.witness === undefined) return;
@@ -135,9 +127,8 @@ export class WitnessChecker {
   }
 
   /**
-   * Checks that the witness is a voter if and only if the number of voting servers is even. The
-   * exception is a witness that has no vote yet: it may remain a learner, because it must first
-   * learn that it is a member.
+   * Checks that the witness is a voter if and only if the number of voting servers is even. A
+   * witness without a vote may remain a learner, because it must first learn that it is a member.
    */
   #checkVote(before: Configuration, after: Configuration): void {
     const witness = after.witness!;
@@ -158,18 +149,13 @@ export class WitnessChecker {
     );
   }
 
-  /**
-   * Returns true if the node's durable log or snapshot covers all committed entries up to `index`.
-   */
+  /** Returns true if all committed entries up to `index` are durable on the node. */
   #holds(node: CoreNode | undefined, index: Index): boolean {
     return index === 0 ||
       node?.durableEntry(index)?.term === this.#history.committed[index - 1]!.term;
   }
 
-  /**
-   * Returns the node with this id, or undefined if its data directory is not the one that
-   * `configuration` lists.
-   */
+  /** Returns undefined if the node's data directory is not the one that `configuration` lists. */
   #nodeOf(configuration: Configuration, id: NodeId): CoreNode | undefined {
     const node = this.#nodes.get(id);
     return node?.instanceId === memberOf(configuration, id)?.instanceId ? node : undefined;

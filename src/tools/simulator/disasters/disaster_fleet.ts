@@ -26,14 +26,11 @@ export class History implements ClusterCheckers {
   readonly installation: SimulatedName;
   readonly instances: Set<InstanceId> = new Set();
   /**
-   * The keys that the cluster must contain, with the log index of each write. The index is 0 for a
-   * key restored from a backup.
+   * The keys that the cluster must contain, with the log index of each write (0 if restored from a
+   * backup).
    */
   readonly keys: Map<string, Index> = new Map();
-  /**
-   * True if the cluster started empty because the node that created it could not see the existing
-   * backups.
-   */
+  /** True if the cluster started empty because the existing backups were not visible. */
   isAccidental = false;
   /** The cluster that `raft recover apply` created from this one, or null. */
   successor: History | null = null;
@@ -47,7 +44,6 @@ export class History implements ClusterCheckers {
     return `cluster ${this.clusterId.slice(0, 6)}`;
   }
 
-  /** The member addresses in the cluster's committed configuration. */
   get addresses(): Address[] {
     const { committed } = this.rules;
     return committed === null ? [] : allMembers(committed.configuration).map((one) => one.address);
@@ -83,8 +79,7 @@ export class DisasterFleet extends SimulatedFleet {
       this.histories.push(history);
       this.onCreated(history, machine);
     } else if (isNewMember) this.onJoined(history, machine);
-    // Do not attach checkers to a clone. The quorum check then fails if a leader counts the clone's
-    // acknowledgements.
+    // A clone has no checkers, so the quorum check fails if a leader counts its acknowledgements.
     return this.clones.has(machine) ? null : history;
   }
 
@@ -113,17 +108,14 @@ export class DisasterFleet extends SimulatedFleet {
     return this.histories.filter((one) => this.leaderOf(one) !== undefined);
   }
 
-  /**
-   * Returns the running host at `address`, or undefined if there is none or `from` cannot reach it.
-   */
+  /** Returns the running host at `address` if `from` can reach it. */
   reached(from: FleetMachine, address: Address): FleetMachine | undefined {
     const target = this.machines.find((one) => one.address === address && isRunning(one));
     return target && !this.world.network.link(from.host, target.host).isCut ? target : undefined;
   }
 
   /**
-   * Returns the addresses that a host currently gets from `--find`, `--peers` or `--join`,
-   * excluding its own address.
+   * Returns the other addresses that a host currently gets from `--find`, `--peers` or `--join`.
    */
   configuredOf({ command: { named }, resolver, address }: FleetMachine): Address[] {
     const formation = named?.formation;
@@ -134,7 +126,6 @@ export class DisasterFleet extends SimulatedFleet {
   }
 }
 
-/** Returns true if the host has a process that is not paused. */
 export function isRunning({ machine: { runtime } }: FleetMachine): boolean {
   return runtime !== null && !runtime.process.paused;
 }

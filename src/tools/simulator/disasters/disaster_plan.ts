@@ -8,31 +8,26 @@ import type { Address } from "../../../base/types.ts";
 import type { FleetCommand } from "../fleet/fleet_machine.ts";
 import { Prng } from "../prng.ts";
 
-/** A long heartbeat interval means fewer events to simulate, so each seed runs faster. */
+/** A long heartbeat interval means fewer events to simulate. */
 const TIMING = { heartbeatMs: 500, electionTimeoutMs: 1_500 } as const;
 
 /** The smallest `--replace-after` value that is allowed with this election timeout. */
 export const REPLACE_AFTER_MS = 3 * TIMING.electionTimeoutMs;
 
-/** The value of `--backup-every`. */
 export const BACKUP_EVERY_MS = 5_000;
 
-/** The value of `--restore-after`. It is much longer than a bootstrap takes. */
+/** Much longer than a bootstrap takes. */
 export const RESTORE_AFTER_MS = 12_000;
 
 export type Role = "server" | "witness" | "learner";
 
-/** The settings of one run, chosen from the seed before the run starts. */
 export interface DisasterPlan {
   readonly formation: "name" | "list" | "peers" | "bootstrap";
   /** The flags that are passed in addition to `--backup`. Null if backups are disabled. */
   readonly restore: "--restore latest --new" | "--restore latest" | "neither flag" | null;
   /** Number of voting servers. */
   readonly voters: number;
-  /**
-   * The role of each host. Servers beyond the first `voters` are spares (standby nodes without a
-   * vote).
-   */
+  /** The role of each host. Servers beyond the first `voters` are spares. */
   readonly roles: readonly Role[];
   readonly hasRetention: boolean;
   readonly hasFaults: boolean;

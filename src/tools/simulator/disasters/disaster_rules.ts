@@ -1,7 +1,6 @@
 /**
- * Invariants about startup, backups, forks (split brain) and cloned nodes. They must hold for every
- * seed. They are checked against the simulator's ground truth, not against the state that the nodes
- * report.
+ * Invariants about startup, backups, forks (split brain) and cloned nodes. They are checked against
+ * the simulator's ground truth, not against what the nodes report.
  *
  * A node acts on slightly outdated observations. Most rules therefore apply only after a condition
  * has been continuously true for some time.
@@ -34,15 +33,13 @@ interface StoredBackup {
 
 export class DisasterRules {
   readonly #fleet: DisasterFleet;
-  /** Maps each condition that was true in the last sample to the time at which it became true. */
+  /** The time at which each currently true condition became true. */
   #sinceMs = new Map<string, number>();
   #sampled = new Map<string, number>();
   readonly #firstSeenMs = new Map<FleetMachine, number>();
   readonly #sawUnmounted = new Set<FleetMachine>();
   readonly #backups = new Map<SimulatedBackupStore, Map<string, StoredBackup>>();
-  /**
-   * For each cluster, the member addresses that must by now be recorded in the backup destination.
-   */
+  /** The member addresses that must by now be recorded in the backup destination. */
   readonly #recorded = new Map<History, readonly Address[]>();
   /**
    * For each host, the clusters that it may join because, at some time, no other cluster responded
@@ -57,10 +54,7 @@ export class DisasterRules {
     this.#sample();
   }
 
-  /**
-   * Records the backups that are written to a store, and checks that only the retention policy
-   * deletes them.
-   */
+  /** Records a store's backups, and checks that only the retention policy deletes them. */
   watchStore(store: SimulatedBackupStore): void {
     const fleet = this.#fleet;
     const backups = new Map<string, StoredBackup>();
@@ -81,10 +75,7 @@ export class DisasterRules {
     };
   }
 
-  /**
-   * Returns true if a store has a verified backup that contains at least one of the cluster's
-   * writes.
-   */
+  /** Returns true if a verified backup contains at least one of the cluster's writes. */
   isBackedUp(history: History): boolean {
     const first = Math.min(...history.keys.values());
     return [...this.#backups.values()].some((backups) =>
@@ -92,18 +83,12 @@ export class DisasterRules {
     );
   }
 
-  /**
-   * Samples a host as soon as it starts, because its node may create or join a cluster before the
-   * next periodic sample.
-   */
+  /** A node may create or join a cluster before the next periodic sample. */
   onStart(machine: FleetMachine): void {
     this.#sampleMachine(machine);
   }
 
-  /**
-   * Checks a process that exited by itself. A node that has data may exit only for a reason that
-   * the ground truth confirms, such as being a clone.
-   */
+  /** A node that has data may exit by itself only for a reason that the ground truth confirms. */
   onExit(machine: FleetMachine): void {
     const { outcome, name } = machine;
     const history = this.#fleet.historyOf(machine);
@@ -125,8 +110,7 @@ export class DisasterRules {
       recovered.successor = history;
       return;
     }
-    // Time since the node's process last started or resumed. The node can only have observed
-    // conditions during this time.
+    // The node can only have observed conditions since its process last started or resumed.
     const ranMs = this.#heldMs(`runs ${creator.name}`);
     const waitedMs = fleet.nowMs - (this.#firstSeenMs.get(creator) ?? fleet.nowMs);
     for (const address of this.#probedBy(creator)) {
@@ -173,10 +157,7 @@ export class DisasterRules {
     this.#fail("Own installation", `${machine.name} joins ${history.name} of another installation`);
   }
 
-  /**
-   * Returns the latest backup that existed when this host first started. A restore on this host
-   * must contain that backup's data.
-   */
+  /** Returns the latest backup at the host's first start. A restore must contain its data. */
   #latestFor(machine: FleetMachine): StoredBackup | undefined {
     if (machine.command.backups === undefined) return undefined;
     const startMs = this.#firstSeenMs.get(machine) ?? this.#fleet.nowMs;
@@ -235,8 +216,7 @@ export class DisasterRules {
   }
 
   /**
-   * Checks that an obsolete node exits in time. A node is obsolete if it is a clone, or if an
-   * operator has replaced its cluster with `raft recover apply`.
+   * A node must exit in time if it is a clone, or if `raft recover apply` has replaced its cluster.
    */
   #sampleMember(machine: FleetMachine, history: History): void {
     const fleet = this.#fleet;
@@ -283,7 +263,6 @@ export class DisasterRules {
     }
   }
 
-  /** Returns the number of clusters whose leader the host can reach through discovery. */
   #leadersFoundBy(machine: FleetMachine): number {
     const fleet = this.#fleet;
     return fleet.live.filter((one) => this.#finds(machine, fleet.leaderOf(one)!)).length;
@@ -295,10 +274,7 @@ export class DisasterRules {
       fleet.reached(from, to.address) === to;
   }
 
-  /**
-   * Records that a condition is true in the current sample. Returns how long it has been
-   * continuously true, in milliseconds.
-   */
+  /** Records that a condition is true. Returns for how many ms it has been continuously true. */
   #holds(fact: string): number {
     this.#sampled.set(fact, this.#sinceMs.get(fact) ?? this.#fleet.nowMs);
     return this.#heldMs(fact);

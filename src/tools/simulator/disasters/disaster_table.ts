@@ -13,10 +13,10 @@ import { REACTION_MS } from "./disaster_rules.ts";
 import { checkForkedName } from "./forked_name.ts";
 import { NAME_LATE_MS_MAX, Site } from "./site.ts";
 
-/** A wait that is long enough for empty nodes to create a cluster, if they are going to. */
+/** Long enough for empty nodes to create a cluster, if they are going to. */
 const TEMPTATION_MS = RESTORE_AFTER_MS + 8_000;
 
-/** A wait that is long enough for an empty node to join a cluster, if it is going to. */
+/** Long enough for an empty node to join a cluster, if it is going to. */
 const JOIN_MS = 3_000;
 
 export interface Disaster {
@@ -24,8 +24,8 @@ export interface Disaster {
   readonly name: string;
   readonly fits: (plan: DisasterPlan) => boolean;
   /**
-   * Runs the disaster. Resolves with the cluster if it is healthy again, so that another disaster
-   * can follow. Otherwise resolves with null.
+   * Resolves with the cluster if it is healthy enough for another disaster, and otherwise with
+   * null.
    */
   readonly strike: (site: Site, history: History) => Promise<History | null>;
 }
@@ -33,7 +33,6 @@ export interface Disaster {
 const restores = ({ restore }: DisasterPlan): boolean => restore?.startsWith("--restore") === true;
 const mayBeNew = ({ restore }: DisasterPlan): boolean => restore === "--restore latest --new";
 
-/** The disasters from which each run picks at random. */
 export const disasters: readonly Disaster[] = [
   {
     name: "one_disk_lost",
@@ -55,7 +54,7 @@ export const disasters: readonly Disaster[] = [
   { name: "recover_apply", fits: ({ voters }) => voters > 2, strike: recover },
 ];
 
-/** An optional last disaster, for runs whose cluster has survived the randomly picked disasters. */
+/** May follow if the cluster has survived the randomly picked disasters. */
 export const finalDisaster: Disaster = {
   name: "addresses_taken_over",
   fits: (plan) => isFinding(plan) && restores(plan) && plan.voters > 2,
@@ -120,8 +119,7 @@ async function loseAll(site: Site): Promise<History | null> {
     mount.latencyMs = prng.pick([5, 5, 100]);
     if (isUnreachable) mount.state = "unreachable";
   }
-  // A node with a fixed id may exit if it cannot read the backup store. Such nodes are restarted
-  // below.
+  // A node with a fixed id may exit if it cannot read the backup store.
   await site.start(site.machines);
   if (isUnreachable) await fleet.pass(prng.range(0, TEMPTATION_MS));
   for (const mount of mounts) mount.state = "mounted";

@@ -14,10 +14,7 @@ import type { Site } from "./site.ts";
 
 const NAME = "raft.example";
 
-/**
- * Sends a write to a DNS name that resolves to all leaders of the site, and checks that the client
- * rejects the write. The site must have two clusters with a leader.
- */
+/** The site must have two clusters with a leader. */
 export async function checkForkedName(site: Site): Promise<void> {
   const { fleet } = site.scene;
   const hosts = site.live.map((history) => fleet.leaderOf(history)!.host);
@@ -29,8 +26,7 @@ export async function checkForkedName(site: Site): Promise<void> {
     ...booted,
     network: {
       ...network,
-      // Like a real connection attempt, connect only to the first address that the name resolves
-      // to.
+      // Like a real connection attempt, use only the first resolved address.
       connect: (options) =>
         network.connect(options.host === NAME ? { ...options, host: hosts[0]! } : options),
       routes: { lookUp, lookUpOwn: lookUp, sourceFor: () => Promise.resolve(null) },

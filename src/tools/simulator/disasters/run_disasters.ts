@@ -15,7 +15,7 @@ import { type FleetOutcome, fleetOutcome } from "../fleet/fleet_outcome.ts";
 
 const FINAL_CHANCE = 0.5;
 
-/** Runs one seed. Returns null if the simulation was stopped early. */
+/** Returns null if the simulation was stopped early. */
 export async function runDisasters(
   seed: number,
   hooks: Pick<SimulationHooks, "drain" | "breathe"> = {},

@@ -49,10 +49,7 @@ export class Site {
     return this.scene.fleet.live.filter(({ installation }) => installation === this.dns);
   }
 
-  /**
-   * Adds one empty host for each role in the plan, without starting it. Uses the host names in
-   * `reused` first, and then new names.
-   */
+  /** Adds one empty host for each role, without starting it. Uses the names in `reused` first. */
   provision(reused: readonly string[] = []): FleetMachine[] {
     const { plan, fleet } = this.scene;
     const hosts = plan.roles.map((_, at) => reused[at] ?? fleet.newHost());
@@ -76,8 +73,8 @@ export class Site {
   }
 
   /**
-   * Starts the installation for the first time, and waits for its cluster. Nodes that use
-   * `--restore latest` also get `--new` for this start, because no backup exists yet.
+   * Starts the hosts for the first time, and waits for their cluster. Adds `--new` to `--restore
+   * latest`, because no backup exists yet.
    */
   async install(machines: readonly FleetMachine[] = this.provision()): Promise<History> {
     const usual = machines.map(({ command }) => command);
@@ -92,7 +89,6 @@ export class Site {
     return history;
   }
 
-  /** Stops injecting ordinary faults, and waits until the active faults have ended. */
   async calm(): Promise<void> {
     const { fleet, faults } = this.scene;
     faults.isCalm = true;
@@ -101,8 +97,8 @@ export class Site {
   }
 
   /**
-   * Waits until the site has exactly one cluster, with all hosts as members and the planned number
-   * of voters. Then verifies the cluster's data.
+   * Waits until all hosts form one cluster with the planned number of voters, and verifies its
+   * data.
    */
   async settle(): Promise<History> {
     await this.calm();
@@ -134,7 +130,7 @@ export class Site {
     await fleet.until(() => rules.isBackedUp(history), "a backup is written");
   }
 
-  /** Powers off the hosts. They keep their disks and their DNS entries. */
+  /** The hosts keep their disks and their DNS entries. */
   powerOff(machines: readonly FleetMachine[]): void {
     const { fleet } = this.scene;
     fleet.machines = fleet.machines.filter((one) => !machines.includes(one));
@@ -160,7 +156,7 @@ export class Site {
     return await promise;
   }
 
-  /** Sends a request to the leader. Retries after an expected error, such as a leader change. */
+  /** Sends a request to the leader, and retries after an expected error. */
   async #ask<T>(history: History, request: (client: KeyValueClient) => Promise<T>): Promise<T> {
     const { fleet } = this.scene;
     for (let attemptsLeft = 5;; attemptsLeft -= 1) {

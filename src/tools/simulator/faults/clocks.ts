@@ -7,10 +7,7 @@ import { drawNode, type FaultScene } from "./fault_scene.ts";
 
 const DAY_MS = 86_400_000;
 
-/**
- * Moves a node's wall clock forward or back by up to a day. Correctness must not depend on the wall
- * clock.
- */
+/** Correctness must not depend on the wall clock. */
 export function clockStep(scene: FaultScene): void {
   const node = drawNode(scene);
   const byMs = scene.prng.pick([-1, 1]) * scene.prng.range(1, DAY_MS);
@@ -24,10 +21,6 @@ export function clockStep(scene: FaultScene): void {
  */
 const SLIGHT_RATES = [0.96, 1.04];
 
-/**
- * Makes a node's monotonic clock run too fast or too slow. The drift is small if lease reads are
- * enabled, and large otherwise.
- */
 export function clockDrift(scene: FaultScene): void {
   const node = drawNode(scene);
   const rate = scene.prng.pick(scene.cluster.leaseReads ? SLIGHT_RATES : [0.5, 0.875, 1.125, 2]);
@@ -36,10 +29,7 @@ export function clockDrift(scene: FaultScene): void {
   scene.mend(() => node.machine.clock.setRate(1));
 }
 
-/**
- * Makes the monotonic clocks of all nodes drift slightly, within the limit that lease reads
- * tolerate.
- */
+/** Makes all clocks drift within the limit that lease reads tolerate. */
 export function slightClockDrift(scene: FaultScene): void {
   for (const { machine } of scene.cluster.nodes) {
     machine.clock.setRate(scene.prng.pick([1, ...SLIGHT_RATES]));
@@ -48,7 +38,6 @@ export function slightClockDrift(scene: FaultScene): void {
   scene.note("clocks run up to 4 % too fast or too slow");
 }
 
-/** Makes a node's timers fire late, as on an overloaded host. */
 export function lateTimers(scene: FaultScene): void {
   const node = drawNode(scene);
   const latenessMs = scene.prng.pick([5, 50, 400]);

@@ -19,23 +19,21 @@ import {
   tapUntilMended,
 } from "./fault_scene.ts";
 
-/** Kills one node's process. The host stays up, so unsynced writes survive. */
+/** The host stays up, so unsynced writes survive. */
 export function kill(scene: FaultScene): void {
   crashFor(scene, drawNode(scene), { kind: "kill", downMs: drawDownMs(scene) });
 }
 
-/** Cuts the power to one host, which can lose unsynced writes. */
+/** Unsynced writes can be lost. */
 export function powerLoss(scene: FaultScene): void {
   crashFor(scene, drawNode(scene), { kind: "power_loss", downMs: drawDownMs(scene) });
 }
 
-/** Cuts the power to all hosts at the same time. */
 export function powerLossOfAll(scene: FaultScene): void {
   const downMs = drawDownMs(scene);
   for (const node of scene.cluster.nodes) crashFor(scene, node, { kind: "power_loss", downMs });
 }
 
-/** Crashes one node, or all nodes, several times in quick succession. */
 export function crashLoop(scene: FaultScene): void {
   const { cluster, prng } = scene;
   const victims = prng.chance(0.5) ? cluster.nodes : [drawNode(scene)];
@@ -50,7 +48,6 @@ export function crashLoop(scene: FaultScene): void {
   round(rounds);
 }
 
-/** Pauses one node's process and later resumes it, as SIGSTOP and SIGCONT do. */
 export function pause(scene: FaultScene): void {
   const node = drawNode(scene);
   const paused = node.machine.runtime?.process;
@@ -88,10 +85,7 @@ export function leaderCrashInBatch(scene: FaultScene): void {
   tapUntilMended(scene, tap);
 }
 
-/**
- * Isolates the leader. It keeps acting as the leader for a while, and the other nodes elect a new
- * one.
- */
+/** The isolated node keeps acting as the leader for a while, and the others elect a new one. */
 export function leaderIsolation(scene: FaultScene): void {
   const { leader } = scene.cluster;
   if (leader === null) return;
@@ -128,10 +122,7 @@ export function leaderSwap(scene: FaultScene): void {
   tapUntilMended(scene, tap);
 }
 
-/**
- * Waits until a node becomes a pre-candidate, candidate or leader. Then crashes or isolates that
- * node, or another node that may have voted for it.
- */
+/** Crashes or isolates a node that campaigns or wins, or a node that may have voted for it. */
 export function electionCrash(scene: FaultScene): void {
   const { prng } = scene;
   const awaited = prng.pick<Role>(["preCandidate", "candidate", "candidate", "leader", "leader"]);
@@ -167,13 +158,12 @@ export function strike(scene: FaultScene, subject: SimulatedNode): void {
 /** A disk call before or after which the host loses power. */
 interface CrashPoint {
   readonly name: string;
-  /** Returns true for the call that triggers the power loss. */
   readonly matches: (call: DiskCall) => boolean;
   readonly verdict: "crash-before" | "crash-after";
   readonly downMs: number;
 }
 
-/** Path fragments that identify the hard state file and the log files in any data directory. */
+/** These path fragments match in any data directory. */
 const HARD_STATE_NAME = "/hard_state";
 const LOG_NAME = "/log/";
 
@@ -197,10 +187,7 @@ export function crashAfterSync(scene: FaultScene): void {
   });
 }
 
-/**
- * Crashes or isolates the leader to force an election, and cuts the power to a node while it writes
- * its term and vote.
- */
+/** Forces an election, and cuts the power to a node while it writes its term and vote. */
 export function crashInHardState(scene: FaultScene): void {
   const { leader, nodes } = scene.cluster;
   armHardStateCrash(scene, scene.prng.pick(nodes), drawDownMs(scene));
@@ -209,7 +196,6 @@ export function crashInHardState(scene: FaultScene): void {
   else crashFor(scene, leader, { kind: "kill", downMs: drawDownMs(scene) });
 }
 
-/** Cuts the power during a file operation: open, rename, remove, truncate or directory sync. */
 export function crashInDirectory(scene: FaultScene): void {
   const kinds = new Set(["open", "rename", "remove", "syncDirectory", "truncate"]);
   armRandom(scene, {
@@ -219,10 +205,7 @@ export function crashInDirectory(scene: FaultScene): void {
   });
 }
 
-/**
- * Schedules a power loss for the node during one of the next few writes or fsyncs of its hard
- * state.
- */
+/** Schedules a power loss during one of the next few writes or fsyncs of the hard state. */
 export function armHardStateCrash(scene: FaultScene, node: SimulatedNode, downMs: number): void {
   const skipped = scene.prng.range(0, 3);
   let seen = 0;
@@ -246,18 +229,14 @@ function armRandom(scene: FaultScene, point: Omit<CrashPoint, "downMs">): void {
   });
 }
 
-/**
- * Schedules a power loss for the node at the first disk call that matches `point`. Restarts the
- * node after `point.downMs`.
- */
+/** Schedules a power loss at the first disk call that matches `point`. */
 export function arm(scene: FaultScene, node: SimulatedNode, point: CrashPoint): void {
   const { faults } = node.machine.disk;
   const watch = (call: DiskCall): DiskVerdict => {
     if (!point.matches(call)) return "ok";
     disarm();
     scene.note(`power loss of node ${node.id} ${point.name}`);
-    // Start the downtime at the actual crash, because a "crash-after" happens only when the disk
-    // call completes.
+    // The downtime starts at the actual crash, which "crash-after" delays until the call completes.
     const tap = {
       crashed: (crashed: SimulatedNode): void => {
         if (crashed !== node) return;

@@ -13,7 +13,6 @@ import { calmDisk } from "../world/simulated_disk.ts";
 import { SimulatedCrashError } from "../world/simulated_process.ts";
 import { crashFor, drawDownMs, drawNode, type FaultScene } from "./fault_scene.ts";
 
-/** Makes a node's fsyncs slow. */
 export function slowDisk(scene: FaultScene): void {
   const node = drawNode(scene);
   const { faults } = node.machine.disk;
@@ -25,23 +24,20 @@ export function slowDisk(scene: FaultScene): void {
   });
 }
 
-/** Blocks all fsyncs and reads on a node's disk for the duration of the fault. */
 export function diskStall(scene: FaultScene): void {
   const node = drawNode(scene);
   scene.note(`disk of node ${node.id} stalls for ${scene.lastsMs} ms`);
   node.machine.disk.stall(scene.lastsMs);
 }
 
-/** Makes a node's next fsync fail. The writes that it should have made durable may be lost. */
+/** The writes that the failed fsync should have made durable may be lost. */
 export function syncError(scene: FaultScene): void {
   const node = drawNode(scene);
   scene.note(`the next sync of node ${node.id} fails`);
   node.machine.disk.failNextSync();
 }
 
-/**
- * Makes some of a node's reads or writes fail. A failed write can leave part of its bytes written.
- */
+/** A failed write can leave part of its bytes written. */
 export function diskErrors(scene: FaultScene): void {
   const node = drawNode(scene);
   const { faults } = node.machine.disk;
@@ -54,9 +50,8 @@ export function diskErrors(scene: FaultScene): void {
 }
 
 /**
- * Fills the disks of one, two or all nodes, sometimes for a long time. The free space can be
- * negative, as if another process took every freed byte. Deleting files then does not help the
- * node.
+ * The free space can be negative, as if another process took every freed byte. Deleting files then
+ * does not help the node.
  */
 export function diskFull(scene: FaultScene): void {
   const { prng, cluster } = scene;
@@ -64,8 +59,7 @@ export function diskFull(scene: FaultScene): void {
   const nodes = count === 1 ? [drawNode(scene)] : prng.shuffle([...cluster.nodes]).slice(0, count);
   const leftBytes = prng.pick([-200_000, -200_000, 0, 4_096, 65_536, 200_000]);
   const lastsMs = prng.pick([scene.lastsMs, 5_000, 20_000]);
-  // Do not fill the witness's disk while a server has corrupt data. A full witness could leave that
-  // server as the only voter.
+  // A full witness could leave a server with corrupt data as the only voter.
   const isAnyDamaged = cluster.servers.some(({ rot }) => rot !== null);
   if (isAnyDamaged && nodes.some((node) => node === cluster.witness)) return;
   const ids = nodes.map(({ id }) => id).join(", ");
@@ -91,19 +85,14 @@ export function earlyWriteBack(scene: FaultScene): void {
 }
 
 /**
- * Flips one bit in a node's log or hard state on disk. Usually also restarts the node, so that it
- * detects the corruption.
- *
- * The node must either repair the byte from a second copy and report the repair, or refuse to
- * start. It must never serve corrupt data. The fault never corrupts more nodes than the quorum can
- * tolerate, so the cluster stays available.
+ * Flips one bit in a node's log or hard state, and usually restarts the node. The node must either
+ * repair the byte from a second copy and report the repair, or refuse to start. The fault never
+ * corrupts more nodes than the quorum can tolerate.
  */
 export function bitRot(scene: FaultScene): void {
   const { cluster, prng } = scene;
   const node = prng.pick(cluster.nodes);
   const rot = drawRot(scene, node);
-  // Do not corrupt a node that is already corrupt, or that has lost its data and is not a voter
-  // again yet.
   if (rot === null || !canSpare(scene) || node.rot !== null || node.lost) return;
   if (cluster.mayBeOnlyCopy(node)) return;
   if (prng.chance(0.8)) crashFor(scene, node, { kind: "kill", downMs: prng.range(10, 100) });
@@ -122,7 +111,6 @@ export function bitRot(scene: FaultScene): void {
   });
 }
 
-/** Returns true if the cluster would still have a quorum after losing one more node. */
 function canSpare({ cluster }: FaultScene): boolean {
   return cluster.hasFormed && cluster.spareCount > 0;
 }
@@ -143,10 +131,6 @@ function drawRot({ prng }: FaultScene, node: SimulatedNode): Rot | null {
   return { path, offset, mask, mayHide: content[offset] === mask };
 }
 
-/**
- * Interval at which the simulated operator checks the node. Also the delay before a failed repair
- * is retried.
- */
 const LOOK_EVERY_MS = 50;
 
 /**
@@ -160,24 +144,19 @@ const COPY_BYTES = 32;
 const END_BYTES = 200;
 
 /**
- * Permanently corrupts a node's data, and then repairs the node from its peers.
+ * Permanently corrupts the log or the hard state of a node while it is down. The node must either
+ * start with all its data or refuse to start. If it refuses, a simulated operator runs `raft
+ * recover rejoin`, and the node returns as a new instance without a vote.
  *
- * Bits in the log or the hard state flip while the node is down, which can destroy its votes or
- * acknowledged entries. The node must either refuse to start, or start with all its data. If it
- * refuses, a simulated operator runs `raft recover rejoin` until the command succeeds, and then
- * starts the node. The node is then a new instance, which neither votes nor counts towards a quorum
- * until the cluster promotes it.
- *
- * Only one member is in this state at a time, and no other member loses data until it is a voter
- * again. So every committed entry remains in the logs of enough other members.
+ * No other member loses data until the node is a voter again, so every committed entry remains on
+ * enough members.
  */
 export function damagedRejoin(scene: FaultScene): void {
   const { cluster, prng } = scene;
   const node = drawNode(scene);
   const kind = prng.pick(["kill", "power_loss"] as const);
   const downMs = drawDownMs(scene);
-  // Times after which a power loss interrupts the operator's repair command, one for each
-  // interrupted attempt.
+  // The times after which a power loss interrupts each attempt to repair the node.
   const cutsMs = Array.from({ length: prng.pick([0, 0, 1, 3]) }, () => 4 * prng.fraction());
   if (!canLose(scene, node)) return;
   scene.note(`${kind} of node ${node.id}, whose data is corrupted while it is down`);
@@ -190,10 +169,7 @@ export function damagedRejoin(scene: FaultScene): void {
   if (node.lost) new Operator(scene, node, cutsMs).look();
 }
 
-/**
- * Returns true if this voter can safely lose its data: a quorum remains without it, and no other
- * node has lost data.
- */
+/** Returns true if a quorum remains without this voter, and no other node has lost data. */
 function canLose({ cluster }: FaultScene, node: SimulatedNode): boolean {
   const member = node.running?.status().members.find(({ id }) => id === node.id);
   return cluster.hasFormed && cluster.spareCount > 0 && node.up && node.rot === null &&
@@ -210,8 +186,7 @@ function drawDamage({ prng }: FaultScene, node: SimulatedNode): Rot[] {
   const directory = `${node.dataPath}/log`;
   const segments = disk.list(directory).filter((name) => name.endsWith(".segment"));
   const isHardState = segments.length === 0 || prng.chance(0.2);
-  // Often corrupt the last write in the log. No later write proves that it was complete, so this
-  // corruption is the hardest to distinguish from a torn write.
+  // Corruption of the last write in the log is the hardest to distinguish from a torn write.
   const isEnd = prng.chance(0.5);
   const segment = isEnd ? segments.at(-1) : prng.pick(segments);
   const path = isHardState ? `${node.dataPath}/hard_state` : `${directory}/${segment}`;
@@ -232,10 +207,6 @@ function drawDamage({ prng }: FaultScene, node: SimulatedNode): Rot[] {
 class Operator {
   readonly #scene: FaultScene;
   readonly #node: SimulatedNode;
-  /**
-   * For each upcoming repair attempt, the time in milliseconds after which a power loss interrupts
-   * it.
-   */
   readonly #cutsMs: number[];
   #isDue = false;
 
@@ -246,10 +217,7 @@ class Operator {
     scene.mend(() => void (this.#isDue = true));
   }
 
-  /**
-   * Checks the node and starts the repair if it is due. Otherwise checks again later, even after
-   * fault injection has stopped.
-   */
+  /** Polls the node until its repair is due, even after fault injection has stopped. */
   look(): void {
     const node = this.#node;
     if (node.up && node.running !== null) {
@@ -289,8 +257,7 @@ class Operator {
       const isUnneeded = error instanceof RejoinUnneededError;
       if (!isPassing(error) && !isUnneeded) cluster.defects.push(explained(error, node));
       runtime.process.crash("kill");
-      // No repair is needed if a delayed disk write has overwritten the corrupt byte. Start the
-      // node with its existing data.
+      // A delayed disk write has overwritten the corrupt byte, so no repair is needed.
       if (isUnneeded) cluster.start(node);
       return;
     }
@@ -303,7 +270,6 @@ class Operator {
   }
 }
 
-/** Returns true if the error is transient, so that a retry may succeed. */
 function isPassing(error: unknown): boolean {
   return error instanceof FileError || error instanceof StorageError ||
     error instanceof SimulatedCrashError;

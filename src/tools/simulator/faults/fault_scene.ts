@@ -21,58 +21,43 @@ import type {
 import type { SimulatedWorld } from "../world/simulated_runtime.ts";
 import type { LinkSelection } from "../world/simulated_network.ts";
 
-/** The context that a fault action receives. Each injected fault has its own. */
+/** Each injected fault has its own context. */
 export interface FaultScene {
   readonly world: SimulatedWorld;
   readonly cluster: SimulatedCluster;
-  /** The active faults that drop, delay or duplicate whole messages. */
   readonly frames: FrameFaults;
-  /**
-   * This fault's own random number generator. Using it does not affect the random choices of other
-   * faults.
-   */
+  /** Using this generator does not affect the random choices of other faults. */
   readonly prng: Prng;
-  /** Duration of the fault, in milliseconds. */
   readonly lastsMs: number;
   /** Adds a line to the timeline, prefixed with the fault's number. */
   note(text: string): void;
   /** Runs `action` after `delayMs`, unless fault injection has stopped by then. */
   after(delayMs: number, action: () => void): void;
-  /**
-   * Registers an action that undoes the fault. The action runs after `lastsMs`, or earlier if fault
-   * injection stops.
-   */
+  /** Registers a cleanup action. It runs after `lastsMs`, or earlier if fault injection stops. */
   mend(action: () => void): void;
 }
 
 /** Injects one fault, either immediately or when an event that it waits for occurs. */
 export type FaultAction = (scene: FaultScene) => void;
 
-/**
- * Returns a short random delay. It is often below one millisecond, so that a fault can land between
- * two closely spaced events.
- */
+/** The delay is often below one millisecond, so that a fault can land between two close events. */
 export function drawMomentMs(prng: Prng): number {
   const longestMs = prng.pick([0, 0.25, 1, 4, 16]);
   return longestMs * prng.fraction();
 }
 
-/**
- * Picks a random node. The choice is biased towards the leader, because a fault there has the most
- * impact.
- */
+/** Prefers the leader, because a fault there has the most impact. */
 export function drawNode({ cluster, prng }: FaultScene): SimulatedNode {
   const leader = prng.chance(0.4) ? cluster.leader : null;
   const other = prng.pick(cluster.nodes);
   return leader ?? other;
 }
 
-/** Picks the downtime of a crashed node: either up to 40 ms or the full duration of the fault. */
 export function drawDownMs({ prng, lastsMs }: FaultScene): number {
   return prng.chance(0.5) ? prng.range(0, 40) : lastsMs;
 }
 
-/** Crashes a node and restarts it after `downMs`. Does nothing if the node is already down. */
+/** Does nothing if the node is already down. */
 export function crashFor(
   scene: FaultScene,
   node: SimulatedNode,
@@ -84,10 +69,6 @@ export function crashFor(
   scene.cluster.startAfter(node, crash.downMs);
 }
 
-/**
- * Returns the host names of all nodes except `node`. Includes the client hosts if `withClients` is
- * true.
- */
 export function othersThan(
   { world, cluster }: FaultScene,
   node: SimulatedNode,
@@ -99,13 +80,11 @@ export function othersThan(
   return names.filter((name) => name !== machineName(node.id));
 }
 
-/** Installs `tap` until the fault ends. */
 export function tapUntilMended(scene: FaultScene, tap: ClusterTap): void {
   scene.cluster.taps.add(tap);
   scene.mend(() => scene.cluster.taps.delete(tap));
 }
 
-/** Cuts the selected links until the fault ends. */
 export function cutUntilMended(scene: FaultScene, selection: LinkSelection): void {
   scene.world.network.cut(selection);
   scene.mend(() => scene.world.network.mend(selection));
@@ -128,30 +107,26 @@ export function isolate(scene: FaultScene, node: SimulatedNode): void {
 const DELIVER: FrameVerdict = { kind: "deliver" };
 
 /**
- * Returns true for the client hosts whose messages must arrive in order and without gaps, as with
- * real TCP. Nodes and ordinary requests tolerate lost, reordered and duplicated messages, but a
- * watch does not.
+ * Returns true for client hosts whose messages must arrive in order and without gaps. Nodes and
+ * ordinary requests tolerate lost, reordered and duplicated messages, but a watch does not.
  */
 function isUnfailing(machine: string): boolean {
   return /^(?:watcher|holder)-/.test(machine);
 }
 
 /**
- * The set of active faults that drop, delay or duplicate whole messages. Each message is passed to
- * the faults in turn, until one of them affects it.
- *
- * A connection keeps the fault callback that was installed when it was opened. So a single callback
- * is installed for the whole run, and it consults this changing set.
+ * The active faults that drop, delay or duplicate whole messages. A connection keeps the callback
+ * that was installed when it was opened, so a single callback consults this changing set.
  */
 export class FrameFaults {
   readonly #active = new Set<FrameFault>();
 
-  /** Applies these faults to all connections that are opened after this call. */
+  /** Affects only connections that are opened after this call. */
   install(network: NetworkFaults): void {
     network.frameFault = (frame) => this.#verdict(frame);
   }
 
-  /** Activates a fault. Returns a function that deactivates it. */
+  /** Returns a function that deactivates the fault. */
   add(fault: FrameFault): () => void {
     this.#active.add(fault);
     return () => void this.#active.delete(fault);
@@ -177,11 +152,8 @@ const STALE_READS_EVERY_MS = 1;
 const QUERY = encodeKvQuery({ type: "get", key: new TextEncoder().encode("local") });
 
 /**
- * Reads repeatedly from inside a node's process until the fault ends or the process crashes.
- *
- * This simulates an application that embeds the node. It detects stale reads from a deposed leader
- * that has not learned of the new term yet. An external client rarely reaches such a leader in
- * time.
+ * Reads repeatedly from inside a node's process until the fault ends. This detects stale reads from
+ * a deposed leader, which an external client rarely reaches in time.
  */
 export function readAt(scene: FaultScene, node: SimulatedNode): void {
   const own = node.machine.runtime?.process;
@@ -210,10 +182,7 @@ export function readAt(scene: FaultScene, node: SimulatedNode): void {
   });
 }
 
-/**
- * Sends stale reads to a node that has just resumed from a pause, while the node is still
- * processing its backlog.
- */
+/** Sends stale reads while a resumed node is still processing its backlog. */
 export function readStaleAfterPause(scene: FaultScene, node: SimulatedNode): void {
   const own = node.machine.runtime?.process;
   const { running } = node;
@@ -223,10 +192,6 @@ export function readStaleAfterPause(scene: FaultScene, node: SimulatedNode): voi
   }
 }
 
-/**
- * Sends one stale read, and checks that the returned state is no older than the age that the node
- * reports.
- */
 function readStale(
   scene: FaultScene,
   node: SimulatedNode,

@@ -1,20 +1,15 @@
 /**
- * The table of all fault kinds.
+ * The table of all fault kinds, including deliberate operations such as membership changes.
  *
- * To add a kind, write a {@linkcode FaultAction} in this folder and register it here. The action is
- * called once for each scheduled fault of that kind. It must follow these rules:
+ * To add a kind, write a {@linkcode FaultAction} in this folder and register it here. The action
+ * must follow these rules:
  *
- * - Use only `scene.prng` for randomness, so that omitting one fault does not change the others.
- * - Describe the fault with `scene.note`, which writes to the timeline.
- * - Register a cleanup action that undoes the fault (see `FaultScene`). The cleanup also runs when
- *   fault injection stops, and the cluster must be able to serve requests afterwards.
- * - Wait for a trigger with `scene.after` or a `ClusterTap`. Act from a scheduled event, never
- *   synchronously inside a node's code.
- * - Do nothing if there is no suitable target, and never cause more damage than the cluster is
- *   designed to tolerate.
- *
- * Deliberate operations, such as membership changes, are also fault actions. Register them here,
- * and the simulator combines them with all other faults.
+ * - Use only `fault.prng` for randomness, so that omitting one fault does not change the others.
+ * - Describe the fault with `fault.note`.
+ * - Undo the fault in `fault.onEnd`. The cluster must be able to serve requests afterwards.
+ * - Wait for a trigger with `fault.after` or a `ClusterTap`, and act only from a scheduled event.
+ * - Do nothing if there is no suitable target.
+ * - Never cause more damage than the cluster is designed to tolerate.
  *
  * @module
  */
@@ -132,10 +127,7 @@ export type FaultKind =
   | "witness_full"
   | "witness_leads";
 
-/**
- * The action for each fault kind. The order matters: changing it changes which faults a given seed
- * picks.
- */
+/** Changing the order changes which faults a given seed picks. */
 export const faultActions: Readonly<Record<FaultKind, FaultAction>> = {
   kill,
   "power_loss": powerLoss,
@@ -192,20 +184,16 @@ export const faultActions: Readonly<Record<FaultKind, FaultAction>> = {
 
 export const allFaultKinds = Object.keys(faultActions) as readonly FaultKind[];
 
-/** The fault kinds that need a witness. Only runs with a witness pick them. */
 export const witnessFaultKinds: readonly FaultKind[] = allFaultKinds.filter((kind) =>
   kind.startsWith("witness_")
 );
 
-/** The fault kinds that apply to any cluster. Faults that need a witness are not included. */
+/** The fault kinds that do not need a witness. */
 export const faultKinds: readonly FaultKind[] = allFaultKinds.filter((kind) =>
   !witnessFaultKinds.includes(kind)
 );
 
-/**
- * The fault kinds that act on whole messages. They need the simulated network to split every
- * connection's byte stream into frames.
- */
+/** These kinds need the simulated network to split every byte stream into frames. */
 export const frameFaultKinds: readonly FaultKind[] = [
   "frame_loss",
   "frame_reorder",

@@ -22,9 +22,8 @@ import {
 } from "./fault_scene.ts";
 
 /**
- * Requests a leadership transfer to a random node, which may not be a voter, or to the most
- * up-to-date node. Meanwhile it sends reads to the old leader, and sometimes isolates that leader
- * before it learns of its successor.
+ * Requests a leadership transfer, possibly to a node without a vote. Meanwhile sends reads to the
+ * old leader, and sometimes isolates it.
  */
 export function leadershipTransfer(scene: FaultScene): void {
   const { cluster, prng } = scene;
@@ -43,7 +42,6 @@ export function leadershipTransfer(scene: FaultScene): void {
   if (prng.chance(0.5)) scene.after(drawMomentMs(prng), () => isolate(scene, leader));
 }
 
-/** Stops a node gracefully. A leader first transfers leadership. */
 export function gracefulStop(scene: FaultScene): void {
   const node = drawNode(scene);
   const { running } = node;
@@ -52,12 +50,7 @@ export function gracefulStop(scene: FaultScene): void {
   void running.stop({ handOver: true });
 }
 
-/**
- * Deposes the leader in such a way that it learns of this late.
- *
- * Meanwhile an application in the old leader's process keeps reading. Every read that succeeds must
- * include all writes that the new leader had committed before the read.
- */
+/** Deposes the leader without its knowledge, while an application in its process keeps reading. */
 export function deposedLeader(scene: FaultScene): void {
   const { cluster, prng } = scene;
   const { leader } = cluster;
@@ -67,9 +60,7 @@ export function deposedLeader(scene: FaultScene): void {
   prng.pick(ways)(scene, leader);
 }
 
-/**
- * Pauses the leader. After it resumes, it may serve a read before it learns that it was deposed.
- */
+/** After the leader resumes, it may serve a read before it learns that it was deposed. */
 function freeze(scene: FaultScene, leader: SimulatedNode): void {
   scene.note(`leader ${leader.id} is paused for ${scene.lastsMs} ms`);
   const frozen = leader.machine.runtime?.process;
@@ -78,9 +69,8 @@ function freeze(scene: FaultScene, leader: SimulatedNode): void {
 }
 
 /**
- * Cuts one node off from the leader, so that the node starts an election, and restarts the other
- * voters. After the restart, they must still honor their lease promise not to vote for another
- * candidate.
+ * Cuts one node off from the leader, so that it starts an election, and restarts the other voters.
+ * They must still honor their lease promise after the restart.
  */
 function forgetfulVoters(scene: FaultScene, leader: SimulatedNode): void {
   const { cluster, prng, world } = scene;
@@ -102,8 +92,8 @@ function forgetfulVoters(scene: FaultScene, leader: SimulatedNode): void {
       cluster.taps.delete(tap);
       const patienceMs = world.scheduler.nowMs - sinceMs;
       scene.after(patienceMs * prng.fraction(), () => {
-        // Usually isolate the leader. Otherwise the restarted voters would immediately receive its
-        // heartbeats, and reject the candidate for that reason alone.
+        // Otherwise the restarted voters would receive the leader's heartbeats, and reject the
+        // candidate for that reason alone.
         if (prng.chance(0.8)) isolate(scene, leader);
         for (const node of voters) {
           const kind = prng.pick(["kill", "power_loss"] as const);
@@ -182,10 +172,7 @@ export function electionStorm(scene: FaultScene): void {
   if (leader !== null) isolateForAWhile(scene, leader);
 }
 
-/**
- * Cuts the power to a node that may have just voted, so that the node loses any vote that is not
- * durable.
- */
+/** Cuts the power to a node that may have just voted. */
 function shake(scene: FaultScene, candidate: SimulatedNode): void {
   const { cluster, prng } = scene;
   const voter = prng.pick(cluster.nodes.filter((node) => node !== candidate));
@@ -206,7 +193,6 @@ export function memberRemoval(scene: FaultScene): void {
   takeOut(scene, "remove");
 }
 
-/** Temporarily demotes one or two voters to learners. */
 export function memberDemotion(scene: FaultScene): void {
   takeOut(scene, "demote");
 }

@@ -24,11 +24,8 @@ export function frameReorder(scene: FaultScene): void {
 }
 
 /**
- * Duplicates random messages that nodes send.
- *
  * Client requests are never duplicated, because the protocol relies on the stream to deliver each
- * request once. A "not applied" response would be wrong if a duplicate of the request could still
- * be applied later.
+ * request once. A duplicate could be applied after a "not applied" response.
  */
 export function frameDuplication(scene: FaultScene): void {
   disturb(
@@ -38,7 +35,6 @@ export function frameDuplication(scene: FaultScene): void {
   );
 }
 
-/** Increases the latency of the whole network. */
 export function slowNetwork(scene: FaultScene): void {
   const { faults } = scene.world.network;
   const typicalMs = scene.prng.range(5, 80);
@@ -76,14 +72,12 @@ export function partition(scene: FaultScene): void {
   cutUntilMended(scene, selection);
 }
 
-/** Splits the nodes into two groups, and blocks the traffic between them in one direction only. */
 export function oneWayPartition(scene: FaultScene): void {
   const selection = divide(scene, false);
   scene.note(`one-way partition of ${describe(selection)}`);
   cutUntilMended(scene, selection);
 }
 
-/** Repeatedly creates and heals the same partition. */
 export function flappingPartition(scene: FaultScene): void {
   const { prng, world } = scene;
   const selection = divide(scene, prng.chance(0.7));
@@ -105,10 +99,7 @@ export function flappingPartition(scene: FaultScene): void {
   });
 }
 
-/**
- * Cuts random one-way links between nodes, so that each node can reach a different subset of the
- * cluster.
- */
+/** Cuts random one-way links between nodes. */
 export function raggedPartition(scene: FaultScene): void {
   const { cluster, prng, world } = scene;
   const names = cluster.nodes.map(({ id }) => machineName(id));
@@ -124,20 +115,16 @@ export function raggedPartition(scene: FaultScene): void {
   scene.mend(() => selections.forEach((selection) => world.network.mend(selection)));
 }
 
-/** Resets all connections of one node. */
 export function resets(scene: FaultScene): void {
   reset(scene, false);
 }
 
-/**
- * Resets all connections of one node without notifying one end, which leaves the connections
- * half-open.
- */
+/** Resets all connections of one node without notifying one end. */
 export function halfOpenResets(scene: FaultScene): void {
   reset(scene, true);
 }
 
-/** Silently drops the connections of one node, or of all hosts. Neither end is notified. */
+/** Drops the connections of one node, or of all hosts, without notifying either end. */
 export function forgottenConnections(scene: FaultScene): void {
   const { prng, world } = scene;
   if (prng.chance(0.3)) {
@@ -150,7 +137,6 @@ export function forgottenConnections(scene: FaultScene): void {
   world.network.forget({ hosts: [machineName(node.id)] });
 }
 
-/** Adds latency to either the outgoing or the incoming links of one node. */
 export function slowLink(scene: FaultScene): void {
   const { prng, world } = scene;
   const node = drawNode(scene);
@@ -192,8 +178,7 @@ function divide({ cluster, prng, world }: FaultScene, bothWays: boolean): LinkSe
   const size = prng.range(Math.min(1, nodes.length - 1), Math.max(0, nodes.length - 1));
   const from = nodes.slice(0, size);
   const to = nodes.slice(size);
-  // In half of the cases, put each client on one side. Otherwise the clients reach both sides, so
-  // they can observe responses from a deposed leader.
+  // Clients that reach both sides can observe responses from a deposed leader.
   if (prng.chance(0.5)) {
     for (const { name } of world.machines) {
       if (!nodes.includes(name)) (prng.chance(0.5) ? from : to).push(name);

@@ -1,8 +1,7 @@
 /**
- * Schedules the faults in a simulated cluster. Faults are numbered from 1, and each has its own
- * random number generator. Omitting one fault therefore changes neither the timing nor the random
- * choices of the others. This makes it possible to shrink a failing run to the few faults that
- * cause the failure.
+ * Schedules the faults in a simulated cluster. Each fault has its own random number generator, so
+ * omitting one fault does not change the others. A failing run can therefore be shrunk to the few
+ * faults that cause the failure.
  *
  * @module
  */
@@ -26,11 +25,10 @@ export interface FaultEvent {
   readonly atMs: number;
 }
 
-/** The kinds, frequency and duration of the faults to inject. */
 export interface FaultPlan {
-  /** The fault kinds to pick from. If the list is empty, no faults are injected. */
+  /** If the list is empty, no faults are injected. */
   readonly kinds: readonly FaultKind[];
-  /** Mean interval between two faults, in milliseconds. */
+  /** Mean interval between two faults. */
   readonly everyMs: number;
   readonly lastsMsMin: number;
   readonly lastsMsMax: number;
@@ -44,16 +42,13 @@ export interface SimulatedFaultsOptions extends FaultPlan {
   readonly only: ReadonlySet<number> | null;
 }
 
-/** Injects faults until `stop` is called. */
 export class SimulatedFaults {
-  /** The faults injected so far, in order. */
   readonly events: FaultEvent[] = [];
   readonly #options: SimulatedFaultsOptions;
   readonly #frames = new FrameFaults();
   readonly #mends = new Set<() => void>();
   #stopped = false;
 
-  /** Schedules the first fault. */
   constructor(options: SimulatedFaultsOptions) {
     this.#options = options;
     const { kinds, world } = options;
@@ -63,7 +58,6 @@ export class SimulatedFaults {
     if (kinds.length > 0) this.#plan(1);
   }
 
-  /** True if fault injection has stopped. */
   get isStopped(): boolean {
     return this.#stopped;
   }

@@ -23,28 +23,23 @@ import {
 } from "./fault_scene.ts";
 import { memberDemotion, memberRemoval } from "./leadership.ts";
 
-/** Maximum time that a fault waits for its trigger event. */
 const PATIENCE_MS = 4_000;
 
-/** The context of a fault in a cluster that has a witness, and whose leader is a server. */
+/** The cluster has a witness, and its leader is a server. */
 interface WitnessScene extends FaultScene {
   readonly witness: SimulatedNode;
   readonly leader: SimulatedNode;
 }
 
 /**
- * Activates the witness. Crashes or isolates a node, usually the witness or the leader, while the
- * witness stores its first entries.
+ * Activates the witness, and crashes or isolates a node while the witness stores its first entries.
  */
 export const witnessCall: FaultAction = withWitness((scene) => {
   sendAway(scene, scene.lastsMs);
   afterAppends(scene, () => strike(scene, scene.prng.pick([scene.witness, scene.leader])));
 });
 
-/**
- * Activates the witness, and cuts its power while it stores the base (a snapshot without data) or
- * resets its log.
- */
+/** Activates the witness, and cuts its power while it stores the base or resets its log. */
 export const witnessBase: FaultAction = withWitness((scene) => {
   const { prng, witness } = scene;
   let left = prng.range(0, 20);
@@ -121,10 +116,7 @@ export const witnessLeads: FaultAction = withWitness((scene) => {
   });
 });
 
-/**
- * Picks enough random servers, excluding the leader, that the remaining servers need the witness
- * for a quorum.
- */
+/** Picks enough servers, excluding the leader, that the others need the witness for a quorum. */
 export function drawMissed({ servers, leader }: SimulatedCluster, prng: Prng): SimulatedNode[] {
   return prng.shuffle(servers.filter((node) => node !== leader)).slice(0, servers.length / 2);
 }
@@ -138,8 +130,8 @@ function withWitness(action: (scene: WitnessScene) => void): FaultAction {
 }
 
 /**
- * Crashes or isolates enough servers to activate the witness. They return after `awayMs`, or
- * earlier if the returned function is called.
+ * Crashes or isolates enough servers to activate the witness. They return after `downMs`, or when
+ * the returned function is called.
  */
 function sendAway(scene: WitnessScene, awayMs: number): () => void {
   const { cluster, prng } = scene;
@@ -177,8 +169,8 @@ function strikeInChange(scene: WitnessScene): void {
 }
 
 /**
- * Runs `action` shortly after the first append or role change on a node for which `isMoment`
- * returns true. Stops waiting after `PATIENCE_MS`.
+ * Runs `action` shortly after the first append or role change on a node that matches `isTrigger`.
+ * Stops waiting after `TIMEOUT_MS`.
  */
 function when(
   scene: WitnessScene,

@@ -24,13 +24,11 @@ import { hostName, SimulatedFleet } from "./simulated_fleet.ts";
 import { type FleetOutcome, fleetOutcome } from "./fleet_outcome.ts";
 
 export interface DeploymentOptions {
-  /** The seed that determines the entire run. */
   readonly seed: number;
   /** If true, hosts are replaced without waiting for the new hosts to catch up. */
   readonly isHasty: boolean;
 }
 
-/** The settings of one run, chosen from the seed before the run starts. */
 interface DeploymentPlan extends FleetFaultPlan {
   readonly machineCount: number;
   readonly replaceAfterMs: number;
@@ -44,8 +42,8 @@ interface DeploymentPlan extends FleetFaultPlan {
 }
 
 /**
- * A long heartbeat interval means fewer events to simulate. The autopilot's delays take several
- * seconds regardless of the heartbeat interval.
+ * A long heartbeat interval means fewer events to simulate. It does not affect the autopilot's
+ * delays.
  */
 const TIMING = { heartbeatMs: 200, electionTimeoutMs: 600 } as const;
 
@@ -55,14 +53,12 @@ const TIMING = { heartbeatMs: 200, electionTimeoutMs: 600 } as const;
  */
 const NAME_LATE_MS_MAX = FOUNDING_PATIENCE_MS / 3;
 
-/**
- * A wait that is long enough for uninitialized nodes to bootstrap a cluster, if they are going to.
- */
+/** Long enough for uninitialized nodes to bootstrap a cluster, if they are going to. */
 const TEMPTATION_MS = 2 * FOUNDING_PATIENCE_MS + NAME_LATE_MS_MAX;
 
 /**
- * Duration of the partition between the new and the old hosts. It exceeds `TEMPTATION_MS` because
- * each discovery round waits for unreachable addresses to time out.
+ * Longer than `BOOTSTRAP_MS`, because each discovery round waits for unreachable addresses to time
+ * out.
  */
 const PARTITION_MS = 2 * TEMPTATION_MS;
 
@@ -75,7 +71,7 @@ const FOUNDING_FAULTS_MS = 90_000;
 /** Matches the commands that recover a cluster after it has lost its majority. */
 const WAY_BACK = /raft recover plan|--restore latest/;
 
-/** Runs one deployment. Returns null if the simulation was stopped early. */
+/** Returns null if the simulation was stopped early. */
 export async function runDeployment(
   options: DeploymentOptions,
   hooks: Pick<SimulationHooks, "drain" | "breathe"> = {},
@@ -170,9 +166,7 @@ class Deployment {
     });
   }
 
-  /**
-   * Creates clients whose endpoint list contains every address that a host can get during the run.
-   */
+  /** The endpoint list contains every address that a host can get during the run. */
   #hire(): SimulatedClients {
     const { world, checkers: observations, found } = this.#fleet;
     const length = 2 * this.#plan.machineCount + 1;
@@ -235,7 +229,7 @@ class Deployment {
     fleet.checkers.checkAtRest(new Map(logs));
   }
 
-  /** Replaces one host. The new host starts either before or after the old host is removed. */
+  /** The new host starts either before or after the old host is removed. */
   async #replace(old: FleetMachine): Promise<void> {
     const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
     const order = this.#plan.surge ? "come" : prng.pick(["same_address", "old_first", "new_first"]);
@@ -299,8 +293,7 @@ class Deployment {
     const gapMsMax = prng.pick([0, 300, 1_500]);
     while (!isLost()) {
       replace(prng.pick(voting()));
-      // Wait before the final check, because a voter change may already be committed although no
-      // node has reported it yet.
+      // A voter change may be committed although no node has reported it yet.
       await fleet.pass(isLost() ? TIMING.electionTimeoutMs : prng.range(0, gapMsMax));
     }
     fleet.timeline.add("a majority of the disks is destroyed");
@@ -321,7 +314,6 @@ class Deployment {
     await tell();
   }
 
-  /** Stops injecting faults, and waits until the active faults have ended. */
   #calm(): Promise<void> {
     this.#faults.isCalm = true;
     for (const machine of this.#fleet.machines) machine.crashAtCall = 0;

@@ -13,23 +13,18 @@ import type { CrashKind } from "../world/simulated_process.ts";
 import type { FleetMachine, Step } from "./fleet_machine.ts";
 import type { SimulatedFleet } from "./simulated_fleet.ts";
 
-/** Fault settings for one run. */
 export interface FleetFaultPlan {
   readonly voters: number;
-  /** Maximum interval between two faults, in milliseconds. */
   readonly gapMsMax: number;
-  /** Maximum duration of a fault, in milliseconds. */
   readonly lastsMsMax: number;
   /**
-   * Called when a process exits by itself. If this callback is not set, every such exit is a
-   * violation.
+   * Called when a process exits by itself. Without this callback, every such exit is a violation.
    */
   readonly onExit?: (machine: FleetMachine) => void;
 }
 
 /**
- * Probability of a power loss during an autopilot step. The power loss happens within the number of
- * disk calls that `STEP_CALLS_MAX` gives for that step.
+ * Probability of a power loss within the first `STEP_CALLS_MAX` disk calls of an autopilot step.
  */
 const STEP_CRASH_CHANCE = 0.35;
 const STEP_CALLS_MAX: Readonly<Record<Step | "start", number>> = {
@@ -45,24 +40,17 @@ const STEP_CALLS_MAX: Readonly<Record<Step | "start", number>> = {
 const WIPE_CHANCE = 0.4;
 
 export class FleetFaults {
-  /** Number of faults injected so far, by kind. */
   readonly counts: Record<string, number> = {};
   /** While this is true, no new random faults start. */
   isCalm = false;
-  /** True if disk corruption may be injected. */
   mayRot = false;
   readonly #fleet: SimulatedFleet;
   readonly #plan: FleetFaultPlan;
   readonly #prng: Prng;
-  /**
-   * Hosts that were already corrupted. None is corrupted twice, because a node repairs itself at
-   * most once a day.
-   */
+  /** No host is corrupted twice, because a node repairs itself at most once a day. */
   readonly #rotten = new Set<FleetMachine>();
-  /** Number of faults that are still active. */
   #openCount = 0;
 
-  /** Starts injecting faults. */
   constructor(fleet: SimulatedFleet, plan: FleetFaultPlan) {
     this.#fleet = fleet;
     this.#plan = plan;
@@ -70,7 +58,6 @@ export class FleetFaults {
     this.#next();
   }
 
-  /** True if no fault is active. */
   get areOver(): boolean {
     return this.#openCount === 0;
   }
@@ -109,14 +96,13 @@ export class FleetFaults {
     this.counts[kind] = (this.counts[kind] ?? 0) + 1;
   }
 
-  /** Crashes the process on a host. `supervise` restarts it after a delay. */
+  /** `supervise` restarts the process after a delay. */
   crash(machine: FleetMachine, kind: CrashKind): void {
     if (!machine.isUp) return;
     this.#begin(kind, `${machine.name} crashes: ${kind}`);
     machine.crash(kind);
   }
 
-  /** Temporarily pauses the process on a host, as SIGSTOP does. */
   pause({ name, machine: { runtime } }: FleetMachine, durationMs?: number): void {
     if (runtime === null || runtime.process.paused) return;
     this.#begin("pause", `${name} is paused`);
@@ -127,7 +113,6 @@ export class FleetFaults {
     }, durationMs);
   }
 
-  /** Temporarily cuts the given hosts off from all other hosts. */
   partition(some: readonly FleetMachine[], durationMs?: number): void {
     const { machines, world: { network }, timeline } = this.#fleet;
     const from = some.map(({ host }) => host);
@@ -185,8 +170,7 @@ export class FleetFaults {
   }
 
   /**
-   * Replaces the host with an empty one at the same address, while the old node's id is still in
-   * the configuration.
+   * Replaces the host with an empty one at the same address, while the old id is still a member.
    */
   #wipe(machine: FleetMachine): void {
     const fleet = this.#fleet;

@@ -35,7 +35,6 @@ import { lateObserver } from "./late_observer.ts";
 import type { StoreMount } from "./simulated_backup_store.ts";
 import type { Resolver, SimulatedName } from "./simulated_name.ts";
 
-/** Path of the data directory on every host. */
 export const FLEET_DATA_PATH = "data";
 
 const PORT = 7238;
@@ -46,12 +45,11 @@ const SEGMENT_BYTES = 64 * 1024;
  */
 const SILENCE_ELECTION_TIMEOUTS = 3;
 
-/** Returns the listen address of a node on this host. */
 export function addressOn(host: string): Address {
   return `${host}:${PORT}`;
 }
 
-/** A host's start options. They correspond to the flags of `raft start`. */
+/** The flags of `raft start`. */
 export interface FleetCommand {
   /** The discovery options (`--find`). Null for a node that has a fixed id. */
   readonly finding: Omit<Finding, "discovery"> | null;
@@ -69,7 +67,6 @@ export interface FleetCommand {
   };
 }
 
-/** The checkers of one cluster. */
 export interface ClusterCheckers {
   readonly checkers: SafetyCheckers;
   readonly rules: FleetRules;
@@ -91,7 +88,6 @@ export interface FleetScene {
   readonly found: (error: unknown) => void;
 }
 
-/** A message that the node or the autopilot logged. */
 export interface SaidLine {
   readonly level: LogLevel;
   readonly message: string;
@@ -104,7 +100,6 @@ export interface SaidLine {
  */
 export type Step = "given" | "aside";
 
-/** The observer and the checkers for one data directory. */
 interface Watched {
   readonly identity: Identity;
   readonly watch: NodeWatch;
@@ -117,19 +112,15 @@ export class FleetMachine {
   readonly resolver: Resolver;
   /** The DNS name that resolves to this host. */
   readonly dns: SimulatedName;
-  /** The host's mount of the backup store, or null if it has none. */
+  /** The host's mount of the backup store. */
   mount: StoreMount | null = null;
   /** The host name to use for the next start. */
   host: string;
   command: FleetCommand;
-  /** The running node, or null. */
   node: Raft | null = null;
-  /** The autopilot's reason for not starting a node yet, or null. */
+  /** The autopilot's reason for not starting a node yet. */
   waits: string | null = null;
-  /**
-   * The error with which the autopilot exited, or "stopped" after a clean exit. Null while it runs,
-   * and after a crash.
-   */
+  /** "stopped" means a clean exit. Null while the autopilot runs, and after a crash. */
   outcome: Error | "stopped" | null = null;
   /** The messages logged since the process started. */
   said: SaidLine[] = [];
@@ -138,15 +129,15 @@ export class FleetMachine {
   /** Sequence number of the disk call at which the host loses power, or 0 for none. */
   crashAtCall = 0;
   /**
-   * Called at an autopilot step. The callback must not crash the host synchronously. It must set
-   * `crashAtCall` or schedule an event instead.
+   * The callback must not crash the host synchronously. It must set `crashAtCall` or schedule an
+   * event.
    */
   onStep: (step: Step) => void = () => {};
   /** Called after the host's process ends, for any reason. */
   onEnd: () => void = () => {};
   readonly #scene: FleetScene;
   #watched: Watched | null = null;
-  /** The id that the node was assigned but has not started with yet, or null. */
+  /** The id that the node was assigned but has not started with yet. */
   #givenId: NodeId | null = null;
   #stopping = new AbortController();
 
@@ -180,24 +171,22 @@ export class FleetMachine {
     return this.node !== null && this.node.leader !== null;
   }
 
-  /** The identity with which the node last started. Null before the first start. */
+  /** The identity with which the node last started. */
   get identity(): Identity | null {
     return this.#watched?.identity ?? null;
   }
 
-  /** The identity that is currently on disk. Null if the file is missing or corrupt. */
+  /** Null if the file is missing or corrupt. */
   get storedIdentity(): Identity | null {
     const bytes = this.machine.disk.content(identityPath(FLEET_DATA_PATH));
     const checked = bytes && decodeChecked("identity", bytes);
     return checked === null || typeof checked === "string" ? null : decodeIdentity(checked.message);
   }
 
-  /** The observer that tracks the log of the most recent node. Null before the first start. */
   get watch(): NodeWatch | null {
     return this.#watched?.watch ?? null;
   }
 
-  /** Boots the host and starts the autopilot with the data on its disk. */
   start(): void {
     const runtime = this.machine.boot(this.host);
     const { finding, repairs, node, named, backups } = this.command;
@@ -237,7 +226,6 @@ export class FleetMachine {
     void this.node?.stop();
   }
 
-  /** Crashes the process without a graceful shutdown. */
   crash(kind: CrashKind): void {
     this.machine.crash(kind);
   }
@@ -266,7 +254,7 @@ export class FleetMachine {
     runtime: SimulatedRuntime,
     { place, started }: { readonly place: Place; readonly started: (node: PilotedNode) => void },
   ): Promise<void> {
-    // Ignore a read error here, because the node reports it when it starts.
+    // The node reports a read error itself when it starts.
     const identity = await readIdentity(runtime, FLEET_DATA_PATH).catch(() => null);
     let watched = identity && this.#watch(identity);
     const observer = lateObserver(() => {
@@ -367,8 +355,7 @@ export class FleetMachine {
     this.said.push(line);
     const { reason, nodeId } = fields;
     const isGiven = fields["code"] === "id_assigned";
-    // Add to the timeline all errors and all messages logged while no node runs. From a running
-    // node, add only membership changes, which have a `nodes` field.
+    // Only messages about membership changes have a `nodes` field.
     if (level === "error" || this.node === null || "nodes" in fields) {
       this.#note(`says: ${[message, reason ?? nodeId].filter(Boolean).join(": ")}`);
     }
@@ -385,8 +372,8 @@ export class FleetMachine {
   #onCall({ kind, path, number }: DiskCall): DiskVerdict {
     const isAside = kind === "makeDirectory" && /^[^/]+\/replaced-[^/]+$/.test(path);
     if (isAside) {
-      // Report the current commit indexes first. A leader responds as soon as a change is
-      // committed, but its observer is notified only after the leader's own fsync.
+      // A leader responds as soon as a change is committed, but its observer is notified only after
+      // the leader's own fsync.
       for (const one of this.#scene.machines) {
         one.#tellCommitted(one.node?.status().commitIndex ?? 0);
       }

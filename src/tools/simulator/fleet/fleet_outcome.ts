@@ -8,23 +8,19 @@ import { describeTimeline } from "../simulation_report.ts";
 import type { SeedResult } from "../simulation_series.ts";
 import type { SimulatedFleet } from "./simulated_fleet.ts";
 
-/** The result of one seed, and the lines to print for it. */
 export interface FleetOutcome {
   readonly result: SeedResult;
   readonly lines: readonly string[];
   readonly timeline: readonly TimelineEntry[];
 }
 
-/** The details that a simulation mode provides about its run. */
 interface FleetRun extends Pick<SeedResult, "seed" | "violation" | "operations" | "faults"> {
   /** The flags of `raft simulate` that select the mode. */
   readonly flags: readonly string[];
   readonly planText: string;
-  /** Overrides for fields of the result, such as the virtual time and the event count. */
   readonly measured?: Partial<SeedResult>;
 }
 
-/** Builds the outcome of a finished run. The output of a failed run includes its timeline. */
 export function fleetOutcome(fleet: SimulatedFleet, run: FleetRun): FleetOutcome {
   const { world, nowMs, timeline: { entries: timeline } } = fleet;
   const { seed, violation } = run;

@@ -1,16 +1,11 @@
 /**
  * An observer for a node that may start before its cluster is known. Each cluster has its own
- * checkers, so the real observer is created lazily, after the cluster is known.
- *
- * @module
+ * checkers, so the real observer is created lazily.
  */
 import type { NodeStart, RaftObserver } from "../../../core/driver/observer.ts";
 import type { TappedObserver } from "../cluster/tapped_observer.ts";
 
-/**
- * Returns an observer that forwards events to the result of `create`. `create` returns null while
- * the cluster is unknown. The node's log is empty during that time.
- */
+/** `create` returns null while the cluster is unknown. The node's log is empty during that time. */
 export function lateObserver(create: () => TappedObserver | null): RaftObserver {
   let observer: TappedObserver | null = null;
   let missed: NodeStart | null = null;

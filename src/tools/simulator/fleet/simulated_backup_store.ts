@@ -1,11 +1,6 @@
 /**
- * An in-memory backup destination that the hosts of a simulated fleet share. Each host has its own
- * mount of the store.
- *
- * File writes are atomic. Each call takes virtual time in the calling process, so a crash can
- * happen between any two calls.
- *
- * @module
+ * An in-memory backup destination that the hosts of a fleet share, each through its own mount. File
+ * writes are atomic, but a crash can happen between any two calls.
  */
 import { type BackupPlace, checkWanted } from "../../../server/backup/backup_place.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
@@ -13,7 +8,6 @@ import type { SimulatedRuntime } from "../world/simulated_runtime.ts";
 
 const STORE_NAME = "/backups";
 
-/** The files in a backup store, with callbacks for writes and removals. */
 export class SimulatedBackupStore {
   readonly files: Map<string, Uint8Array> = new Map();
   /** Called after a file was written. */
@@ -22,14 +16,9 @@ export class SimulatedBackupStore {
   onRemove: (name: string, remover: SimulatedRuntime) => void = () => {};
 }
 
-/** One host's mount of a backup store. */
 export class StoreMount {
-  /**
-   * While the store is unmounted, calls go to a local directory at the mount point. Mounting the
-   * store hides that directory again.
-   */
+  /** While the store is unmounted, calls go to a local directory at the mount point. */
   state: "mounted" | "unmounted" | "unreachable" = "mounted";
-  /** How long each call takes, in milliseconds. */
   latencyMs = 5;
   readonly store: SimulatedBackupStore;
   readonly #mountPoint = new SimulatedBackupStore();
@@ -38,7 +27,6 @@ export class StoreMount {
     this.store = store;
   }
 
-  /** Returns the backup destination for one process to use. */
   placeFor(runtime: SimulatedRuntime): BackupPlace {
     const visit: BackupPlace["visit"] = (signal) => ({
       list: async (prefix) =>

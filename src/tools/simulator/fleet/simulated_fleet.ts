@@ -1,9 +1,6 @@
 /**
  * A fleet of simulated hosts that can be added and removed during a run. By default all hosts start
- * with the same options, discover each other through a DNS name, and get their node ids
- * automatically.
- *
- * @module
+ * with the same options and discover each other through DNS.
  */
 import { allMembers } from "../../../core/consensus/quorum.ts";
 import type { Configuration, Member } from "../../../base/types.ts";
@@ -23,29 +20,22 @@ import {
 } from "./fleet_machine.ts";
 import { SimulatedName } from "./simulated_name.ts";
 
-/** Virtual time between two checks of a condition that the simulation is waiting for. */
 const LOOK_EVERY_MS = 100;
 
-/** Number of checks after which the simulation yields to the real event loop. */
 const LOOKS_PER_BREATH = 50;
 
-/** Maximum virtual time that `until` waits for a condition. */
 const PATIENCE_MS = 120_000;
 
-/**
- * Number of microtask hops that the scheduler waits for a promise chain to finish. The default is
- * too low for a fleet, in which chains of 231 hops were measured.
- */
+/** The default is too low for a fleet, in which promise chains of 231 hops were measured. */
 const QUIET_HOPS = 1_024;
 
 export interface FleetOptions extends Pick<SimulationHooks, "drain" | "breathe"> {
   readonly seed: number | string;
   readonly command: FleetCommand;
-  /** Maximum delay before a host sees a DNS change, in milliseconds. */
+  /** Maximum delay before a host sees a DNS change. */
   readonly nameLateMsMax: number;
 }
 
-/** Returns the name of the host with this number. Numbers start at 1. */
 export function hostName(number: number): string {
   return `host-${number}`;
 }
@@ -56,11 +46,9 @@ export class SimulatedFleet {
   readonly name: SimulatedName;
   readonly checkers: SafetyCheckers = new SafetyCheckers();
   readonly rules: FleetRules = new FleetRules();
-  /** The hosts that currently belong to the fleet, including those that are down. */
+  /** Includes the hosts that are down. */
   machines: FleetMachine[] = [];
-  /** The bugs found so far, such as property violations. */
   readonly defects: unknown[] = [];
-  /** Records an error as a defect, unless a simulated crash caused it. */
   readonly found = (error: unknown): void => {
     if (!(error instanceof SimulatedCrashError)) this.defects.push(error);
   };
@@ -86,12 +74,11 @@ export class SimulatedFleet {
     return this.rules.committed?.configuration ?? null;
   }
 
-  /** Returns an unused host name. */
   newHost(): string {
     return hostName(this.#hostCount += 1);
   }
 
-  /** Creates a host with an empty disk, and adds it to the fleet and to DNS. Does not start it. */
+  /** Creates a host with an empty disk, but does not start it. */
   add(
     { host = this.newHost(), command = this.#options.command, dns = this.name }: Partial<
       Pick<FleetMachine, "host" | "command" | "dns">
@@ -104,13 +91,11 @@ export class SimulatedFleet {
     return added;
   }
 
-  /** Adds an existing host to the fleet and to DNS. */
   enlist(machine: FleetMachine): void {
     this.machines = [...this.machines, machine];
     machine.dns.set(machine.address, true);
   }
 
-  /** Powers off a host, and removes it from the fleet and from DNS. */
   retire(machine: FleetMachine): void {
     this.timeline.add(`${machine.name} is removed`);
     this.machines = this.machines.filter((other) => other !== machine);
@@ -127,17 +112,11 @@ export class SimulatedFleet {
     return empty;
   }
 
-  /**
-   * Returns the checkers for a node. This fleet has only one cluster, so all nodes share the same
-   * checkers.
-   */
+  /** This fleet has only one cluster, so all nodes share the same checkers. */
   checkersOf(_identity: Identity, _machine: FleetMachine): ClusterCheckers | null {
     return this;
   }
 
-  /**
-   * Returns the checkers for a cluster id. This fleet has only one cluster, so the id is ignored.
-   */
   checkersOfId(_clusterId: string): ClusterCheckers | undefined {
     return this;
   }
@@ -150,7 +129,7 @@ export class SimulatedFleet {
       ? `${folder}/${disk.list(folder).sort((a, b) => a < b ? -1 : 1).at(0)}`
       : `${FLEET_DATA_PATH}/identity`;
     const content = disk.content(path)!;
-    // Avoid the end of the file, because the node could mistake corruption there for a torn write.
+    // The node could mistake corruption at the end of the file for a torn write.
     const half = content.findLastIndex((byte) => byte !== 0) >> 1;
     const offset = this.world.prng.fork(`damage ${this.nowMs}`).range(half >> 1, half);
     this.timeline.add(`a byte on the disk of ${machine.name} is corrupted: ${path} at ${offset}`);
@@ -158,30 +137,19 @@ export class SimulatedFleet {
     machine.damage = what;
   }
 
-  /**
-   * Returns the host that has this member's data directory, or undefined if the directory is lost
-   * or corrupt.
-   */
+  /** Returns undefined if the member's data directory is lost or corrupt. */
   machineOf({ instanceId }: Member): FleetMachine | undefined {
     return this.machines.find(({ identity, damage }) =>
       damage === null && identity?.instanceId === instanceId
     );
   }
 
-  /**
-   * Returns true if the host's data directory is intact and is a member in the committed
-   * configuration.
-   */
   isMember(machine: FleetMachine): boolean {
     const { configuration } = this;
     return configuration !== null &&
       allMembers(configuration).some((member) => this.machineOf(member) === machine);
   }
 
-  /**
-   * Returns true if the committed configuration is not joint and has exactly `count` voters, each
-   * with an intact data directory in the fleet.
-   */
   hasVoters(count: number): boolean {
     const { voters = [], votersOld = [] } = this.configuration ?? {};
     return voters.length === count && votersOld.length === 0 &&
@@ -189,8 +157,8 @@ export class SimulatedFleet {
   }
 
   /**
-   * Returns true if the cluster has `voterCount` voters, its members are exactly the fleet's hosts,
-   * and every node has applied the whole log.
+   * True if the members are exactly the fleet's hosts, `voterCount` of them vote, and every node
+   * has applied the whole log.
    */
   isHealthy(voterCount: number): boolean {
     if (!this.hasVoters(voterCount)) return false;
@@ -203,20 +171,15 @@ export class SimulatedFleet {
     });
   }
 
-  /**
-   * Runs the simulation for `durationMs` of virtual time. Throws the first defect that is found.
-   */
+  /** Advances virtual time. Throws the first defect that is found. */
   async pass(durationMs: number): Promise<void> {
     const untilMs = this.nowMs + durationMs;
     do await this.#run(Math.min(untilMs, this.nowMs + LOOK_EVERY_MS)); while (this.nowMs < untilMs);
   }
 
   /**
-   * Runs the simulation until a condition is true.
-   *
-   * @param what Describes the condition for the timeout message, for example "the cluster is
-   *   bootstrapped".
-   * @throws {PropertyViolation} If the condition is still false after `PATIENCE_MS`.
+   * Runs the simulation until `holds` returns true, or throws after `WAIT_MS_MAX`. `what` completes
+   * the message "timed out waiting until ...".
    */
   async until(
     holds: () => boolean,

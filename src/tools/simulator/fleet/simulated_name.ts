@@ -1,11 +1,6 @@
 /**
- * The simulated DNS name through which the hosts of a fleet discover each other.
- *
- * Each host has its own resolver. A resolver sees each added or removed address after a random
- * delay, so hosts can get different results. A resolver can also temporarily fail or omit
- * addresses.
- *
- * @module
+ * The simulated DNS name through which the hosts of a fleet discover each other. Each host's
+ * resolver sees a change after a random delay, so hosts can get different results.
  */
 import type { Discovery } from "../../../server/autopilot/discovery.ts";
 import type { Address } from "../../../base/types.ts";
@@ -14,20 +9,14 @@ import type { SimulatedWorld } from "../world/simulated_runtime.ts";
 
 /** One host's view of the DNS name. */
 export class Resolver {
-  /** While this is true, lookups fail. */
   fails = false;
-  /** Addresses to omit from lookup results. */
   readonly hidden: Set<Address> = new Set();
-  /**
-   * For each address, the latest change that this resolver has seen: its sequence number, and
-   * whether the address is listed.
-   */
+  /** The latest change that this resolver has seen for each address. */
   readonly known: Map<Address, { readonly change: number; readonly isListed: boolean }> = new Map();
 
-  /** A static `--find` address list that is used instead of DNS. Null if the host uses DNS. */
+  /** A static `--find` address list, or null if the host uses DNS. */
   list: readonly Address[] | null = null;
 
-  /** The addresses that a lookup returns now. */
   get addresses(): readonly Address[] {
     return this.list ??
       [...this.known].flatMap(([address, { isListed }]) =>
@@ -35,10 +24,7 @@ export class Resolver {
       ).sort((a, b) => a < b ? -1 : 1);
   }
 
-  /**
-   * Returns the `Discovery` for a node that listens at `own`. A new node learns its own address
-   * only after that address appears in the DNS results.
-   */
+  /** A new node learns its own address only after `own` appears in the DNS results. */
   discovery(own: Address): Discovery {
     // A node with a static list gets its own address from `--advertise`.
     const knowsOwn = (): boolean =>
@@ -54,7 +40,6 @@ export class Resolver {
   }
 }
 
-/** A DNS name with its current addresses and its resolvers. */
 export class SimulatedName {
   readonly #world: SimulatedWorld;
   readonly #prng: Prng;
@@ -63,17 +48,13 @@ export class SimulatedName {
   readonly #resolvers: Resolver[] = [];
   #changeCount = 0;
 
-  /** Creates a name without addresses. A resolver sees each change after at most `lateMsMax`. */
   constructor(world: SimulatedWorld, lateMsMax: number) {
     this.#world = world;
     this.#prng = world.prng.fork("name");
     this.#lateMsMax = lateMsMax;
   }
 
-  /**
-   * Creates a resolver for a new host. It starts empty, and sees the current addresses after a
-   * delay.
-   */
+  /** The new resolver starts empty, and sees the current addresses after a delay. */
   addResolver(): Resolver {
     const resolver = new Resolver();
     this.#resolvers.push(resolver);
@@ -81,7 +62,6 @@ export class SimulatedName {
     return resolver;
   }
 
-  /** Adds an address to the DNS name, or removes it. */
   set(address: Address, isListed: boolean): void {
     if (isListed) this.#listed.add(address);
     else this.#listed.delete(address);

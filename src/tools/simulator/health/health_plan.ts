@@ -6,15 +6,11 @@
 import type { DisasterPlan, Role } from "../disasters/disaster_plan.ts";
 import { Prng } from "../prng.ts";
 
-/** The layout of the cluster under test. Backups are always disabled. */
+/** Backups are always disabled. */
 export interface HealthPlan extends DisasterPlan {
   readonly kind: "plain" | "witness" | "autopilot";
 }
 
-/**
- * Chooses the cluster layout for a seed. Consecutive seeds cycle through the three values of
- * `kind`.
- */
 export function drawHealthPlan(seed: number): HealthPlan {
   const prng = new Prng(seed).fork("health");
   const kind = (["plain", "witness", "autopilot"] as const)[seed % 3]!;

@@ -1,9 +1,6 @@
 /**
  * The cluster of one health simulation run, and the ground truth about it. This module never uses
- * the health verdict, because the verdict is what the run tests. Crashed nodes are not restarted
- * automatically.
- *
- * @module
+ * the health verdict, which is under test. Crashed nodes are not restarted automatically.
  */
 import { allMembers } from "../../../core/consensus/quorum.ts";
 import type { Member } from "../../../base/types.ts";
@@ -18,9 +15,7 @@ import type { CrashKind } from "../world/simulated_process.ts";
 import { drawHealthPlan, type HealthPlan } from "./health_plan.ts";
 import { SteadyWriter } from "./steady_writer.ts";
 
-/**
- * Timeout for a write. It is 30 election timeouts, because a surviving node can have a slow disk.
- */
+/** 30 election timeouts, because a surviving node can have a slow disk. */
 export const WRITE_MS_MAX = 45_000;
 
 const SETTLE_MS_MAX = 120_000;
@@ -31,7 +26,6 @@ export class HealthScene {
   readonly prng: Prng;
   /** The hosts on the smaller side of each partition. */
   readonly partitions: (readonly string[])[] = [];
-  /** Virtual time of the most recent node crash. */
   crashedAtMs = -Infinity;
   writer: SteadyWriter | null = null;
 
@@ -42,30 +36,26 @@ export class HealthScene {
     this.prng = this.fleet.world.prng.fork("steps");
   }
 
-  /** The running leader with the highest term. */
   get leader(): FleetMachine | undefined {
     return this.fleet.machines.filter((one) => isRunning(one) && one.node?.isLeader === true)
       .sort((a, b) => b.watch!.leadingTerm - a.watch!.leadingTerm)[0];
   }
 
-  /** The running hosts that are voters in the committed configuration. */
   get voters(): FleetMachine[] {
     return this.machinesOf(this.fleet.configuration?.voters ?? []).filter(isRunning);
   }
 
-  /** The running voters, excluding the witness. */
   get servers(): FleetMachine[] {
     return this.voters.filter(({ identity }) => identity?.isWitness !== true);
   }
 
-  /** Returns the hosts of these members, including hosts that are down. */
+  /** Includes the hosts that are down. */
   machinesOf(members: readonly Member[]): FleetMachine[] {
     return this.fleet.machines.filter(({ identity }) =>
       members.some(({ id }) => id === identity?.nodeId)
     );
   }
 
-  /** Starts the planned hosts and the writing client, and waits until the cluster is stable. */
   async install(): Promise<void> {
     const { plan, fleet } = this;
     for (const role of plan.roles) this.add(role, plan.formation);
@@ -91,9 +81,6 @@ export class HealthScene {
     return machine;
   }
 
-  /**
-   * Waits until no membership change is in progress, and every member is running and has a leader.
-   */
   async settle(): Promise<void> {
     await this.#require(() => this.isSettled, "the cluster settles");
   }
@@ -109,26 +96,19 @@ export class HealthScene {
       machines.every(({ isLed, watch }) => isLed && watch!.configurationIndex >= index);
   }
 
-  /** Crashes the process on a host. The host stays down until a caller starts it. */
   crash(machine: FleetMachine, kind: CrashKind): void {
     this.note(`${machine.name} goes down: ${kind}`);
     this.crashedAtMs = this.fleet.nowMs;
     machine.crash(kind);
   }
 
-  /**
-   * Resolves with true if a write that is sent after this call is acknowledged within
-   * `WRITE_MS_MAX`.
-   */
+  /** Resolves with true if a write that is sent after this call is acknowledged in time. */
   commitsWrite(): Promise<boolean> {
     const fromMs = this.fleet.nowMs;
     return this.waitFor(() => this.writer!.lastSentAtMs > fromMs, WRITE_MS_MAX);
   }
 
-  /**
-   * Runs the simulation until the first event after which `holds` returns true. Returns false if
-   * that does not happen within `limitMs`.
-   */
+  /** Runs the simulation until `holds` returns true. Returns false on timeout. */
   async waitFor(holds: () => boolean, limitMs: number): Promise<boolean> {
     const { world, defects, nowMs } = this.fleet;
     if (holds()) return true;

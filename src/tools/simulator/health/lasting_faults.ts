@@ -1,8 +1,6 @@
 /**
- * Long-lasting faults for the health simulation. They start before the health verdict is computed,
- * and stay active while the replays test that verdict (see run_health.ts).
- *
- * @module
+ * Faults that start before the health verdict is computed, and stay active while the replays test
+ * that verdict (see run_health.ts).
  */
 import { WITNESS_LOOK_MS, WITNESS_PROBE_MS, WITNESS_PROBE_STALL_MS } from "../../../base/limits.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
@@ -10,13 +8,9 @@ import type { FleetMachine } from "../fleet/fleet_machine.ts";
 import { calmDisk, type DiskCallKind } from "../world/simulated_disk.ts";
 import type { HealthScene } from "./health_scene.ts";
 
-/**
- * Time that nodes get to detect a fault: five election timeouts. A node closes a connection after
- * three election timeouts without a keepalive.
- */
+/** Five election timeouts. A node closes a connection after three without a keepalive. */
 export const DETECTION_MS = 7_500;
 
-/** A duration that is longer than any run. */
 const FOREVER_MS = 3_600_000;
 
 /** Two values of this size fill a log segment, so that the node needs more disk space. */
@@ -26,24 +20,18 @@ const WRITING_CALLS: readonly DiskCallKind[] = ["open", "write", "truncate", "re
 
 export interface LastingFault {
   readonly name: string;
-  /** True if the leader's own status cannot show the fault. */
   readonly isHiddenFromLeader: boolean;
-  /** Returns false if the cluster has no node to which the fault applies. */
   readonly fits: (scene: HealthScene) => boolean;
   /**
-   * Starts the fault, and waits long enough for the nodes to detect it, because no status can show
-   * the fault earlier. Resolves with a function that undoes the fault, or with null if the
-   * simulator cannot undo it.
+   * Starts the fault and waits until the nodes can have detected it. Resolves with a function that
+   * undoes the fault, or with null if it cannot be undone.
    */
   readonly begin: (scene: HealthScene) => Promise<(() => void) | null>;
 }
 
 const hasVoter = ({ voters }: HealthScene): boolean => voters.length > 0;
 
-/**
- * Makes every fsync on the host slow, but not so slow that the node reports a stalled disk. Returns
- * a function that undoes this.
- */
+/** Slows every fsync, but not enough to count as a stalled disk. Returns an undo function. */
 export function slowDown(scene: HealthScene, { name, machine }: FleetMachine): () => void {
   const typicalMs = scene.prng.pick([100, 400, 1_200]);
   scene.note(`a sync on ${name} takes up to ${typicalMs} ms`);
@@ -82,7 +70,7 @@ export const lastingFaults: readonly LastingFault[] = [
       const victim = scene.prng.pick(scene.voters);
       const kind = scene.prng.pick(["kill", "power_loss"] as const);
       scene.crash(victim, kind);
-      // A killed process needs no detection time, because its peers see their connections close.
+      // Peers detect a killed process immediately, because their connections close.
       if (kind === "power_loss") await scene.pass(DETECTION_MS);
       return () => victim.start();
     },

@@ -1,11 +1,7 @@
 /**
- * The situations in which the health simulation computes the health verdict, such as during an
- * election or a membership change.
- *
- * Most of them last only milliseconds, so sampling at a random time would miss them. An active
- * fault can prevent a situation from occurring. In that case the wait for it times out.
- *
- * @module
+ * The situations in which the health simulation computes the verdict, such as an election or a
+ * membership change. Most last only milliseconds, so random sampling would miss them. If an active
+ * fault prevents a situation, the wait for it times out.
  */
 import type { MemberAction } from "../../../base/types.ts";
 import { isExpected } from "../expected_error.ts";
@@ -16,14 +12,10 @@ import { slowDown } from "./lasting_faults.ts";
 
 const WAIT_MS_MAX = 12_000;
 
-/** A situation in which the health verdict is computed. */
 export interface Moment {
   readonly name: string;
   readonly fits: (plan: HealthPlan) => boolean;
-  /**
-   * Triggers the situation, and runs the cluster until it occurs. Called only if at least one
-   * server is running.
-   */
+  /** Triggers the situation and waits for it. Called only if a server is running. */
   readonly reach: (scene: HealthScene) => Promise<unknown>;
 }
 
@@ -32,8 +24,7 @@ function isJoint({ watch }: FleetMachine): boolean {
 }
 
 /**
- * Runs until a node has appended the joint configuration of a membership change or, in half of the
- * cases, the final configuration.
+ * Runs until a node has appended the joint configuration or, in half of the cases, the final one.
  */
 async function reachChange(scene: HealthScene): Promise<void> {
   const { fleet, prng } = scene;
@@ -42,7 +33,7 @@ async function reachChange(scene: HealthScene): Promise<void> {
   if (prng.chance(0.5)) await scene.waitFor(() => !isJoint(leader), WAIT_MS_MAX);
 }
 
-/** Sometimes slows one server's disk, which prolongs both phases of a membership change. */
+/** A slow disk prolongs both phases of a membership change. */
 function maybeSlowDown(scene: HealthScene): void {
   if (scene.prng.chance(0.6)) slowDown(scene, scene.prng.pick(scene.servers));
 }

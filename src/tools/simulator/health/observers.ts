@@ -12,31 +12,26 @@ import { isRunning } from "../disasters/disaster_fleet.ts";
 import type { FleetMachine } from "../fleet/fleet_machine.ts";
 import type { HealthScene } from "./health_scene.ts";
 
-/** The health verdict of one observer. */
 export interface Observation {
-  /** Description of the observer, for messages. */
   readonly observer: string;
   readonly verdict: HealthVerdict;
-  /** Names of the hosts that are safe to stop according to this verdict. */
   readonly safeToStop: readonly string[];
 }
 
-/** The verdicts of all observers at one instant. */
 export interface Observations {
   /** The verdict of a client that can reach every host. */
   readonly complete: Observation;
   /**
-   * The verdicts of clients that can reach only one host, all hosts except one, or one side of a
+   * The verdicts of clients that reach only one host, all hosts except one, or one side of a
    * partition.
    */
   readonly partial: readonly Observation[];
   /** The verdict that each node computes from its own status, as `/health` does. */
   readonly local: readonly Observation[];
-  /** The leader's element of `local`. */
   readonly atLeader: Observation | undefined;
 }
 
-/** Returns the current verdicts of all observers. Has no side effects on the simulation. */
+/** Has no side effects on the simulation. */
 export function observe({ fleet: { machines }, partitions, leader }: HealthScene): Observations {
   const probes = machines.map(probe);
   const hosts = machines.map(({ host }) => host);
@@ -58,12 +53,10 @@ export function observe({ fleet: { machines }, partitions, leader }: HealthScene
   };
 }
 
-/** Returns the verdict of a client that can reach every host. */
 export function observeCompletely({ fleet: { machines } }: HealthScene): Observation {
   return conclude(machines, { observer: "a client", probes: machines.map(probe) });
 }
 
-/** Formats an observation as one line, for the timeline or a violation message. */
 export function describeObservation({ observer, verdict, safeToStop }: Observation): string {
   const findings = verdict.findings.map(({ code, nodes }) => [code, ...nodes].join(" "));
   return `${observer} reports ${verdict.status}, canWrite ${verdict.canWrite}, ` +

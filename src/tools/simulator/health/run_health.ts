@@ -1,11 +1,8 @@
 /**
  * Runs one seed of the health simulation, which checks that the health verdict is accurate.
  *
- * The first run computes the verdict at one instant. Then, for each failure that the verdict claims
- * the cluster can survive, the seed is replayed up to the same instant and that failure is
- * injected.
- *
- * @module
+ * The first run computes the verdict at one instant. For each failure that the verdict claims is
+ * tolerable, the seed is replayed to that instant and the failure is injected.
  */
 import { assert } from "../../../base/assert.ts";
 import type { SimulationHooks } from "../simulation_report.ts";
@@ -26,20 +23,17 @@ import { type FleetOutcome, fleetOutcome } from "../fleet/fleet_outcome.ts";
 /** Maximum time until the leader sees the connections of a killed process close. */
 const CLOSE_MS_MAX = 500;
 
-/** The result of one seed. */
 export interface HealthOutcome extends FleetOutcome {
-  /** Counts of the cases that the seed covered. Each key has the form "group: item". */
+  /** Each key has the form "group: item". */
   readonly coverage: Readonly<Record<string, number>>;
 }
 
-/** The situation and the active faults at the instant when the health verdict is computed. */
 interface Instant {
   readonly moment: string;
   readonly faults: readonly LastingFault[];
   readonly repairs: readonly ((() => void) | null)[];
 }
 
-/** Runs one seed, including its replays. */
 export async function runHealth(
   seed: number,
   hooks: Pick<SimulationHooks, "drain"> = {},
@@ -91,7 +85,6 @@ export async function runHealth(
   return { ...outcome, coverage };
 }
 
-/** Sums the coverage counts of several seeds. Returns one line for each group. */
 export function describeCoverage(coverages: readonly HealthOutcome["coverage"][]): string[] {
   const groups = new Map<string, string[]>();
   const keys = [...new Set(coverages.flatMap(Object.keys))].sort((a, b) => a < b ? -1 : 1);
@@ -103,10 +96,6 @@ export function describeCoverage(coverages: readonly HealthOutcome["coverage"][]
   return [...groups].map(([group, items]) => `${group}: ${items.join(", ")}`);
 }
 
-/**
- * Bootstraps the cluster, starts up to two long-lasting faults, and runs until a random situation
- * from moments.ts occurs.
- */
 async function reachInstant(scene: HealthScene): Promise<Instant> {
   const { plan, prng } = scene;
   await scene.install();
@@ -134,10 +123,7 @@ interface Observed {
   readonly observations: Observations;
 }
 
-/**
- * Collects the fault tolerance claims from the verdicts of all clients. Includes the leader's own
- * verdict only if the leader's status can show all active faults.
- */
+/** Includes the leader's own verdict only if the leader's status can show all active faults. */
 function drawClaims(scene: HealthScene, { instant, observations }: Observed): Claim[] {
   const { complete, partial, atLeader } = observations;
   const { fleet, leader, prng } = scene;
@@ -152,10 +138,7 @@ function drawClaims(scene: HealthScene, { instant, observations }: Observed): Cl
   return claimsOf(claimants, { names: fleet.machines.map(({ name }) => name), pairs });
 }
 
-/**
- * For half of the seeds, undoes all faults and checks that the cluster reports full fault tolerance
- * again. Returns true if this check ran.
- */
+/** Undoes all faults and checks for full fault tolerance. Returns false if the check is skipped. */
 async function repair(scene: HealthScene, { repairs }: Instant): Promise<boolean> {
   if (repairs.includes(null) || scene.prng.chance(0.5)) return false;
   scene.note("all faults end");

@@ -13,13 +13,11 @@ const PAUSE_MS_MAX = 2_000;
 const TIMEOUT_MS = 4_000;
 
 export class SteadyWriter {
-  /** Size of the values for subsequent writes. */
   valueBytes = 8;
   acknowledgedCount = 0;
-  /** Virtual time at which the last acknowledged write was sent, or -1 if there is none. */
+  /** Send time of the last acknowledged write, or -1 if there is none. */
   lastSentAtMs = -1;
 
-  /** Starts writing immediately. */
   constructor(fleet: SimulatedFleet) {
     this.#run(fleet).catch(fleet.found);
   }

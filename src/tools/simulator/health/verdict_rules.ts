@@ -22,19 +22,13 @@ const RECONNECT_MS_MAX = 20_000;
 
 const POLL_MS = 500;
 
-/**
- * A health verdict's claim that the cluster can still commit writes after the hosts in `victims`
- * fail.
- */
+/** A verdict's claim that the cluster can still commit writes after `victims` fail. */
 export interface Claim {
   readonly victims: readonly string[];
   readonly by: Observation;
 }
 
-/**
- * Returns a claim for each single host, and for each of the `pairs`, whose failure at least one
- * observer reports as tolerable.
- */
+/** Returns a claim for each host and each pair whose failure some observer reports as tolerable. */
 export function claimsOf(
   observations: readonly Observation[],
   { names, pairs }: { readonly names: readonly string[]; readonly pairs: readonly string[][] },
@@ -48,10 +42,6 @@ export function claimsOf(
   });
 }
 
-/**
- * Crashes the hosts of a claim. Checks that a write still commits, and that no observer recommends
- * disaster recovery.
- */
 export async function checkClaim(scene: HealthScene, { victims, by }: Claim): Promise<void> {
   for (const machine of scene.fleet.machines) {
     if (!victims.includes(machine.name)) continue;
@@ -65,25 +55,16 @@ export async function checkClaim(scene: HealthScene, { victims, by }: Claim): Pr
   );
 }
 
-/**
- * Checks that none of the observations recommends disaster recovery if the cluster can still commit
- * a write.
- */
 export async function checkServingQuorum(
   scene: HealthScene,
   observations: Observations,
 ): Promise<void> {
-  // Skip the check while a node is starting. The node refuses connections now, but can complete a
-  // quorum a moment later.
+  // A starting node refuses connections now, but can complete a quorum a moment later.
   const isStarting = scene.fleet.machines.some(({ isUp, node }) => isUp && node === null);
   if (isStarting || recoveryAdviser(observations) === undefined) return;
   if (await scene.commitsWrite()) checkNoRecoveryAdvice(observations);
 }
 
-/**
- * Checks that a stable cluster is reported as healthy, with the full fault tolerance for its number
- * of voters.
- */
 export async function checkFullTolerance(scene: HealthScene): Promise<void> {
   const deadlineMs = scene.fleet.nowMs + RECONNECT_MS_MAX;
   for (;;) {
@@ -101,9 +82,8 @@ export async function checkFullTolerance(scene: HealthScene): Promise<void> {
 }
 
 /**
- * Crashes hosts until no configuration on any node has a quorum. Checks that the verdict then
- * recommends starting the nodes first, and disaster recovery only after that. Returns false if no
- * member is left to report a status.
+ * Crashes hosts until no configuration has a quorum. The verdict must then recommend starting the
+ * nodes before it recommends disaster recovery. Returns false if no member is left to report.
  */
 export async function checkLostMajority(scene: HealthScene): Promise<boolean> {
   const { fleet, prng } = scene;

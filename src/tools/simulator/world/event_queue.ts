@@ -1,26 +1,15 @@
 /**
- * The event queue of a simulation. It replaces the operating system and the hardware in deciding
- * when each process runs.
- *
- * Events are ordered by virtual time. Events with the same time run in the order in which they were
- * added. Most events are due immediately, so these bypass the heap and go into a plain list.
- *
- * @module
+ * The event queue of a simulation. Events run in order of virtual time, and then in insertion
+ * order. Most events are due immediately, so these bypass the heap and go into a plain list.
  */
 import { assert } from "../../../base/assert.ts";
 import { wholeSteps } from "./latency.ts";
 
-/**
- * The process that an event belongs to. It decides whether a due event may run, because crashed and
- * paused processes must not run code.
- */
+/** The process that an event belongs to. It blocks its events while it is crashed or paused. */
 export interface EventOwner {
   /** The number that identifies the owner in the trace. */
   readonly number: number;
-  /**
-   * Called when the event is due. Returns true if the event may run. An owner that returns false
-   * may keep the event and run it later.
-   */
+  /** Returns true if the due event may run. Otherwise the owner may keep it and run it later. */
   admit(event: ScheduledEvent): boolean;
 }
 
@@ -36,7 +25,6 @@ export interface ScheduledEvent {
   readonly owner: EventOwner | null;
 }
 
-/** A priority queue of events that also tracks the current virtual time. */
 export class EventQueue {
   #nowMs = 0;
   #sequence = 0;
@@ -44,25 +32,20 @@ export class EventQueue {
   #instant: ScheduledEvent[] = [];
   #instantHead = 0;
 
-  /** The current virtual time, in milliseconds since the start of the run. */
   get nowMs(): number {
     return this.#nowMs;
   }
 
-  /**
-   * The sequence number of the next event. Comparing two readings is a cheap way to detect that an
-   * event was added.
-   */
+  /** The sequence number of the next event. It changes whenever an event is added. */
   get sequence(): number {
     return this.#sequence;
   }
 
-  /** The number of pending events, including canceled ones. */
+  /** Includes canceled events. */
   get length(): number {
     return this.#heap.length + this.#instant.length - this.#instantHead;
   }
 
-  /** Adds an event that is due `delayMs` from now. */
   add(event: { callback: () => void; delayMs: number; owner: EventOwner | null }): ScheduledEvent {
     const delayMs = event.delayMs > 0 ? wholeSteps(event.delayMs) : 0;
     assert(delayMs < Number.MAX_SAFE_INTEGER, () => `delayMs ${event.delayMs} is finite`);
@@ -76,7 +59,7 @@ export class EventQueue {
     return added;
   }
 
-  /** Requeues an event that was taken earlier. The event becomes due at the current time. */
+  /** Requeues an event that was taken earlier, to run at the current time. */
   addAgain(event: ScheduledEvent): void {
     assert(event.timeMs <= this.#nowMs, () => `event of ${event.timeMs} ms is due`);
     event.timeMs = this.#nowMs;
@@ -85,8 +68,7 @@ export class EventQueue {
   }
 
   /**
-   * Removes and returns the next event, skipping canceled events, and advances the time to it.
-   * Returns null if no event is due by `untilMs`.
+   * Removes the next event and advances the time to it. Returns null if none is due by `untilMs`.
    */
   take(untilMs: number): ScheduledEvent | null {
     for (;;) {
@@ -100,7 +82,7 @@ export class EventQueue {
     }
   }
 
-  /** Advances the current time to `timeMs`. No pending event may be due before that time. */
+  /** No pending event may be due before `timeMs`. */
   advance(timeMs: number): void {
     assert(timeMs >= this.#nowMs, () => `time ${timeMs} ms is not before ${this.#nowMs} ms`);
     assert((this.#next()?.timeMs ?? timeMs) >= timeMs, "no event is skipped");

@@ -1,15 +1,11 @@
 /**
  * Splits a byte stream into Cap'n Proto frames, so that faults can be applied to whole messages.
  *
- * In the standard stream encoding, a frame starts with a segment table: the number of segments
- * minus one, and the size of each segment in 8-byte words. These are little-endian 32-bit integers,
- * and the table is padded to a whole word. The segments follow the table.
+ * A frame starts with a segment table: the number of segments minus one, and the size of each
+ * segment in 8-byte words. These are little-endian 32-bit integers, padded to a whole word.
  *
- * A stream in any other format (HTTP, TLS, garbage) is passed through unchanged. A large frame that
- * is written in several parts is also passed through, because the writer may wait for a response
- * before it writes the rest.
- *
- * @module
+ * Other formats (HTTP, TLS, garbage) are passed through unchanged. So is a large frame that is
+ * written in parts, because the writer may wait for a response before it writes the rest.
  */
 import { assert } from "../../../base/assert.ts";
 import { getUint32, joinBytes } from "../../../base/bytes.ts";
@@ -20,18 +16,13 @@ const NOTHING = new Uint8Array(0);
 /** A header with more segments than this is not a frame of our protocol. */
 const SEGMENTS_MAX = 512;
 
-/**
- * After this many bytes of an incomplete frame are buffered, the frame is passed through instead.
- */
 const HELD_BYTES_MAX = 16 * 1024;
 
-/** One output of the splitter: a complete frame, or raw bytes that are passed through. */
 export interface Passage {
   readonly bytes: Uint8Array;
   readonly isFrame: boolean;
 }
 
-/** Splits the bytes of one direction of one connection into frames. */
 export class FrameSplitter {
   #pending: Uint8Array = NOTHING;
   /** True after the stream turned out not to consist of frames. */
@@ -39,15 +30,11 @@ export class FrameSplitter {
   /** The number of bytes still expected for a large frame that is being passed through. */
   #passingBytes = 0;
 
-  /** The number of buffered bytes of an incomplete frame. */
   get pendingBytes(): number {
     return this.#pending.length;
   }
 
-  /**
-   * Consumes the next bytes of the stream. Returns the frames that they complete and the bytes to
-   * pass through, in stream order.
-   */
+  /** Returns the completed frames and the bytes to pass through, in stream order. */
   push(bytes: Uint8Array): Passage[] {
     if (this.#broken) return [{ bytes, isFrame: false }];
     const joined = this.#join(bytes);
@@ -84,19 +71,12 @@ export class FrameSplitter {
     return passages;
   }
 
-  /**
-   * Returns the buffered bytes followed by `bytes`. Avoids a copy in the common case that the
-   * buffer is empty.
-   */
   #join(bytes: Uint8Array): Uint8Array {
     return this.#pending.length === 0 ? bytes : joinBytes([this.#pending, bytes]);
   }
 }
 
-/**
- * Returns the length of the frame at `position`. Returns "short" if its segment table is
- * incomplete, and "broken" if the bytes are not a valid frame.
- */
+/** Returns "short" if the segment table is incomplete, and "broken" if it is invalid. */
 function frameBytes(bytes: Uint8Array, position: number): number | "short" | "broken" {
   const available = bytes.length - position;
   if (available < 4) return "short";

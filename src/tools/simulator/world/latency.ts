@@ -10,13 +10,11 @@ import type { Prng } from "../prng.ts";
 export const STEPS_PER_MS = 1024;
 
 /**
- * A distribution of delays. As on a real network or disk, most delays are short and a few are much
- * longer.
+ * A distribution of delays. A delay is uniform between `minMs` and `typicalMs` or, with probability
+ * `tailChance`, between `typicalMs` and `tailMs`.
  *
- * A delay is uniform between `minMs` and `typicalMs`. With probability `tailChance`, it is instead
- * uniform between `typicalMs` and `tailMs`. This is enough to expose races. An exponential
- * distribution would need a logarithm, which JavaScript engines round differently. All delays are
- * multiples of 1/1024 ms, so that their sums are exact.
+ * An exponential distribution would need a logarithm, which JavaScript engines round differently.
+ * All delays are multiples of 1/1024 ms, so that their sums are exact.
  */
 export interface Latency {
   /** The minimum delay, in milliseconds. */
@@ -29,12 +27,10 @@ export interface Latency {
   readonly tailMs: number;
 }
 
-/** Rounds a time up to a multiple of the virtual time resolution (see `STEPS_PER_MS`). */
 export function wholeSteps(timeMs: number): number {
   return Math.ceil(timeMs * STEPS_PER_MS) / STEPS_PER_MS;
 }
 
-/** Returns a random delay from the distribution, in milliseconds. */
 export function drawLatencyMs(prng: Prng, latency: Latency): number {
   assert(latency.minMs >= 0, () => `minMs ${latency.minMs} is not negative`);
   assert(latency.minMs <= latency.typicalMs, "minMs is at most typicalMs");

@@ -1,14 +1,8 @@
 /**
- * The clocks of one simulated host.
+ * The clocks of one simulated host. The monotonic clock starts at an arbitrary value and can drift.
+ * The wall clock can jump in either direction. Both keep running while a process is paused.
  *
- * The monotonic clock starts at an arbitrary value and can run slightly fast or slow (`rate`). The
- * wall clock has an offset from the true time, and can jump forward or backward at any time.
- *
- * Timers use the monotonic clock. They can fire late (`latenessMs`), as with a busy event loop or
- * timer coalescing in the kernel, but they never fire early. Both clocks keep running while a
- * process is paused.
- *
- * @module
+ * Timers use the monotonic clock. They can fire late, but never early.
  */
 import { assert } from "../../../base/assert.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
@@ -18,16 +12,13 @@ import { STEPS_PER_MS } from "./latency.ts";
 import type { SimulatedProcess } from "./simulated_process.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
-/** The wall clock time at which simulations start: 2026-01-01T00:00:00Z. */
+/** 2026-01-01T00:00:00Z. */
 const WALL_START_MS = 1767225600000;
 
 /** The maximum duration of one iteration of a busy event loop. */
 const BUSY_TURN_MS_MAX = 10;
 
-/**
- * The drift, offset and timer delay of a host's clocks. These settings persist across process
- * restarts.
- */
+/** The drift, offset and timer delay of a host's clocks. They persist across process restarts. */
 export class ClockSettings {
   readonly #scheduler: SimulatedScheduler;
   #rate = 1;
@@ -36,8 +27,8 @@ export class ClockSettings {
   #baseVirtualMs: number;
   #wallOffsetMs = 0;
   /**
-   * The maximum random delay added to each timer, in milliseconds. It simulates a busy event loop,
-   * so deferred callbacks are delayed too, by at most {@linkcode BUSY_TURN_MS_MAX}.
+   * The maximum random delay added to each timer. Deferred callbacks are delayed too, by at most
+   * {@linkcode BUSY_TURN_MS_MAX}.
    */
   latenessMs = 0;
 
@@ -67,10 +58,7 @@ export class ClockSettings {
     return this.#baseMs + (this.#scheduler.nowMs - this.#baseVirtualMs) * this.#rate;
   }
 
-  /**
-   * The true virtual time of the simulation, in milliseconds. Simulated processes cannot observe
-   * it.
-   */
+  /** The true virtual time, which simulated processes cannot observe. */
   get virtualMs(): number {
     return this.#scheduler.nowMs;
   }
@@ -100,7 +88,6 @@ interface SimulatedTimer {
   event: ScheduledEvent;
 }
 
-/** Options for {@linkcode SimulatedClock}. */
 export interface SimulatedClockOptions {
   readonly process: SimulatedProcess;
   readonly settings: ClockSettings;
@@ -112,7 +99,7 @@ export class SimulatedClock implements Clock {
   readonly #process: SimulatedProcess;
   readonly #settings: ClockSettings;
   readonly #prng: Prng;
-  /** The time at which the last deferred callback ran, on the host's monotonic clock. */
+  /** When the last deferred callback ran, on the host's monotonic clock. */
   #deferredMs = -1;
   /** The virtual time at which the most recently deferred callback is due. */
   #deferredToMs = 0;
@@ -150,9 +137,8 @@ export class SimulatedClock implements Clock {
   }
 
   /**
-   * Calls `callback` after the events that are currently ready. If a deferred callback defers
-   * another callback, that callback runs at least one step of virtual time later, like the next
-   * iteration of a real event loop.
+   * Calls `callback` after the events that are ready. A callback that is deferred from a deferred
+   * callback runs at least one time step later, as in a real event loop.
    */
   defer(callback: () => void): void {
     const sameTurn = this.#deferredMs === this.nowMs();
@@ -173,8 +159,7 @@ export class SimulatedClock implements Clock {
   ): void {
     const delayMs = (due.dueMs - this.nowMs()) / this.#settings.rate + due.latenessMs;
     due.timer.event = this.#process.schedule(() => {
-      // The event can be early because of a rate change or a rounding error. If so, wait for the
-      // remaining time.
+      // A rate change or a rounding error can make the event early.
       if (this.nowMs() < due.dueMs) this.#arm({ ...due, latenessMs: 1 / STEPS_PER_MS });
       else due.callback();
     }, delayMs);

@@ -1,23 +1,13 @@
 /**
  * A simulated disk. Its contents persist across process restarts.
  *
- * A write goes to the page cache and is immediately visible to every reader. File contents are
- * durable after the file is synced. A file's name is durable after the directories on its path are
- * synced. Reads, syncs and directory operations take time, and concurrent calls can complete in any
- * order, as with a thread pool. The disk can stall, fill up, fail reads, writes and syncs, and
- * corrupt stored data.
+ * A write is immediately visible to every reader. File contents are durable after the file is
+ * synced, and its name after the directories on its path are synced. Concurrent calls can complete
+ * in any order, as with a thread pool.
  *
- * Crashes:
- *
- * - If a process is killed (`kill`), no written data is lost. Its pending calls are dropped, except
- *   for file syncs, which the kernel completes.
- * - A power loss discards some of the unsynced data (see power_loss.ts) and releases every lock.
- * - The `onCall` hook runs for each call. It can cut the power before or after the call takes
- *   effect, so a test can try every crash point.
- * - A call that crashes its process never completes: its promise stays pending. `write` is
- *   synchronous, so it throws instead.
- *
- * @module
+ * A killed process loses no written data. Its pending calls are dropped, except for file syncs. A
+ * power loss also discards some unsynced data (see power_loss.ts). A call that crashes its process
+ * stays pending forever, except for the synchronous `write`, which throws.
  */
 import { assert } from "../../../base/assert.ts";
 import {
@@ -35,17 +25,15 @@ import { SimulatedNamespace } from "./simulated_namespace.ts";
 import { SimulatedCrashError, type SimulatedProcess } from "./simulated_process.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
-/** The kernel copies written data one page at a time. */
 const PAGE_BYTES = 4096;
 
-/** Options for {@linkcode SimulatedDisk}. */
 export interface SimulatedDiskOptions {
   readonly scheduler: SimulatedScheduler;
   readonly prng: Prng;
   readonly faults?: Partial<DiskFaults>;
 }
 
-/** An asynchronous disk call. `effect` runs after the latency has passed. */
+/** `effect` runs after the latency has passed. */
 interface Request<Result> {
   readonly owner: SimulatedProcess;
   readonly kind: DiskCallKind;
@@ -80,7 +68,7 @@ export class SimulatedDisk {
     this.#names = new SimulatedNamespace(options.prng);
   }
 
-  /** The number of calls made to this disk so far. Crash points are identified by this counter. */
+  /** The number of calls so far. It identifies crash points. */
   get callCount(): number {
     return this.#callCount;
   }
@@ -90,10 +78,7 @@ export class SimulatedDisk {
     return this.#names.usedBytes();
   }
 
-  /**
-   * Returns the file system through which a process uses this disk. The process's open files and
-   * locks are released when it crashes.
-   */
+  /** Returns the file system for a process. A crash releases its open files and locks. */
   mount(owner: SimulatedProcess): FileSystem {
     owner.onCrash((kind) => {
       for (const [path, holder] of this.#locks) {
@@ -104,9 +89,7 @@ export class SimulatedDisk {
     return this.#fileSystem(owner);
   }
 
-  /**
-   * Delays all syncs and reads that start during the next `durationMs` until that time has passed.
-   */
+  /** Holds all syncs and reads until `durationMs` has passed. */
   stall(durationMs: number): void {
     assert(durationMs >= 0, () => `durationMs ${durationMs} is not negative`);
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, this.#scheduler.nowMs + durationMs);
@@ -133,10 +116,7 @@ export class SimulatedDisk {
     return this.#names.content(path);
   }
 
-  /**
-   * Replaces the contents of this disk with a copy of another disk. Call it before any process uses
-   * this disk.
-   */
+  /** Copies the contents of another disk. Call it before any process uses this disk. */
   copyFrom(other: SimulatedDisk): void {
     this.#names = other.#names.fork();
   }
@@ -206,7 +186,7 @@ export class SimulatedDisk {
           return true;
         }),
       forget: () => {},
-      // This check bypasses `#request`, because tests rely on it never failing and taking no time.
+      // Bypass `#request`, because tests rely on this check never failing and taking no time.
       isInPlace: async () => this.#names.leadsTo(path, inode),
       close: () =>
         request("close", () => {
@@ -277,8 +257,8 @@ export class SimulatedDisk {
       failure = new FileError("EIO", path, `Cannot sync "${path}": input or output error`);
       this.#failNextSync = false;
     }
-    // The kernel completes a sync even if the process has died. After a power loss, the inode has
-    // already discarded the batch, so completing it has no effect.
+    // The kernel completes a sync even if the process has died. After a power loss this has no
+    // effect, because the inode has discarded the batch.
     this.#scheduler.schedule(() => {
       if (failure === null) inode.completeSync(batch);
       else inode.failSync(batch);
@@ -330,10 +310,7 @@ export class SimulatedDisk {
     return { release: () => this.#request({ owner, kind: "unlock", path, latency, effect }) };
   }
 
-  /**
-   * Counts a call and returns the verdict of the `onCall` hook. For "crash-before", it crashes the
-   * process before returning.
-   */
+  /** Counts a call and runs the `onCall` hook, which may crash the process. */
   #enter(call: { owner: SimulatedProcess; kind: DiskCallKind; path: string }): DiskVerdict {
     this.#callCount++;
     const { kind, path } = call;
@@ -414,10 +391,7 @@ export interface DiskFaults {
   readLatency: Latency;
   /** How long all other asynchronous calls take. */
   metadataLatency: Latency;
-  /**
-   * The probability that the kernel writes some dirty sectors to disk after a write, without a
-   * sync.
-   */
+  /** The probability that a write flushes some dirty sectors to disk without a sync. */
   writeBackChance: number;
   /** The probability that a file sync fails with `EIO`. */
   syncErrorChance: number;
@@ -425,16 +399,12 @@ export interface DiskFaults {
   readErrorChance: number;
   /** The probability that a write fails with `EIO`. Some of its bytes may still be written. */
   writeErrorChance: number;
-  /**
-   * The limit for the total size of all files, in bytes. A write that exceeds it fails with
-   * `ENOSPC`.
-   */
+  /** The limit for the total size of all files. A write that exceeds it fails with `ENOSPC`. */
   capacityBytes: number;
   /** A hook that decides the outcome of each call. Null lets every call proceed. */
   onCall: ((call: DiskCall) => DiskVerdict) | null;
 }
 
-/** Returns the settings of a fast disk without faults. Tests enable the faults that they need. */
 export function calmDisk(): DiskFaults {
   return {
     syncLatency: { minMs: 0.125, typicalMs: 0.5, tailChance: 0.01, tailMs: 20 },

@@ -1,24 +1,15 @@
 /**
  * The content of one simulated file, both in the page cache and on disk.
  *
- * A write modifies pages in memory. The kernel writes 512-byte sectors back to disk at any time and
- * in any order. A sync writes all changes that were made before the sync was called.
+ * The kernel writes 512-byte sectors back to disk at any time and in any order. After a power loss,
+ * each unsynced sector independently has its old, its new or an intermediate content. A single
+ * sector is never torn. The file size lies between the old and the new size.
  *
- * After a power loss, each unsynced sector independently has its old or its new content (a torn
- * write). A sector that was changed several times can also have an intermediate version. A single
- * sector is never torn. The file size is the old size, the new size, or a size in between.
+ * After a failed sync, the kernel marks the pages as clean and never writes them, as ext4 does. The
+ * changes disappear from memory either immediately or at the next reboot.
  *
- * After a failed sync, the kernel marks the pages as clean, as ext4 does. The changes are never
- * written. They disappear from memory either immediately or at the next reboot.
- *
- * Three optimizations keep the simulation fast:
- *
- * - Pages that have only ever held zeros are not allocated, so zero-filling a log segment is free.
- * - The cache and the disk share identical pages. A page is copied on its first write after a sync.
- * - Pages that a sync replaces, and the pages of deleted files, are reused. Allocating new memory
- *   is several times slower.
- *
- * @module
+ * For speed, pages that have only ever held zeros are not allocated, the cache and the disk share
+ * pages copy-on-write, and freed pages are reused.
  */
 import { assert } from "../../../base/assert.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
@@ -33,24 +24,18 @@ const ZERO_PAGE_CHECKSUM = crc32(new Uint8Array(PAGE_BYTES));
 /** Page contents by page number. A missing page contains only zeros. */
 type Pages = Map<number, Uint8Array>;
 
-/**
- * A bit mask of the changed sectors of a page, and the new page content. Null means a page of
- * zeros.
- */
+/** `mask` has one bit for each changed sector. Null `bytes` means a page of zeros. */
 interface PageChange {
   readonly mask: number;
   readonly bytes: Uint8Array | null;
 }
 
-/**
- * The data that one sync makes durable: the dirty pages and the file size at the time of the call.
- */
+/** The dirty pages and the file size at the start of a sync. */
 export interface SyncBatch {
   readonly pages: ReadonlyMap<number, PageChange>;
   readonly sizeBytes: number;
 }
 
-/** The content of one file. It can exist without a directory entry. */
 export class SimulatedInode {
   readonly #prng: Prng;
   #visible: Pages = new Map();
@@ -58,47 +43,37 @@ export class SimulatedInode {
   #sizeBytes = 0;
   #durableSizeBytes = 0;
   /**
-   * For each page, a bit mask of the sectors that changed since the last sync started. Invariant:
-   * the cached buffer of a page in this map is not shared, so it can be modified in place.
+   * For each page, the sectors that changed since the last sync started. Invariant: the cached
+   * buffer of such a page is not shared, so it can be modified in place.
    */
   #dirty = new Map<number, number>();
   /** The syncs in progress, oldest first. */
   #batches: SyncBatch[] = [];
   /** Pages that a failed sync marked as clean, although they differ from the disk. */
   readonly #forsaken = new Set<number>();
-  /**
-   * True if this file shares page buffers with a copy made by `fork`. Its buffers must then never
-   * be reused.
-   */
+  /** A forked file shares page buffers with its copy, so they must never be reused. */
   #isForked = false;
   readonly #sparePages: Uint8Array[];
-  /**
-   * The number of open handles. A crashed process does not close its handles, so they stay counted.
-   */
+  /** The handles of a crashed process stay counted. */
   openCount = 0;
 
-  /**
-   * Creates an empty file. All files of one disk share the pool `sparePages` of reusable buffers.
-   */
+  /** All files of one disk share the buffer pool `sparePages`. */
   constructor(prng: Prng, sparePages: Uint8Array[] = []) {
     this.#prng = prng;
     this.#sparePages = sparePages;
   }
 
-  /** The size that readers see, including unsynced changes. */
+  /** Includes unsynced changes. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
-  /**
-   * The number of allocated pages in the cache. Pages that have only ever held zeros are not
-   * counted.
-   */
+  /** The number of allocated pages in the cache. */
   get pageCount(): number {
     return this.#visible.size;
   }
 
-  /** Writes bytes to the page cache. */
+  /** Writes only to the page cache. */
   write(bytes: Uint8Array, position: number): void {
     assert(position >= 0, () => `position ${position} is not negative`);
     const end = position + bytes.length;
@@ -118,7 +93,6 @@ export class SimulatedInode {
     if (end > this.#sizeBytes) this.#sizeBytes = end;
   }
 
-  /** Reads into `target` and returns the number of bytes read. */
   read(target: Uint8Array, position: number): number {
     assert(position >= 0, () => `position ${position} is not negative`);
     const end = Math.min(position + target.length, this.#sizeBytes);
@@ -137,7 +111,6 @@ export class SimulatedInode {
     return Math.max(0, end - position);
   }
 
-  /** Shrinks the file, or extends it with zeros. */
   truncate(sizeBytes: number): void {
     assert(sizeBytes >= 0, () => `sizeBytes ${sizeBytes} is not negative`);
     if (sizeBytes < this.#sizeBytes) {
@@ -155,7 +128,7 @@ export class SimulatedInode {
     this.#sizeBytes = sizeBytes;
   }
 
-  /** Starts a sync of all data written so far. Pass the result to `completeSync` or `failSync`. */
+  /** Pass the result to `completeSync` or `failSync`. */
   beginSync(): SyncBatch {
     const batch: SyncBatch = { pages: this.#dirtyPages(), sizeBytes: this.#sizeBytes };
     this.#dirty = new Map();
@@ -177,9 +150,6 @@ export class SimulatedInode {
     assert(!this.#batches.includes(batch), "a batch is completed once");
   }
 
-  /**
-   * Simulates a failed sync. The changes of `batch` are marked as clean and never reach the disk.
-   */
   failSync(batch: SyncBatch): void {
     const fromMemory = this.#prng.chance(0.5);
     for (const failed of this.#takeBatches(batch)) {
@@ -195,10 +165,7 @@ export class SimulatedInode {
     }
   }
 
-  /**
-   * Simulates background writeback by the kernel: writes a random subset of the dirty sectors to
-   * disk.
-   */
+  /** Writes a random subset of the dirty sectors to disk, as the kernel does in the background. */
   writeBack(): void {
     for (const [page, mask] of this.#dirty) {
       const chosen = mask & this.#prng.uint32() & ALL_SECTORS;
@@ -210,7 +177,6 @@ export class SimulatedInode {
     }
   }
 
-  /** Simulates a power loss. `loss` decides for each unsynced sector whether it survives. */
   losePower(loss: FileLoss = new RandomPowerLoss(this.#prng).file()): void {
     const last = this.beginSync();
     const sizes = [this.#durableSizeBytes];
@@ -233,10 +199,7 @@ export class SimulatedInode {
     this.#settleSize(loss.size(sizes));
   }
 
-  /**
-   * Called after the removal of the file is durable. Returns its pages to the pool, unless they may
-   * still be in use.
-   */
+  /** Recycles the pages after the removal of the file is durable. */
   removed(): void {
     if (this.openCount > 0 || this.#isForked || this.#batches.length > 0) return;
     for (const bytes of this.#visible.values()) this.#sparePages.push(bytes);
@@ -244,7 +207,6 @@ export class SimulatedInode {
     this.#durable.clear();
   }
 
-  /** Returns an independent copy of the file. */
   fork(prng: Prng): SimulatedInode {
     const copy = new SimulatedInode(prng);
     this.#isForked = copy.#isForked = true;
@@ -262,18 +224,14 @@ export class SimulatedInode {
     return copy;
   }
 
-  /**
-   * Returns a fingerprint of the file's state. Two files with the same fingerprint behave
-   * identically from now on.
-   */
+  /** Two files with the same fingerprint behave identically from now on. */
   describe(): string {
     const last = { pages: this.#dirtyPages(), sizeBytes: this.#sizeBytes };
     const pending = new Set<number>();
     const batches = [...this.#batches, last].map(({ pages, sizeBytes }) => {
       const changes = [];
       for (const [page, change] of pages) {
-        // Skip a write that matches the content on disk, unless an earlier change to this page is
-        // still pending.
+        // Skip a write that matches the disk, unless an earlier change to this page is pending.
         const durable = this.#durable.get(page) ?? null;
         if (!pending.has(page) && changedSectors(durable, change) === 0) continue;
         pending.add(page);
@@ -291,7 +249,6 @@ export class SimulatedInode {
     ].join(" ");
   }
 
-  /** Simulates bit rot: flips the `mask` bits of one byte, both on disk and in the page cache. */
   corrupt(position: number, mask: number): void {
     assert(
       position < this.#sizeBytes,
@@ -341,10 +298,7 @@ export class SimulatedInode {
     return copy;
   }
 
-  /**
-   * Replaces a page on disk. The old buffer can be reused, because the cache made its own copy when
-   * the page was modified.
-   */
+  /** The old buffer can be reused, because the cache copied the page before modifying it. */
   #replaceDurable(page: number, bytes: Uint8Array | null): void {
     const old = this.#durable.get(page);
     if (old !== undefined && !this.#isForked) this.#sparePages.push(old);
@@ -352,15 +306,11 @@ export class SimulatedInode {
     else this.#durable.set(page, bytes);
   }
 
-  /**
-   * Removes and returns all batches up to and including `batch`. Returns an empty list if a power
-   * loss has already discarded `batch`.
-   */
+  /** Removes the batches up to and including `batch`. Returns none if a power loss discarded it. */
   #takeBatches(batch: SyncBatch): SyncBatch[] {
     return this.#batches.splice(0, this.#batches.indexOf(batch) + 1);
   }
 
-  /** Sets the size both in the cache and on disk, and discards all data beyond it. */
   #settleSize(sizeBytes: number): void {
     this.#sizeBytes = Infinity;
     this.truncate(sizeBytes);
@@ -370,9 +320,6 @@ export class SimulatedInode {
   }
 }
 
-/**
- * Returns a bit mask of the sectors in `change` whose new content differs from the content on disk.
- */
 function changedSectors(durable: Uint8Array | null, change: PageChange): number {
   let changed = 0;
   for (let sector = 0; sector < SECTORS_PER_PAGE; sector++) {
@@ -386,7 +333,6 @@ function changedSectors(durable: Uint8Array | null, change: PageChange): number 
   return changed;
 }
 
-/** Formats the number and checksum of each page that is not all zeros. */
 function describePages(pages: Pages): string {
   return [...pages]
     .map(([page, bytes]) => [page, pageChecksum(bytes)] as const)
@@ -400,10 +346,7 @@ function pageChecksum(bytes: Uint8Array | null): number {
   return bytes === null ? ZERO_PAGE_CHECKSUM : crc32(bytes);
 }
 
-/**
- * Replaces a page with a copy that contains the sectors of `change`. The old buffer is not
- * modified.
- */
+/** Replaces the page with a modified copy, because the old buffer may be shared. */
 function mergePage(pages: Pages, page: number, change: PageChange): void {
   const merged = pages.get(page)?.slice() ?? new Uint8Array(PAGE_BYTES);
   copySectors(merged, change);
@@ -420,7 +363,6 @@ function copySectors(target: Uint8Array, { mask, bytes }: PageChange): void {
   }
 }
 
-/** True if all bytes are zero. Compares four bytes at a time if the buffer is aligned. */
 function isZero(bytes: Uint8Array): boolean {
   let position = 0;
   if (bytes.byteOffset % 4 === 0) {

@@ -1,32 +1,24 @@
 /**
  * A one-way network link from one host to another.
  *
- * Each packet is delayed by the link's latency. While the link is cut, packets are held, which
- * models TCP retransmission. They arrive some time after the link is restored. A packet that TCP
- * does not retransmit (a reset) is lost.
- *
- * Cutting one direction also blocks the acknowledgements for the opposite direction. The sender in
- * that direction notices this because its send buffer fills up.
- *
- * @module
+ * While the link is cut, packets are held, which models TCP retransmission. A reset is not
+ * retransmitted, so it is lost. Cutting one direction also blocks the acknowledgements for the
+ * opposite direction, whose send buffer then fills up.
  */
 import { assert } from "../../../base/assert.ts";
 import type { Prng } from "../prng.ts";
 import { drawLatencyMs, type Latency, wholeSteps } from "./latency.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
-/** A packet in transit on a link. */
 export interface Packet {
   /** Called when the packet reaches the other host. */
   arrive(): void;
   /**
-   * Called if the link is cut when the packet is due. Returns true to retransmit the packet later,
-   * or false to drop it.
+   * Called if the link is cut. Returns true to retransmit the packet later, or false to drop it.
    */
   hold(): boolean;
 }
 
-/** Options for {@linkcode SimulatedLink}. */
 export interface SimulatedLinkOptions {
   readonly scheduler: SimulatedScheduler;
   readonly prng: Prng;
@@ -34,32 +26,26 @@ export interface SimulatedLinkOptions {
   readonly loopback: boolean;
 }
 
-/** A one-way network link between two hosts. */
 export class SimulatedLink {
   readonly #options: SimulatedLinkOptions;
   #held: Packet[] = [];
   #cut = false;
   #stalledUntilMs = 0;
-  /** Overrides the network's latency for this link. Null means no override. */
+  /** Overrides the network's latency for this link. */
   latency: Latency | null = null;
-  /**
-   * The bandwidth, in bytes per millisecond. A packet waits until earlier packets have been
-   * transmitted.
-   */
+  /** The bandwidth. A packet waits until earlier packets have been transmitted. */
   bytesPerMs = Infinity;
   #busyUntilMs = 0;
 
-  /** Creates a link that is not cut. */
   constructor(options: SimulatedLinkOptions) {
     this.#options = options;
   }
 
-  /** True while the link is cut and delivers no packets. */
   get isCut(): boolean {
     return this.#cut;
   }
 
-  /** Stops delivering packets. Packets that are already in transit are held too. */
+  /** Packets that are already in transit are held too. */
   cut(): void {
     assert(!this.#options.loopback, "the link of a host to itself is never cut");
     this.#cut = true;
@@ -75,17 +61,14 @@ export class SimulatedLink {
     }
   }
 
-  /** Delays all packets that are sent during the next `durationMs` until that time has passed. */
+  /** Holds new packets until `durationMs` has passed. */
   stall(durationMs: number): void {
     assert(durationMs >= 0, () => `durationMs ${durationMs} is not negative`);
     const { nowMs } = this.#options.scheduler;
     this.#stalledUntilMs = Math.max(this.#stalledUntilMs, nowMs + durationMs);
   }
 
-  /**
-   * Returns a random arrival time for a packet of size `bytes` that is sent now. Assumes that the
-   * link is not cut in the meantime.
-   */
+  /** Returns a random arrival time for a packet that is sent now. */
   drawArrivalMs(bytes = 0): number {
     const { scheduler, prng, faults, loopback } = this.#options;
     const latency = loopback ? faults.loopbackLatency : this.latency ?? faults.latency;
@@ -97,7 +80,7 @@ export class SimulatedLink {
     return leavesMs + drawLatencyMs(prng, latency);
   }
 
-  /** Sends a packet. `arrivalMs` must be a result of {@linkcode drawArrivalMs}, or a later time. */
+  /** `arrivalMs` must be a result of {@linkcode drawArrivalMs}, or a later time. */
   send(packet: Packet, arrivalMs: number = this.drawArrivalMs()): void {
     const { nowMs } = this.#options.scheduler;
     assert(arrivalMs >= nowMs, () => `arrival at ${arrivalMs} ms is not in the past`);
@@ -123,20 +106,17 @@ export interface ObservedFrame {
 }
 
 /**
- * The fault to apply to one frame of a connection. TCP never drops, duplicates or reorders data.
- * These faults model bugs in the layers above TCP, which Raft must also tolerate.
+ * The fault to apply to one frame. TCP never drops, duplicates or reorders data, so these faults
+ * model bugs in the layers above it.
  */
 export type FrameVerdict =
   | { readonly kind: "deliver" }
   | { readonly kind: "drop" }
   | { readonly kind: "duplicate" }
-  /** Holds the frame back for `delayMs`, so that frames sent during that time arrive before it. */
+  /** Later frames can overtake the delayed frame. */
   | { readonly kind: "delay"; readonly delayMs: number };
 
-/**
- * Decides which fault to apply to a frame. It is not called for the first frame of a connection,
- * which is the handshake.
- */
+/** Chooses the fault for each frame of a connection, except for the handshake. */
 export type FrameFault = (frame: ObservedFrame) => FrameVerdict;
 
 /** The latencies and fault settings of a network. You can change the fields during a run. */
@@ -151,10 +131,7 @@ export interface NetworkFaults {
   retransmitTimeoutMs: number;
   /** How long `close` waits for the other side to close, in milliseconds. */
   lingerMs: number;
-  /**
-   * The combined size of the kernel send and receive buffers for one direction of a connection, in
-   * bytes.
-   */
+  /** The combined size of the kernel send and receive buffers for one direction. */
   socketBufferBytes: number;
   /** The probability that a received chunk is split at a random position. */
   splitChance: number;
@@ -168,9 +145,6 @@ export interface NetworkFaults {
   frameFault: FrameFault | null;
 }
 
-/**
- * Returns the settings of a fast network without faults. Tests enable the faults that they need.
- */
 export function calmNetwork(): NetworkFaults {
   return {
     latency: { minMs: 0.25, typicalMs: 0.5, tailChance: 0.01, tailMs: 5 },

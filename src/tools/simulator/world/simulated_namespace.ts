@@ -1,15 +1,9 @@
 /**
- * The directory tree of one simulated disk. It tracks which directory entries are visible, and
- * which would survive a power loss.
+ * The directory tree of one simulated disk.
  *
- * Create, rename and remove operations are visible immediately. An operation is durable only after
- * every directory that it modified is synced.
- *
- * A power loss keeps some of the unsynced operations: either a prefix, as a journaling file system
- * does, or any subset. Each operation is kept or lost as a whole, so a rename is atomic. An
- * operation that depends on a lost operation is always lost.
- *
- * @module
+ * Create, rename and remove operations are visible immediately, but durable only after every
+ * directory that they modified is synced. A power loss keeps or loses each unsynced operation as a
+ * whole, so a rename is atomic. An operation that depends on a lost one is always lost.
  */
 import { assert } from "../../../base/assert.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
@@ -22,11 +16,10 @@ type Node = SimulatedDirectory | SimulatedInode;
 class SimulatedDirectory {
   /** The entries that processes see, including unsynced changes. */
   readonly visible = new Map<string, Node>();
-  /** The entries that are stored on disk. */
   readonly durable = new Map<string, Node>();
 }
 
-/** A change to one directory entry. A null `node` removes the entry. */
+/** A null `node` removes the entry. */
 interface NameChange {
   readonly directory: SimulatedDirectory;
   readonly name: string;
@@ -36,23 +29,18 @@ interface NameChange {
 /** The directory changes of one file system call that are not durable yet. */
 interface NameOperation {
   readonly changes: readonly NameChange[];
-  /** The modified directories that have not been synced since the call. */
+  /** The modified directories that have not been synced yet. */
   readonly unsynced: Set<SimulatedDirectory>;
   /** The file that this operation deletes, if any. */
   readonly removed?: SimulatedInode | undefined;
 }
 
-/**
- * A resolved path: the parent directory, the last name, and the node with that name (null if there
- * is none).
- */
 interface Place {
   readonly parent: SimulatedDirectory;
   readonly name: string;
   readonly node: Node | null;
 }
 
-/** The directory tree of one disk. */
 export class SimulatedNamespace {
   readonly #prng: Prng;
   readonly #root = new SimulatedDirectory();
@@ -63,24 +51,21 @@ export class SimulatedNamespace {
     this.#prng = prng;
   }
 
-  /** The number of operations that a power loss could undo. */
   get unsyncedCount(): number {
     return this.#operations.length;
   }
 
-  /** Returns the file at `path`, or null if it does not exist. Throws `EISDIR` for a directory. */
+  /** Returns null if the file does not exist. Throws `EISDIR` for a directory. */
   file(path: string): SimulatedInode | null {
     const node = this.#locate(path)?.node ?? null;
     if (node instanceof SimulatedDirectory) throw failure("EISDIR", path);
     return node;
   }
 
-  /** True if `path` currently refers to `inode`. */
   leadsTo(path: string, inode: SimulatedInode): boolean {
     return this.#locate(path)?.node === inode;
   }
 
-  /** Creates an empty file. The parent directory must exist, and the name must be unused. */
   create(path: string): SimulatedInode {
     const place = this.#parentOf(path);
     if (place.node !== null) throw failure("EEXIST", path);
@@ -89,9 +74,6 @@ export class SimulatedNamespace {
     return node;
   }
 
-  /**
-   * Returns the content of a file as a process would read it, or null if the file does not exist.
-   */
   content(path: string): Uint8Array | null {
     const inode = this.file(path);
     if (inode === null) return null;
@@ -100,12 +82,12 @@ export class SimulatedNamespace {
     return bytes;
   }
 
-  /** Returns the names in a directory, sorted by UTF-16 code unit. */
+  /** The names are sorted by UTF-16 code unit. */
   list(path: string): string[] {
     return [...this.#directory(path).visible.keys()].sort((one, other) => one < other ? -1 : 1);
   }
 
-  /** Creates a directory and any missing parent directories. */
+  /** Also creates missing parent directories. */
   makeDirectory(path: string): void {
     let directory = this.#root;
     for (const name of segments(path)) {
@@ -117,7 +99,7 @@ export class SimulatedNamespace {
     }
   }
 
-  /** Atomically renames `from` to `to`, replacing any existing file at `to`. */
+  /** Replaces any existing file at `to`. */
   rename(from: string, to: string): void {
     const source = this.#parentOf(from);
     const target = this.#parentOf(to);
@@ -130,7 +112,6 @@ export class SimulatedNamespace {
     ]);
   }
 
-  /** Removes a file. */
   remove(path: string): void {
     const place = this.#parentOf(path);
     if (place.node === null) throw failure("ENOENT", path);
@@ -144,10 +125,7 @@ export class SimulatedNamespace {
     this.#change([{ directory: place.parent, name: place.name, node: null }]);
   }
 
-  /**
-   * Starts a sync of a directory, and returns a function that completes it. The sync covers only
-   * operations that were made before it started.
-   */
+  /** Returns a function that completes the sync. Later operations are not covered. */
   beginSync(path: string): () => void {
     const directory = this.#directory(path);
     const covered = this.#operations.filter((operation) => operation.unsynced.has(directory));
@@ -157,10 +135,6 @@ export class SimulatedNamespace {
     };
   }
 
-  /**
-   * Simulates a power loss. `loss` decides which unsynced directory entries and file contents
-   * survive.
-   */
   losePower(loss: PowerLoss = new RandomPowerLoss(this.#prng)): void {
     const keepsName = loss.names(this.#operations.length);
     this.#settle(() => keepsName());
@@ -168,7 +142,6 @@ export class SimulatedNamespace {
     this.#revert(this.#root, loss);
   }
 
-  /** Returns an independent copy of the tree and its files. */
   fork(): SimulatedNamespace {
     const copy = new SimulatedNamespace(this.#prng);
     const copies = new Map<Node, Node>([[this.#root, copy.#root]]);
@@ -199,10 +172,7 @@ export class SimulatedNamespace {
     return copy;
   }
 
-  /**
-   * Returns a fingerprint of the tree's state. Two trees with the same fingerprint behave
-   * identically from now on.
-   */
+  /** Two trees with the same fingerprint behave identically from now on. */
   describe(): string {
     const numbers = new Map<Node, number>();
     const lines: string[] = [];
@@ -234,7 +204,6 @@ export class SimulatedNamespace {
     return lines.join("\n");
   }
 
-  /** Returns the total size of all files that have a visible directory entry. */
   usedBytes(): number {
     let bytes = 0;
     const add = (directory: SimulatedDirectory) => {
@@ -255,8 +224,8 @@ export class SimulatedNamespace {
   }
 
   /**
-   * Makes the operations selected by `isDurable` durable, oldest first. An operation stays pending
-   * if an earlier pending operation changes the same directory entry.
+   * Makes the selected operations durable, oldest first. An operation stays pending if an earlier
+   * pending one changes the same entry.
    */
   #settle(isDurable: (operation: NameOperation) => boolean): void {
     const blocked = new Map<SimulatedDirectory, Set<string>>();
@@ -326,10 +295,7 @@ function failure(code: string, path: string): FileError {
   return new FileError(code, path, `Cannot use "${path}": ${code}`);
 }
 
-/**
- * Splits a path into its components. Relative paths start at the root, which is the working
- * directory of every simulated process.
- */
+/** Relative paths start at the root, which is the working directory of every simulated process. */
 function segments(path: string): string[] {
   const names: string[] = [];
   for (const name of path.split("/")) {

@@ -1,18 +1,9 @@
 /**
- * A network of simulated hosts.
+ * A network of simulated hosts. See simulated_stream.ts for the TCP semantics and simulated_link.ts
+ * for packet delivery.
  *
- * Each host has a name. A process can listen on a port of its host and connect to other hosts.
  * Connecting takes one round trip. The attempt is refused if the host is up but has no listener on
  * the port. It times out if the host is powered off, or if the link is cut in either direction.
- *
- * Links can be cut in one or both directions, stalled and restored. Connections can be reset, or
- * dropped silently. See simulated_stream.ts for the TCP semantics and simulated_link.ts for packet
- * delivery.
- *
- * If a process crashes, its listeners are closed. A host without power sends no response, not even
- * a refusal, until it boots again.
- *
- * @module
  */
 import { assert } from "../../../base/assert.ts";
 import {
@@ -37,8 +28,8 @@ const LOOPBACKS: ReadonlySet<string> = new Set(["127.0.0.1", "localhost", "::1",
 const EPHEMERAL_PORT_FIRST = 32768;
 const PORT_MAX = 65535;
 /**
- * After one direction of a connection is dropped, the other direction keeps working for at most
- * this long. TCP then stops sending because it receives no acknowledgements.
+ * After one direction of a connection is dropped, TCP keeps sending in the other direction for at
+ * most this long without acknowledgements.
  */
 const ONE_WAY_MS_MAX = 1_000;
 
@@ -63,10 +54,7 @@ class Host implements SimulatedHost {
     this.name = name;
   }
 
-  /**
-   * Returns an ephemeral port that has no listener. Ports are assigned round-robin, so that a
-   * number is not reused soon.
-   */
+  /** Ports are assigned round-robin, so that a number is not reused soon. */
   freePort(): number {
     for (let tries = 0; tries <= PORT_MAX - EPHEMERAL_PORT_FIRST; tries++) {
       const port = this.nextPort;
@@ -77,10 +65,7 @@ class Host implements SimulatedHost {
   }
 }
 
-/**
- * Selects the links that a fault applies to: the link from each host in `from` to each host in
- * `to`.
- */
+/** Selects the link from each host in `from` to each host in `to`. */
 export interface LinkSelection {
   /** The names of the sending hosts. */
   readonly from: readonly string[];
@@ -90,7 +75,6 @@ export interface LinkSelection {
   readonly bothWays?: boolean;
 }
 
-/** Options for {@linkcode SimulatedNetwork}. */
 export interface SimulatedNetworkOptions {
   readonly scheduler: SimulatedScheduler;
   readonly prng: Prng;
@@ -101,15 +85,9 @@ export interface SimulatedNetworkOptions {
 export class SimulatedNetwork {
   /** The latencies and fault settings of the network. You can change them at any time. */
   readonly faults: NetworkFaults;
-  /**
-   * The certificate that each host presents on its connections, by host name. A host without an
-   * entry presents no certificate.
-   */
+  /** The certificate that each host presents, if any, by host name. */
   readonly certificates: Map<string, PeerCertificate> = new Map();
-  /**
-   * The limit on open files and connections per process that listeners report. Null means that no
-   * limit is reported.
-   */
+  /** The limit on open files per process that listeners report, or null for none. */
   openFilesMax: number | null = null;
   readonly #scheduler: SimulatedScheduler;
   readonly #prng: Prng;
@@ -125,10 +103,7 @@ export class SimulatedNetwork {
     this.faults = { ...calmNetwork(), ...options.faults };
   }
 
-  /**
-   * Attaches a process to the named host, marks the host as up, and returns the `Network` for that
-   * process.
-   */
+  /** Marks the named host as up, and returns the `Network` for a process on it. */
   attach(hostName: string, owner: SimulatedProcess): Network {
     assert(
       !LOOPBACKS.has(hostName) && !WILDCARDS.has(hostName),
@@ -152,11 +127,7 @@ export class SimulatedNetwork {
     };
   }
 
-  /**
-   * Returns the one-way link between two hosts, so that you can inject faults on that link only.
-   *
-   * @ignore
-   */
+  /** Returns the one-way link between two hosts. */
   link(from: string, to: string): SimulatedLink {
     const name = `${from} ${to}`;
     const known = this.#links.get(name);
@@ -187,11 +158,9 @@ export class SimulatedNetwork {
   }
 
   /**
-   * Resets connections and returns their number. Bytes in transit are lost.
-   *
-   * With two `hosts`, it resets the connections between them. With one host, it resets all
-   * connections of that host. Without `hosts`, it resets all connections. With `halfOpen`, only one
-   * side is notified, and the other side notices the reset on its next write.
+   * Resets the connections that involve all of `hosts` (default: every connection), and returns
+   * their number. Bytes in transit are lost. With `halfOpen`, only one side is notified, and the
+   * other side notices on its next write.
    */
   reset(options: { hosts?: readonly string[]; halfOpen?: boolean } = {}): number {
     const connections = this.#connectionsOf(options.hosts);
@@ -206,11 +175,8 @@ export class SimulatedNetwork {
 
   /**
    * Silently drops connections, like a firewall that has lost its connection table, and returns
-   * their number. Data sent on them is discarded, and neither side is notified. New connections
-   * still work. `hosts` selects connections as in `reset`.
-   *
-   * Some connections fail in one direction first. The other direction then works until TCP stalls
-   * because acknowledgements are missing.
+   * their number. Some connections fail in one direction first. New connections still work. `hosts`
+   * selects connections as in `reset`.
    */
   forget(options: { hosts?: readonly string[] } = {}): number {
     const connections = this.#connectionsOf(options.hosts);
@@ -235,7 +201,6 @@ export class SimulatedNetwork {
     return [...this.#connections];
   }
 
-  /** Returns the live connections that have each of `hosts` at one of their ends. */
   #connectionsOf(hosts: readonly string[] = []): [SimulatedStream, SimulatedStream][] {
     return this.#liveConnections().filter((ends) =>
       hosts.every((host) => ends.some(({ hostName }) => hostName === host))
@@ -282,9 +247,6 @@ export class SimulatedNetwork {
     });
   }
 
-  /**
-   * Simulates the TCP handshake. Sends a SYN, and waits for a SYN-ACK, a refusal or the timeout.
-   */
   #connect(host: Host, owner: SimulatedProcess, options: ConnectOptions): Promise<ByteStream> {
     assert(options.timeoutMs > 0, () => `timeoutMs ${options.timeoutMs} is positive`);
     return new Promise((resolve, reject) => {
@@ -320,10 +282,7 @@ export class SimulatedNetwork {
     });
   }
 
-  /**
-   * Handles an arriving SYN. Creates the connection, notifies the listener and returns the dialing
-   * side. Returns an error code if the connection is refused.
-   */
+  /** Handles a SYN. Returns the dialing side, or an error code if the connection is refused. */
   #accept(
     dial: { host: Host; owner: SimulatedProcess; options: ConnectOptions; target: Host },
   ): SimulatedStream | string {

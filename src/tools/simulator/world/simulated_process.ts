@@ -9,10 +9,7 @@ import type { EventOwner, EventQueue, ScheduledEvent } from "./event_queue.ts";
 /** How a process crashes: `kill` is SIGKILL, and `power_loss` is a power failure of its host. */
 export type CrashKind = "kill" | "power_loss";
 
-/**
- * Thrown into code that is still running in a crashed process, to abort that code. Do not handle
- * this error.
- */
+/** Aborts code that is still running in a crashed process. Do not handle this error. */
 export class SimulatedCrashError extends Error {
   /** The class name, stable under minification. */
   override readonly name = "SimulatedCrashError";
@@ -23,28 +20,20 @@ export class SimulatedCrashError extends Error {
   }
 }
 
-/** Options for {@linkcode SimulatedProcess}. */
 export interface SimulatedProcessOptions {
-  /** The name of the process, used in messages. */
   readonly name: string;
-  /** The process id, which also identifies the process in the trace. */
   readonly number: number;
-  /** The event queue of the simulation. */
   readonly queue: EventQueue;
 }
 
 /**
  * One process on a simulated host, from its start until it ends.
  *
- * `crash` simulates SIGKILL or a power loss, and `pause` simulates SIGSTOP. JavaScript cannot be
- * stopped in the middle of a function, so a crashed process is isolated instead. Its timers,
- * deferred callbacks, stream events and file completions never run. Its network and disk calls do
- * nothing, so any code that is still running has no effect. A restart creates a new process, which
- * the old process cannot affect.
+ * JavaScript cannot be stopped in the middle of a function, so a crashed process is isolated
+ * instead: its callbacks never run, and its network and disk calls do nothing.
  *
- * After a `kill`, the kernel closes the connections of the process and keeps all data written to
- * files. After a `power_loss`, the connections stop responding, and the disk keeps the synced data
- * and a random part of the unsynced data.
+ * After a `kill`, the kernel closes the connections and keeps all written data. After a
+ * `power_loss`, the connections stop responding, and a random part of the unsynced data is lost.
  */
 export class SimulatedProcess implements EventOwner {
   /** The name of the process, used in messages. */
@@ -53,21 +42,18 @@ export class SimulatedProcess implements EventOwner {
   readonly number: number;
   readonly #queue: EventQueue;
   readonly #crashHooks: ((kind: CrashKind) => void)[] = [];
-  /** The events that became due while the process was paused, in order. */
+  /** The events that became due during a pause, in order. */
   #waiting: ScheduledEvent[] = [];
   #alive = true;
   #paused = false;
   #lastAdmitted = -1;
   /**
-   * The sequence number of the last event that `resume` requeued. Until that event has run,
-   * `deliver` queues callbacks to preserve their order.
+   * The last event that `resume` requeued. Until it has run, `deliver` queues callbacks to preserve
+   * their order.
    */
   #catchUpSequence = -1;
 
-  /**
-   * Creates a running process. Use `SimulatedScheduler.createProcess` instead of calling this
-   * directly.
-   */
+  /** Use `SimulatedScheduler.createProcess` instead of calling this directly. */
   constructor(options: SimulatedProcessOptions) {
     this.name = options.name;
     this.number = options.number;
@@ -106,19 +92,13 @@ export class SimulatedProcess implements EventOwner {
     else callback();
   }
 
-  /**
-   * Registers `hook` to be called when the process crashes. The network and the disk use this to
-   * release the resources of the process.
-   */
+  /** Registers `hook` to be called when the process crashes. */
   onCrash(hook: (kind: CrashKind) => void): void {
     assert(this.#alive, () => `process "${this.name}" is alive`);
     this.#crashHooks.push(hook);
   }
 
-  /**
-   * Terminates the process permanently. You can call this at any point, even from the code of the
-   * process itself. Does nothing if the process has already crashed.
-   */
+  /** Terminates the process. This is idempotent, and safe to call from the process's own code. */
   crash(kind: CrashKind): void {
     if (!this.#alive) return;
     this.#alive = false;
@@ -126,10 +106,7 @@ export class SimulatedProcess implements EventOwner {
     for (const hook of this.#crashHooks) hook(kind);
   }
 
-  /**
-   * Suspends the process after its current event finishes. Events that become due are held until
-   * `resume`.
-   */
+  /** Suspends the process after its current event, like SIGSTOP. Events are held until `resume`. */
   pause(): void {
     assert(this.#alive, () => `process "${this.name}" is alive`);
     this.#paused = true;
@@ -147,10 +124,7 @@ export class SimulatedProcess implements EventOwner {
     }
   }
 
-  /**
-   * Returns true if the event may run now. If the process is paused, holds the event until
-   * `resume`. Only the scheduler calls this method.
-   */
+  /** Returns true if the event may run now. Only the scheduler calls this method. */
   admit(event: ScheduledEvent): boolean {
     assert(event.owner === this, "a process admits its own events");
     if (!this.#alive) return false;

@@ -1,12 +1,7 @@
 /**
- * The simulated world: hosts with clocks and disks, the network between them, and the
- * {@linkcode Runtime} of each process.
- *
- * A host keeps its name, disk and clocks across process restarts. `boot` starts a process on a
- * host. `crash` either kills the process or cuts the power of the host. Every random choice is
- * derived from one seed, and each host and each process has its own random stream.
- *
- * @module
+ * The simulated world: hosts with clocks and disks, the network between them, and the {@linkcode
+ * Runtime} of each process. A host keeps its name, disk and clocks across restarts. Each host and
+ * each process has its own random stream, derived from one seed.
  */
 import { assert } from "../../../base/assert.ts";
 import type { Clock, FileSystem, Network, Random, Runtime } from "../../../base/runtime/runtime.ts";
@@ -23,11 +18,11 @@ const CLOCK_ORIGIN_MS_MAX = 1_000_000;
 
 /** The `Runtime` of one simulated process: its network, files, clock and random numbers. */
 export class SimulatedRuntime implements Runtime {
-  /** The name of the runtime, which identifies it as a simulation. */
+  /** The name of the runtime. */
   readonly name = "simulated";
   /** The version of the simulation model. */
   readonly version = "1";
-  /** The network that connects the process to the other simulated hosts. */
+  /** The network of the simulated hosts. */
   readonly network: Network;
   /** The file system on the host's simulated disk. */
   readonly files: FileSystem;
@@ -38,10 +33,7 @@ export class SimulatedRuntime implements Runtime {
   /** The process that this runtime belongs to. */
   readonly process: SimulatedProcess;
 
-  /**
-   * Creates a runtime from its parts. Use {@linkcode SimulatedMachine.boot} instead of calling this
-   * directly.
-   */
+  /** Use {@linkcode SimulatedMachine.boot} instead of calling this directly. */
   constructor(parts: {
     process: SimulatedProcess;
     network: Network;
@@ -57,9 +49,7 @@ export class SimulatedRuntime implements Runtime {
   }
 }
 
-/**
- * A simulated host with a network name, clocks and a disk. It runs at most one process at a time.
- */
+/** A simulated host. It runs at most one process at a time. */
 export class SimulatedMachine {
   /** The host name that other hosts connect to. */
   readonly name: string;
@@ -72,10 +62,7 @@ export class SimulatedMachine {
   #bootCount = 0;
   #runtime: SimulatedRuntime | null = null;
 
-  /**
-   * Creates a host without a running process. Use {@linkcode SimulatedWorld.addMachine} instead of
-   * calling this directly.
-   */
+  /** Use {@linkcode SimulatedWorld.addMachine} instead of calling this directly. */
   constructor(options: { world: SimulatedWorld; name: string; disk?: Partial<DiskFaults> }) {
     const { world, name } = options;
     this.name = name;
@@ -117,7 +104,7 @@ export class SimulatedMachine {
     return this.#runtime;
   }
 
-  /** Crashes the current process, if there is one, by killing it or by cutting the power. */
+  /** Crashes the current process, if there is one. */
   crash(kind: CrashKind): void {
     this.runtime?.process.crash(kind);
     assert(this.runtime === null, () => `machine "${this.name}" runs nothing after a crash`);
@@ -132,16 +119,11 @@ export interface SimulatedWorldOptions extends Omit<SimulatedSchedulerOptions, "
   readonly network?: Partial<NetworkFaults>;
 }
 
-/**
- * A deterministic simulation of hosts and their network. The same seed replays exactly the same
- * events.
- */
+/** A deterministic simulation of hosts and their network. */
 export class SimulatedWorld {
-  /**
-   * The random generator for the test's own use. Each component forks its own generator from it.
-   */
+  /** The root random generator. Each component forks its own from it. */
   readonly prng: Prng;
-  /** A hash of every event. Two runs with the same seed have the same digest. */
+  /** A hash of every event. */
   readonly trace: TraceHash = new TraceHash();
   /** The scheduler that runs all events on virtual time. */
   readonly scheduler: SimulatedScheduler;

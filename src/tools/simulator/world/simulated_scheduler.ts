@@ -1,30 +1,18 @@
 /**
  * The event loop of a simulation. It runs events in the order of virtual time.
  *
- * A real JavaScript runtime runs one event handler, and then all microtasks (promise
- * continuations), before it takes the next event. The scheduler must do the same, but the language
- * cannot report that the microtask queue is empty. Yielding to the real event loop costs 4 to 8 µs,
- * and the language does not specify its ordering.
- *
- * So after each event, the scheduler awaits `undefined` a fixed number of times. Each await is
- * called a hop, and lets the pending microtasks run. The count restarts whenever the code under
- * test schedules an event. These rules depend only on ordering that the language specifies, so all
- * engines behave the same.
+ * All microtasks must run between two events, but JavaScript cannot report that the microtask queue
+ * is empty. Yielding to the real event loop costs 4 to 8 µs, and its ordering is unspecified. So
+ * after each event, the scheduler awaits `undefined` a fixed number of times (hops). The count
+ * restarts whenever an event is scheduled. Microtask order is specified, so all engines agree.
  *
  * Each level of `return await` takes one hop, a returned promise takes three, and `Promise.all` or
- * an async generator takes one to four. {@linkcode QUIET_HOPS_DEFAULT} covers ordinary code with a
- * wide margin. A longer promise chain that schedules no event would overlap with the next event. To
- * detect this, a test compares the trace with a run that uses `settle` to yield to the real event
- * loop after each event.
+ * an async generator takes one to four. A chain longer than {@linkcode QUIET_HOPS_DEFAULT} would
+ * overlap with the next event. Tests detect this by comparing the trace with runs that use `settle`
+ * or `drain`, which are exact.
  *
  * Do not use `.finally()` in simulated code. It takes four hops on two of the supported engines,
  * and two hops on the third.
- *
- * An engine that can run the microtasks on demand (`drain`) needs no hops and is exact. The test
- * suite compares the traces of both modes, which also reveals chains that are too long for the
- * hops.
- *
- * @module
  */
 import { assert } from "../../../base/assert.ts";
 import type { MicrotaskDrain } from "../../../base/runtime/runtime.ts";
@@ -32,7 +20,6 @@ import type { TraceHash } from "../trace_hash.ts";
 import { EventQueue, type ScheduledEvent } from "./event_queue.ts";
 import { SimulatedProcess } from "./simulated_process.ts";
 
-/** The number of consecutive microtask hops without a new event before the next event runs. */
 const QUIET_HOPS_DEFAULT = 192;
 
 /** More events than this at the same virtual time are treated as an infinite loop. */
@@ -50,21 +37,15 @@ export interface SimulatedSchedulerOptions {
   /** Runs all pending microtasks at once. If set, it is used instead of `quietHops`. */
   readonly drain?: MicrotaskDrain | undefined;
   /**
-   * Awaited after each event and its `quietHops`. Use it to yield to the real event loop, to verify
-   * that `quietHops` is large enough.
+   * Awaited after each event. Use it to yield to the real event loop, to verify that `quietHops` is
+   * large enough.
    */
   readonly settle?: () => Promise<void>;
-  /**
-   * Receives exceptions thrown by event callbacks. If it is not set, `run` rejects with the
-   * exception.
-   */
+  /** Receives exceptions from event callbacks. By default, `run` rejects with them. */
   readonly onError?: (error: unknown, process: SimulatedProcess | null) => void;
 }
 
-/**
- * The stop conditions for {@linkcode SimulatedScheduler.run}. Without any, it runs until no events
- * are left.
- */
+/** The stop conditions for {@linkcode SimulatedScheduler.run}. */
 export interface RunOptions {
   /** Runs all events up to this virtual time, and then advances the clock to it. */
   readonly untilMs?: number;
@@ -116,10 +97,7 @@ export class SimulatedScheduler {
     return new SimulatedProcess({ name, number: this.#processCount, queue: this.#queue });
   }
 
-  /**
-   * Runs `callback` after `delayMs`. The event belongs to no process, so crashes and pauses do not
-   * affect it.
-   */
+  /** Runs `callback` after `delayMs`. Crashes and pauses do not affect it. */
   schedule(callback: () => void, delayMs: number): ScheduledEvent {
     return this.#queue.add({ callback, delayMs, owner: null });
   }
@@ -173,8 +151,7 @@ export class SimulatedScheduler {
       const end = this.#next(options, eventsMax);
       if (end !== null) return end;
       if (this.#quietHops > 0) {
-        // This loop is inlined because awaiting a helper function would cost three more microtask
-        // hops.
+        // Awaiting a helper function here would cost three more hops.
         let seen = this.#queue.sequence;
         for (let quiet = 0; quiet < this.#quietHops; quiet++) {
           await undefined;
@@ -188,10 +165,6 @@ export class SimulatedScheduler {
     }
   }
 
-  /**
-   * Runs the next event and returns null. If no event can run, returns the reason to stop, and
-   * advances the clock if `untilMs` was reached.
-   */
   #next(options: RunOptions, eventsMax: number): RunEnd | null {
     const untilMs = options.untilMs ?? Infinity;
     for (;;) {
@@ -205,13 +178,13 @@ export class SimulatedScheduler {
     return "time";
   }
 
-  /** Runs the pending microtasks of code that was started before `run`, outside of any event. */
+  /** Runs the microtasks of code that was started before `run`. */
   async #rest(): Promise<void> {
     for (let hop = 0; hop < this.#quietHops; hop++) await undefined;
     await this.#options.settle?.();
   }
 
-  /** Runs one event. Returns false if its process is crashed or paused. */
+  /** Returns false if the event's process is crashed or paused. */
   #execute(event: ScheduledEvent): boolean {
     const owner = event.owner;
     if (owner !== null && !owner.admit(event)) return false;

@@ -1,28 +1,17 @@
 /**
  * One side of a simulated TCP connection.
  *
- * Written bytes go into the kernel buffer until it is full. The rest is queued in the process
- * (`writeBufferedBytes`). Packets arrive in order, and the receiving kernel buffers them until the
- * process reads. The chunks that the reader gets are unrelated to the boundaries of the writes.
- * Reading frees buffer space at the sender. A stream either delivers every byte in order or fails.
- * It never skips bytes silently.
- *
- * A connection ends in the same ways as on the real runtimes:
+ * Written bytes go into the kernel buffer until it is full, and the rest is queued in the process.
+ * Reading frees buffer space at the sender. Chunk boundaries are unrelated to the writes. A stream
+ * either delivers every byte in order or fails. It ends as on the real runtimes:
  *
  * - `close` sends the queued bytes and then a FIN. It discards incoming data until the peer's FIN
  *   arrives or the linger timeout expires.
- * - A side that receives a FIN ends immediately. It still sends its queued bytes, followed by its
- *   own FIN.
+ * - A side that receives a FIN ends immediately, but still sends its queued bytes and a FIN.
  * - `destroy` and a killed process send a FIN, or an RST if there is unread data. An RST discards
  *   the data that the peer has not read yet.
  * - After a power loss, nothing is sent. The peer notices only after it writes: it receives an RST
  *   if the host is up again, or fails with ETIMEDOUT.
- * - A reset in the network loses the packets in transit. Each side notices after its own delay, or
- *   only on its next write.
- * - The network can also drop a connection silently. Data sent on it is then discarded, and neither
- *   side is notified.
- *
- * @module
  */
 import { assert } from "../../../base/assert.ts";
 import {
@@ -38,14 +27,12 @@ import type { FrameFault, NetworkFaults, Packet, SimulatedLink } from "./simulat
 import type { CrashKind, SimulatedProcess } from "./simulated_process.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
-/** The maximum number of bytes that one read delivers. */
 const READ_BYTES_MAX = 64 * 1024;
 
 const PROBE_FIRST_MS = 200;
 
 const PROBE_MAX_MS = 30_000;
 
-/** A TCP packet in transit: data, a FIN or an RST. */
 type Transit = { readonly kind: "bytes"; readonly bytes: Uint8Array } | {
   readonly kind: "fin" | "reset";
 };
@@ -58,39 +45,30 @@ export interface SimulatedStreamOptions {
   readonly owner: SimulatedProcess;
   readonly prng: Prng;
   readonly faults: NetworkFaults;
-  /** The host on this side of the connection. */
   readonly host: { readonly name: string; readonly up: boolean };
-  /** The outgoing link to the peer. */
   readonly link: SimulatedLink;
   readonly remoteAddress: string;
-  /** The name of the peer's host, which is passed to the `frameFault` hook. */
   readonly remoteHost: string;
 }
 
-/** One side of a connection. {@linkcode pairStreams} connects two sides. */
 export class SimulatedStream implements ByteStream {
   readonly remoteAddress: string;
-  /** The certificate of the peer's host. See {@linkcode ByteStream}. */
   certificate: PeerCertificate | null = null;
   readonly #options: SimulatedStreamOptions;
   #peer: SimulatedStream | null = null;
   #handler: ByteStreamHandler | null = null;
-  /** True after this side has fully closed. It then sends and receives nothing. */
+  /** A closed side sends and receives nothing. */
   #closed = false;
-  /**
-   * True after `close` or `destroy` was called on this side. No more data is delivered to the
-   * handler.
-   */
+  /** True after `close` or `destroy`. The handler gets no more data. */
   #closing = false;
-  /** The result to pass to the handler's `closed` callback. Null until the connection ends. */
+  /** The argument for the handler's `closed` callback. Null until the connection ends. */
   #end: { readonly error: Error | null } | null = null;
-  /** True after a reset in the network. No more packets are delivered. */
+  /** True after a reset in the network. */
   #severed = false;
-  /** True after the network silently dropped the connection. No more packets reach this side. */
+  /** True after the network silently dropped the connection. */
   #isCutOff = false;
 
-  // State for sending. Invariant: `#outstandingBytes` counts the bytes that were sent but that the
-  // peer process has not read yet.
+  // State for sending. `#outstandingBytes` were sent, but the peer has not read them yet.
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   #outstandingBytes = 0;
@@ -107,7 +85,7 @@ export class SimulatedStream implements ByteStream {
   #frameCount = 0;
   /**
    * True if this side has ever sent a writer's buffer without copying it. The peer must then copy
-   * chunks before it delivers them.
+   * chunks before delivery.
    */
   #hasBorrowed = false;
   readonly #packet: Packet = { arrive: () => this.#arriveNext(), hold: () => this.#holdNext() };
@@ -126,7 +104,6 @@ export class SimulatedStream implements ByteStream {
     this.#splitter = this.#frameFault === null ? null : new FrameSplitter();
   }
 
-  /** True after this side has fully closed. */
   get isClosed(): boolean {
     return this.#closed;
   }
@@ -144,13 +121,11 @@ export class SimulatedStream implements ByteStream {
     return this.#waitingBytes + (this.#splitter?.pendingBytes ?? 0);
   }
 
-  /** Connects this side to its peer. Must be called exactly once. */
   join(peer: SimulatedStream): void {
     assert(this.#peer === null, "a stream is joined once");
     this.#peer = peer;
   }
 
-  /** Starts delivering received data and the close event to `handler`. */
   start(handler: ByteStreamHandler): void {
     assert(this.#handler === null, "start is called exactly once");
     this.#handler = handler;
@@ -158,14 +133,9 @@ export class SimulatedStream implements ByteStream {
     else this.#report();
   }
 
-  /**
-   * Sends bytes without blocking or throwing. Returns true if the caller may reuse the buffer
-   * immediately.
-   */
+  /** Returns true if the caller may reuse the buffer immediately. */
   write(bytes: Uint8Array): boolean {
     if (this.#closed || this.#finWanted || !this.#options.owner.alive) return true;
-    // Copy small writes, as a kernel with free buffer space does, so that the caller can reuse its
-    // buffer.
     const isCopied = bytes.length <= COPIED_BYTES_MAX;
     const sent = isCopied ? bytes.slice() : bytes;
     this.#hasBorrowed ||= !isCopied;
@@ -183,13 +153,11 @@ export class SimulatedStream implements ByteStream {
     this.#readPaused = true;
   }
 
-  /** Resumes reading after `pause`. */
   resume(): void {
     this.#readPaused = false;
     this.#flushSoon(0);
   }
 
-  /** Sends the queued bytes, and then closes the connection. */
   close(): void {
     if (this.#closed || this.#closing || !this.#options.owner.alive) return;
     this.#closing = true;
@@ -199,7 +167,7 @@ export class SimulatedStream implements ByteStream {
     this.#flushSoon(0);
   }
 
-  /** Closes the connection immediately. Unsent bytes are lost. */
+  /** Unsent bytes are lost. */
   destroy(): void {
     if (this.#closed || !this.#options.owner.alive) return;
     this.#closing = true;
@@ -207,7 +175,6 @@ export class SimulatedStream implements ByteStream {
     this.#finish(null);
   }
 
-  /** Fails this side with a system error code, such as `ECONNRESET`. */
   break(code: string): void {
     if (this.#closed) return;
     const message = `Connection with "${this.remoteAddress}" broke: ${code}`;
@@ -215,8 +182,8 @@ export class SimulatedStream implements ByteStream {
   }
 
   /**
-   * Simulates a reset in the network. Packets in transit are lost. This side fails after `delayMs`,
-   * or on its next write if `delayMs` is null.
+   * Simulates a reset in the network. This side fails after `delayMs`, or on its next write if
+   * `delayMs` is null.
    */
   sever(delayMs: number | null): void {
     this.#severed = true;
@@ -226,18 +193,13 @@ export class SimulatedStream implements ByteStream {
   }
 
   /**
-   * Simulates a network that silently drops the connection. No more data, FIN or RST reaches this
-   * side. The peer notices only when its retransmissions time out.
+   * Silently drops all packets to this side. The peer notices when its retransmissions time out.
    */
   cutOff(): void {
     this.#isCutOff = true;
     (this.#peer as SimulatedStream).#inFlight = [];
   }
 
-  /**
-   * Handles a crash of the owning process. After a `kill`, the kernel sends a FIN or an RST. After
-   * a power loss, nothing is sent.
-   */
   crash(kind: CrashKind): void {
     assert(!this.#options.owner.alive, "the process has died");
     if (this.#closed) return;
@@ -271,10 +233,6 @@ export class SimulatedStream implements ByteStream {
     this.#pump();
   }
 
-  /**
-   * Sends as many queued bytes as fit into the kernel buffer. Sends a pending FIN after the queue
-   * is empty.
-   */
   #pump(): void {
     if (this.#closed) return;
     let room = this.#options.faults.socketBufferBytes - this.#outstandingBytes;
@@ -305,10 +263,7 @@ export class SimulatedStream implements ByteStream {
     if (this.#finAnswered) this.#finish(null);
   }
 
-  /**
-   * Starts the linger timeout, which limits the time for sending the queued bytes and receiving the
-   * peer's FIN.
-   */
+  /** Limits the time for sending the queued bytes and receiving the peer's FIN. */
   #linger(): void {
     const { owner, faults } = this.#options;
     owner.schedule(() => {
@@ -326,10 +281,7 @@ export class SimulatedStream implements ByteStream {
     link.send(this.#packet, this.#lastArrivalMs);
   }
 
-  /**
-   * Delivers the oldest packet in transit. Arrival events are not tied to a specific packet, so the
-   * packets stay in order.
-   */
+  /** Arrival events are not tied to a specific packet, so the packets stay in order. */
   #arriveNext(): void {
     const transit = this.#inFlight.shift();
     this.#heldSinceMs = null;
@@ -351,7 +303,6 @@ export class SimulatedStream implements ByteStream {
     return true;
   }
 
-  /** Starts the retransmission timeout, unless it is already running. */
   #noteHeld(): void {
     if (this.#heldSinceMs !== null || this.#closed) return;
     const { scheduler, faults } = this.#options;
@@ -380,7 +331,6 @@ export class SimulatedStream implements ByteStream {
     this.#options.owner.deliver(this.#flushLater);
   }
 
-  /** Responds with an RST to a peer that sends data on a closed connection. */
   #refuse(): void {
     const peer = this.#peer as SimulatedStream;
     this.#options.link.send({ arrive: () => peer.break("ECONNRESET"), hold: () => false });
@@ -394,10 +344,7 @@ export class SimulatedStream implements ByteStream {
     scheduler.schedule(() => this.break("ETIMEDOUT"), faults.retransmitTimeoutMs);
   }
 
-  /**
-   * Starts retransmitting to a host that is powered off, until the host is back or the timeout
-   * expires.
-   */
+  /** Retransmits to a powered-off host until it is back or the timeout expires. */
   #goUnanswered(): void {
     if (this.#unansweredSinceMs !== null || this.#closed) return;
     this.#unansweredSinceMs = this.#options.scheduler.nowMs;
@@ -422,7 +369,7 @@ export class SimulatedStream implements ByteStream {
     this.#options.owner.schedule(this.#flushLater, delayMs);
   }
 
-  /** Delivers one chunk to the handler. Each chunk is a separate event, as in a real event loop. */
+  /** Delivers one chunk per event, as a real event loop does. */
   #flush(): void {
     this.#flushPending = false;
     if (this.#closed) return;
@@ -441,10 +388,7 @@ export class SimulatedStream implements ByteStream {
     this.#handler.data(chunk);
   }
 
-  /**
-   * Removes and returns the bytes of one read. Chunk boundaries are random, and the reader owns the
-   * returned buffer.
-   */
+  /** Chunk boundaries are random, and the reader owns the returned buffer. */
   #takeChunk(): Uint8Array {
     const { prng, faults } = this.#options;
     const first = this.#received[0] as Uint8Array;
@@ -473,8 +417,8 @@ export class SimulatedStream implements ByteStream {
   }
 
   /**
-   * Frees `bytes` of the sender's buffer, like a TCP window update. A packet is simulated only if
-   * the sender has queued data or the link is cut.
+   * Models a TCP window update. A packet is simulated only if the sender has queued data or the
+   * link is cut.
    */
   #giveCredit(bytes: number): void {
     const peer = this.#peer as SimulatedStream;
@@ -496,9 +440,7 @@ export class SimulatedStream implements ByteStream {
     });
   }
 
-  /**
-   * Discards incoming data after `close`, so that the peer can send its remaining data and its FIN.
-   */
+  /** Discards incoming data after `close`, so that the peer can reach its FIN. */
   #discard(): void {
     for (const bytes of this.#received) this.#giveCredit(bytes.length);
     this.#received = [];
@@ -507,10 +449,7 @@ export class SimulatedStream implements ByteStream {
     else this.#finAnswered = true;
   }
 
-  /**
-   * Handles the peer's FIN. Reports the close to the handler, and then sends the queued bytes and a
-   * FIN.
-   */
+  /** Reports the close to the handler before sending the queued bytes and a FIN. */
   #answerFin(): void {
     this.#finWanted = true;
     this.#finAnswered = true;
@@ -538,7 +477,6 @@ export class SimulatedStream implements ByteStream {
     this.#settle(error);
   }
 
-  /** Records the close result and reports it to the handler. Only the first call has an effect. */
   #settle(error: Error | null): void {
     if (this.#end !== null) return;
     this.#end = { error: this.#closing ? null : error };
@@ -553,7 +491,6 @@ export class SimulatedStream implements ByteStream {
   }
 }
 
-/** Connects two streams as the two sides of one connection. */
 export function pairStreams(one: SimulatedStream, other: SimulatedStream): void {
   assert(one !== other, "a connection has two sides");
   one.join(other);
