@@ -1,22 +1,13 @@
-/**
- * Wraps a versioned state machine so that tests can use it like an unversioned one. The wrapper
- * passes the active version to each call, as a node does.
- *
- * @module
- */
+/** Wraps a versioned state machine so that tests can use it like an unversioned one. */
 import type { ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
 import type { ApplyContext, StateMachine } from "../../core/state_machine/state_machine.ts";
 import { VersionInForce } from "../../core/state_machine/version_in_force.ts";
 import type { MachineVersion } from "../../base/types.ts";
 
-/**
- * A state machine with extra methods for tests. The methods are present only if it declares
- * versions.
- */
+/** The extra methods are present only if the state machine declares versions. */
 export interface MachineAsVersion extends StateMachine {
   /** True if `command` requires a later version than the active one. */
   isTooEarly?(command: Uint8Array): boolean;
-  /** Upgrades to `version`, as if the log entry in `context` had activated it. */
   raise?(version: MachineVersion, context: ApplyContext): void;
   /** Sets the version of the next snapshot to restore, without running an upgrade. */
   skipTo?(version: MachineVersion): void;
@@ -26,17 +17,13 @@ export interface MachineAsVersion extends StateMachine {
 const FIRST_ENTRY: ApplyContext = { index: 0, term: 1, logTimeMs: 0 };
 
 /**
- * Wraps `machine` to run at version `given`, or at its newest version if `given` is null. Returns
- * an unversioned state machine unchanged.
+ * A null `given` selects the newest version. An unversioned state machine is returned unchanged.
  */
 export function asVersion(machine: ToldMachine, given: MachineVersion | null): MachineAsVersion {
   const inForce = new VersionInForce(machine);
   if (!inForce.isTold) return machine;
   let version = given ?? inForce.versions.newest;
-  /**
-   * Upgrades lazily on first use, because a state machine that starts from a snapshot must not
-   * receive an upgrade call.
-   */
+  /** Upgrades lazily, because a state machine that starts from a snapshot must not be upgraded. */
   const raised = (): VersionInForce => {
     inForce.raise(version, FIRST_ENTRY);
     return inForce;

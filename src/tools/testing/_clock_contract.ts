@@ -120,13 +120,11 @@ export const clockContract: readonly ContractTest[] = [
     for (const { server } of pairs) {
       server.onData = () => {
         events += 1;
-        // Like the Raft driver, process all events of one event loop iteration as a batch at its
-        // end.
+        // Like the Raft driver, process the events of one event loop iteration as a batch.
         if (events % pairs.length === 1) clock.defer(() => deferred = events);
       };
     }
-    // Write all eight messages in one callback, so that they are in the kernel before the event
-    // loop polls for I/O.
+    // Write in one callback, so that all messages are in the kernel before the next I/O poll.
     clock.defer(() => {
       for (const { client } of pairs) client.stream.write(new Uint8Array(10));
     });
@@ -172,7 +170,6 @@ export const clockContract: readonly ContractTest[] = [
   }),
 ];
 
-/** Waits for a timer of `delayMs`, and returns the time at which it fired. */
 function after(clock: Clock, delayMs: number): Promise<number> {
   return new Promise((resolve) => clock.setTimer(() => resolve(clock.nowMs()), delayMs));
 }
@@ -183,8 +180,7 @@ export const randomContract: readonly ContractTest[] = [
     for (const value of drawn) {
       assert.ok(Number.isInteger(value) && value >= 0 && value < 2 ** 32, `Drew ${value}`);
     }
-    // Each of the 32 buckets gets 125 of the 4000 values on average, so an empty bucket is
-    // practically impossible.
+    // Each bucket expects 125 values, so an empty one is practically impossible.
     const slices = new Set(drawn.map((value) => Math.floor(value / 2 ** 27)));
     assert.equal(slices.size, 32);
   }),
@@ -194,8 +190,7 @@ export const randomContract: readonly ContractTest[] = [
     assert.equal(runtime.random.fill(target), target);
     assert.deepEqual(memory.subarray(0, 1000), new Uint8Array(1000));
     assert.deepEqual(memory.subarray(199_000), new Uint8Array(1000));
-    // A run of 64 zero bytes is too unlikely to be random, so it means that the range was not
-    // filled.
+    // A run of 64 zero bytes means that the range was not filled.
     for (let start = 1000; start < 199_000 - 64; start += 64) {
       assert.ok(memory.subarray(start, start + 64).some((byte) => byte !== 0), `At ${start}`);
     }

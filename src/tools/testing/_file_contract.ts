@@ -122,8 +122,8 @@ export const fileContract: readonly ContractTest[] = [
     await syncFile(file);
     file.forget(0, 200_000);
     file.write([patternBytes(5000)], 100_000);
-    // Call it again, because a runtime may load the system call lazily on first use. This range
-    // also extends past the end of the file.
+    // Repeat the call, because a runtime may load the system call lazily. This range also extends
+    // past the end of the file.
     file.forget(0, 1_000_000);
     const expected = durable.slice();
     expected.set(patternBytes(5000), 100_000);
@@ -192,7 +192,6 @@ export const fileContract: readonly ContractTest[] = [
   contractTest(
     "removeDirectory removes an empty one, and no other",
     async ({ runtime: { files }, directory }) => {
-      // This method is optional.
       if (files.removeDirectory === undefined) return;
       const path = `${directory}/folder`;
       await files.makeDirectory(path);
@@ -307,7 +306,6 @@ export const fileContract: readonly ContractTest[] = [
   }),
 ];
 
-/** Declares a test that runs on a new file and closes the file afterwards. */
 function fileTest(name: string, body: (file: File) => Promise<void>): ContractTest {
   return contractTest(name, async ({ runtime, directory }) => {
     const file = await runtime.files.open(`${directory}/file`, "create");
@@ -327,7 +325,6 @@ async function writeFile(files: FileSystem, path: string, bytes: Uint8Array): Pr
   await file.close();
 }
 
-/** Returns a validator for `assert.rejects` that expects a FileError with `code` and `path`. */
 function fileErrorWith(code: string, path: string): (error: unknown) => boolean {
   return (error) => {
     assert.ok(error instanceof FileError, `Not a FileError: ${error}`);

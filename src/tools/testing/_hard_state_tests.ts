@@ -1,9 +1,4 @@
-/**
- * Tests for the contract that is documented in hard_state_store.ts. Each rule there has a test
- * here.
- *
- * @module
- */
+/** One test for each rule of the contract in hard_state_store.ts. */
 import assert from "node:assert/strict";
 import { StorageError } from "../../base/errors.ts";
 import type { HardState, HardStateStore } from "../../core/storage/directory/hard_state_store.ts";
@@ -16,10 +11,6 @@ export interface HardStateWorld extends StoreWorld<HardStateStore> {
   failNextSave(store: HardStateStore): void;
 }
 
-/**
- * A sequence of states that a node might save: new terms, votes, skipped terms, and very large
- * values.
- */
 const LIFE: readonly HardState[] = [
   { currentTerm: 1, votedFor: 0 },
   { currentTerm: 1, votedFor: 3 },
@@ -32,7 +23,6 @@ const LIFE: readonly HardState[] = [
   { currentTerm: INTEGER_MAX, votedFor: INTEGER_MAX },
 ];
 
-/** Asserts that the store's current state equals `expected`. */
 function verify({ state }: HardStateStore, expected: HardState, when: string): void {
   const { currentTerm, votedFor } = state;
   assert.deepEqual({ currentTerm, votedFor }, expected, when);
@@ -92,7 +82,7 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
     verify(store, saved, "after a save that was refused");
     await store.close();
     store = await world.open();
-    // The failed save may or may not have reached the disk, so accept either state.
+    // The failed save may or may not have reached the disk.
     verify(store, store.state.currentTerm === 4 ? saved : lost, "opened again");
     await store.close();
   }],

@@ -1,8 +1,4 @@
-/**
- * Contract tests for the network of a runtime: connecting, transferring data, and closing streams.
- *
- * @module
- */
+/** Contract tests for the network of a runtime. */
 import assert from "node:assert/strict";
 import { joinBytes } from "../../base/bytes.ts";
 import { NetworkError } from "../../base/runtime/runtime.ts";
@@ -21,18 +17,12 @@ import {
 
 const MIB = 1024 * 1024;
 
-/**
- * Declares a test that runs twice on a connection, with the dialing and accepting sides swapped the
- * second time.
- */
+/** The test runs twice, the second time with the two sides swapped. */
 function pairTest(name: string, body: (pair: StreamPair) => Promise<void>): ContractTest {
   return contractTest(name, (harness) => withPair(harness, body));
 }
 
-/**
- * Like `pairTest`, but adds a second connection, `barrier`. The test makes round trips on `barrier`
- * to let pending I/O events run.
- */
+/** Adds a second connection, on which the test makes round trips to let pending I/O run. */
 function barrierTest(
   name: string,
   body: (pair: StreamPair, barrier: StreamPair) => Promise<void>,
@@ -44,7 +34,6 @@ function barrierTest(
   );
 }
 
-/** Returns a validator for `assert.rejects` that expects a NetworkError with `code`. */
 function networkErrorWith(code: string): (error: unknown) => boolean {
   return (error) => {
     assert.ok(error instanceof NetworkError);
@@ -76,7 +65,7 @@ export const networkContract: readonly ContractTest[] = [
 
   contractTest("network moves a large transfer in pieces", (harness, options) => {
     const totalBytes = options.transferBytes ?? 64 * MIB;
-    // The length is a multiple of the pattern's period, so the same buffer can be sent repeatedly.
+    // The length is a multiple of the pattern's period, so the buffer can be sent repeatedly.
     const piece = patternBytes(251 * 1024);
     return withPair(harness, async ({ client, server }) => {
       let checked = 0;
@@ -92,10 +81,8 @@ export const networkContract: readonly ContractTest[] = [
     });
   }),
 
-  // Overwrites the buffer whenever `write` allows it. Sends more data than the kernel buffers can
-  // hold.
+  // Sends more data than the kernel buffers can hold.
   pairTest("network is done with what write says so of", async ({ client, server }) => {
-    // The length is a multiple of the pattern's period, so the same bytes can be sent repeatedly.
     const piece = patternBytes(251 * 16);
     let memory = new Uint8Array(piece.length);
     let sent = 0;
@@ -184,8 +171,7 @@ export const networkContract: readonly ContractTest[] = [
       for (; sent < 32 * MIB; sent += piece.length) client.stream.write(piece);
       await roundTrips(barrier, 20);
       assert.equal(server.receivedBytes, 0, "data was called while paused");
-      // The kernel buffers absorb a few MiB. The rest must stay queued and be counted in
-      // `writeBufferedBytes`.
+      // The kernel buffers absorb a few MiB. The rest must stay queued.
       const buffered = client.stream.writeBufferedBytes;
       assert.ok(buffered > 16 * MIB, `Buffered ${buffered} of ${sent} bytes`);
       assert.ok(buffered <= sent, `Buffered ${buffered} of ${sent} bytes`);
@@ -241,7 +227,6 @@ export const networkContract: readonly ContractTest[] = [
 
   contractTest("connect rejects with ETIMEDOUT where nobody answers", async (harness) => {
     const { network, clock } = harness.runtime;
-    // Skip the test if the harness cannot provide an unresponsive address.
     const address = await harness.silentAddress?.();
     if (address === undefined) return;
     const startMs = clock.nowMs();
@@ -285,7 +270,6 @@ export const networkContract: readonly ContractTest[] = [
   }),
 ];
 
-/** Tests for closing and destroying a stream. */
 export const streamEndContract: readonly ContractTest[] = [
   pairTest("close sends what was written", async ({ client, server }) => {
     const bytes = patternBytes(8 * MIB);
@@ -305,8 +289,8 @@ export const streamEndContract: readonly ContractTest[] = [
         server.stream.write(patternBytes(1000));
         server.stream.close();
       };
-      // Pause the client, so that the response and the FIN stay in its kernel buffer while it
-      // sends. An RST from the server would discard them.
+      // The response and the FIN stay in the paused client's kernel buffer, where an RST from the
+      // server would discard them.
       client.stream.pause();
       client.stream.write(new Uint8Array(4 * MIB));
       await server.received(1);
@@ -349,7 +333,7 @@ export const streamEndContract: readonly ContractTest[] = [
         assert.equal(pair[closing].closedError, null);
       });
     };
-    // Run both directions concurrently, because each one waits for the full linger timeout.
+    // Run both concurrently, because each waits for the full linger timeout.
     await Promise.all([stalled("client", "server"), stalled("server", "client")]);
   }),
 

@@ -21,14 +21,11 @@ export interface RuntimeHarness {
   readonly host: string;
   /** A directory that exists and is empty. */
   readonly directory: string;
-  /**
-   * Runs the body of a test to completion. A simulated runtime advances its virtual time during
-   * this call.
-   */
+  /** Runs the body of a test. A simulated runtime advances its virtual time during this call. */
   run(body: () => Promise<void>): Promise<void>;
   /**
-   * Returns an address that neither accepts nor refuses connections. If this method is missing, the
-   * tests that need such an address do nothing.
+   * Returns an address that neither accepts nor refuses connections. Without this method, the tests
+   * that need one do nothing.
    */
   silentAddress?(): Promise<{ readonly host: string; readonly port: number }>;
   /** Releases the resources of this environment after the test. */
@@ -45,9 +42,7 @@ export interface RuntimeContractOptions {
   readonly transferBytes?: number;
   /** If true, only the network tests are registered. */
   readonly networkOnly?: boolean;
-  /**
-   * Tests to skip because this runtime is known to fail them. Maps each test name to the reason.
-   */
+  /** Maps the name of each test to skip to the reason why this runtime fails it. */
   readonly knownGaps?: Readonly<Record<string, string>>;
   /** If set, all tests are registered but skipped, with this text as the reason. */
   readonly skip?: string;
@@ -65,26 +60,20 @@ export function contractTest(name: string, body: ContractTest["body"]): Contract
   return { name, body };
 }
 
-/**
- * A pending wait for `bytes` received bytes in total, or for the stream to close if `bytes` is
- * null.
- */
+/** Waits for `bytes` received bytes in total, or for the close if `bytes` is null. */
 interface Waiter {
   readonly bytes: number | null;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
 }
 
-/** A stream handler that records all received chunks and the close event. */
 export class StreamRecorder implements ByteStreamHandler {
   readonly stream: ByteStream;
   readonly chunks: Uint8Array[] = [];
   receivedBytes = 0;
-  /** The number of times that `closed` was called. */
   closedCalls = 0;
-  /** The argument of the `closed` call. Undefined until `closed` is called. */
+  /** Undefined until `closed` is called. */
   closedError: Error | null | undefined = undefined;
-  /** Called for each chunk after it was recorded. */
   onData: (chunk: Uint8Array) => void = () => {};
   #waiters: Waiter[] = [];
   #delivering = false;
@@ -118,12 +107,10 @@ export class StreamRecorder implements ByteStreamHandler {
     return this.#wait(bytes);
   }
 
-  /** Resolves after the stream has closed. */
   ended(): Promise<void> {
     return this.#wait(null);
   }
 
-  /** Returns all received bytes as one array. */
   bytes(): Uint8Array {
     return joinBytes(this.chunks);
   }
@@ -146,16 +133,12 @@ export class StreamRecorder implements ByteStreamHandler {
   }
 }
 
-/** Both sides of one connection. */
 export interface StreamPair {
   readonly listener: Listener;
-  /** The side that initiated the connection. */
   readonly client: StreamRecorder;
-  /** The side that accepted the connection. */
   readonly server: StreamRecorder;
 }
 
-/** Opens a connection and starts a recorder on each side. */
 export async function connectPair(harness: RuntimeHarness): Promise<StreamPair> {
   const { runtime, host } = harness;
   let onAccepted: (recorder: StreamRecorder) => void = () => {};
@@ -176,8 +159,8 @@ export async function connectPair(harness: RuntimeHarness): Promise<StreamPair> 
 }
 
 /**
- * Runs `body` with a connected pair, and then again with the two sides swapped. A runtime may
- * implement the dialing side and the accepting side differently.
+ * Runs `body` twice, the second time with the sides swapped, because a runtime may implement the
+ * dialing and accepting sides differently.
  */
 export async function withPair(
   harness: RuntimeHarness,
@@ -189,9 +172,6 @@ export async function withPair(
   });
 }
 
-/**
- * Runs `body` with a connected pair. Afterwards, destroys the connection and closes the listener.
- */
 export async function withOnePair(
   harness: RuntimeHarness,
   body: (pair: StreamPair) => Promise<void>,
@@ -206,10 +186,7 @@ export async function withOnePair(
   }
 }
 
-/**
- * Makes `count` round trips of one byte. This gives data that is already in transit time to arrive,
- * without depending on a clock.
- */
+/** Gives data in transit time to arrive, without depending on a clock. */
 export async function roundTrips(pair: StreamPair, count: number): Promise<void> {
   const { client, server } = pair;
   for (let trip = 0; trip < count; trip += 1) {
@@ -222,13 +199,10 @@ export async function roundTrips(pair: StreamPair, count: number): Promise<void>
   }
 }
 
-/**
- * The period is prime so that common buffer sizes are not multiples of it. A misplaced chunk then
- * breaks the pattern.
- */
+/** The period is prime, so that a misplaced chunk of any common size breaks the pattern. */
 const PATTERN_PERIOD = 251;
 
-/** Returns a test pattern: bytes that count up from `start`, modulo `PATTERN_PERIOD`. */
+/** Returns bytes that count up from `start`, modulo `PATTERN_PERIOD`. */
 export function patternBytes(length: number, start = 0): Uint8Array {
   const bytes = new Uint8Array(length);
   const first = Math.min(length, PATTERN_PERIOD);
@@ -237,7 +211,6 @@ export function patternBytes(length: number, start = 0): Uint8Array {
   return bytes;
 }
 
-/** Asserts that `bytes` equals the test pattern, beginning at offset `start`. */
 export function assertPattern(bytes: Uint8Array, start = 0): void {
   let wanted = start % PATTERN_PERIOD;
   let index = 0;
@@ -252,9 +225,8 @@ const TICKS = 100;
 const TICK_MS = 5;
 
 /**
- * Returns the result of `promise`, or rejects if 100 consecutive short timers fire first. Unlike a
- * fixed timeout, this tolerates a stall of the host, because a stall of any length counts as only
- * one timer.
+ * Rejects if 100 consecutive short timers fire before `promise` settles. Unlike a fixed timeout,
+ * this tolerates a stall of the host, which counts as only one timer.
  */
 export function beforeTicks<Result>(clock: Clock, promise: Promise<Result>): Promise<Result> {
   return new Promise((resolve, reject) => {

@@ -1,8 +1,6 @@
 /**
- * Tests for the contract that is documented in object_store.ts. Each rule there has a test here.
- * Further tests store real snapshots in the same way as a node.
- *
- * @module
+ * One test for each rule of the contract in object_store.ts, and tests that store real snapshots as
+ * a node does.
  */
 import assert from "node:assert/strict";
 import type { Clock } from "../../base/runtime/runtime.ts";
@@ -25,10 +23,7 @@ export interface SnapshotWorld extends StoreWorld<ObjectStore> {
 
 const MIB = 1024 * 1024;
 
-/**
- * Returns pseudorandom bytes derived from `seed`. The view has a nonzero byte offset, to detect
- * stores that write the whole underlying buffer.
- */
+/** The view has a nonzero byte offset, to detect stores that write the whole underlying buffer. */
 function bytesOf(seed: string | number, length: number): Bytes {
   const words = new Uint32Array(Math.ceil(length / 4) + 2);
   let word = new Prng(seed).uint32() | 1;
@@ -41,7 +36,6 @@ function bytesOf(seed: string | number, length: number): Bytes {
   return new Uint8Array(words.buffer, 8, length);
 }
 
-/** Asserts that the store contains exactly the expected objects. */
 async function verify(
   store: ObjectStore,
   expected: ReadonlyMap<string, Uint8Array>,
@@ -63,7 +57,6 @@ function verifyBytes(found: Uint8Array, expected: Uint8Array, name: string): voi
   assert.equal(at, found.length, `"${name}" differs at ${at}`);
 }
 
-/** Tests of the individual `ObjectStore` methods. */
 const objectTests: readonly StoreTest<SnapshotWorld>[] = [
   ["open() gives a store without objects", async (world) => {
     const store = await world.open();
@@ -75,8 +68,7 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
   ["put() has an object survive a kill from the moment when it resolves", async (world) => {
     let store = await world.open();
     const objects = new Map<string, Bytes>();
-    // The names include shared prefixes and the longest allowed name. The sizes range from empty to
-    // the largest allowed object.
+    // Covers shared prefixes, the longest allowed name and the largest allowed object.
     const names = ["7-1", "7-10", "7", "71", "files", "a".repeat(40)];
     for (const [at, name] of names.entries()) {
       const length = [0, 1, 70_000, MIB][at % 4]!;
@@ -171,7 +163,6 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
   }],
 ];
 
-/** A fake clock whose timers fire immediately. */
 const clock: Clock = {
   nowMs: () => 0,
   wallMs: () => 0,
@@ -180,7 +171,6 @@ const clock: Clock = {
   defer: (callback) => queueMicrotask(callback),
 };
 
-/** Returns the metadata of a test snapshot at `index`. */
 function metaOf(index: Index): SnapshotMeta {
   const member = { id: 1, address: "one:7238", instanceId: "ab".repeat(16) };
   return {
@@ -197,15 +187,10 @@ function metaOf(index: Index): SnapshotMeta {
 const CHUNKS = 5;
 const CHUNK_BYTES = 1_000_001;
 
-/**
- * Generates the content of the test snapshot at `index`: about 5 MB, in chunks of an unaligned
- * size.
- */
 function* stateOf(index: Index): Generator<Uint8Array, void> {
   for (let i = 0; i < CHUNKS; i += 1) yield bytesOf(`${index} ${i}`, CHUNK_BYTES);
 }
 
-/** Asserts that the newest snapshot is the one at `index`, and that its content is intact. */
 async function verifyNewest(snapshots: SnapshotStore, index: Index): Promise<void> {
   assert.equal(snapshots.latest?.meta.lastIncludedIndex, index);
   const state = new Uint8Array(CHUNKS * CHUNK_BYTES);
@@ -222,7 +207,6 @@ async function verifyNewest(snapshots: SnapshotStore, index: Index): Promise<voi
   }
 }
 
-/** Sends the part of `bytes` that the receiver has not stored yet. */
 async function send(receiver: SnapshotReceiver, bytes: Uint8Array): Promise<void> {
   while (receiver.storedBytes < bytes.length) {
     const at = receiver.storedBytes;
@@ -230,7 +214,6 @@ async function send(receiver: SnapshotReceiver, bytes: Uint8Array): Promise<void
   }
 }
 
-/** Tests that write and receive snapshots in the same way as a node. */
 const nodeTests: readonly StoreTest<SnapshotWorld>[] = [
   ["keeps the newest snapshot of a node, and nothing of older ones", async (world) => {
     let store = await world.open();

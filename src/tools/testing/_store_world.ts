@@ -16,11 +16,11 @@ export interface StoreWorld<Store> {
 
   /**
    * Simulates a crash: opens a new store on the data that `store` would leave if its process were
-   * killed now. The old store is not used again, and its pending calls do not have to complete.
+   * killed now, for example on a copy of its files. The old store is not used again, and its
+   * pending calls do not have to complete.
    *
-   * Do not close the old store here. Closing could flush data that the store should have written
-   * earlier, which would hide the bug. Instead, you can copy its files as they are and open the
-   * copy.
+   * Do not close the old store. Closing could flush data that it should have written earlier, which
+   * would hide the bug.
    */
   restart(store: Store): Promise<Store>;
 
@@ -38,13 +38,9 @@ interface ContractOptions<World> {
 
 export type StoreTest<World> = readonly [name: string, body: (world: World) => Promise<void>];
 
-/**
- * Maps a test title prefix to an explanation of why a node needs the tested behavior. The
- * explanation is added to failure messages.
- */
+/** Maps a test title prefix to why a node needs that behavior. Failure messages include it. */
 export type Reasons = Readonly<Record<string, string>>;
 
-/** Registers `tests` with `node:test`. Each test gets its own environment. */
 export function registerTests<World extends Pick<StoreWorld<never>, "run" | "dispose">>(
   { name, createWorld }: ContractOptions<World>,
   { tests, reasons }: { readonly tests: readonly StoreTest<World>[]; readonly reasons: Reasons },
@@ -65,14 +61,13 @@ export function registerTests<World extends Pick<StoreWorld<never>, "run" | "dis
   });
 }
 
-/** Appends `reason` to the message of an assertion error. Returns other errors unchanged. */
 function explained(error: unknown, reason: readonly [string, string] | undefined): unknown {
   if (!(error instanceof AssertionError) || reason === undefined) return error;
   const message = `${error.message}\nWhy it matters: ${reason[1]}`;
   return Object.assign(new AssertionError({ message }), { cause: error });
 }
 
-/** Yields to the microtask queue `count` times, so that pending operations make progress. */
+/** Lets pending operations make progress. */
 export async function passTurns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn += 1) await Promise.resolve();
 }

@@ -1,9 +1,4 @@
-/**
- * A test suite that every {@linkcode HardStateStore} implementation must pass. A failure message
- * explains why a node needs the tested behavior.
- *
- * @module
- */
+/** A test suite that every {@linkcode HardStateStore} implementation must pass. */
 import type { HardStateStore } from "../../core/storage/directory/hard_state_store.ts";
 import { hardStateTests, type HardStateWorld } from "./_hard_state_tests.ts";
 import { type Reasons, registerTests, type StoreWorld } from "./_store_world.ts";

@@ -1,8 +1,6 @@
 /**
- * Builds batches of log records for tests. The content of each record is derived from its index and
+ * Builds batches of log records for tests. Each record's content is derived from its index and
  * term.
- *
- * @module
  */
 import type { RecordBatch } from "../../core/storage/log/log.ts";
 import {
@@ -19,12 +17,11 @@ export interface BatchOptions {
   readonly firstIndex: Index;
   readonly count: number;
   readonly term: Term;
-  /** The size of each payload. Default: 100. */
+  /** Default: 100. */
   readonly payloadBytes?: number;
   readonly kind?: EntryKind;
 }
 
-/** Returns the log time that {@linkcode createBatch} assigns to the entry at `index`. */
 export function batchTimestampMs(index: Index): LogTimeMs {
   return index * 10;
 }
@@ -34,7 +31,6 @@ export function batchByte(index: Index, term: Term): number {
   return 1 + ((index * 7 + term * 31) % 255);
 }
 
-/** Creates `count` records with consecutive indexes. */
 export function createBatch(options: BatchOptions): RecordBatch {
   const { firstIndex, count, term, payloadBytes = 100, kind = EntryKind.command } = options;
   const size = recordBytes(payloadBytes);
@@ -49,7 +45,7 @@ export function createBatch(options: BatchOptions): RecordBatch {
   return { firstIndex, lastIndex: firstIndex + count - 1, bytes };
 }
 
-/** A summary of one entry, for comparisons in tests. `byte` is the value that fills its payload. */
+/** `byte` is the value that fills the payload. */
 export interface BatchEntry {
   readonly index: Index;
   readonly term: Term;
@@ -57,7 +53,6 @@ export interface BatchEntry {
   readonly byte: number;
 }
 
-/** Parses a batch and returns a summary of each entry. */
 export function readBatch({ bytes }: RecordBatch): BatchEntry[] {
   const entries: BatchEntry[] = [];
   for (let offset = 0; offset < bytes.length; offset = recordEnd(bytes, offset)) {

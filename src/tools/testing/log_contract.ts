@@ -1,9 +1,6 @@
 /**
  * A test suite that every {@linkcode Log} implementation must pass. Each rule of the contract in
- * log.ts has a test. A failure message explains why a node needs the tested behavior. Use this
- * suite in the same way as `raft/testing/hard_state_contract`.
- *
- * @module
+ * log.ts has a test.
  */
 import assert from "node:assert/strict";
 import { StorageError } from "../../base/errors.ts";
@@ -45,8 +42,7 @@ const reasons: Reasons = {
 };
 
 /**
- * Registers the contract tests for a log with `node:test`. For an example, see `hardStateContract`,
- * which is used in the same way.
+ * Registers the contract tests for a log with `node:test`. See `hardStateContract` for an example.
  */
 export function logContract(options: LogContractOptions): void {
   registerTests(options, {
@@ -80,10 +76,7 @@ type LogTest = StoreTest<Omit<LogWorld, "run" | "dispose">>;
 
 export { syncLog };
 
-/**
- * Reads the entries from `firstIndex` to `lastIndex`, both inclusive. Asserts that the log returns
- * all of them and that the records are valid.
- */
+/** Reads an inclusive range of entries, and asserts that all are present and valid. */
 export async function readRange(
   log: Log,
   firstIndex: Index,
@@ -96,7 +89,6 @@ export async function readRange(
   return batch;
 }
 
-/** Tests for opening, appending, syncing and closing. */
 const appendTests: readonly LogTest[] = [
   ["open() gives an empty log that says index 1 is next", async (world) => {
     const log = await world.open();
@@ -378,9 +370,6 @@ const readTests: readonly LogTest[] = [
   }],
 ];
 
-/**
- * Opens the log and fills it up to `lastIndex` with 1,000-byte entries, syncing after every ten.
- */
 async function openFilled(world: Pick<LogWorld, "open">, lastIndex: Index): Promise<Log> {
   const log = await world.open();
   assert.ok(
@@ -436,8 +425,7 @@ const suffixTests: readonly LogTest[] = [
       log.append(createBatch({ firstIndex, count, term }));
       return syncLog(log);
     };
-    // The first sync is in progress, so entries 9 to 12 are still queued. The truncation removes
-    // only 11 and 12.
+    // The first sync is in progress, so entries 9 to 12 are still queued.
     const steps = [append(6, 3, 1), append(9, 4, 1), log.truncateSuffix(10), append(11, 3, 2)];
     await Promise.all(steps);
     assert.equal(log.lastIndex, 13);

@@ -1,9 +1,6 @@
 /**
  * A test suite that every {@linkcode Runtime} must pass: the real runtimes on Node, Deno and Bun,
- * and the simulated runtime. The tests are in _network_contract.ts, _file_contract.ts and
- * _clock_contract.ts.
- *
- * @module
+ * and the simulated runtime.
  */
 import { describe, it } from "node:test";
 import { clockContract, randomContract } from "./_clock_contract.ts";

@@ -1,10 +1,4 @@
-/**
- * A test suite for an {@linkcode ObjectStore} in which a node stores its snapshots. A failure
- * message explains why a node needs the tested behavior. Use this suite in the same way as
- * `raft/testing/hard_state_contract`.
- *
- * @module
- */
+/** A test suite for an {@linkcode ObjectStore} in which a node stores its snapshots. */
 import type { ObjectStore } from "../../core/storage/snapshots/object_store.ts";
 import { snapshotTests, type SnapshotWorld } from "./_snapshot_tests.ts";
 import { type Reasons, registerTests, type StoreWorld } from "./_store_world.ts";
@@ -30,8 +24,8 @@ export interface SnapshotContractOptions {
 }
 
 /**
- * Registers the contract tests for a snapshot object store with `node:test`. For an example, see
- * `hardStateContract`, which is used in the same way.
+ * Registers the contract tests for a snapshot object store with `node:test`. See
+ * `hardStateContract` for an example.
  */
 export function snapshotContract(options: SnapshotContractOptions): void {
   registerTests(options, { tests: snapshotTests, reasons });

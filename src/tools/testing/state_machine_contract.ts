@@ -1,9 +1,6 @@
 /**
- * A test suite that every {@linkcode StateMachine} must pass. To run it on your state machine,
- * provide a function that generates random commands, and queries that together reveal the state. A
- * failure message explains what is wrong, why it matters to a cluster, and how to fix it.
- *
- * @module
+ * A test suite that every {@linkcode StateMachine} must pass. You provide a function that generates
+ * random commands, and queries that together reveal the state.
  */
 import { AssertionError } from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -28,20 +25,10 @@ export type { Prng };
 
 const COMMAND_COUNT = 300;
 const GARBAGE_COUNT = 200;
-/**
- * The chunk sizes, in bytes, for successive snapshot restores. After these, snapshots are restored
- * in one chunk.
- */
+/** The chunk sizes, in bytes, for successive restores. Later restores use a single chunk. */
 const CUTS = [1, 7, 1, 4096];
-/**
- * After this many ticks at the same log time, the state machine is assumed to request ticks
- * forever.
- */
+/** More ticks than this at the same log time count as an endless loop. */
 const TICKS_MAX = 10_000;
-/**
- * The context for all queries in these tests. Its log time is always 0, whatever was applied
- * before.
- */
 const AT_START: QueryContext = { logTimeMs: 0 };
 
 /** The options of {@linkcode stateMachineContract}. */
@@ -107,7 +94,7 @@ export function stateMachineChecks(options: StateMachineContractOptions): StateM
   });
 }
 
-/** Returns the versions that the state machine declares, or `[null]` if it declares none. */
+/** Returns `[null]` if the state machine declares no versions. */
 function versionsToTest(options: StateMachineContractOptions): (MachineVersion | null)[] {
   try {
     const versions = versionsOf(options.createMachine());
@@ -115,13 +102,11 @@ function versionsToTest(options: StateMachineContractOptions): (MachineVersion |
     const { oldest, newest } = versions;
     return Array.from({ length: newest - oldest + 1 }, (_, at) => oldest + at);
   } catch {
-    // `createMachine` may depend on test setup that has not run yet. If the error is real, each
-    // test reports it later.
+    // `createMachine` may depend on setup that has not run yet. Each test reports a real error.
     return [null];
   }
 }
 
-/** A state machine and the index of its last applied entry. */
 interface Replica {
   readonly machine: MachineAsVersion;
   index: number;
@@ -131,10 +116,7 @@ interface Replica {
 class World {
   readonly options: StateMachineContractOptions;
 
-  /**
-   * The active version. Null means the newest version, or that the state machine declares no
-   * versions.
-   */
+  /** Null means the newest version, or that the state machine declares no versions. */
   readonly version: MachineVersion | null;
 
   constructor(options: StateMachineContractOptions, version: MachineVersion | null) {
@@ -142,7 +124,6 @@ class World {
     this.version = version;
   }
 
-  /** The same helpers for the previous version. */
   get before(): World {
     return new World(this.options, this.version! - 1);
   }
@@ -165,7 +146,7 @@ class World {
     return replica;
   }
 
-  /** Generates `count` commands from `seed`, and drops those that require a later version. */
+  /** Drops the commands that require a later version. */
   commands(seed: string, count = COMMAND_COUNT): Uint8Array[] {
     const prng = new Prng(seed);
     const { machine } = this.create();
@@ -176,17 +157,13 @@ class World {
     }).filter((command) => machine.isTooEarly?.(command) !== true);
   }
 
-  /** Applies a command at the next index and returns its result. */
   apply(replica: Replica, command: Uint8Array): Uint8Array {
     replica.index += 1;
     const context = contextAt(replica.index);
     return answered("apply", command, () => replica.machine.apply(command, context));
   }
 
-  /**
-   * Like `apply`, but for one command within a shared buffer. Uses `applyAt` if the state machine
-   * has it, as command_gate.ts does.
-   */
+  /** Uses `applyAt` if the state machine has it, as command_gate.ts does. */
   applyAt(replica: Replica, { bytes, starts, ends }: CommandsAhead, place: number): Uint8Array {
     const { machine } = replica;
     const [start, end] = [starts[place]!, ends[place]!];
@@ -195,14 +172,12 @@ class World {
     return machine.applyAt(bytes, start, end, contextAt(replica.index));
   }
 
-  /** Returns a new replica that has applied `commands`. */
   replay(commands: readonly Uint8Array[]): Replica {
     const replica = this.create();
     for (const command of commands) this.apply(replica, command);
     return replica;
   }
 
-  /** Returns a new replica restored from a snapshot that was taken at `index`. */
   async restore(chunks: readonly Uint8Array[], index: number): Promise<Replica> {
     const replica = this.create();
     await restoreInto(replica, chunks);
@@ -210,15 +185,10 @@ class World {
     return replica;
   }
 
-  /** Runs all configured queries and returns their results. */
   answers({ machine }: Replica): Uint8Array[] {
     return this.options.queries.map((query) => ask(machine, query));
   }
 
-  /**
-   * Asserts that two replicas have equal query results and equal snapshots. `why` is the failure
-   * message.
-   */
   compare(found: Replica, wanted: Replica, why: string): void {
     const answers = this.answers(found);
     for (const [place, answer] of this.answers(wanted).entries()) {
@@ -239,7 +209,6 @@ function contextAt(index: number): ApplyContext {
   return { index, term: 1 + Math.floor(index / 50), logTimeMs: index * 7 };
 }
 
-/** Asserts that two byte arrays are equal. The failure message shows `why` and both values. */
 function same(found: Uint8Array, wanted: Uint8Array, why: string | (() => string)): void {
   if (isSameBytes(found, wanted)) return;
   const reason = typeof why === "string" ? why : why();
@@ -250,10 +219,7 @@ function fail(message: string, cause?: unknown): never {
   throw Object.assign(new AssertionError({ message }), cause === undefined ? {} : { cause });
 }
 
-/**
- * Calls `apply` or `query` through `call`, and returns a copy of the result. Fails the test if the
- * call throws or does not return bytes synchronously.
- */
+/** Returns a copy of the result. Fails the test if `call` throws or does not return bytes. */
 function answered(name: "apply" | "query", input: Uint8Array, call: () => unknown): Uint8Array {
   let answer: unknown;
   try {
@@ -304,11 +270,10 @@ function layOut(commands: readonly Uint8Array[]): CommandsAhead {
   return { bytes, count: commands.length, starts, ends };
 }
 
-/** Reads all remaining chunks of a snapshot. */
 function drawAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
   const drawn: Uint8Array[] = [];
   for (let next = chunks.next(); next.done !== true; next = chunks.next()) {
-    // Copy the chunk, because a state machine may reuse its buffer for the next chunk.
+    // A state machine may reuse its buffer for the next chunk.
     drawn.push(next.value.slice());
   }
   return drawn;
@@ -322,7 +287,6 @@ async function* asyncChunks(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8
   for (const chunk of chunks) yield chunk.slice();
 }
 
-/** Splits `bytes` into chunks of at most `length` bytes. */
 function cutEvery(bytes: Uint8Array, length: number): Uint8Array[] {
   const chunks: Uint8Array[] = [];
   for (let start = 0; start < bytes.length; start += length) {
@@ -334,10 +298,7 @@ function cutEvery(bytes: Uint8Array, length: number): Uint8Array[] {
 /** Invalid values to put into a field of a JSON command. Undefined omits the field. */
 const MISTAKEN_VALUES = [undefined, null, -1, "", "?", [], {}];
 
-/**
- * Returns a list with one copy of a JSON command in which one field is invalid. Returns an empty
- * list if the command is not JSON.
- */
+/** Returns a copy of a JSON command with one invalid field, or nothing if it is not JSON. */
 function mistake(command: Uint8Array, prng: Prng): Uint8Array[] {
   try {
     const fields = JSON.parse(new TextDecoder().decode(command));
@@ -348,10 +309,6 @@ function mistake(command: Uint8Array, prng: Prng): Uint8Array[] {
   }
 }
 
-/**
- * Returns invalid inputs: random bytes, truncated or corrupted commands, and commands with an
- * invalid field.
- */
 function garbage(world: World): Uint8Array[] {
   const prng = new Prng("garbage");
   const commands = world.commands("damaged", GARBAGE_COUNT);
@@ -370,9 +327,6 @@ function garbage(world: World): Uint8Array[] {
   return [new Uint8Array(0), ...damaged, ...random, ...mistaken];
 }
 
-/**
- * Asserts that `nextDeadlineMs` returns null or a non-negative time after `command` was applied.
- */
 function checkDeadline(machine: StateMachine, command: Uint8Array): void {
   const deadlineMs = machine.nextDeadlineMs?.() ?? null;
   if (deadlineMs === null || deadlineMs >= 0) return;
@@ -383,10 +337,7 @@ function checkDeadline(machine: StateMachine, command: Uint8Array): void {
   );
 }
 
-/**
- * True if a leader would reject the command instead of appending it to the log. An exception from
- * `refusal` counts as a rejection.
- */
+/** True if a leader would reject the command. */
 function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
   if (machine.isTooEarly?.(command) === true) return true;
   try {
@@ -396,10 +347,7 @@ function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
   }
 }
 
-/**
- * Runs a synchronous function with `Date` shifted about four months into the future, to detect code
- * that reads the system clock.
- */
+/** Shifts `Date` about four months ahead during `call`, to detect reads of the system clock. */
 function laterOn<Result>(call: () => Result): Result {
   const { Date: Present } = globalThis;
   const shiftMs = 1e10;
@@ -460,8 +408,7 @@ const checks: readonly Check[] = [
   ["does the same with commands that lie together in one array and are told ahead", (world) => {
     const wanted = world.create();
     const replica = world.create();
-    // Commands are passed in a shared buffer only to a state machine that has these hooks, such as
-    // the built-in key-value store.
+    // Only a state machine with these hooks receives commands in a shared buffer.
     if (replica.machine.applyAt === undefined && replica.machine.prepare === undefined) return;
     const commands = [...world.commands("together"), ...garbage(world)];
     for (let at = 0; at < commands.length; at += COMMANDS_AHEAD_MAX) {
@@ -672,8 +619,7 @@ const checks: readonly Check[] = [
       } catch {
         continue;
       }
-      // Accepting the bytes is correct only if they are a valid snapshot of some other state. In
-      // that case, a new snapshot has the same bytes.
+      // The bytes may be a valid snapshot of another state. A new snapshot must then equal them.
       const why = "restoreSnapshot accepted bytes that are not a snapshot of this state machine: " +
         "throw on invalid input, as JSON.parse does, so that a node cannot run on the data of a " +
         "different state machine";
