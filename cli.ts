@@ -5,9 +5,9 @@
  */
 import {
   applyEngineSettings,
-  endReluctanceToCompile,
+  restoreJitThresholds,
 } from "./src/base/runtime/shared/engine_settings.ts";
-import { endAtUncaughtErrors } from "./src/base/runtime/shared/uncaught_errors.ts";
+import { exitOnUncaughtErrors } from "./src/base/runtime/shared/uncaught_errors.ts";
 import { exitIfRuntimeUnsupported } from "./src/base/runtime/shared/unsupported_runtime.ts";
 
 /**
@@ -20,8 +20,8 @@ exitIfRuntimeUnsupported();
 // Call this before importing the rest of the CLI. It may re-execute the process with new JavaScript
 // engine settings, and every module would then be loaded twice.
 applyEngineSettings();
-endReluctanceToCompile();
-endAtUncaughtErrors();
+restoreJitThresholds();
+exitOnUncaughtErrors();
 
 const { main } = await import("./src/tools/cli/main.ts");
 const { SystemProcess } = await import("./src/base/runtime/shared/system_process.ts");

@@ -68,12 +68,12 @@ class Viewers {
         address: `${this.#pages[values.spread ? viewer % this.#pages.length : 0]}/live`,
         token: TOKEN,
         signal: this.#end.signal,
-        untilSeen: () => Promise.resolve(),
-        answered: ({ changes }) => {
+        untilVisible: () => Promise.resolve(),
+        onView: ({ changes }) => {
           assert(changes !== null, "The token opens nothing");
           this.answers += 1;
         },
-        failed: () => console.error("A viewer got no answer"),
+        onError: () => console.error("A viewer got no answer"),
       });
     }
     await elapse(isWanted ? BEGUN_MS : FORGOTTEN_MS);

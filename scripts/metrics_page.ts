@@ -24,9 +24,9 @@ export function readMetricsPage(): { readonly found: string; readonly wanted: st
     printTable(["Alarm", "Problem"], alarms.map(({ name, help }) => [`\`${name}\``, help])),
     printTable(
       ["Metric", "Meaning", "When to worry"],
-      metricCatalogue.map(({ name, labels, help, worry }) => {
+      metricCatalogue.map(({ name, labels, help, alert }) => {
         const labelled = labels.length === 0 ? name : `${name}{${labels.join(", ")}}`;
-        return [`\`${labelled}\``, help, worry];
+        return [`\`${labelled}\``, help, alert];
       }),
     ),
   ];

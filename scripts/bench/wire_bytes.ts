@@ -16,8 +16,8 @@ import { encodeProposals } from "../../src/core/driver/requests/proposals.ts";
 import { ByteBuilder } from "../../src/core/wire/format/byte_builder.ts";
 import { writeClientMessage } from "../../src/core/wire/messages/client_codec.ts";
 import type {
-  ProposeAnswer,
   ProposeRequest,
+  ProposeResponse,
 } from "../../src/core/wire/messages/client_messages.ts";
 import { encodePlainPut, encodePutResult } from "../../src/core/wire/messages/kv_codec.ts";
 import { encodePeerMessage } from "../../src/core/wire/messages/peer_codec.ts";
@@ -49,7 +49,7 @@ function proposeOf(requestId: number): ProposeRequest {
   return { type: "propose", requestId, commandId, command: encodePlainPut(key, value) };
 }
 
-function answerOf(requestId: number): ProposeAnswer {
+function answerOf(requestId: number): ProposeResponse {
   const index = PREVIOUS_INDEX + requestId;
   const result = encodePutResult(index, false);
   return { type: "proposeAnswer", requestId, index, term: TERM, duplicate: false, result };

@@ -37,7 +37,7 @@ export function compileBinary(root: string, file: string, foreign?: ForeignMachi
     // A command loads only its own part of the program, and starts a quarter sooner.
     "--splitting",
     // A function is compiled after ten times as many runs as usual, until the process says that it
-    // lasts: `endReluctanceToCompile`.
+    // lasts: `restoreJitThresholds`.
     "--compile-jit-policy=10",
     // Without these two the binary would run code from the folder that it is started in.
     ...["--no-compile-autoload-dotenv", "--no-compile-autoload-bunfig"],

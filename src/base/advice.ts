@@ -23,11 +23,11 @@ export type Words = string | {
   readonly witnessProgram?: string;
 };
 
-export function programWords(words: Words): string {
+export function libraryText(words: Words): string {
   return typeof words === "string" ? words : words.program;
 }
 
-export function commandWords(words: Words): string {
+export function cliText(words: Words): string {
   return typeof words === "string" ? words : words.command;
 }
 
@@ -94,7 +94,7 @@ export interface NewStart {
  * Returns the steps for starting a node on an empty data directory. `before` starts the first
  * sentence. `how` holds the flag and the addresses with which the node finds the cluster.
  */
-export function startAnew(
+export function startEmpty(
   before: string,
   start: NewStart & { readonly how: readonly ["join" | "peers", string] },
 ): Words[] {
@@ -113,14 +113,14 @@ export function startAnew(
     : `of the kind "peers" with ${how[1]}`;
   const certify = byCommand(
     `${before}; first issue a certificate for the new id, on the machine that has ca.key`,
-    `raft tls issue ${id} --san ${shellText(hostOf(address))}`,
+    `raft tls issue ${id} --san ${shellQuote(hostOf(address))}`,
   );
   const then = start.needsCertificate ? "then, with that certificate" : before;
   const options = `${id === "NEW" ? "a new nodeId" : `nodeId ${id}`}, dataPath "${data}", ` +
     `clusterName "${clusterName}" and formation ${formation}`;
   return [...(start.needsCertificate ? [certify] : []), {
     ...startWithOptions(then, options),
-    command: `${then}: raft start ${words.map(shellText).join(" ")}`,
+    command: `${then}: raft start ${words.map(shellQuote).join(" ")}`,
   }];
 }
 
@@ -131,7 +131,7 @@ export interface Holder {
   readonly isUp: boolean;
 }
 
-export function whereItRuns({ id, address, isUp }: Holder): string {
+export function holderStatus({ id, address, isUp }: Holder): string {
   return isUp
     ? `Node ${id} is running at ${address}`
     : `Node ${id} is registered at ${address} and is unreachable`;
@@ -141,7 +141,7 @@ export function whereItRuns({ id, address, isUp }: Holder): string {
 export function idInUse(holder: Holder, instance = ""): string {
   const lost =
     ": a node that lost its data must not reuse its id, because it has no record of its votes";
-  return `${whereItRuns(holder)}; it is registered with another data ` +
+  return `${holderStatus(holder)}; it is registered with another data ` +
     `directory${instance && ` (${instance})`}${holder.isUp ? "" : lost}`;
 }
 
@@ -160,29 +160,29 @@ export function idInUseFix(
   const lost = `only if node ${id} is permanently down and its data directory is lost`;
   if (!isUp && holder.address === start.address) {
     // The new node runs at the member's address, so the member is down and not just partitioned.
-    const at = `-e ${shellText(member)}`;
+    const at = `-e ${shellQuote(member)}`;
     const program = `${lost}: remove member ${id} with changeMembership`;
-    const replace = `raft member replace ${id} ${start.id} ${shellText(start.address)} ${at}`;
+    const replace = `raft member replace ${id} ${start.id} ${shellQuote(start.address)} ${at}`;
     const then = "then, with an empty directory";
     return [
       own,
       { program, command: `${lost}: ${replace}` },
-      ...startAnew(then, { ...start, how }),
+      ...startEmpty(then, { ...start, how }),
       {
         program: `or, instead of a new id, reuse the id: remove member ${id} first`,
         command: `or, if node ${id} is permanently lost, reuse its id instead of replacing it: ` +
           `raft member remove ${id} ${at}`,
       },
-      ...startAnew(then, { ...start, id, needsCertificate: false, how }),
+      ...startEmpty(then, { ...start, id, needsCertificate: false, how }),
     ];
   }
   // A new node cannot use the member's address. Suggest its listen address, if that is usable.
   const isOwn = start.listen !== holder.address &&
     !/^(?:0\.0\.0\.0|::)$/.test(hostOf(start.listen));
   const address = isOwn ? start.listen : "HOST:PORT";
-  const place = holder.address === start.address ? { address, listen: address } : {};
+  const addresses = holder.address === start.address ? { address, listen: address } : {};
   const free = `if this is a new node, use the free id ${start.id}`;
-  const asNew = startAnew(free, { ...start, ...place, how });
+  const asNew = startEmpty(free, { ...start, ...addresses, how });
   if (isUp) return asNew;
   return [...asNew, `if this is node ${id} at a new address, ${own}`, {
     program:
@@ -205,7 +205,7 @@ export const TLS_ONLY = "this node takes encrypted connections only: give a cert
   "(--tls-dir, option tls)";
 
 /** Quotes a shell argument if necessary. Control characters become `?`. */
-export function shellText(path: string): string {
+export function shellQuote(path: string): string {
   if (/^[\w%+=:,./@-]+$/.test(path)) return path;
   return `'${path.replace(/\p{Cc}/gu, "?").replaceAll("'", "'\\''")}'`;
 }

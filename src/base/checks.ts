@@ -53,10 +53,10 @@ export function checkNumber(name: string, value: unknown, range: NumberRange): v
   throw invalid(name, value, `${what} ${span}`);
 }
 
-export function checkWord(name: string, value: unknown, words: readonly string[]): void {
-  if (typeof value === "string" && words.includes(value)) return;
-  const last = words.at(-1);
-  throw invalid(name, value, `${words.slice(0, -1).map(quote).join(", ")} or ${quote(last!)}`);
+export function checkEnum(name: string, value: unknown, allowed: readonly string[]): void {
+  if (typeof value === "string" && allowed.includes(value)) return;
+  const last = allowed.at(-1);
+  throw invalid(name, value, `${allowed.slice(0, -1).map(quote).join(", ")} or ${quote(last!)}`);
 }
 
 export function checkIndex(name: string, value: unknown): void {
@@ -67,8 +67,8 @@ export function checkText(name: string, value: unknown): void {
   if (typeof value !== "string") throw invalid(name, value, "a string");
 }
 
-export function checkObject(name: string, value: unknown, wanted: string = "an object"): void {
-  if (typeof value !== "object" || value === null) throw invalid(name, value, wanted);
+export function checkObject(name: string, value: unknown, expected: string = "an object"): void {
+  if (typeof value !== "object" || value === null) throw invalid(name, value, expected);
 }
 
 /** The option names that a library call accepts. The lists are in client/known_options.ts. */
@@ -76,14 +76,14 @@ export interface KnownOptions {
   readonly call: string;
   readonly names: ReadonlySet<string>;
   /** Reports an unknown option. It logs a warning, or throws if the option is unsafe to ignore. */
-  tell(name: string, options: Readonly<Record<string, unknown>>): void;
+  report(name: string, options: Readonly<Record<string, unknown>>): void;
 }
 
 /** Reports each option that the call does not accept, such as a misspelled one. */
 export function checkNames(options: object, known: KnownOptions): void {
   checkObject("the options", options);
   for (const name in options) {
-    if (!known.names.has(name)) known.tell(name, options as Record<string, unknown>);
+    if (!known.names.has(name)) known.report(name, options as Record<string, unknown>);
   }
 }
 
@@ -148,7 +148,7 @@ export function checkAddress(name: string, value: unknown): void {
  * Copies bytes from the application, which may reuse its buffer before they are sent. `slice` would
  * not work, because `Buffer.slice` shares memory.
  */
-export function takeBytes(name: string, value: Uint8Array): Bytes {
+export function copyBytes(name: string, value: Uint8Array): Bytes {
   checkBytes(name, value);
   return new Uint8Array(value);
 }
@@ -160,8 +160,10 @@ export function checkList(name: string, value: unknown): void {
   }
 }
 
-export function invalid(name: string, value: unknown, wanted: string): InvalidRequestError {
-  return new InvalidRequestError(`Cannot use ${name} ${describeValue(value)}: expected ${wanted}`);
+export function invalid(name: string, value: unknown, expected: string): InvalidRequestError {
+  return new InvalidRequestError(
+    `Cannot use ${name} ${describeValue(value)}: expected ${expected}`,
+  );
 }
 
 function quote(word: string): string {
@@ -172,7 +174,7 @@ export function checkFreshness(
   freshness: { readonly consistency?: string; readonly maxAgeMs?: number },
 ): void {
   const { consistency, maxAgeMs } = freshness;
-  if (consistency !== undefined) checkWord("consistency", consistency, CONSISTENCIES);
+  if (consistency !== undefined) checkEnum("consistency", consistency, CONSISTENCIES);
   if (maxAgeMs !== undefined) checkNumber("maxAgeMs", maxAgeMs, { min: 0 });
 }
 
@@ -182,7 +184,7 @@ export function checkMemberChanges(changes: readonly MemberChangeRequest[]): Mem
   return changes.map((change: MemberChangeRequest) => {
     checkObject("a change", change, 'an object such as { action: "remove", id: 3 }');
     const { action, id, address = "", instanceId = "" } = change;
-    checkWord("the action of a change", action, MEMBER_ACTIONS);
+    checkEnum("the action of a change", action, MEMBER_ACTIONS);
     const min = instanceId === "" ? 1 : ANY_ID;
     checkNumber("the id of a member", id, { min, isInteger: true });
     if (address !== "") checkAddress("the address of a member", address);

@@ -1,9 +1,9 @@
 /** Formats a count with its noun, for example `1 key`, `2 keys` or `2 entries`. */
 export function counted(count: number, what: string): string {
-  return `${count} ${wordFor(count, what)}`;
+  return `${count} ${plural(count, what)}`;
 }
 
-export function wordFor(count: number, what: string): string {
+export function plural(count: number, what: string): string {
   return count === 1 ? what : `${what.replace(/(?<![aeou])y$/, "ie")}s`;
 }
 
@@ -13,5 +13,5 @@ export function isOrAre(count: number): string {
 
 /** Formats node ids, for example `node 1` or `nodes 1, 2`. */
 export function namedNodes(ids: readonly number[], word = "node"): string {
-  return `${wordFor(ids.length, word)} ${ids.join(", ")}`;
+  return `${plural(ids.length, word)} ${ids.join(", ")}`;
 }

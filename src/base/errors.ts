@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { commandWords, programWords, type Words } from "./advice.ts";
+import { cliText, libraryText, type Words } from "./advice.ts";
 import { type CodedReason, codedReasonOf, type ReasonCode } from "./reason_codes.ts";
 import type { Address, Index, NodeId } from "./types.ts";
 
@@ -17,13 +17,13 @@ export interface RaftErrorOptions extends ErrorOptions, CodedReason {
   readonly fix?: readonly Words[];
 }
 
-interface Said {
+interface ErrorText {
   readonly message: Words;
   readonly fix: readonly Words[];
 }
 
 /** Holds only the errors whose text differs between library users and CLI users. */
-const saidBy = new WeakMap<Error, Said>();
+const errorTexts = new WeakMap<Error, ErrorText>();
 const commandIds = new WeakMap<RaftError, Uint8Array>();
 
 /**
@@ -64,12 +64,12 @@ export abstract class RaftError extends Error {
 
   /** Creates the error. `message` describes what failed and why. */
   constructor(message: Words = "", options: RaftErrorOptions = {}) {
-    super(programWords(message), options);
+    super(libraryText(message), options);
     const { fix = [] } = options;
-    this.fix = fix.map(programWords);
+    this.fix = fix.map(libraryText);
     Object.assign(this, codedReasonOf(options));
     const isForAll = [message, ...fix].every((words) => typeof words === "string");
-    if (!isForAll) saidBy.set(this, { message, fix });
+    if (!isForAll) errorTexts.set(this, { message, fix });
   }
 
   /**
@@ -88,12 +88,12 @@ export function ofCommand(error: RaftError, commandId: Uint8Array): RaftError {
   return error;
 }
 
-export function saidOf(error: Error & { readonly fix?: readonly string[] }): Said {
-  return saidBy.get(error) ?? { message: error.message, fix: error.fix ?? [] };
+export function errorText(error: Error & { readonly fix?: readonly string[] }): ErrorText {
+  return errorTexts.get(error) ?? { message: error.message, fix: error.fix ?? [] };
 }
 
 export function commandFixOf(error: Error): string[] {
-  return saidOf(error).fix.map(commandWords);
+  return errorText(error).fix.map(cliText);
 }
 
 /**
@@ -535,7 +535,7 @@ export class StorageError extends RaftError {
 }
 
 /** Returns the top three stack frames of `thrown`. */
-export function placesOf(thrown: unknown): string[] {
+export function topFrames(thrown: unknown): string[] {
   const stack = (thrown as Partial<Error> | null)?.stack;
   if (typeof stack !== "string") return [];
   return stack.split("\n").map((line) => line.trim()).filter((line) => line.startsWith("at "))

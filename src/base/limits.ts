@@ -21,7 +21,7 @@ export const LIST_BYTES_MAX = 1 * MIB;
 /** Range responses buffered for one etcd client. etcd returns a whole range in one response. */
 export const ETCD_RANGE_BYTES_MAX = 512 * MIB;
 /** Large etcd range responses that are built concurrently. */
-export const RANGES_TOGETHER_MAX = 2;
+export const RANGES_PARALLEL_MAX = 2;
 /**
  * Large etcd range responses are delayed while more than this is buffered for clients, unless the
  * clients have stopped reading.
@@ -37,7 +37,7 @@ export const TRANSACTION_PARTS_MAX = 1_024;
 export const TRANSACTION_KEYS_MAX = 4_000_000;
 
 /** Large enough for one value of the maximum size. */
-export const TRANSACTION_ANSWER_BYTES_MAX = 9 * MIB;
+export const TRANSACTION_RESULT_BYTES_MAX = 9 * MIB;
 
 /** Key changes retained for watches and for reads at an earlier revision. */
 export const HISTORY_CHANGES_DEFAULT = 100_000;
@@ -74,7 +74,7 @@ export const BACKUP_EVERY_MS_MIN = 1_000;
 /** How often a node checks whether it should write a backup. */
 export const BACKUP_TICK_MS = 1_000;
 /** How often a node lists the backup destination while another node writes the backups. */
-export const BACKUP_LOOK_MS = 10_000;
+export const BACKUP_POLL_MS = 10_000;
 export const BACKUP_RETRY_MS_MAX = 600_000;
 /** An unfinished backup of this age is deleted as abandoned. */
 export const BACKUP_LEFTOVER_MS = 86_400_000;
@@ -99,24 +99,24 @@ export const S3_THROTTLED_MS_MAX = 60_000;
 export const S3_PART_BYTES = 8_388_608;
 export const S3_PARTS_MAX = 10_000;
 /** Does not apply to object downloads. */
-export const S3_ANSWER_BYTES_MAX = 8_388_608;
+export const S3_RESPONSE_BYTES_MAX = 8_388_608;
 /** Pages per listing. Most providers return 1,000 objects per page. */
 export const S3_PAGES_MAX = 2_000;
 
-export const IMPORT_PUTS_UNDER_WAY_MAX = 256;
+export const IMPORT_INFLIGHT_PUTS_MAX = 256;
 /** A single larger put is sent alone. */
-export const IMPORT_BYTES_UNDER_WAY_MAX = 8 * MIB;
+export const IMPORT_INFLIGHT_BYTES_MAX = 8 * MIB;
 
 /** The target size of a page that an import reads from etcd. */
 export const ETCD_PAGE_BYTES = 2 * MIB;
 /** An import requests a larger page again in smaller parts. */
-export const ETCD_ANSWER_BYTES_MAX = 32 * MIB;
+export const ETCD_RESPONSE_BYTES_MAX = 32 * MIB;
 
 /** Fits the largest value with every byte escaped, plus its key. */
 export const IMPORT_LINE_BYTES_MAX = 64 * MIB;
 
 /** Each lease that is being copied uses its own connection to etcd. */
-export const IMPORT_LEASES_UNDER_WAY_MAX = 32;
+export const IMPORT_INFLIGHT_LEASES_MAX = 32;
 
 /**
  * An import buffers the start of a file until it finds a key with a value. It also buffers etcd
@@ -187,7 +187,7 @@ export const AGE_TOKEN_MS = 10;
 export const AGE_TOKENS_KEPT = 1024;
 
 /** The default timeout for a graceful shutdown. */
-export const STOP_PATIENCE_MS = 3_000;
+export const STOP_TIMEOUT_MS = 3_000;
 
 /**
  * How long a stopping node waits for a client to acknowledge the shutdown notice, and again for the
@@ -213,7 +213,7 @@ export const WRITE_BUFFER_BYTES_MAX = 64 * MIB;
 export const KEEP_ALIVE_MS = 15_000;
 
 /** An accepted connection is closed if sent data stays unacknowledged for this long. */
-export const UNANSWERED_MS_MAX = 30_000;
+export const UNACKED_MS_MAX = 30_000;
 /**
  * An accepted connection is closed if the remote host responds, but its process reads nothing for
  * this long. The timeout is long because the process may only be paused.
@@ -234,9 +234,9 @@ export const SEND_WINDOW_BYTES_MIN = 32 * KIB;
 export const CONNECTIONS_MAX = 4096;
 
 /** The fraction of file descriptors reserved for the log, snapshots and outbound connections. */
-export const OPEN_FILES_KEPT_SHARE = 0.25;
+export const RESERVED_FILES_SHARE = 0.25;
 /** Enough to open a log with several segments. */
-export const OPEN_FILES_KEPT_MIN = 32;
+export const RESERVED_FILES_MIN = 32;
 
 /** The fraction of inbound connections reserved for peers. */
 export const PEER_CONNECTIONS_SHARE = 0.25;
@@ -261,9 +261,9 @@ export const WATCH_QUEUE_BYTES_MAX = 4 * MIB;
 export const OPTION_WARNINGS_MAX = 100;
 
 /** Watches that a client starts concurrently. Further ones are queued. */
-export const CLIENT_WATCHES_BEGINNING_MAX = 2 * 1024;
+export const CLIENT_WATCHES_STARTING_MAX = 2 * 1024;
 /** Watches waiting to start on one node. Further ones are rejected as overload. */
-export const WATCHES_BEGINNING_MAX = 64 * 1024;
+export const WATCHES_STARTING_MAX = 64 * 1024;
 
 /** Open watches per node. Further ones are rejected as overload. */
 export const WATCHES_MAX = 256 * KIB;
@@ -274,7 +274,7 @@ export const WATCHES_BYTES_MAX = 256 * MIB;
 /** Watched ranges other than a key or a prefix. Every change is checked against each of them. */
 export const RANGES_WATCHED_MAX = 1024;
 /** A single larger change is still sent. */
-export const WATCH_ANSWER_BYTES = 64 * KIB;
+export const WATCH_RESPONSE_BYTES = 64 * KIB;
 /** How often an idle watch receives the current revision. */
 export const WATCH_PROGRESS_MS = 10_000;
 /**
@@ -310,19 +310,19 @@ export const WATCH_REQUESTS_BYTES_MAX = 1 * MIB;
 /** Concurrent lease renewals per etcd keep-alive stream. */
 export const KEEP_ALIVES_AT_ONCE = 1024;
 
-export const HELLO_TIMEOUT_MS = 5_000;
+export const HANDSHAKE_TIMEOUT_MS = 5_000;
 
 /** For checking a member's new address. It applies separately to connecting and to the request. */
 export const ADDRESS_CHECK_TIMEOUT_MS = 1_500;
 
 /** How often a node probes the addresses in its start options, to learn their cluster. */
-export const NAMED_NODE_PAUSE_MS = 2_000;
+export const SEED_PROBE_MS = 2_000;
 
 /** The timeout for writing the retirement marker to the backup destination. */
 export const RETIRE_BACKUPS_MS = 5_000;
 
 /** How long a node caches that an address in its start options belongs to another cluster. */
-export const NAMED_NODE_MEMORY_MS = 30_000;
+export const SEED_CACHE_MS = 30_000;
 
 /** Paths tried when an error message suggests an unused data directory. */
 export const FREE_PATH_TRIES_MAX = 9;
@@ -334,10 +334,10 @@ export const FIRST_STATE_BYTES_MAX = 1 * MIB;
 export const REQUEST_IDS_MAX = 256 * KIB;
 
 /** All results in the deduplication cache together. */
-export const REQUEST_ANSWER_BYTES_MAX = 16 * MIB;
+export const DEDUP_CACHE_BYTES_MAX = 16 * MIB;
 
 /** For a larger result, the cache records only that the command was applied. */
-export const REQUEST_ANSWER_KEPT_BYTES_MAX = 1 * MIB;
+export const DEDUP_RESULT_BYTES_MAX = 1 * MIB;
 
 /** How long a result stays in the deduplication cache, in log time. */
 export const REQUEST_WINDOW_MS = 15 * 60 * 1000;
@@ -350,15 +350,15 @@ export const SESSION_TIMEOUT_MS_MIN = 1_000;
 export const SESSION_TIMEOUT_MS_MAX = 24 * 60 * 60 * 1000;
 
 /** Limits both the in-flight commands and the cached results of a session. */
-export const SESSION_ANSWERS_MAX = 1024;
+export const SESSION_RESULTS_MAX = 1024;
 
 /** Results cached for all sessions. A command that would exceed the limit is rejected. */
-export const SESSION_ANSWERS_TOTAL_MAX = 128 * KIB;
+export const SESSION_RESULTS_TOTAL_MAX = 128 * KIB;
 
 /** Beyond this size of cached results, a session records only that a command was applied. */
-export const SESSION_ANSWER_BYTES_MAX = 1 * MIB;
+export const SESSION_RESULT_BYTES_MAX = 1 * MIB;
 
-export const SESSION_ANSWER_BYTES_TOTAL_MAX = 16 * MIB;
+export const SESSION_RESULT_BYTES_TOTAL_MAX = 16 * MIB;
 
 /** Ten years of log time, for keys and leases. */
 export const TTL_MS_MAX = 10 * 365 * 24 * 60 * 60 * 1000;
@@ -377,7 +377,7 @@ export const ACCESS_BYTES_MAX = 256 * KIB;
  * A client with write access to only some keys cannot revoke a lease that has more keys than this,
  * because access is checked for each key.
  */
-export const LEASE_KEYS_JUDGED_MAX: number = 64 * KIB;
+export const LEASE_KEYS_CHECKED_MAX: number = 64 * KIB;
 
 /** Further keys and leases expire with the next log entry. */
 export const EXPIRIES_PER_ENTRY_MAX = 4096;
@@ -389,10 +389,10 @@ export const TICK_INTERVAL_MS_MIN = 250;
  * A leader change loses the log time that has passed since the last entry. To limit this loss, the
  * tick interval is at most this fraction of the time until the next expiry.
  */
-export const TIME_FORGOTTEN_SHARE = 0.1;
+export const TIME_LOSS_SHARE = 0.1;
 /** A tick for a due expiry may come sooner. */
-export const TIME_FORGOTTEN_MS_MIN = 1_000;
-export const TIME_FORGOTTEN_MS_MAX = 60_000;
+export const TIME_LOSS_MS_MIN = 1_000;
+export const TIME_LOSS_MS_MAX = 60_000;
 
 /** Earlier data directories (instance ids) that a rejoining node lists as replaced. */
 export const REPLACED_INSTANCES_MAX = 16;
@@ -443,21 +443,21 @@ export const REVISION_ABOVE_MAX = 1_000_000_000_000_000;
 export const MEMBERS_MAX = 64;
 
 /** Voters in a cluster that uses discovery. The handshake has space for only this many. */
-export const FOUNDERS_MAX = 9;
+export const INITIAL_VOTERS_MAX = 9;
 
-export const LOOK_AROUND_MS = 2_000;
+export const DISCOVERY_MS = 2_000;
 
 /** The discovery interval of an uninitialized node. */
-export const NEWCOMER_LOOK_MS = 500;
+export const JOINER_PROBE_MS = 500;
 
 /**
  * How long uninitialized nodes must agree on the discovery result before they bootstrap. Within
  * this time, a member of an existing cluster would have contacted them.
  */
-export const FOUNDING_PATIENCE_MS = 3_000;
+export const BOOTSTRAP_DELAY_MS = 3_000;
 
 /** How long an uninitialized node keeps probing an address that sent it a handshake. */
-export const GREETER_MEMORY_MS = 10_000;
+export const INBOUND_PEER_TTL_MS = 10_000;
 
 /** How long a voter must be unreachable before a spare replaces it. */
 export const REPLACE_AFTER_MS_DEFAULT = 5 * 60_000;
@@ -466,13 +466,13 @@ export const REPLACE_AFTER_MS_DEFAULT = 5 * 60_000;
 export const RESTORE_AFTER_MS_DEFAULT = 5 * 60_000;
 
 /** A new learner has at least this long to send its first response. */
-export const FIRST_ANSWER_MS = 30_000;
+export const FIRST_RESPONSE_MS = 30_000;
 
 /** The minimum interval between two self-repairs of a node. */
 export const SELF_REPAIR_PAUSE_MS = 24 * 60 * 60_000;
 
 /** Quarantine folders (`replaced-…/`) retained from automatic repairs. */
-export const ASIDES_MAX = 2;
+export const QUARANTINES_MAX = 2;
 
 export const SEGMENT_BYTES_MIN = 64 * KIB;
 export const SEGMENT_BYTES_MAX = 1024 * MIB;
@@ -486,12 +486,12 @@ export const SEGMENT_BYTES_STEP = 512;
 export const ROUTE_RETRY_MS = 1_000;
 
 /** How long a DNS or route lookup is cached. */
-export const ROUTE_KEPT_MS = 10_000;
+export const ROUTE_CACHE_MS = 10_000;
 
 /** How often a node with a full disk checks for free space. */
-export const ROOM_RETRY_MS = 1_000;
+export const SPACE_RETRY_MS = 1_000;
 /** The backoff limit if writes fail for lack of space although free space is reported. */
-export const ROOM_RETRY_MS_MAX = 16_000;
+export const SPACE_RETRY_MS_MAX = 16_000;
 
 /** State machine data per chunk of a snapshot file. */
 export const SNAPSHOT_CHUNK_BYTES_MAX = 1 * MIB;
@@ -543,7 +543,7 @@ export const WITNESS_STORE_BYTES_DEFAULT = 4096 * MIB;
 export const WITNESS_FREE_BYTES_MIN = MIB;
 
 /** How often a witness checks its free disk space. */
-export const WITNESS_LOOK_MS = 10_000;
+export const WITNESS_POLL_MS = 10_000;
 
 /** How often a witness checks that its file system is writable. */
 export const WITNESS_PROBE_MS = 3_000;
@@ -566,9 +566,9 @@ export const LOG_CHARACTERS_WAITING_MAX = 1 * MIB;
 export const TRAILING_BYTES_DEFAULT = 64 * MIB;
 
 /** After applying this many bytes, a node checks that the next snapshot fits on the disk. */
-export const ROOM_CHECK_BYTES = 8 * MIB;
+export const SPACE_CHECK_BYTES = 8 * MIB;
 /** A snapshot must leave this much disk space free, so that the log can grow meanwhile. */
-export const ROOM_RESERVE_BYTES = 32 * MIB;
+export const SPACE_RESERVE_BYTES = 32 * MIB;
 
 /** No legitimate certificate chain is longer. */
 export const CHAIN_CERTIFICATES_MAX = 10;
@@ -577,12 +577,12 @@ export const CHAIN_CERTIFICATES_MAX = 10;
 export const VERIFIED_CERTIFICATES_MAX = 65_536;
 
 /** How often a node that waits for a valid certificate checks again. */
-export const CERTIFICATE_WAIT_LOOK_MS = 1_000;
+export const CERTIFICATE_WAIT_POLL_MS = 1_000;
 
 export const CERTIFICATE_WAIT_REMIND_MS = 60_000;
 
 /** In-flight responses have this long to complete after the client's certificate has expired. */
-export const EXPIRED_PATIENCE_MS = 60_000;
+export const EXPIRED_GRACE_MS = 60_000;
 
 /** Connections to the HTTP status server (`--http`). */
 export const HTTP_CONNECTIONS_MAX = 64;
@@ -624,7 +624,7 @@ export const CLIENTS_HELD_BYTES_MAX: number = 2 * ETCD_RANGE_BYTES_MAX;
 export const REHEARSAL_ENTRIES_MAX = 2_000_000;
 export const REHEARSAL_LOG_BYTES_MAX: number = 1024 * MIB;
 /** Results that a rehearsal run keeps for display. Further results are still compared. */
-export const REHEARSAL_ANSWER_BYTES_MAX: number = 64 * MIB;
+export const REHEARSAL_RESULT_BYTES_MAX: number = 64 * MIB;
 /** Points at which a rehearsal run inspects the state. Fewer are used for a large state. */
 export const REHEARSAL_STOPS_MAX = 8;
 /** Approximate limit for the snapshots that one rehearsal run takes. */
@@ -640,20 +640,20 @@ export const BLACK_BOX_BYTES_MIN: number = 256 * KIB;
 export const BLACK_BOX_BYTES_MAX: number = 64 * MIB;
 /** Retention of flight recorder data from periods without faults. */
 export const BLACK_BOX_CALM_MS = 600_000;
-export const BLACK_BOX_ANSWER_BYTES: number = 256 * KIB;
+export const BLACK_BOX_PAGE_BYTES: number = 256 * KIB;
 /** Messages drawn in an incident timeline. Beyond it, they are downsampled. */
-export const STORY_MESSAGES_MAX = 40_000;
+export const TIMELINE_MESSAGES_MAX = 40_000;
 /** Log states of all nodes. The limit for role and term states is a quarter of this. */
-export const STORY_STATES_MAX = 20_000;
+export const TIMELINE_STATES_MAX = 20_000;
 /** The most important events are kept. */
-export const STORY_MOMENTS_MAX = 2_000;
+export const TIMELINE_EVENTS_MAX = 2_000;
 /** An episode is a group of related events. */
-export const STORY_EPISODES_MAX = 8;
+export const TIMELINE_EPISODES_MAX = 8;
 /** A message counts as lost if it has not arrived after this many later messages were sent. */
-export const STORY_UNDER_WAY_MAX = 100_000;
+export const TIMELINE_INFLIGHT_MAX = 100_000;
 /** An incident file with more nodes, or more runs of one node, is rejected as corrupt. */
-export const STORY_NODES_MAX = 256;
-export const STORY_RUNS_MAX = 20_000;
+export const TIMELINE_NODES_MAX = 256;
+export const TIMELINE_RUNS_MAX = 20_000;
 export const INCIDENT_LINE_CHARACTERS_MAX: number = 64 * MIB;
 /** Further findings of a replay are only counted. */
 export const INCIDENT_FINDINGS_MAX = 100;

@@ -81,7 +81,7 @@ export function codedReasonOf({ reasonCode, reasonArgs }: CodedReason): CodedRea
   return reasonArgs === undefined ? { reasonCode } : { reasonCode, reasonArgs };
 }
 
-export function isAboutDates(code: ReasonCode | undefined): boolean {
+export function isValidityCode(code: ReasonCode | undefined): boolean {
   return code === "certificate_not_yet_valid" || code === "certificate_expired" ||
     code === "authority_expired";
 }

@@ -1,5 +1,5 @@
 /** Advice for errors about certificates, plaintext connections and access rules. */
-import { byCommand, shellText, type Words } from "./advice.ts";
+import { byCommand, shellQuote, type Words } from "./advice.ts";
 import { ANY_ID, type NodeId } from "./types.ts";
 
 /** Advice for a node whose certificate is invalid or was issued for another node. */
@@ -19,7 +19,7 @@ const HOST_CERTIFICATE_FIX: Words = byCommand(
 
 /** `holder` is a node id or a host name. */
 export function renewalCommand(holder: NodeId | string): string {
-  if (typeof holder === "string") return `raft tls host ${shellText(holder)} --renew`;
+  if (typeof holder === "string") return `raft tls host ${shellQuote(holder)} --renew`;
   return holder === ANY_ID ? renewalCommand("HOST") : `raft tls issue ${holder} --renew`;
 }
 

@@ -13,42 +13,42 @@ import { InvalidRequestError } from "../base/errors.ts";
 import { OPTION_WARNINGS_MAX } from "../base/limits.ts";
 
 /** A feature that an unknown option may request, and that is dangerous to ignore in a write. */
-interface Wish {
+interface Feature {
   /** Matches common option names for the feature, in this library or in other stores. */
-  readonly words: RegExp;
+  readonly pattern: RegExp;
   /** The correct option names for the feature. A given call may accept only some of them. */
   readonly options: readonly string[];
   /** The consequence of ignoring the option. */
   readonly harm: string;
 }
 
-const LIFETIME: Wish = {
-  words: /^(ttl|expir|lease|life_?time|time_?to_?live|[ep]x$)/i,
+const LIFETIME: Feature = {
+  pattern: /^(ttl|expir|lease|life_?time|time_?to_?live|[ep]x$)/i,
   options: ["lifetime"],
   harm: "the key never expires",
 };
-const CONDITION: Wish = {
-  words: /^(if|only_?if|unless|cond|compar|expect|prev_?[ver]|(when|revision|cas|nx|xx)$)/i,
+const CONDITION: Feature = {
+  pattern: /^(if|only_?if|unless|cond|compar|expect|prev_?[ver]|(when|revision|cas|nx|xx)$)/i,
   options: ["ifUnchanged", "condition", "compare"],
   harm: "the write is unconditional",
 };
-const DRY_RUN: Wish = {
-  words: /^dry/i,
+const DRY_RUN: Feature = {
+  pattern: /^dry/i,
   options: ["dryRun"],
   harm: "the write is really performed",
 };
-const AMOUNT: Wish = {
-  words: /^(by|delta|step|amount|increment)$/i,
+const AMOUNT: Feature = {
+  pattern: /^(by|delta|step|amount|increment)$/i,
   options: ["amount"],
   harm: "the increment is 1",
 };
-const RELATION: Wish = {
-  words: /^(op|operator|relation|result)$/i,
+const RELATION: Feature = {
+  pattern: /^(op|operator|relation|result)$/i,
   options: ["is"],
   harm: 'the comparison uses "="',
 };
 
-const FORMS: Readonly<Record<string, string>> = {
+const USAGE: Readonly<Record<string, string>> = {
   lifetime: 'lifetime: { type: "ttl", ttlMs } or { type: "lease", leaseId }',
 };
 
@@ -63,15 +63,15 @@ export function warnOnce(subject: string, message: () => string): void {
 /** Creates the option checker for one library call. `call` is its name in messages. */
 export function knownOptions(
   call: string,
-  takes: { readonly names: readonly string[]; readonly wishes?: readonly Wish[] },
+  takes: { readonly names: readonly string[]; readonly features?: readonly Feature[] },
 ): KnownOptions {
-  const { names, wishes = [] } = takes;
+  const { names, features = [] } = takes;
   const wanted = (name: string): string => {
     const near = nearestMatch(name, names);
     return near === undefined ? `expected one of ${names.join(", ")}` : `did you mean ${near}?`;
   };
-  const told = new Set<string>();
-  const tell: KnownOptions["tell"] = (name, given) => {
+  const reported = new Set<string>();
+  const warn: KnownOptions["report"] = (name, given) => {
     const value = given[name];
     if (value === undefined) return;
     if (value && /^dry[-_]?run$/i.test(name) && names.includes("dryRun") && !given.dryRun) {
@@ -80,35 +80,35 @@ export function knownOptions(
           "dryRun",
       );
     }
-    if (told.has(name) || told.size >= OPTION_WARNINGS_MAX) return;
-    told.add(name);
+    if (reported.has(name) || reported.size >= OPTION_WARNINGS_MAX) return;
+    reported.add(name);
     const ignored = `The option "${name}" of ${call} is unknown and ignored`;
-    for (const { words, options, harm } of value === false ? [] : wishes) {
-      if (!words.test(name) && !isMisspelt(name, options)) continue;
+    for (const { pattern, options, harm } of value === false ? [] : features) {
+      if (!pattern.test(name) && !isMisspelt(name, options)) continue;
       const own = options.filter((option) => names.includes(option));
       // No harm is done if the caller also passed the correct option.
       if (own.some((option) => given[option] !== undefined)) continue;
-      const way = own.map((option) => FORMS[option] ?? option).join(" or ") ||
+      const usage = own.map((option) => USAGE[option] ?? option).join(" or ") ||
         `one of ${names.join(", ")}`;
-      warnOnce(`${name} ${harm}`, () => `${ignored}, so ${harm}: expected ${way}`);
+      warnOnce(`${name} ${harm}`, () => `${ignored}, so ${harm}: expected ${usage}`);
       return void warned.add(name);
     }
     // Deduplicate by option name only, because one library call may forward its options to another.
     warnOnce(name, () => `${ignored}: ${wanted(name)}`);
   };
-  return { call, names: new Set(names), tell };
+  return { call, names: new Set(names), report: warn };
 }
 
 /**
  * If `options` is not an object, this only warns, because released versions accept such a value.
  */
-export function tellOfOptions(options: unknown, known: KnownOptions): void {
+export function warnOfOptions(options: unknown, known: KnownOptions): void {
   if (typeof options === "object") return checkNames(options ?? {}, known);
   const message = () => `The options of ${known.call} are ignored because they are not an object`;
   warnOnce(`options of ${known.call}`, message);
 }
 
-export function tellOfTls(tls: object): void {
+export function warnOfTls(tls: object): void {
   checkNames(tls, "ca" in tls ? OPTIONS.tlsTexts : OPTIONS.tlsFiles);
 }
 
@@ -121,8 +121,12 @@ function taking(call: string, ...groups: readonly (readonly string[])[]): KnownO
   return knownOptions(call, { names: groups.flat() });
 }
 
-function writing(call: string, names: readonly string[], ...more: readonly Wish[]): KnownOptions {
-  return knownOptions(call, { names, wishes: [CONDITION, DRY_RUN, ...more] });
+function writing(
+  call: string,
+  names: readonly string[],
+  ...more: readonly Feature[]
+): KnownOptions {
+  return knownOptions(call, { names, features: [CONDITION, DRY_RUN, ...more] });
 }
 
 const REQUEST = ["timeoutMs", "signal"];
@@ -137,25 +141,25 @@ const LEASE = [...REQUEST, "ttlMs", "runtime"];
 const CLIENT = ["endpoints", "nearest", "timeoutMs", "clusterName", "clusterId", "tls", "runtime"];
 
 /** Options that `KeyValueClient` has already checked and forwards to `propose` or `query`. */
-const HANDED_ON = [...PUT, ...LIST, ...WATCH, "dryRun", "amount", "isAwaited"];
+const FORWARDED = [...PUT, ...LIST, ...WATCH, "dryRun", "amount", "isAwaited"];
 
-function handedOn(known: KnownOptions): KnownOptions {
-  return { ...known, names: new Set([...known.names, ...HANDED_ON]) };
+function forwarded(known: KnownOptions): KnownOptions {
+  return { ...known, names: new Set([...known.names, ...FORWARDED]) };
 }
 
 export const OPTIONS = {
   client: taking("RaftClient", CLIENT, ["isNameRequired"]),
   tlsTexts: taking("tls", ["ca", "certificate", "key", "serverName"]),
   tlsFiles: taking("tls", ["directory", "caFile", "certificateFile", "keyFile"]),
-  propose: handedOn(taking("propose", PROPOSE)),
-  query: handedOn(taking("query", QUERY)),
+  propose: forwarded(taking("propose", PROPOSE)),
+  query: forwarded(taking("query", QUERY)),
   request: taking("this call", REQUEST),
   openSession: taking("openSession", REQUEST, ["sessionTimeoutMs"]),
   status: taking("status", REQUEST, ["endpoint", "activity"]),
   statusOfAll: taking("statusOfAll", REQUEST, ["patienceMs"]),
   changeMembership: knownOptions("changeMembership", {
     names: [...REQUEST, "force", "isDrain"],
-    wishes: [DRY_RUN],
+    features: [DRY_RUN],
   }),
   transferLeadership: taking("transferLeadership", REQUEST, ["target"]),
   triggerSnapshot: taking("triggerSnapshot", REQUEST, ["endpoint"]),
@@ -178,7 +182,7 @@ export const OPTIONS = {
       ...["key", "prefix", "is", "exists", "value"],
       ...["revision", "createRevision", "version", "leaseId"],
     ],
-    wishes: [RELATION],
+    features: [RELATION],
   }),
   putStep: writing(
     "a put step",

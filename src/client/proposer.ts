@@ -86,7 +86,7 @@ export const clusterClient: unique symbol = Symbol.for("raft.clusterClient");
  */
 export const handOver: unique symbol = Symbol.for("raft.handOver");
 
-export type TakingProposer = Proposer & {
+export type ZeroCopyProposer = Proposer & {
   readonly [handOver]?: { handOver(bytes: Uint8Array): void };
 };
 

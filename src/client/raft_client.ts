@@ -32,13 +32,13 @@ import { checkTlsSource, type TlsSource } from "../core/transport/credentials.ts
 import type { Address, ClusterId, Index, MemberChangeRequest, NodeId } from "../base/types.ts";
 import type {
   Consistency,
-  EventsAnswer,
+  EventsResponse,
   QueryOutcome,
-  SnapshotAnswer,
+  SnapshotResponse,
 } from "../core/wire/messages/client_messages.ts";
 import { EVENTS_PROTOCOL } from "../core/wire/messages/hello.ts";
 import { type NodeStatus, nodeStatusOf } from "../core/wire/messages/node_status.ts";
-import { askEveryMember, type MemberStatus } from "./administration/ask_every_member.ts";
+import { type MemberStatus, probeMembers } from "./administration/ask_every_member.ts";
 import {
   changeMembership,
   findLeader,
@@ -51,19 +51,19 @@ import {
 import { openSnapshot } from "./administration/open_snapshot.ts";
 import type { SnapshotDownload } from "./administration/snapshot_download.ts";
 import { securedRuntime } from "./connections/secured_runtime.ts";
-import { OPTIONS, tellOfTls } from "./known_options.ts";
+import { OPTIONS, warnOfTls } from "./known_options.ts";
 import type { Leader } from "./operations/leader_operation.ts";
 import {
   EventsOperation,
   StatusOperation,
   TriggerSnapshotOperation,
 } from "./operations/node_operations.ts";
-import { perform, type Place } from "./operations/operation.ts";
+import { type CallContext, perform } from "./operations/operation.ts";
 import { ProposeOperation } from "./operations/propose_operation.ts";
 import { QueryOperation, type ReadRoute } from "./operations/read_operation.ts";
 import { type RequestCounts, RequestScheduler } from "./operations/request_scheduler.ts";
 import { WatchOperation } from "./operations/watch_operation.ts";
-import { WatchTurns } from "./operations/watch_turns.ts";
+import { WatchLimiter } from "./operations/watch_turns.ts";
 import type { EndpointObservation } from "./pending/request_report.ts";
 import {
   handOver,
@@ -245,7 +245,7 @@ export class RaftClient {
    * One limiter per endpoint and consistency, so that watches which no node can serve do not block
    * other watches.
    */
-  readonly #watchTurns = new Map<string, WatchTurns>();
+  readonly #watchLimiters = new Map<string, WatchLimiter>();
   #turn = 0;
   /** Starts at a random value, so that the watches of many clients are spread over the nodes. */
   #watchTurn: number | null = null;
@@ -286,7 +286,7 @@ export class RaftClient {
     checkText("clusterId", clusterId);
     if (tls !== undefined) {
       checkTlsSource(tls);
-      tellOfTls(tls);
+      warnOfTls(tls);
     }
     this.#runtime = securedRuntime(runtime ?? detectDialingRuntime(), tls);
     this.#scheduler = new RequestScheduler(this.#runtime, {
@@ -453,15 +453,15 @@ export class RaftClient {
     checkFreshness(options);
     const route = this.#watchRoute(options);
     const kind = `${options.endpoint} ${options.consistency === "stale"} ${!options.maxAgeMs}`;
-    const turns = this.#watchTurns.get(kind) ?? new WatchTurns(this.#runtime.clock);
-    this.#watchTurns.set(kind, turns);
+    const limiter = this.#watchLimiters.get(kind) ?? new WatchLimiter(this.#runtime.clock);
+    this.#watchLimiters.set(kind, limiter);
     const operation = new WatchOperation({
       host: this.#scheduler,
       timeoutMs: options.timeoutMs ?? this.#timeoutMs,
       signal: options.signal,
       route,
-      turns,
-      patienceMs: options.timeoutMs === undefined ? this.#timeoutMs : 0,
+      limiter,
+      extensionMs: options.timeoutMs === undefined ? this.#timeoutMs : 0,
       reader,
       consistency: options.consistency ?? "linearizable",
       maxAgeMs: options.maxAgeMs ?? 0,
@@ -487,11 +487,11 @@ export class RaftClient {
    * ```
    */
   async status(options: StatusOptions = {}): Promise<NodeStatus> {
-    const place = this.#within(options, OPTIONS.status);
+    const call = this.#callContext(options, OPTIONS.status);
     const { activity = false } = options;
     const route = this.#route(options);
     return nodeStatusOf(
-      await perform(place, (within) => new StatusOperation({ ...within, route, activity })),
+      await perform(call, (within) => new StatusOperation({ ...within, route, activity })),
     );
   }
 
@@ -507,20 +507,20 @@ export class RaftClient {
       readonly after?: number;
       readonly waitMs?: number;
     },
-  ): Promise<EventsAnswer> {
-    const { after = 0, waitMs = 0, ...asked } = options;
+  ): Promise<EventsResponse> {
+    const { after = 0, waitMs = 0, ...request } = options;
     checkIndex("after", after);
     checkNumber("waitMs", waitMs, { min: 0 });
     const route = this.#route(options);
     // Learn the protocol version first, because an older node would close the connection.
-    if (route.pinned?.protocol === 0) await this.status(asked);
+    if (route.pinned?.protocol === 0) await this.status(request);
     if (route.pinned === null || route.pinned.protocol < EVENTS_PROTOCOL) {
       throw new InvalidRequestError(
         `The node at ${options.endpoint} runs a version that cannot report events`,
       );
     }
-    return await perform<EventsAnswer>(
-      this.#within(options),
+    return await perform<EventsResponse>(
+      this.#callContext(options),
       (within) => new EventsOperation({ ...within, route, after, waitMs }),
     );
   }
@@ -539,9 +539,9 @@ export class RaftClient {
    * ```
    */
   async statusOfAll(options: StatusOfAllOptions = {}): Promise<MemberStatus[]> {
-    const place = this.#within(options, OPTIONS.statusOfAll);
+    const call = this.#callContext(options, OPTIONS.statusOfAll);
     this.#checkOpen();
-    return await askEveryMember(place, options.patienceMs ?? place.timeoutMs);
+    return await probeMembers(call, options.patienceMs ?? call.timeoutMs);
   }
 
   /**
@@ -553,7 +553,7 @@ export class RaftClient {
    * ```
    */
   async leader(options: RequestOptions = {}): Promise<Leader> {
-    const { id, address, term } = await findLeader(this.#within(options, OPTIONS.request));
+    const { id, address, term } = await findLeader(this.#callContext(options, OPTIONS.request));
     return { id, address, term };
   }
 
@@ -567,7 +567,7 @@ export class RaftClient {
    * ```
    */
   async members(options: RequestOptions = {}): Promise<Membership> {
-    return membershipOf(await findLeader(this.#within(options, OPTIONS.request)));
+    return membershipOf(await findLeader(this.#callContext(options, OPTIONS.request)));
   }
 
   /**
@@ -590,9 +590,9 @@ export class RaftClient {
     changes: readonly MemberChangeRequest[],
     options: ChangeMembershipOptions = {},
   ): Promise<MembershipOutcome> {
-    const place = this.#within(options, OPTIONS.changeMembership);
+    const call = this.#callContext(options, OPTIONS.changeMembership);
     const { force = false, isDrain = false } = options;
-    return await changeMembership(place, { changes: checkMemberChanges(changes), force, isDrain });
+    return await changeMembership(call, { changes: checkMemberChanges(changes), force, isDrain });
   }
 
   /**
@@ -606,10 +606,10 @@ export class RaftClient {
    * ```
    */
   async transferLeadership(options: TransferOptions = {}): Promise<TransferOutcome> {
-    const place = this.#within(options, OPTIONS.transferLeadership);
+    const call = this.#callContext(options, OPTIONS.transferLeadership);
     const { target = null } = options;
     checkTarget(target);
-    return await transferLeadership(place, target);
+    return await transferLeadership(call, target);
   }
 
   /**
@@ -626,8 +626,8 @@ export class RaftClient {
   async triggerSnapshot(
     options: Omit<StatusOptions, "activity"> = {},
   ): Promise<{ readonly index: Index }> {
-    const { index } = await perform<SnapshotAnswer>(
-      this.#within(options, OPTIONS.triggerSnapshot),
+    const { index } = await perform<SnapshotResponse>(
+      this.#callContext(options, OPTIONS.triggerSnapshot),
       (within) => new TriggerSnapshotOperation({ ...within, route: this.#route(options) }),
     );
     return { index };
@@ -651,11 +651,11 @@ export class RaftClient {
    * ```
    */
   async openSnapshot(options: OpenSnapshotOptions = {}): Promise<SnapshotDownload> {
-    const place = this.#within(options, OPTIONS.openSnapshot);
+    const call = this.#callContext(options, OPTIONS.openSnapshot);
     const { endpoint, consistency = "linearizable" } = options;
     checkFreshness({ consistency });
     if (endpoint !== undefined) checkAddress("the endpoint", endpoint);
-    return await openSnapshot(place, this.#scheduler.context, { endpoint, consistency });
+    return await openSnapshot(call, this.#scheduler.context, { endpoint, consistency });
   }
 
   /**
@@ -674,7 +674,7 @@ export class RaftClient {
    */
   close(reason: string = ""): void {
     this.#scheduler.close(reason);
-    for (const session of [...this.#sessions]) session.stop(this.#scheduler.endNote);
+    for (const session of [...this.#sessions]) session.stop(this.#scheduler.closeMessage);
   }
 
   /** Closes the client at the end of a `using` block. */
@@ -683,10 +683,10 @@ export class RaftClient {
   }
 
   #checkOpen(): void {
-    if (this.isClosed) throw new ShutdownError(this.#scheduler.endNote);
+    if (this.isClosed) throw new ShutdownError(this.#scheduler.closeMessage);
   }
 
-  #within(options: RequestOptions, known?: KnownOptions): Place {
+  #callContext(options: RequestOptions, known?: KnownOptions): CallContext {
     checkOptions(options, known);
     const { timeoutMs, signal } = options;
     return { host: this.#scheduler, timeoutMs: timeoutMs ?? this.#timeoutMs, signal };

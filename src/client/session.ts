@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { checkOptions, isBytes, takeBytes } from "../base/checks.ts";
+import { checkOptions, copyBytes, isBytes } from "../base/checks.ts";
 import {
   AbortedError,
   InvalidRequestError,
@@ -16,7 +16,7 @@ import {
   SessionExpiredError,
   ShutdownError,
 } from "../base/errors.ts";
-import { REQUESTS_QUEUED_MAX, SESSION_ANSWERS_MAX } from "../base/limits.ts";
+import { REQUESTS_QUEUED_MAX, SESSION_RESULTS_MAX } from "../base/limits.ts";
 import type { Clock, TimerHandle } from "../base/runtime/runtime.ts";
 import {
   COMMAND_ID_BYTES,
@@ -27,7 +27,7 @@ import {
 } from "../core/state_machine/exactly_once/command_id.ts";
 import type { Index } from "../base/types.ts";
 import type { QueryOutcome } from "../core/wire/messages/client_messages.ts";
-import { OPTIONS, tellOfOptions } from "./known_options.ts";
+import { OPTIONS, warnOfOptions } from "./known_options.ts";
 import type { Abortable, AbortWatch } from "./pending/abort_watch.ts";
 import { Fifo } from "../base/collections/fifo.ts";
 import { formatSpan } from "./pending/request_report.ts";
@@ -63,7 +63,7 @@ export interface SessionHost extends Proposer {
 
 interface Waiter extends Abortable {
   /** Wakes the command because it may be sent, has timed out, or the session has ended. */
-  go(): void;
+  wake(): void;
 }
 
 /**
@@ -84,9 +84,9 @@ export class Session implements Proposer {
   readonly #host: SessionHost;
   readonly #intervalMs: number;
   /** The sequence numbers of the pending commands, in ascending order. */
-  readonly #unanswered = new Fifo<number>();
+  readonly #pending = new Fifo<number>();
   /**
-   * Commands wait here because the cluster caches only `SESSION_ANSWERS_MAX` results per session.
+   * Commands wait here because the cluster caches only `SESSION_RESULTS_MAX` results per session.
    */
   readonly #queue = new Fifo<Waiter>();
   #lastSequence = 0;
@@ -94,7 +94,7 @@ export class Session implements Proposer {
   #wasUsed = true;
   #timer: TimerHandle | null = null;
   #end: "expired" | "closed" | null = null;
-  #endNote = "";
+  #endMessage = "";
 
   /**
    * Wraps a session that the cluster has opened.
@@ -137,10 +137,10 @@ export class Session implements Proposer {
     this.#checkOpen();
     try {
       if (this.#queue.size === 0 && !this.#isFull) return await this.#sendNext(command, options);
-      const taken = takeBytes("the command", command);
-      return await this.#sendNext(taken, await this.#turn(options));
+      const taken = copyBytes("the command", command);
+      return await this.#sendNext(taken, await this.#waitInQueue(options));
     } finally {
-      this.#letNextGo();
+      this.#wakeNext();
     }
   }
 
@@ -151,12 +151,12 @@ export class Session implements Proposer {
   }
 
   get #isFull(): boolean {
-    const lowestUnanswered = this.#unanswered.first ?? Infinity;
-    return this.#lastSequence + 1 - lowestUnanswered >= SESSION_ANSWERS_MAX;
+    const lowestUnanswered = this.#pending.first ?? Infinity;
+    return this.#lastSequence + 1 - lowestUnanswered >= SESSION_RESULTS_MAX;
   }
 
   /** Waits in the queue. Returns the command's options with the remaining timeout. */
-  async #turn(options: ProposeOptions): Promise<ProposeOptions> {
+  async #waitInQueue(options: ProposeOptions): Promise<ProposeOptions> {
     const { clock, aborts } = this.#host;
     const timeoutMs = options.timeoutMs ?? this.#host.timeoutMs;
     const { signal } = options;
@@ -168,13 +168,13 @@ export class Session implements Proposer {
       );
     }
     if (signal?.aborted !== true) {
-      let go = (): void => {};
-      const turn = new Promise<void>((resolve) => go = resolve);
-      const waiter: Waiter = { go, aborted: go };
+      let wake = (): void => {};
+      const turn = new Promise<void>((resolve) => wake = resolve);
+      const waiter: Waiter = { wake, aborted: wake };
       this.#queue.add(waiter);
       if (signal) aborts.add(signal, waiter);
       // Each waiter needs its own timer, because the commands ahead may have longer timeouts.
-      const timer = clock.setTimer(go, timeoutMs);
+      const timer = clock.setTimer(wake, timeoutMs);
       await turn;
       clock.clearTimer(timer);
       // Leave the queue only now, so that a new command cannot overtake this one while it wakes up.
@@ -186,30 +186,30 @@ export class Session implements Proposer {
     const leftMs = endMs - clock.nowMs();
     if (leftMs > 0) return { ...options, timeoutMs: leftMs };
     throw new OverloadedError(
-      `The command was not sent within ${formatSpan(timeoutMs)} because ${SESSION_ANSWERS_MAX} ` +
+      `The command was not sent within ${formatSpan(timeoutMs)} because ${SESSION_RESULTS_MAX} ` +
         "commands of this session are in progress: increase the timeout, or await responses " +
         "before you send more",
     );
   }
 
   /** Wakes the first queued command if there is capacity. That command then wakes the next one. */
-  #letNextGo(): void {
-    if (!this.#isFull) this.#queue.first?.go();
+  #wakeNext(): void {
+    if (!this.#isFull) this.#queue.first?.wake();
   }
 
   async #sendNext(command: Uint8Array, options: ProposeOptions): Promise<ProposeOutcome> {
     const session = this.number;
     const sequence = this.#lastSequence += 1;
-    this.#unanswered.add(sequence);
-    const lowestUnanswered = this.#unanswered.first ?? sequence;
+    this.#pending.add(sequence);
+    const lowestUnanswered = this.#pending.first ?? sequence;
     const commandId = makeSessionCommandId({ session, sequence, lowestUnanswered });
     const sent = this.#send(command, { ...options, commandId, [reportsAttemptOnly]: true });
-    this.#letNextGo();
+    this.#wakeNext();
     try {
       return await sent;
     } finally {
       // Whatever the outcome, the cluster may now drop the cached result.
-      this.#unanswered.delete(sequence);
+      this.#pending.delete(sequence);
     }
   }
 
@@ -232,7 +232,7 @@ export class Session implements Proposer {
    * not respond in time, the session expires later.
    */
   async close(options: RequestOptions = {}): Promise<void> {
-    tellOfOptions(options, OPTIONS.request);
+    warnOfOptions(options, OPTIONS.request);
     if (this.#end !== null) return;
     this.stop();
     await this.#control(SessionControl.close, options).catch(() => {});
@@ -251,12 +251,12 @@ export class Session implements Proposer {
    * @ignore
    */
   stop(why: string = "The session was closed"): void {
-    if (this.#end === null) this.#endNote = why;
+    if (this.#end === null) this.#endMessage = why;
     this.#finish("closed");
   }
 
   #checkOpen(): void {
-    if (this.#end === "closed") throw new ShutdownError(this.#endNote);
+    if (this.#end === "closed") throw new ShutdownError(this.#endMessage);
     if (this.#end !== "expired") return;
     throw new SessionExpiredError("The session has expired: the command was not sent", "no");
   }
@@ -284,7 +284,7 @@ export class Session implements Proposer {
     if (this.#timer !== null) this.#host.clock.clearTimer(this.#timer);
     this.#timer = null;
     this.#host.ended(this);
-    for (const waiter of this.#queue.toArray()) waiter.go();
+    for (const waiter of this.#queue.toArray()) waiter.wake();
   }
 
   #arm(): void {

@@ -1,21 +1,21 @@
 /** Every error of the library says what it is, what became of the request, and what can be done. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { commandWords, programWords, type Words } from "../../src/base/advice.ts";
+import { cliText, libraryText, type Words } from "../../src/base/advice.ts";
 import * as library from "../../mod.ts";
 import * as baseAdvice from "../../src/base/advice.ts";
 import * as endpointAdvice from "../../src/client/connections/endpoint_advice.ts";
 import * as driverAdvice from "../../src/core/driver/driver_advice.ts";
 import { notCaughtUpFix, setAddressFix } from "../../src/core/driver/requests/change_advice.ts";
-import { UNREACHED } from "../../src/core/driver/requests/upgrade_advice.ts";
+import { UNREACHABLE } from "../../src/core/driver/requests/upgrade_advice.ts";
 import * as stateMachineAdvice from "../../src/core/state_machine/state_machine_advice.ts";
 import * as etcdAdvice from "../../src/core/storage/directory/etcd_directory_advice.ts";
 import * as storageAdvice from "../../src/core/storage/storage_advice.ts";
 import * as securityAdvice from "../../src/base/security_advice.ts";
 import * as membershipAdvice from "../../src/server/node/membership_advice.ts";
 import * as incidentAdvice from "../../src/tools/incident/incident_advice.ts";
-import { endNeedFix } from "../../src/tools/cli/cluster/machine_view.ts";
-import { rootsDirectoryNote } from "../../src/tools/cli/commands/snapshot/restored_result.ts";
+import { snapshotFix } from "../../src/tools/cli/cluster/machine_view.ts";
+import { rootOwnerNote } from "../../src/tools/cli/commands/snapshot/restored_result.ts";
 import { commandFixOf, ofCommand } from "../../src/base/errors.ts";
 
 const advice = {
@@ -30,9 +30,9 @@ const advice = {
   ...incidentAdvice,
   notCaughtUpFix,
   setAddressFix,
-  UNREACHED,
-  endNeedFix,
-  rootsDirectoryNote,
+  UNREACHABLE: UNREACHABLE,
+  endNeedFix: snapshotFix,
+  rootsDirectoryNote: rootOwnerNote,
 };
 
 const commandId = new Uint8Array(16).fill(7);
@@ -84,35 +84,35 @@ type InCommandsOnly =
   | "byCommand"
   | "freeId"
   | "setAddress"
-  | "startAnew"
+  | "startEmpty"
   | "startWithOptions"
   | "certificateRenewalFix"
-  | "commandWords"
+  | "cliText"
   | "confirmRecovery"
   | "confirmRecoveryFix"
-  | "deviationMessage"
+  | "divergenceMessage"
   | "ETCD_DATABASE_FIX"
   | "movedFix"
-  | "NEWCOMER_FIX"
+  | "UNINITIALIZED_FIX"
   | "NO_DIRECTORY_FIX"
   | "NO_REVISIONS_FIX"
   | "NO_TLS"
   | "OTHER_SOURCE_FIX"
   | "PLAIN_FIX"
-  | "programWords"
-  | "PUT_IT_BACK"
+  | "libraryText"
+  | "DIR_MISSING_FIX"
   | "quotaNote"
   | "quotaUse"
   | "RECOVERING_FIX"
-  | "REJOIN_ROOM_FIX"
+  | "REJOIN_SPACE_FIX"
   | "REPAIR_FIX"
   | "REJOIN_UNNEEDED_FIX"
   | "renewalCommand"
-  | "startAsItIsFix"
-  | "shellText"
-  | "silentVotersFix"
+  | "justStartFix"
+  | "shellQuote"
+  | "downVotersFix"
   | "TLS_ONLY"
-  | "UNDECIDED_DEVIATION_FIX"
+  | "UNDECIDED_STATE_FIX"
   | "UNKNOWN_MEMBER_FIX";
 
 const named = { clusterId: "c", clusterName: "blue" };
@@ -144,7 +144,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   clockFix: [advice.clockFix(0)],
   DAMAGED_DIRECTORY_FIX: advice.DAMAGED_DIRECTORY_FIX,
   DAMAGED_IDENTITY_FIX: advice.DAMAGED_IDENTITY_FIX,
-  deviatingRead: [advice.deviatingRead(3, 9)],
+  divergedRead: [advice.divergedRead(3, 9)],
   directoryGoneFix: advice.directoryGoneFix(1),
   diskFullFix: advice.diskFullFix(3),
   ETCD_DIRECTORY_FIX: advice.ETCD_DIRECTORY_FIX,
@@ -161,7 +161,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   foreignLinksFix: advice.foreignLinksFix(7),
   FORMATION_FIX: advice.FORMATION_FIX,
   holdsFormatFix: [advice.holdsFormatFix(3)],
-  UNREACHED: [advice.UNREACHED],
+  UNREACHABLE: [advice.UNREACHABLE],
   NEWER_MACHINE_FIX: advice.NEWER_MACHINE_FIX,
   olderRulesFix: advice.olderRulesFix("every node"),
   REPAIR_OR_REPLACE_FIX: [advice.REPAIR_OR_REPLACE_FIX],
@@ -174,8 +174,8 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   FORMER_CLUSTER_FIX: [advice.FORMER_CLUSTER_FIX],
   idInUse: holders.map((holder) => advice.idInUse(holder)),
   idInUseFix: holders.flatMap((holder) => advice.idInUseFix(holder, { member: "a:1", start })),
-  otherClusterMeantFix: [null, ...holders].flatMap((holder) =>
-    advice.otherClusterMeantFix({ start, how: ["join", "a:1"], holder }, {
+  switchClusterFix: [null, ...holders].flatMap((holder) =>
+    advice.switchClusterFix({ start, how: ["join", "a:1"], holder }, {
       clusterId: "c",
       isAlone: true,
     })
@@ -186,15 +186,15 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
     advice.twoClusters({ ...named, nodeId: 1, path: "d" }, { ...named, addresses: [] }),
   ],
   untrustedNamed: [advice.untrustedNamed(named, "why")],
-  whereItRuns: holders.map(advice.whereItRuns),
-  joinAnewFix: advice.joinAnewFix(3, "a:1"),
+  holderStatus: holders.map(advice.holderStatus),
+  rejoinFix: advice.rejoinFix(3, "a:1"),
   joinSuccessorFix: advice.joinSuccessorFix(3, "a:1", "it may matter"),
-  keepingKind: advice.keepingKind({ isWitness: true }, advice.joinAnewFix(3, "a:1")),
-  otherKindFix: [true, false].flatMap((isWitness) => advice.otherKindFix(3, "a:1", isWitness)),
+  keepingRole: advice.keepingRole({ isWitness: true }, advice.rejoinFix(3, "a:1")),
+  wrongRoleFix: [true, false].flatMap((isWitness) => advice.wrongRoleFix(3, "a:1", isWitness)),
   LISTEN_FIX: [...advice.LISTEN_FIX.values()],
   lostDirectoryFix: advice.lostDirectoryFix(3, "a:1"),
   MAKE_CERTIFICATES_FIX: [advice.MAKE_CERTIFICATES_FIX],
-  mistakenFounderFix: advice.mistakenFounderFix(3, { member: "a:1", path: "d", clusterId: "c" }),
+  wrongBootstrapFix: advice.wrongBootstrapFix(3, { member: "a:1", path: "d", clusterId: "c" }),
   noFormation: [advice.noFormation(3, "data/3")],
   NO_INCIDENT_FIX: [advice.NO_INCIDENT_FIX],
   noInodesFix: [advice.noInodesFix(3)],
@@ -204,10 +204,10 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
   OTHER_MACHINE_FIX: [advice.OTHER_MACHINE_FIX],
   ownNameFix: [advice.ownNameFix("n1")],
   quotaFix: [...advice.quotaFix(0), ...advice.quotaFix(9)],
-  recoveryCutShort: advice.recoveryCutShort("data/3", 3, "c").flat(),
-  rejoinCutShort: advice.rejoinCutShort("data/3").flat(),
+  recoveryInterrupted: advice.recoveryInterrupted("data/3", 3, "c").flat(),
+  rejoinInterrupted: advice.rejoinInterrupted("data/3").flat(),
   removedFix: [advice.removedFix(3, "a:1", "b:1")],
-  restoreCutShort: advice.restoreCutShort("data/3").flat(),
+  restoreInterrupted: advice.restoreInterrupted("data/3").flat(),
   rootsDirectoryNote: [advice.rootsDirectoryNote("d")],
   SHOW_CERTIFICATE_FIX: [advice.SHOW_CERTIFICATE_FIX],
   NODES_WITHOUT_TLS_FIX: [advice.NODES_WITHOUT_TLS_FIX],
@@ -254,9 +254,9 @@ describe("errors", () => {
     assert.match(commandFixOf(error)[0]!, /raft wait member 3 caught-up/);
     for (const [name, words] of Object.entries(sentences)) {
       for (const one of words) {
-        const [said = ""] = programWords(one).split("with the command line: ");
+        const [said = ""] = libraryText(one).split("with the command line: ");
         assert.doesNotMatch(said, /--[a-z]|raft (?:start|member|status|log|wait) /, name);
-        assert.ok(commandWords(one).length > 0, name);
+        assert.ok(cliText(one).length > 0, name);
       }
     }
   });

@@ -19,13 +19,13 @@ import {
   writeClientMessage,
 } from "../../src/core/wire/messages/client_codec.ts";
 import type {
-  ClientAnswer,
   ClientMessage,
   ClientRequest,
-  ErrorAnswer,
+  ClientResponse,
   ErrorCode,
+  ErrorResponse,
   ProposeRequest,
-  StatusAnswer,
+  StatusResponse,
 } from "../../src/core/wire/messages/client_messages.ts";
 import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
 import { drain } from "../kit/microtask_drain.ts";
@@ -51,9 +51,9 @@ export interface Exchange {
   readonly atMs: number;
   readonly stream: ByteStream;
   /** Sends an answer to it. */
-  reply(answer: Unnumbered<ClientAnswer>): void;
+  reply(answer: Unnumbered<ClientResponse>): void;
   /** Sends a refusal. */
-  refuse(code: ErrorCode, more?: Partial<ErrorAnswer>): void;
+  refuse(code: ErrorCode, more?: Partial<ErrorResponse>): void;
 }
 
 type Unnumbered<Answer> = Answer extends unknown ? Omit<Answer, "requestId"> : never;
@@ -70,7 +70,7 @@ function scriptFor(type: ClientRequest["type"], handle: Handler): (exchange: Exc
   };
 }
 
-type Member = StatusAnswer["members"][number];
+type Member = StatusResponse["members"][number];
 
 /** A reachable voter, as a status response lists it. */
 export function memberOf(id: NodeId, address: Address = addressOf(id)): Member {
@@ -98,7 +98,7 @@ export class ScriptedNode {
   /** How long it takes to look at a message. */
   delayMs = 0;
   /** Replaces parts of the status. */
-  status: Partial<StatusAnswer> = {};
+  status: Partial<StatusResponse> = {};
   #listener: Listener | null = null;
 
   /** Creates a node that does not listen yet. */
@@ -170,8 +170,8 @@ export class ScriptedNode {
 
   #exchange(stream: ByteStream, request: ClientRequest): Exchange {
     const { requestId } = request;
-    const reply = (answer: Unnumbered<ClientAnswer>) =>
-      sendMessage(stream, { ...answer, requestId } as ClientAnswer);
+    const reply = (answer: Unnumbered<ClientResponse>) =>
+      sendMessage(stream, { ...answer, requestId } as ClientResponse);
     const atMs = this.#cluster.world.scheduler.nowMs;
     return {
       request,
@@ -232,7 +232,7 @@ export class ScriptedNode {
   }
 
   /** Its status. */
-  get statusAnswer(): Omit<StatusAnswer, "requestId"> {
+  get statusAnswer(): Omit<StatusResponse, "requestId"> {
     const { leaderId, term, nodes, logTimeMs, applied } = this.#cluster;
     return {
       ...plainStatus,
@@ -319,7 +319,7 @@ export class ScriptedCluster {
   /** Applies a command once and answers it; the answer is the command. */
   apply(
     request: ProposeRequest,
-  ): Omit<Extract<ClientAnswer, { type: "proposeAnswer" }>, "requestId"> {
+  ): Omit<Extract<ClientResponse, { type: "proposeAnswer" }>, "requestId"> {
     const name = String(request.commandId);
     const before = this.applied.findIndex((other) => String(other.commandId) === name);
     if (before < 0) this.applied.push(request);

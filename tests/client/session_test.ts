@@ -11,7 +11,7 @@ import {
   ShutdownError,
   UnknownOutcomeError,
 } from "../../src/base/errors.ts";
-import { SESSION_ANSWERS_MAX } from "../../src/base/limits.ts";
+import { SESSION_RESULTS_MAX } from "../../src/base/limits.ts";
 import {
   readSessionCommandId,
   SessionControl,
@@ -134,21 +134,21 @@ describe("session", () => {
   it("has commands wait for which the cluster would keep too many answers, in order", async () => {
     const { client, session } = open();
     const propose = (byte: number, options = {}) => session.propose(Uint8Array.of(byte), options);
-    for (let i = 0; i < SESSION_ANSWERS_MAX; i += 1) void propose(0);
+    for (let i = 0; i < SESSION_RESULTS_MAX; i += 1) void propose(0);
     const abort = new AbortController();
     const unwanted = propose(1, { signal: abort.signal });
     const [, , late] = [propose(2), propose(3), propose(4)];
     abort.abort();
     await assert.rejects(unwanted, AbortedError);
-    assert.equal(client.sent.length, SESSION_ANSWERS_MAX);
+    assert.equal(client.sent.length, SESSION_RESULTS_MAX);
     client.sent[0]!.resolve();
     client.sent[1]!.resolve();
     for (let hop = 0; hop < 20; hop += 1) await undefined;
     void propose(5).catch(() => {});
-    const waited = client.sent.slice(SESSION_ANSWERS_MAX);
+    const waited = client.sent.slice(SESSION_RESULTS_MAX);
     assert.deepEqual(waited.map(({ command, sequence }) => [command, sequence]), [
-      [2, SESSION_ANSWERS_MAX + 1],
-      [3, SESSION_ANSWERS_MAX + 2],
+      [2, SESSION_RESULTS_MAX + 1],
+      [3, SESSION_RESULTS_MAX + 2],
     ]);
     client.nowMs = 5_000;
     client.sent[2]!.resolve();
@@ -161,14 +161,14 @@ describe("session", () => {
 
   it("ends a command in time whose turn has not come", async () => {
     const { client, session } = open();
-    for (let i = 0; i < SESSION_ANSWERS_MAX; i += 1) {
+    for (let i = 0; i < SESSION_RESULTS_MAX; i += 1) {
       void session.propose(Uint8Array.of(0), { timeoutMs: 60_000 });
     }
     const late = session.propose(Uint8Array.of(1), { timeoutMs: 100 });
     client.nowMs = 100;
     [...client.timers].at(-1)!();
     await assert.rejects(late, OverloadedError);
-    assert.equal(client.sent.length, SESSION_ANSWERS_MAX);
+    assert.equal(client.sent.length, SESSION_RESULTS_MAX);
   });
 
   it("says that it is there when it was not used, and notes that it expired", async () => {

@@ -107,7 +107,7 @@ async function converse(input: Uint8Array, chunkBytes: number): Promise<unknown>
     for (const message of messages) call.send(message);
     call.finish(0);
   }
-  for (const exchange of peer.exchanges) exchange.answer(200, "text/plain", exchange.path);
+  for (const exchange of peer.exchanges) exchange.respond(200, "text/plain", exchange.path);
   const said = peer.stream.take();
   peer.stream.end();
   await peer.clock.settle();
@@ -122,7 +122,7 @@ export const httpTargets: readonly Target[] = [
     samples: headerBlocks,
     read: (input) => {
       const list = new HeaderReader().read(input, 0, input.length);
-      return list.isCut ? { fields: [], bytes: 0, isCut: false } : list;
+      return list.isTruncated ? { fields: [], bytes: 0, isCut: false } : list;
     },
     write: writeHeaders,
     refusals: [Http2Error],

@@ -4,7 +4,7 @@
  * @module
  */
 import { Packer, unpack } from "../../src/core/black_box/packing.ts";
-import { findStretches, Pages } from "../../src/core/black_box/pages.ts";
+import { findSections, Pages } from "../../src/core/black_box/pages.ts";
 import { joinBytes } from "../../src/base/bytes.ts";
 import { BadDataError } from "../../src/base/errors.ts";
 import { replayIncident } from "../../src/tools/incident/replay_incident.ts";
@@ -51,7 +51,7 @@ function file(): Uint8Array {
 }
 
 export const incidentTargets: readonly Target[] = [
-  { name: "black-box-pages", samples: () => [paged()], read: findStretches, refusals: [] },
+  { name: "black-box-pages", samples: () => [paged()], read: findSections, refusals: [] },
   {
     name: "black-box-stretch",
     samples: () => [packed()],

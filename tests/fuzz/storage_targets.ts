@@ -17,7 +17,7 @@ import { verifyDirectory } from "../../src/core/storage/inspection/verify_direct
 import { recoverLog } from "../../src/core/storage/log/log_recovery.ts";
 import { recordBytes, verifyRecords } from "../../src/core/storage/log/record.ts";
 import { SEGMENT_HEADER_BYTES } from "../../src/core/storage/log/segment.ts";
-import { placeSeed, UNIT_HEADER_BYTES, unitBytes } from "../../src/core/storage/log/unit.ts";
+import { segmentSeed, UNIT_HEADER_BYTES, unitBytes } from "../../src/core/storage/log/unit.ts";
 import { readBackup, readBackupEnds } from "../../src/core/storage/snapshots/snapshot_file.ts";
 import {
   PART_HEADER_BYTES,
@@ -114,7 +114,7 @@ function repairSegment(input: Uint8Array): Uint8Array {
   const checksumOf = () =>
     crc32(file.subarray(16, SEGMENT_HEADER_BYTES), crc32(file.subarray(0, 12)));
   putUint32(file, 12, checksumOf());
-  const seed = placeSeed(file.subarray(16, 32), 1);
+  const seed = segmentSeed(file.subarray(16, 32), 1);
   let previous = getUint32(file, 12);
   for (let start = SEGMENT_HEADER_BYTES; start + UNIT_HEADER_BYTES <= file.length;) {
     const header = file.subarray(start, start + UNIT_HEADER_BYTES);
@@ -259,7 +259,7 @@ export const storageTargets: readonly Target[] = [
     read: (payload) => {
       const entry = { index: 7, term: 1, timestampMs: 9, kind: EntryKind.command, payload };
       const place = { segment: "1.segment", offset: 512, recordBytes: payload.length };
-      return JSON.stringify(decodeEntry({ ...entry, ...place }, { isWhole: true }));
+      return JSON.stringify(decodeEntry({ ...entry, ...place }, { isFull: true }));
     },
     refusals: [],
   },

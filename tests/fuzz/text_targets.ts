@@ -139,7 +139,7 @@ export const textTargets: readonly Target[] = [
     ],
     words: jsonWords,
     read: async (input) => {
-      const { records } = await openImport(inChunks(input), { areEmptyMeant: false });
+      const { records } = await openImport(inChunks(input), { allowEmpty: false });
       for await (const { read } of records) read();
     },
     refusals,

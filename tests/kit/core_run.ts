@@ -472,7 +472,7 @@ class CoreRun {
     if (gone.length === 0) return;
     const node = this.#prng.pick(gone);
     this.#pending.delete(node);
-    this.cluster.startAnew(node.id);
+    this.cluster.startEmpty(node.id);
     this.#replacements += 1;
   }
 
@@ -511,7 +511,7 @@ class CoreRun {
   #disconnect(): void {
     const [a, b] = this.#pair();
     this.cluster.disconnect(a, b);
-    if (this.cluster.inFlight.length % 4 === 0) this.cluster.tellGone(a, [b]);
+    if (this.cluster.inFlight.length % 4 === 0) this.cluster.notifyGone(a, [b]);
   }
 
   /** Messages between two nodes are lost from now on, among datagrams perhaps one way only. */
@@ -543,7 +543,7 @@ class CoreRun {
     this.#crashes += 1;
     const peers = [...this.cluster.nodes.keys()].filter((id) => id !== node.id);
     for (const peer of peers) if (this.#prng.chance(0.8)) this.cluster.disconnect(node.id, peer);
-    if (this.#crashes % 2 === 0) this.cluster.tellGone(node.id, peers);
+    if (this.#crashes % 2 === 0) this.cluster.notifyGone(node.id, peers);
   }
 
   #restartAny(): void {

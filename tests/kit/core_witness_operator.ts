@@ -92,7 +92,7 @@ export class WitnessOperator {
     if (this.#prng.chance(0.5)) return true;
     const peers = [...cluster.nodes.keys()].filter((id) => id !== victim.id);
     for (const peer of peers) cluster.disconnect(victim.id, peer);
-    cluster.tellGone(victim.id, peers);
+    cluster.notifyGone(victim.id, peers);
     return true;
   }
 
@@ -104,7 +104,7 @@ export class WitnessOperator {
       // It listens only once the change that takes it in is committed.
       if (cluster.checker.hasRejoined(id, instanceId) || !cluster.isNeeded(node)) {
         this.#successors.delete(node);
-        cluster.startAnew(id, instanceId);
+        cluster.startEmpty(id, instanceId);
         for (const peer of cluster.nodes.keys()) if (peer !== id) cluster.disconnect(id, peer);
         this.replacements += 1;
         continue;

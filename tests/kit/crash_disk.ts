@@ -67,7 +67,7 @@ export class CrashDisk {
 
   /** A text that is equal for two disks that behave alike from now on. */
   describe(): string {
-    return this.#names.describe();
+    return this.#names.fingerprint();
   }
 
   /** The content of a file as a process would read it, or null where there is none. */

@@ -22,7 +22,7 @@ import {
 } from "../../../src/server/gateways/http/http2/frames.ts";
 import { HeaderReader } from "../../../src/server/gateways/http/http2/header_reader.ts";
 import {
-  WINDOW_BYTES_FIRST,
+  DEFAULT_WINDOW_BYTES,
   WINDOW_BYTES_MAX,
 } from "../../../src/server/gateways/http/http2/http2_sender.ts";
 import { OpenStreams } from "../../../src/server/gateways/http/http2/http2_stream.ts";
@@ -70,8 +70,8 @@ export class GrpcConnection {
   /** Calls with something unsent, in order. */
   readonly #waiting = new Set<Call>();
   #nextId = 1;
-  #window = WINDOW_BYTES_FIRST;
-  #windowFirst = WINDOW_BYTES_FIRST;
+  #window = DEFAULT_WINDOW_BYTES;
+  #windowFirst = DEFAULT_WINDOW_BYTES;
   #receivedBytes = 0;
   #isFlushScheduled = false;
 
@@ -91,7 +91,7 @@ export class GrpcConnection {
     const at = this.#frame(FrameType.settings, 0, 0, 6);
     this.#builder.bytes[at + 1] = INITIAL_WINDOW_SIZE;
     putUint32BigEndian(this.#builder.bytes, at + 2, WINDOW_BYTES_MAX);
-    this.#widen(0, WINDOW_BYTES_MAX - WINDOW_BYTES_FIRST);
+    this.#widen(0, WINDOW_BYTES_MAX - DEFAULT_WINDOW_BYTES);
   }
 
   /** Resolves when the connection stands. */

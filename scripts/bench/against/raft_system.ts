@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { isAbsolute } from "node:path";
 import { detectRuntime, KeyValueClient, RaftClient } from "../../../mod.ts";
-import type { StatusAnswer } from "../../../src/core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";
 import { findFreePorts } from "../../../tests/e2e/kit/free_ports.ts";
 import { cleanEnvironment } from "../../../tests/e2e/kit/run_raft.ts";
 import { tlsOption } from "../../../tests/e2e/kit/tls_everywhere.ts";
@@ -104,7 +104,7 @@ class RaftCluster extends Cluster {
     return (await this.#status(address))?.appliedIndex ?? null;
   }
 
-  #status(endpoint: string): Promise<StatusAnswer | null> {
+  #status(endpoint: string): Promise<StatusResponse | null> {
     return this.#parts.client.status({ endpoint, timeoutMs: STATUS_TIMEOUT_MS }).catch(() => null);
   }
 

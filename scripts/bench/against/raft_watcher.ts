@@ -1,7 +1,7 @@
 import { FRAME_BYTES_MAX } from "../../../src/base/limits.ts";
 import type { ByteStream, Runtime } from "../../../src/base/runtime/runtime.ts";
 import { keyRange } from "../../../src/core/state_machine/key_value/key_range.ts";
-import { type AnsweredConnection, Dial, helloOfClient } from "../../../src/core/transport/dial.ts";
+import { Dial, type DialedConnection, helloOfClient } from "../../../src/core/transport/dial.ts";
 import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
 import {
   decodeClientMessage,
@@ -20,7 +20,7 @@ export class RaftWatcher implements WatchConnection {
   #begun: () => void = () => {};
   told = (_count: number): void => {};
 
-  private constructor({ stream, decoder, handOver }: AnsweredConnection) {
+  private constructor({ stream, decoder, handOver }: DialedConnection) {
     this.#stream = stream;
     decoder.frameBytesMax = FRAME_BYTES_MAX;
     handOver({
@@ -40,10 +40,10 @@ export class RaftWatcher implements WatchConnection {
     const dial = new Dial(runtime, {
       address,
       timeoutMs: TIMEOUT_MS,
-      answerTimeoutMs: TIMEOUT_MS,
-      greeting: () => greeting.take(),
+      replyTimeoutMs: TIMEOUT_MS,
+      handshake: () => greeting.take(),
     });
-    return new RaftWatcher(await dial.answered);
+    return new RaftWatcher(await dial.result);
   }
 
   watch(keys: readonly Uint8Array[]): Promise<void> {

@@ -40,23 +40,23 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     assert(item.queuePlace === -1, () => `an item is queued twice, at ${item.queuePlace}`);
     item.queuedMs = item.deadlineMs;
     this.#heap.push(item);
-    this.#rise(item, this.#heap.length - 1);
+    this.#siftUp(item, this.#heap.length - 1);
   }
 
   remove(item: Item): void {
-    const place = this.#placeOf(item);
+    const index = this.#indexOf(item);
     item.queuePlace = -1;
     const last = this.#heap.pop()!;
     if (last === item) return;
-    this.#rise(last, place);
-    this.#sink(last, last.queuePlace);
+    this.#siftUp(last, index);
+    this.#siftDown(last, last.queuePlace);
   }
 
   moved(item: Item): void {
-    const place = this.#placeOf(item);
+    const index = this.#indexOf(item);
     if (item.deadlineMs >= item.queuedMs) return;
     item.queuedMs = item.deadlineMs;
-    this.#rise(item, place);
+    this.#siftUp(item, index);
   }
 
   first(): Item | undefined {
@@ -65,14 +65,14 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
       if (item === undefined || item.queuedMs === item.deadlineMs) return item;
       assert(item.queuedMs < item.deadlineMs, () => `${item.queuedMs} is after ${item.deadlineMs}`);
       item.queuedMs = item.deadlineMs;
-      this.#sink(item, 0);
+      this.#siftDown(item, 0);
     }
   }
 
-  #placeOf(item: Item): number {
-    const place = item.queuePlace;
-    assert(this.#heap[place] === item, () => `place ${place} of the queue holds another item`);
-    return place;
+  #indexOf(item: Item): number {
+    const index = item.queuePlace;
+    assert(this.#heap[index] === item, () => `place ${index} of the queue holds another item`);
+    return index;
   }
 
   #isBefore(a: Item, b: Item): boolean {
@@ -80,9 +80,9 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     return this.#precedes(a, b);
   }
 
-  #rise(item: Item, place: number): void {
+  #siftUp(item: Item, index: number): void {
     const heap = this.#heap;
-    let at = place;
+    let at = index;
     while (at > 0) {
       const parent = heap[(at - 1) >> 1]!;
       if (!this.#isBefore(item, parent)) break;
@@ -94,9 +94,9 @@ export class DeadlineQueue<Item extends QueuedDeadline> {
     item.queuePlace = at;
   }
 
-  #sink(item: Item, place: number): void {
+  #siftDown(item: Item, index: number): void {
     const heap = this.#heap;
-    let at = place;
+    let at = index;
     for (;;) {
       let next = 2 * at + 1;
       if (next >= heap.length) break;

@@ -19,7 +19,7 @@ export class RequestWindow<Request extends object> {
   /** The requests with ids from `#first` upwards, each at the index `id % length`. */
   #ring: (Request | null)[] = new Array(FIRST_CAPACITY).fill(null);
   /** The pending requests with ids below `#first`, in ascending order. */
-  readonly #leftBehind = new Map<number, Request>();
+  readonly #overflow = new Map<number, Request>();
   /** The lowest request id in the ring, or `#next` if the ring is empty. */
   #first = 1;
   #next = 1;
@@ -34,7 +34,7 @@ export class RequestWindow<Request extends object> {
   }
 
   add(request: Request): void {
-    while (this.#next - this.#first === this.#ring.length) this.#makeRoom();
+    while (this.#next - this.#first === this.#ring.length) this.#growOrSpill();
     this.#ring[this.#next & (this.#ring.length - 1)] = request;
     this.#next += 1;
     this.#size += 1;
@@ -44,13 +44,13 @@ export class RequestWindow<Request extends object> {
   skipTo(requestId: number): void {
     if (requestId === this.#next) return;
     assert(requestId > this.#next, () => `${requestId} comes after ${this.#next - 1}`);
-    while (this.#first < this.#next) this.#leaveBehind();
+    while (this.#first < this.#next) this.#spillOldest();
     this.#first = requestId;
     this.#next = requestId;
   }
 
   get(requestId: number): Request | null {
-    if (requestId < this.#first) return this.#leftBehind.get(requestId) ?? null;
+    if (requestId < this.#first) return this.#overflow.get(requestId) ?? null;
     if (requestId >= this.#next) return null;
     return this.#ring[requestId & (this.#ring.length - 1)]!;
   }
@@ -60,7 +60,7 @@ export class RequestWindow<Request extends object> {
     if (request === null) return null;
     this.#size -= 1;
     if (requestId < this.#first) {
-      this.#leftBehind.delete(requestId);
+      this.#overflow.delete(requestId);
     } else {
       this.#ring[requestId & (this.#ring.length - 1)] = null;
       if (requestId === this.#first) this.#advance();
@@ -70,7 +70,7 @@ export class RequestWindow<Request extends object> {
 
   /** Returns the ids in ascending order. */
   requestIds(): number[] {
-    const requestIds = [...this.#leftBehind.keys()];
+    const requestIds = [...this.#overflow.keys()];
     for (let requestId = this.#first; requestId < this.#next; requestId += 1) {
       if (this.#ring[requestId & (this.#ring.length - 1)] !== null) requestIds.push(requestId);
     }
@@ -83,17 +83,17 @@ export class RequestWindow<Request extends object> {
     while (this.#first < this.#next && this.#ring[this.#first & mask] === null) this.#first += 1;
   }
 
-  #leaveBehind(): void {
+  #spillOldest(): void {
     const at = this.#first & (this.#ring.length - 1);
-    this.#leftBehind.set(this.#first, this.#ring[at]!);
+    this.#overflow.set(this.#first, this.#ring[at]!);
     this.#ring[at] = null;
     this.#advance();
   }
 
-  #makeRoom(): void {
+  #growOrSpill(): void {
     const ring = this.#ring;
     const mask = ring.length - 1;
-    if (2 * (this.#size - this.#leftBehind.size) < ring.length) return this.#leaveBehind();
+    if (2 * (this.#size - this.#overflow.size) < ring.length) return this.#spillOldest();
     const grown: (Request | null)[] = new Array(2 * ring.length).fill(null);
     for (let requestId = this.#first; requestId < this.#next; requestId += 1) {
       grown[requestId & (grown.length - 1)] = ring[requestId & mask]!;

@@ -50,13 +50,13 @@ export function escapeBytes(bytes: Uint8Array): string {
 
 export function unescapeBytes(text: string): Uint8Array {
   if (text.isWellFormed()) return encoder.encode(text);
-  const pieces = text.split(escaped).map((piece, position) =>
-    position % 2 === 0 ? encoder.encode(piece) : Uint8Array.of(piece.charCodeAt(0) - ESCAPE)
+  const chunks = text.split(escaped).map((chunk, position) =>
+    position % 2 === 0 ? encoder.encode(chunk) : Uint8Array.of(chunk.charCodeAt(0) - ESCAPE)
   );
-  return joinBytes(pieces);
+  return joinBytes(chunks);
 }
 
 export function hasLostBytes(text: string): boolean {
   return !text.isWellFormed() &&
-    !text.split(escaped).every((piece, position) => position % 2 === 1 || piece.isWellFormed());
+    !text.split(escaped).every((chunk, position) => position % 2 === 1 || chunk.isWellFormed());
 }

@@ -67,7 +67,7 @@ export interface ChildProcess {
   /** Does nothing if the child has exited. */
   kill(signal: SignalName): void;
   /** Writes to the child's standard input. The text is dropped if the input is closed. */
-  tell(text: string): void;
+  send(text: string): void;
 }
 
 export interface GroupOptions {
@@ -94,7 +94,7 @@ export interface ProcessGroup {
   /** Processes that have exited are ignored. */
   signal(name: SignalName): void;
   /** Returns the processes that cannot be signalled because they run as another user. */
-  outOfReach(): readonly NamedProcess[];
+  foreignProcesses(): readonly NamedProcess[];
 }
 
 export interface NamedProcess {
@@ -103,7 +103,7 @@ export interface NamedProcess {
 }
 
 /** A bidirectional pipe between this process and a helper process. */
-export interface PartnerLine {
+export interface HelperPipe {
   /** The text is dropped if the other side has closed the pipe. */
   write(text: string): void;
   /** Call it only once. */
@@ -111,8 +111,8 @@ export interface PartnerLine {
   close(): void;
 }
 
-export interface Partner {
-  readonly line: PartnerLine;
+export interface HelperProcess {
+  readonly line: HelperPipe;
   /** Never rejects. */
   readonly ended: Promise<void>;
 }
@@ -220,7 +220,7 @@ export interface DiskSpace {
 }
 
 /** Each method returns null if the value is unknown. */
-export interface MachineFacts {
+export interface HostResources {
   /** Counts only the space that the current user can use. */
   diskSpace(path: string): Promise<DiskSpace | null>;
   ownership(path: string): Promise<{ readonly isOwn: boolean; readonly mode: number } | null>;
@@ -234,7 +234,7 @@ export interface ProcessUsage {
 
 export interface HostProcess {
   readonly pid: number;
-  readonly machineName: string;
+  readonly hostname: string;
   /** Excludes the program name. Invalid UTF-8 is escaped (see escaped_text.ts). */
   readonly arguments: readonly string[];
   /** Invalid UTF-8 in `RAFT_*` variables is escaped. */
@@ -245,7 +245,7 @@ export interface HostProcess {
   readonly standardOutput: OutputStream;
   readonly standardError: OutputStream;
   readonly files: UserFiles;
-  readonly machine: MachineFacts;
+  readonly machine: HostResources;
   /** A monotonic time. */
   nowMs(): number;
   usage(): ProcessUsage;
@@ -255,11 +255,11 @@ export interface HostProcess {
   /** Use it only in emergencies, because buffered output to a pipe is lost. */
   exitNow(code: number): void;
   /** Forces an exit after `delayMs`, with the exit code that was set, or 1 if none was set. */
-  endWithin(delayMs: number): void;
+  exitWithin(delayMs: number): void;
   /**
    * Exits after all output has been flushed, even if other work such as a DNS lookup is pending.
    */
-  endOnceWritten(): void;
+  exitAfterFlush(): void;
   /** Sends an sd_notify(3) state such as `READY=1`, if systemd expects it. Never rejects. */
   notifyServiceManager(state: string): Promise<void>;
   /** Replaces the default action. Returns a function that removes the handler. */
@@ -287,9 +287,9 @@ export interface HostProcess {
    * Starts a second instance of this executable. It shares the standard streams, and keeps running
    * if this process is killed or suspended.
    */
-  startPartner(words: readonly string[]): Partner;
+  startHelper(args: readonly string[]): HelperProcess;
   /** In a helper process, returns the pipe to the parent. */
-  partnerLine(): PartnerLine;
+  parentPipe(): HelperPipe;
   /** The time since boot, including suspend. It is comparable between processes. */
   uptimeMs(): number;
   /** Suspends this process until it receives SIGCONT. */

@@ -136,7 +136,7 @@ export interface TlsFacts {
  * stops firewalls and NATs from dropping the connection.
  *
  * On Linux, an accepted connection with pending data is closed if the remote host acknowledges
- * nothing for `UNANSWERED_MS_MAX`, or if the remote process reads nothing for `UNREAD_MS_MAX`.
+ * nothing for `UNACKED_MS_MAX`, or if the remote process reads nothing for `UNREAD_MS_MAX`.
  */
 export interface Network {
   /**

@@ -11,7 +11,7 @@ import {
   UnreachableError,
 } from "../../base/errors.ts";
 import type { Address, NodeId } from "../../base/types.ts";
-import type { ClientAnswer, StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { ClientResponse, StatusResponse } from "../../core/wire/messages/client_messages.ts";
 import { type NodeStatus, nodeStatusOf } from "../../core/wire/messages/node_status.ts";
 import type {
   ConnectionRequest,
@@ -20,7 +20,7 @@ import type {
 } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import { type ProbeFailure, probeFailureOf } from "../pending/probe_failure.ts";
-import type { OperationHost, Place, Settle } from "../operations/operation.ts";
+import type { CallContext, OperationHost, Settle } from "../operations/operation.ts";
 import type { Abortable } from "../pending/abort_watch.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { formatSpan } from "../pending/request_report.ts";
@@ -57,39 +57,39 @@ export interface MemberStatus {
 }
 
 /** The extra wait, after the last response, for a member that the leader cannot reach. */
-const GONE_PATIENCE_MS = 250;
+const UNREACHABLE_WAIT_MS = 250;
 
 /** How often to ask the leader again which members it can reach, while responses are missing. */
-const LEADER_ASKED_MS = 1_000;
+const LEADER_POLL_MS = 1_000;
 
-class Survey implements Abortable {
+class StatusRound implements Abortable {
   readonly #host: OperationHost;
   readonly #startedMs: number;
   readonly #deadlineMs: number;
-  readonly #patienceMs: number;
+  readonly #waitMs: number;
   readonly #signal: AbortSignal | null;
   readonly #outcome: Settle<MemberStatus[]>;
   readonly #results = new Map<Endpoint, MemberStatus | null>();
   readonly #timer: EarliestTimer;
   /** The leader with the highest term that has responded, and its latest status. */
-  #leader: { readonly endpoint: Endpoint; readonly status: StatusAnswer } | null = null;
-  #leaderAskedMs = 0;
-  #heardMs: number | null = null;
+  #leader: { readonly endpoint: Endpoint; readonly status: StatusResponse } | null = null;
+  #leaderPolledMs = 0;
+  #receivedMs: number | null = null;
   #openCount = 0;
-  #isAsking = false;
+  #isSending = false;
   #isAborted = false;
 
   constructor(
-    { host, timeoutMs, signal }: Place,
-    { patienceMs, settle }: { patienceMs: number; settle: Settle<MemberStatus[]> },
+    { host, timeoutMs, signal }: CallContext,
+    { waitMs, settle }: { waitMs: number; settle: Settle<MemberStatus[]> },
   ) {
     this.#host = host;
     this.#startedMs = host.clock.nowMs();
     this.#deadlineMs = this.#startedMs + timeoutMs;
-    this.#patienceMs = patienceMs;
+    this.#waitMs = waitMs;
     this.#signal = signal ?? null;
     this.#outcome = settle;
-    this.#timer = new EarliestTimer(host.clock, () => this.#checkSilent());
+    this.#timer = new EarliestTimer(host.clock, () => this.#checkTimeouts());
   }
 
   start(): void {
@@ -97,7 +97,7 @@ class Survey implements Abortable {
     if (signal?.aborted === true) return this.#outcome.reject(new AbortedError(signal, "no"));
     if (signal !== null) this.#host.aborts.add(signal, this);
     this.#host.processHold.enter();
-    this.askNew();
+    this.probeNew();
   }
 
   aborted(signal: AbortSignal): void {
@@ -107,13 +107,13 @@ class Survey implements Abortable {
   }
 
   /** Requests the status of each new endpoint. Resolves if no response is outstanding. */
-  askNew(): void {
-    this.#isAsking = true;
+  probeNew(): void {
+    this.#isSending = true;
     for (const endpoint of [...this.#host.directory.values()]) {
-      if (!this.#results.has(endpoint)) this.#ask(endpoint);
+      if (!this.#results.has(endpoint)) this.#probe(endpoint);
     }
-    this.#isAsking = false;
-    if (this.#openCount > 0) return this.#checkSilent();
+    this.#isSending = false;
+    if (this.#openCount > 0) return this.#checkTimeouts();
     this.#end();
     this.#outcome.resolve(this.#byNode());
   }
@@ -124,34 +124,34 @@ class Survey implements Abortable {
     if (this.#signal !== null) this.#host.aborts.remove(this.#signal, this);
   }
 
-  #ask(endpoint: Endpoint): void {
+  #probe(endpoint: Endpoint): void {
     this.#results.set(endpoint, null);
     this.#openCount++;
-    this.#question(endpoint);
+    this.#requestStatus(endpoint);
   }
 
-  #question(endpoint: Endpoint): void {
-    const askedMs = this.#host.clock.nowMs();
+  #requestStatus(endpoint: Endpoint): void {
+    const sentMs = this.#host.clock.nowMs();
     this.#send(endpoint, {
-      answered: (answer) => this.#onAnswer(endpoint, answer, askedMs),
+      responded: (answer) => this.#onResponse(endpoint, answer, sentMs),
       failed: (failure) => {
-        if (failure.isDismissed === true && !this.#host.isClosed) this.#question(endpoint);
+        if (failure.isDismissed === true && !this.#host.isClosed) this.#requestStatus(endpoint);
         else this.#onFailure(endpoint, failure);
       },
     });
   }
 
-  #send(endpoint: Endpoint, to: Pick<ConnectionRequest, "answered" | "failed">): void {
+  #send(endpoint: Endpoint, to: Pick<ConnectionRequest, "responded" | "failed">): void {
     const message: OutgoingRequest = { type: "status", requestId: 0 };
     const deadlineMs = this.#deadlineMs;
     if (endpoint.connect().send({ message, deadlineMs, connectByMs: deadlineMs, ...to })) return;
     to.failed({ kind: "unreachable", sent: false, reason: "too many requests" });
   }
 
-  #onAnswer(endpoint: Endpoint, answer: ClientAnswer, askedMs: number): void {
+  #onResponse(endpoint: Endpoint, answer: ClientResponse, sentMs: number): void {
     const nowMs = this.#host.clock.nowMs();
-    const roundTripMs = nowMs - askedMs;
-    this.#heardMs = nowMs;
+    const roundTripMs = nowMs - sentMs;
+    this.#receivedMs = nowMs;
     if (answer.type === "statusAnswer") {
       this.#host.finder.learnStatus(endpoint, answer);
       this.#noteLeader(endpoint, answer);
@@ -193,35 +193,35 @@ class Survey implements Abortable {
     const { address, nodeId, voter } = endpoint;
     this.#results.set(endpoint, { address, id: nodeId || null, nodeId, voter, ...result });
     this.#openCount--;
-    if (!this.#isAsking) this.askNew();
+    if (!this.#isSending) this.probeNew();
   }
 
-  #noteLeader(endpoint: Endpoint, status: StatusAnswer): void {
+  #noteLeader(endpoint: Endpoint, status: StatusResponse): void {
     if (status.role !== "leader" || status.term < (this.#leader?.status.term ?? 0)) return;
     this.#leader = { endpoint, status };
-    this.#leaderAskedMs = this.#host.clock.nowMs();
+    this.#leaderPolledMs = this.#host.clock.nowMs();
   }
 
   /** Fails the requests that have timed out. Does nothing until one node has responded. */
-  #checkSilent(): void {
-    if (this.#heardMs === null || this.#isAsking || this.#openCount === 0) return;
+  #checkTimeouts(): void {
+    if (this.#receivedMs === null || this.#isSending || this.#openCount === 0) return;
     const nowMs = this.#host.clock.nowMs();
-    const slowestMs = this.#heardMs - this.#startedMs;
-    const silent = [...this.#results].flatMap(([endpoint, result]) =>
+    const slowestMs = this.#receivedMs - this.#startedMs;
+    const pending = [...this.#results].flatMap(([endpoint, result]) =>
       result === null ? endpoint : []
     );
     let earliestMs = Infinity;
-    const late = silent.filter((endpoint) => {
-      const patienceMs = this.#isGone(endpoint)
-        ? slowestMs + GONE_PATIENCE_MS
-        : Math.max(this.#patienceMs, 2 * slowestMs);
-      const dueMs = this.#startedMs + patienceMs;
+    const late = pending.filter((endpoint) => {
+      const waitMs = this.#isUnreachable(endpoint)
+        ? slowestMs + UNREACHABLE_WAIT_MS
+        : Math.max(this.#waitMs, 2 * slowestMs);
+      const dueMs = this.#startedMs + waitMs;
       if (dueMs > nowMs) earliestMs = Math.min(earliestMs, dueMs);
       return dueMs <= nowMs;
     });
-    if (late.length < silent.length) {
-      this.#askLeaderAgain(nowMs);
-      this.#timer.arm(Math.min(earliestMs, nowMs + LEADER_ASKED_MS, this.#deadlineMs));
+    if (late.length < pending.length) {
+      this.#pollLeader(nowMs);
+      this.#timer.arm(Math.min(earliestMs, nowMs + LEADER_POLL_MS, this.#deadlineMs));
     }
     const reason = `no response within ${formatSpan(nowMs - this.#startedMs)}`;
     for (const endpoint of late) {
@@ -234,25 +234,25 @@ class Survey implements Abortable {
     }
   }
 
-  #isGone({ address, nodeId }: Endpoint): boolean {
-    const there =
+  #isUnreachable({ address, nodeId }: Endpoint): boolean {
+    const matches =
       this.#leader?.status.members.filter((member) =>
         member.address === address || member.id === nodeId
       ) ?? [];
     // Several members can match, because a replacement may reuse the address of a failed member.
-    return there.length > 0 && !there.some(({ reachable }) => reachable);
+    return matches.length > 0 && !matches.some(({ reachable }) => reachable);
   }
 
   /** The leader may have lost its connection to a member since its last status. */
-  #askLeaderAgain(nowMs: number): void {
-    if (this.#leader === null || nowMs - this.#leaderAskedMs < LEADER_ASKED_MS) return;
+  #pollLeader(nowMs: number): void {
+    if (this.#leader === null || nowMs - this.#leaderPolledMs < LEADER_POLL_MS) return;
     const { endpoint } = this.#leader;
-    this.#leaderAskedMs = nowMs;
+    this.#leaderPolledMs = nowMs;
     this.#send(endpoint, {
-      answered: (answer) => {
+      responded: (answer) => {
         if (answer.type !== "statusAnswer" || this.#openCount === 0) return;
         this.#noteLeader(endpoint, answer);
-        this.#checkSilent();
+        this.#checkTimeouts();
       },
       failed: () => {},
     });
@@ -272,8 +272,8 @@ class Survey implements Abortable {
       if (byNode.has(String(id))) continue;
       const error = new UnreachableError(`Cannot get the status of ${address}: ${reason}`);
       const failure: ProbeFailure = { code: "address_reused", detail: reason };
-      const silence = { status: null, error, failure, roundTripMs: null, clockAheadMs: null };
-      byNode.set(String(id), { address, id, nodeId: id, voter, ...silence });
+      const failed = { status: null, error, failure, roundTripMs: null, clockAheadMs: null };
+      byNode.set(String(id), { address, id, nodeId: id, voter, ...failed });
     }
     return [...byNode.values()].sort((a, b) =>
       a.nodeId - b.nodeId || (a.address < b.address ? -1 : 1)
@@ -281,8 +281,8 @@ class Survey implements Abortable {
   }
 }
 
-export function askEveryMember(place: Place, patienceMs: number): Promise<MemberStatus[]> {
+export function probeMembers(call: CallContext, waitMs: number): Promise<MemberStatus[]> {
   return new Promise((resolve, reject) =>
-    new Survey(place, { patienceMs, settle: { resolve, reject } }).start()
+    new StatusRound(call, { waitMs, settle: { resolve, reject } }).start()
   );
 }

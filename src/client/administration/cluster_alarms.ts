@@ -8,12 +8,12 @@ import { type PastEntry, stuckMessage } from "../../core/state_machine/state_mac
 import type { Index, NodeId } from "../../base/types.ts";
 import {
   isStuckAlarm,
-  type ToldAlarm,
-  type ToldStatus,
+  type WireAlarm,
+  type WireStatus,
 } from "../../core/wire/messages/node_status.ts";
 
-type Answer = Pick<
-  ToldStatus,
+type Status = Pick<
+  WireStatus,
   "nodeId" | "appliedIndex" | "members" | "alarms" | "stuck" | "witness"
 >;
 
@@ -25,26 +25,26 @@ export interface StuckEntry extends PastEntry {
   readonly reason: string;
 }
 
-export function stuckEntries(answers: readonly Answer[]): StuckEntry[] {
-  const told = answers.flatMap(({ nodeId: teller, stuck = [] }) =>
+export function stuckEntries(statuses: readonly Status[]): StuckEntry[] {
+  const reports = statuses.flatMap(({ nodeId: reporter, stuck = [] }) =>
     // Prefer a node's own report to the reports of others, because it may have just been repaired.
-    stuck.filter(({ nodeId }) => nodeId === teller || answers.every((a) => a.nodeId !== nodeId))
+    stuck.filter(({ nodeId }) => nodeId === reporter || statuses.every((a) => a.nodeId !== nodeId))
   );
   // A witness applies nothing, so it cannot have applied the entry.
   const servers = ascending(
-    answers.flatMap(({ members, witness }) =>
+    statuses.flatMap(({ members, witness }) =>
       members.map(({ id }) => id).filter((id) => id !== witness?.id)
     ),
   );
-  return ascending(told.map(({ index }) => index)).map((index) => {
-    const here = told.filter((stuck) => stuck.index === index);
+  return ascending(reports.map(({ index }) => index)).map((index) => {
+    const here = reports.filter((stuck) => stuck.index === index);
     const nodes = ascending(here.map(({ nodeId }) => nodeId));
     const passed = ascending([
-      ...answers.filter(({ appliedIndex }) => appliedIndex >= index).map(({ nodeId }) => nodeId),
-      ...answers.flatMap(({ stuck = [] }) => stuck)
+      ...statuses.filter(({ appliedIndex }) => appliedIndex >= index).map(({ nodeId }) => nodeId),
+      ...statuses.flatMap(({ stuck = [] }) => stuck)
         .flatMap((stuck) => stuck.index >= index ? stuck.passed : []),
     ]);
-    const unknown = servers.filter((id) => told.every(({ nodeId }) => nodeId !== id));
+    const unknown = servers.filter((id) => reports.every(({ nodeId }) => nodeId !== id));
     const { reason } = here.reduce((best, one) =>
       one.reason.length > best.reason.length ? one : best
     );
@@ -53,10 +53,10 @@ export function stuckEntries(answers: readonly Answer[]): StuckEntry[] {
 }
 
 /** Returns one alarm per node, with the earliest index that was reported. */
-export function differenceAlarms(answers: readonly Answer[]): ToldAlarm[] {
-  const byNode = new Map<NodeId, ToldAlarm>();
-  for (const answer of answers) {
-    for (const alarm of answer.alarms.filter((alarm) => !isStuckAlarm(answer, alarm))) {
+export function divergenceAlarms(statuses: readonly Status[]): WireAlarm[] {
+  const byNode = new Map<NodeId, WireAlarm>();
+  for (const status of statuses) {
+    for (const alarm of status.alarms.filter((alarm) => !isStuckAlarm(status, alarm))) {
       const known = byNode.get(alarm.nodeId);
       if (known === undefined || isBetter(alarm, known)) byNode.set(alarm.nodeId, alarm);
     }
@@ -64,10 +64,10 @@ export function differenceAlarms(answers: readonly Answer[]): ToldAlarm[] {
   return [...byNode.values()].sort((a, b) => a.nodeId - b.nodeId);
 }
 
-export function alarmMessages(answers: readonly Answer[]): string[] {
+export function alarmMessages(statuses: readonly Status[]): string[] {
   return [
-    ...differenceAlarms(answers).map(({ message }) => message),
-    ...stuckEntries(answers).map((entry) => stuckMessage(entry.nodes, entry)),
+    ...divergenceAlarms(statuses).map(({ message }) => message),
+    ...stuckEntries(statuses).map((entry) => stuckMessage(entry.nodes, entry)),
   ];
 }
 
@@ -75,7 +75,7 @@ export function alarmMessages(answers: readonly Answer[]): string[] {
  * Prefers the lower index, then the longer message. A restarted node has lost some details, so its
  * message is shorter.
  */
-function isBetter(alarm: ToldAlarm, known: ToldAlarm): boolean {
+function isBetter(alarm: WireAlarm, known: WireAlarm): boolean {
   return (known.index - alarm.index || alarm.message.length - known.message.length) > 0;
 }
 

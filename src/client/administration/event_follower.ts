@@ -6,7 +6,7 @@
 import { InvalidRequestError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Address } from "../../base/types.ts";
-import type { EventsAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { EventsResponse } from "../../core/wire/messages/client_messages.ts";
 import type { RequestOptions } from "../proposer.ts";
 import { type ClusterEvent, EventMerger } from "./event_merger.ts";
 
@@ -14,7 +14,7 @@ import { type ClusterEvent, EventMerger } from "./event_merger.ts";
 const WAIT_MS = 10_000;
 
 /** How much longer than `WAIT_MS` the client waits for the response. */
-const ANSWER_MS = 5_000;
+const RESPONSE_MS = 5_000;
 
 /** How long callers should buffer an event, so that earlier events can arrive first. */
 export const EVENT_HOLD_MS = 300;
@@ -26,14 +26,14 @@ interface EventSource {
       readonly after: number;
       readonly waitMs: number;
     },
-  ): Promise<EventsAnswer>;
+  ): Promise<EventsResponse>;
 }
 
 export interface EventFollowerOptions {
   readonly client: EventSource;
   readonly clock: Clock;
   /** Called after a node has returned at least one event. */
-  readonly heard?: (() => void) | undefined;
+  readonly onEvents?: (() => void) | undefined;
 }
 
 export class EventFollower {
@@ -42,37 +42,37 @@ export class EventFollower {
   /** The number of the last event received from each node. */
   readonly #last = new Map<Address, number>();
   /** The nodes that are being polled, and those that are too old to support events. */
-  readonly #asked = new Set<Address>();
+  readonly #polled = new Set<Address>();
 
   constructor(options: EventFollowerOptions) {
     this.#options = options;
   }
 
   /** If the node has no new events, it waits up to `waitMs` for one. */
-  async ask(
+  async poll(
     endpoint: Address,
     times: RequestOptions & { readonly waitMs: number },
   ): Promise<void> {
-    const { client, clock, heard } = this.#options;
+    const { client, clock, onEvents } = this.#options;
     const after = this.#last.get(endpoint) ?? 0;
     const answer = await client.events({ endpoint, after, ...times });
     this.#merger.add(answer, clock.wallMs());
     this.#last.set(endpoint, answer.events.at(-1)?.number ?? after);
-    if (answer.events.length > 0) heard?.();
+    if (answer.events.length > 0) onEvents?.();
   }
 
   /** Polls a node until a request fails or `signal` aborts, unless it is already being polled. */
   async follow(endpoint: Address, signal: AbortSignal): Promise<void> {
-    if (this.#asked.has(endpoint)) return;
-    this.#asked.add(endpoint);
+    if (this.#polled.has(endpoint)) return;
+    this.#polled.add(endpoint);
     try {
       while (!signal.aborted) {
-        await this.ask(endpoint, { waitMs: WAIT_MS, timeoutMs: WAIT_MS + ANSWER_MS, signal });
+        await this.poll(endpoint, { waitMs: WAIT_MS, timeoutMs: WAIT_MS + RESPONSE_MS, signal });
       }
-      this.#asked.delete(endpoint);
+      this.#polled.delete(endpoint);
     } catch (error) {
       // Never retry a node that is too old to support events.
-      if (!(error instanceof InvalidRequestError)) this.#asked.delete(endpoint);
+      if (!(error instanceof InvalidRequestError)) this.#polled.delete(endpoint);
     }
   }
 

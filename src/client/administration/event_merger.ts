@@ -15,7 +15,7 @@ import type {
   NodeId,
   Term,
 } from "../../base/types.ts";
-import type { EventsAnswer, ToldEvent } from "../../core/wire/messages/client_messages.ts";
+import type { EventsResponse, WireEvent } from "../../core/wire/messages/client_messages.ts";
 
 export interface ClusterEvent {
   /** The time of the event on the local wall clock. */
@@ -31,7 +31,7 @@ export function isAlarm({ event }: Pick<ClusterEvent, "event">): boolean {
 }
 
 /** An event as one node reported it, with its time on the local clock. */
-interface NodeEvent extends Pick<ToldEvent, "number" | "name" | "message"> {
+interface NodeEvent extends Pick<WireEvent, "number" | "name" | "message"> {
   readonly timeMs: number;
   readonly nodeId: NodeId;
   readonly details: Details;
@@ -75,7 +75,7 @@ interface KnownMember extends JsonObject {
  */
 const CLOCK_DIFFERENCE_MS_MAX = 500;
 
-type Told = Omit<ClusterEvent, "timeMs">;
+type Report = Omit<ClusterEvent, "timeMs">;
 
 export class EventMerger {
   #waiting: NodeEvent[] = [];
@@ -90,12 +90,12 @@ export class EventMerger {
   #votersWait: string | undefined = undefined;
 
   /** `nowMs` is the wall-clock time at which the response arrived. */
-  add({ nodeId, events }: EventsAnswer, nowMs: number): void {
+  add({ nodeId, events }: EventsResponse, nowMs: number): void {
     for (const { number, name, message, ageMs, details } of events) {
       // The event number is the node's wall-clock time. Prefer it, because it matches the node's
       // log.
-      const isInStep = Math.abs(nowMs - ageMs - number) <= CLOCK_DIFFERENCE_MS_MAX;
-      const timeMs = isInStep ? number : nowMs - ageMs;
+      const isInSync = Math.abs(nowMs - ageMs - number) <= CLOCK_DIFFERENCE_MS_MAX;
+      const timeMs = isInSync ? number : nowMs - ageMs;
       this.#waiting.push({ nodeId, number, name, message, timeMs, details: JSON.parse(details) });
     }
   }
@@ -106,15 +106,15 @@ export class EventMerger {
     this.#waiting = this.#waiting.filter(({ timeMs }) => timeMs > untilMs);
     due.sort((a, b) => a.timeMs - b.timeMs || a.number - b.number);
     return due.flatMap((event) =>
-      this.#tell(event).map((told) => ({ timeMs: event.timeMs, ...told }))
+      this.#report(event).map((reports) => ({ timeMs: event.timeMs, ...reports }))
     );
   }
 
-  #tell(event: NodeEvent): Told[] {
+  #report(event: NodeEvent): Report[] {
     const { name, nodeId, details } = event;
     switch (name) {
       case "leader":
-        return this.#tellLeader(nodeId, details);
+        return this.#reportLeader(nodeId, details);
       case "no_leader":
         this.#leaderless.add(nodeId);
         if (this.#leaderless.size > 1) return [];
@@ -122,7 +122,7 @@ export class EventMerger {
       case "members":
         // A node omits the member list from the event if the list is very long.
         if (details["members"] === undefined) return [];
-        return this.#tellMembers(details as unknown as KnownMembers);
+        return this.#reportMembers(details as unknown as KnownMembers);
       case "disconnected": {
         const peer = details.peer!;
         const isMember = this.#members?.members.some(({ id }) => id === peer) ?? true;
@@ -135,7 +135,7 @@ export class EventMerger {
         return this.#lost.delete(peer) ? [ofNode(event, `reconnected to node ${peer}`)] : [];
       }
       case "alarm":
-        return this.#tellAlarm(details);
+        return this.#reportAlarm(details);
       case "one_copy":
       case "witness_filling":
         return [{ ...ofNode(event, ""), message: `ALARM: ${details.reason}` }];
@@ -165,7 +165,7 @@ export class EventMerger {
     }
   }
 
-  #tellAlarm(fields: Details): Told[] {
+  #reportAlarm(fields: Details): Report[] {
     const { node, index, reason, stuck = false } = fields;
     const isNew = (key: string): boolean => !this.#alarms.has(key) && !!this.#alarms.add(key);
     if (!isNew(`${node} ${index}`)) return [];
@@ -178,7 +178,7 @@ export class EventMerger {
   }
 
   /** A term has at most one leader (§5.2), so the first report of each term is enough. */
-  #tellLeader(nodeId: NodeId, { term = 0, leader = nodeId }: Details): Told[] {
+  #reportLeader(nodeId: NodeId, { term = 0, leader = nodeId }: Details): Report[] {
     this.#leaderless.delete(nodeId);
     if (term <= this.#term) return [];
     this.#term = term;
@@ -187,7 +187,7 @@ export class EventMerger {
     return [{ event: "leader", message, fields: { leader, term } }];
   }
 
-  #tellMembers(now: KnownMembers): Told[] {
+  #reportMembers(now: KnownMembers): Report[] {
     const before = this.#members;
     if (before !== null && now.index <= before.index) return [];
     this.#members = now;
@@ -207,7 +207,7 @@ function votersOf(known: KnownMembers | null): string {
   return known?.members.filter(({ voter }) => voter).map(({ id }) => id).join() ?? "";
 }
 
-function ofNode({ name: event, nodeId: node, details }: NodeEvent, what: string): Told {
+function ofNode({ name: event, nodeId: node, details }: NodeEvent, what: string): Report {
   return { event, message: `node ${node} ${what}`, fields: { node, ...details } };
 }
 
@@ -238,12 +238,12 @@ function describe({ name, message, details }: NodeEvent): string {
   }
 }
 
-function changesBetween(before: KnownMembers, now: KnownMembers): Told[] {
+function changesBetween(before: KnownMembers, now: KnownMembers): Report[] {
   const { index } = now;
-  const told: Told[] = [];
-  const tell = (event: string, { id, address, voter }: KnownMember, what: string): void => {
+  const reports: Report[] = [];
+  const report = (event: string, { id, address, voter }: KnownMember, what: string): void => {
     const fields = { member: id, address, voter, index };
-    told.push({ event, message: `node ${id} ${what}`, fields });
+    reports.push({ event, message: `node ${id} ${what}`, fields });
   };
   const past = new Map(before.members.map((member) => [member.id, member]));
   for (const member of now.members) {
@@ -253,29 +253,29 @@ function changesBetween(before: KnownMembers, now: KnownMembers): Told[] {
     if (former === undefined) {
       const kind = member.witness ? ", as the witness" : member.spare ? ", as a spare" : null;
       const how = kind ?? (voter ? "" : ", without a vote");
-      tell("member_added", member, `at ${address} was added to the cluster${how}`);
+      report("member_added", member, `at ${address} was added to the cluster${how}`);
       continue;
     }
     if (former.address !== address) {
-      tell("member_moved", member, `changed its address to ${address}`);
+      report("member_moved", member, `changed its address to ${address}`);
     }
     const wasDrained = before.drained.includes(id);
     if (voter && !former.voter) {
-      if (wasDrained) tell("undrained", member, "is no longer drained: it is a voter again");
-      else tell("member_promoted", member, "became a voter");
+      if (wasDrained) report("undrained", member, "is no longer drained: it is a voter again");
+      else report("member_promoted", member, "became a voter");
     } else if (!voter && now.drained.includes(id) && !wasDrained) {
-      tell("drained", member, "is drained: it has no vote until it is undrained");
+      report("drained", member, "is drained: it has no vote until it is undrained");
     } else if (member.spare && wasDrained && !now.drained.includes(id)) {
-      tell("undrained", member, "is no longer drained: it is a spare again");
-    } else if (!voter && former.voter) tell("member_demoted", member, "is no longer a voter");
+      report("undrained", member, "is no longer drained: it is a spare again");
+    } else if (!voter && former.voter) report("member_demoted", member, "is no longer a voter");
   }
   for (const member of past.values()) {
-    tell("member_removed", member, "was removed from the cluster");
+    report("member_removed", member, "was removed from the cluster");
   }
   const { format } = now;
   if (format > before.format) {
     const message = `the cluster was upgraded to data format ${format}`;
-    told.push({ event: "format", message, fields: { format, index } });
+    reports.push({ event: "format", message, fields: { format, index } });
   }
-  return told;
+  return reports;
 }

@@ -29,17 +29,17 @@ import type { WitnessStatus } from "../../core/wire/messages/node_status.ts";
 import {
   FindLeaderOperation,
   type LeaderRequest,
-  type LeaderRequestAnswer,
   LeaderRequestOperation,
+  type LeaderResult,
   type LeaderStatus,
 } from "../operations/leader_operation.ts";
-import { perform, type Place } from "../operations/operation.ts";
+import { type CallContext, perform } from "../operations/operation.ts";
 
 /** The share of the timeout that is reserved for polling after a lost response. */
-const LOOK_PART = 1 / 4;
-const LOOK_MS_MAX = 1_000;
+const POLL_SHARE = 1 / 4;
+const POLL_MS_MAX = 1_000;
 
-const LOOK_PAUSE_MS = 50;
+const POLL_PAUSE_MS = 50;
 
 /** A member of the cluster. */
 export interface ClusterMember {
@@ -152,9 +152,9 @@ function describeMembership({ members }: Membership): string {
 }
 
 export function findLeader(
-  place: Place,
+  call: CallContext,
 ): Promise<LeaderStatus> {
-  return perform(place, (options) => new FindLeaderOperation(options));
+  return perform(call, (options) => new FindLeaderOperation(options));
 }
 
 /** The result of a successful membership change. */
@@ -164,7 +164,7 @@ export interface MembershipOutcome {
 }
 
 export async function changeMembership(
-  place: Place,
+  call: CallContext,
   { changes, force, isDrain }: {
     readonly changes: readonly MemberChange[];
     readonly force: boolean;
@@ -172,13 +172,13 @@ export async function changeMembership(
   },
 ): Promise<MembershipOutcome> {
   const [needed] = changes.flatMap(needOf).sort((a, b) => b.format - a.format);
-  if (needed !== undefined) place = await checkFormat(place, needed);
+  if (needed !== undefined) call = await checkFormat(call, needed);
   const request = { type: "changeMembership", requestId: 0, changes, force, isDrain } as const;
   const subject = "the membership change";
-  return await askThenLook(place, { request, subject }, {
-    answered: (answer) =>
+  return await sendThenPoll(call, { request, subject }, {
+    ofResponse: (answer) =>
       answer.type === "membershipAnswer" ? { configurationIndex: answer.configurationIndex } : null,
-    seen: (leader) => {
+    ofStatus: (leader) => {
       const membership = membershipOf(leader);
       return isChanged(membership, changes)
         ? { configurationIndex: membership.configurationIndex }
@@ -191,12 +191,12 @@ export async function changeMembership(
 }
 
 /** The data format from which every possible leader supports a change. */
-interface Need {
+interface FormatNeed {
   readonly format: Format;
   readonly what: string;
 }
 
-function needOf({ action, id }: MemberChange): Need[] {
+function needOf({ action, id }: MemberChange): FormatNeed[] {
   if (id === ANY_ID) return [{ format: SPARE_FORMAT, what: "request an automatic node id" }];
   if (action === "addSpare") return [{ format: SPARE_FORMAT, what: "add a spare" }];
   if (action === "suspend") return [{ format: SPARE_FORMAT, what: "suspend a vote" }];
@@ -207,11 +207,11 @@ function needOf({ action, id }: MemberChange): Need[] {
  * An older leader would close the connection without an error message, so the client checks the
  * format first. Returns `call` with the remaining timeout.
  */
-async function checkFormat(place: Place, needed: Need): Promise<Place> {
-  const { clock } = place.host;
-  const endMs = clock.nowMs() + place.timeoutMs;
-  const { id, status: { format, formatWaits } } = await findLeader(place);
-  if (format >= needed.format) return { ...place, timeoutMs: Math.max(1, endMs - clock.nowMs()) };
+async function checkFormat(call: CallContext, needed: FormatNeed): Promise<CallContext> {
+  const { clock } = call.host;
+  const endMs = clock.nowMs() + call.timeoutMs;
+  const { id, status: { format, formatWaits } } = await findLeader(call);
+  if (format >= needed.format) return { ...call, timeoutMs: Math.max(1, endMs - clock.nowMs()) };
   const why = formatWaits.map(({ id, reason }) => `node ${id}: ${reason}`);
   throw new RefusedError(
     `Cannot ${needed.what} until the cluster uses data format ${needed.format}: upgrade every ` +
@@ -229,20 +229,20 @@ export interface TransferOutcome {
 }
 
 export async function transferLeadership(
-  place: Place,
+  call: CallContext,
   target: NodeId | null,
 ): Promise<TransferOutcome> {
-  const { clock } = place.host;
-  const endMs = clock.nowMs() + place.timeoutMs;
-  const before = await findLeader(place);
+  const { clock } = call.host;
+  const endMs = clock.nowMs() + call.timeoutMs;
+  const before = await findLeader(call);
   if (before.id === target) return { leaderId: before.id, term: before.term };
   const request = { type: "transferLeadership", requestId: 0, target: target ?? 0 } as const;
-  const left = { ...place, timeoutMs: Math.max(1, endMs - clock.nowMs()) };
+  const left = { ...call, timeoutMs: Math.max(1, endMs - clock.nowMs()) };
   const subject = "the leadership transfer";
-  return await askThenLook(left, { request, subject }, {
-    answered: (answer) =>
+  return await sendThenPoll(left, { request, subject }, {
+    ofResponse: (answer) =>
       answer.type === "transferAnswer" ? { leaderId: answer.leaderId, term: answer.term } : null,
-    seen: ({ id, term }) =>
+    ofStatus: ({ id, term }) =>
       (target === null ? id !== before.id : id === target) ? { leaderId: id, term } : null,
     describe: ({ id, term }) => `node ${id} is the leader in term ${term}`,
   });
@@ -252,32 +252,32 @@ export async function transferLeadership(
  * Derives the outcome from the response or from a later status of the leader. Each function returns
  * null if its input does not show success.
  */
-interface Judgement<Outcome> {
-  readonly answered: (answer: LeaderRequestAnswer) => Outcome | null;
-  readonly seen: (leader: LeaderStatus) => Outcome | null;
+interface OutcomeCheck<Outcome> {
+  readonly ofResponse: (answer: LeaderResult) => Outcome | null;
+  readonly ofStatus: (leader: LeaderStatus) => Outcome | null;
   /** Describes the current state if the outcome stays unknown. */
   readonly describe: (leader: LeaderStatus) => string;
 }
 
-async function askThenLook<Outcome>(
-  place: Place,
-  asked: { readonly request: LeaderRequest; readonly subject: string },
-  { answered, seen, describe }: Judgement<Outcome>,
+async function sendThenPoll<Outcome>(
+  call: CallContext,
+  sent: { readonly request: LeaderRequest; readonly subject: string },
+  { ofResponse, ofStatus, describe }: OutcomeCheck<Outcome>,
 ): Promise<Outcome> {
-  const { timeoutMs, signal } = place;
-  const { clock } = place.host;
+  const { timeoutMs, signal } = call;
+  const { clock } = call.host;
   const deadlineMs = clock.nowMs() + timeoutMs;
-  const askMs = timeoutMs - Math.min(LOOK_MS_MAX, timeoutMs * LOOK_PART);
+  const sendMs = timeoutMs - Math.min(POLL_MS_MAX, timeoutMs * POLL_SHARE);
   let lost: UnknownOutcomeError;
   try {
-    const answer = await perform<LeaderRequestAnswer>(
-      { ...place, timeoutMs: askMs },
-      (options) => new LeaderRequestOperation({ ...options, ...asked }),
+    const answer = await perform<LeaderResult>(
+      { ...call, timeoutMs: sendMs },
+      (options) => new LeaderRequestOperation({ ...options, ...sent }),
     );
-    const outcome = answered(answer);
+    const outcome = ofResponse(answer);
     if (outcome !== null) return outcome;
     lost = new UnknownOutcomeError(
-      `The outcome of ${asked.subject} is unknown: the node sent an unexpected response`,
+      `The outcome of ${sent.subject} is unknown: the node sent an unexpected response`,
     );
   } catch (error) {
     if (!(error instanceof UnknownOutcomeError)) throw error;
@@ -285,21 +285,21 @@ async function askThenLook<Outcome>(
   }
   let found = "no leader has been reachable since then";
   for (;;) {
-    const leader = await leaderOrNull({ ...place, timeoutMs: deadlineMs - clock.nowMs() });
-    const outcome = leader === null ? null : seen(leader);
+    const leader = await leaderOrNull({ ...call, timeoutMs: deadlineMs - clock.nowMs() });
+    const outcome = leader === null ? null : ofStatus(leader);
     if (outcome !== null) return outcome;
     if (signal?.aborted === true) throw new AbortedError(signal, "unknown", { cause: lost.cause });
     if (leader !== null) found = describe(leader);
-    if (deadlineMs - clock.nowMs() <= LOOK_PAUSE_MS) {
+    if (deadlineMs - clock.nowMs() <= POLL_PAUSE_MS) {
       throw new UnknownOutcomeError(`${lost.message}; ${found}`, { cause: lost.cause });
     }
-    await new Promise<void>((resolve) => clock.setTimer(resolve, LOOK_PAUSE_MS));
+    await new Promise<void>((resolve) => clock.setTimer(resolve, POLL_PAUSE_MS));
   }
 }
 
-async function leaderOrNull(place: Place): Promise<LeaderStatus | null> {
+async function leaderOrNull(call: CallContext): Promise<LeaderStatus | null> {
   try {
-    return await findLeader({ ...place, timeoutMs: Math.max(1, place.timeoutMs) });
+    return await findLeader({ ...call, timeoutMs: Math.max(1, call.timeoutMs) });
   } catch (error) {
     const isMissing = error instanceof NoQuorumError || error instanceof UnreachableError ||
       error instanceof AbortedError;

@@ -7,32 +7,32 @@
 import { NoQuorumError, ShutdownError, UnreachableError } from "../../base/errors.ts";
 import type { Address } from "../../base/types.ts";
 import type { Consistency } from "../../core/wire/messages/client_messages.ts";
-import { isOfWitness } from "../../core/wire/messages/node_status.ts";
+import { isFromWitness } from "../../core/wire/messages/node_status.ts";
 import type { EndpointContext } from "../connections/endpoint.ts";
-import type { OperationHost, Place } from "../operations/operation.ts";
-import { askEveryMember } from "./ask_every_member.ts";
+import type { CallContext, OperationHost } from "../operations/operation.ts";
+import { probeMembers } from "./ask_every_member.ts";
 import { findLeader } from "./membership.ts";
 import { SnapshotDownload } from "./snapshot_download.ts";
 
 const RETRY_PAUSE_MS = 50;
 
-interface WantedSnapshot {
+interface SnapshotRequest {
   /** The node to download from. If undefined, a node is chosen automatically. */
   readonly endpoint: Address | undefined;
   readonly consistency: Consistency;
 }
 
 export async function openSnapshot(
-  place: Place,
+  call: CallContext,
   context: EndpointContext,
-  { endpoint, consistency }: WantedSnapshot,
+  { endpoint, consistency }: SnapshotRequest,
 ): Promise<SnapshotDownload> {
-  const { host, timeoutMs, signal } = place;
+  const { host, timeoutMs, signal } = call;
   const { clock } = host;
   const endMs = clock.nowMs() + timeoutMs;
   const leftMs = (): number => Math.max(1, endMs - clock.nowMs());
   for (;;) {
-    const address = endpoint ?? await nodeToSave({ ...place, timeoutMs: leftMs() }, consistency);
+    const address = endpoint ?? await chooseSource({ ...call, timeoutMs: leftMs() }, consistency);
     checkOpen(host);
     // The client may have learned the cluster id since the last attempt.
     const { runtime, clusterName, isNameRequired, clusterId } = context;
@@ -50,17 +50,17 @@ export async function openSnapshot(
 }
 
 /** Returns the leader, or a less loaded server if a stale snapshot is acceptable. */
-async function nodeToSave(place: Place, consistency: Consistency): Promise<Address> {
-  if (consistency !== "stale") return (await findLeader(place)).reachedAt;
-  checkOpen(place.host);
-  const nodes = await askEveryMember(place, place.timeoutMs);
-  const there = nodes.filter(({ status }) => status !== null && !isOfWitness(status));
-  const choice = there.find(({ status }) => status?.role !== "leader") ?? there[0];
+async function chooseSource(call: CallContext, consistency: Consistency): Promise<Address> {
+  if (consistency !== "stale") return (await findLeader(call)).reachedAt;
+  checkOpen(call.host);
+  const nodes = await probeMembers(call, call.timeoutMs);
+  const servers = nodes.filter(({ status }) => status !== null && !isFromWitness(status));
+  const choice = servers.find(({ status }) => status?.role !== "leader") ?? servers[0];
   if (choice !== undefined) return choice.address;
   const who = nodes.some(({ status }) => status !== null) ? "Only the witness" : "No endpoint";
   throw new UnreachableError(`${who} responded: no server is available to provide a snapshot`);
 }
 
-function checkOpen({ isClosed, endNote }: OperationHost): void {
-  if (isClosed) throw new ShutdownError(endNote);
+function checkOpen({ isClosed, closeMessage }: OperationHost): void {
+  if (isClosed) throw new ShutdownError(closeMessage);
 }

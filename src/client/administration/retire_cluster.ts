@@ -8,7 +8,7 @@ import { ProtocolError, RaftError, RefusedError } from "../../base/errors.ts";
 import { RETIRE_BACKUPS_MS } from "../../base/limits.ts";
 import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
-import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
 import { RETIRE_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import { Link } from "../connections/link.ts";
 
@@ -23,7 +23,7 @@ export interface RetireTarget {
 export interface SideMember {
   readonly id: NodeId;
   readonly address: Address;
-  readonly status: StatusAnswer | RaftError;
+  readonly status: StatusResponse | RaftError;
 }
 
 export interface RetiredMember extends Pick<SideMember, "id" | "address"> {
@@ -87,8 +87,8 @@ export function retireSide(
   }));
 }
 
-async function statusOf(link: Link, { timeoutMs }: RetireTarget): Promise<StatusAnswer> {
-  const answer = await link.ask({ type: "status", requestId: 0 }, { timeoutMs });
+async function statusOf(link: Link, { timeoutMs }: RetireTarget): Promise<StatusResponse> {
+  const answer = await link.request({ type: "status", requestId: 0 }, { timeoutMs });
   if (answer.type !== "statusAnswer") {
     throw new ProtocolError(`Unexpected response of type "${answer.type}"`);
   }
@@ -106,7 +106,7 @@ async function retire(link: Link, target: RetireTarget): Promise<string> {
     );
   }
   const request = { type: "retire", requestId: 0, clusterId: target.clusterId } as const;
-  const answer = await link.ask(request, { timeoutMs: target.timeoutMs + RETIRE_BACKUPS_MS });
+  const answer = await link.request(request, { timeoutMs: target.timeoutMs + RETIRE_BACKUPS_MS });
   if (answer.type !== "retireAnswer") {
     throw new ProtocolError(`Unexpected response of type "${answer.type}"`);
   }

@@ -18,14 +18,14 @@ import type {
   Term,
 } from "../../base/types.ts";
 import type {
-  ClientAnswer,
+  ClientResponse,
   Consistency,
-  SnapshotDataAnswer,
+  ReadSnapshotResponse,
 } from "../../core/wire/messages/client_messages.ts";
 import { CONNECT_TIMEOUT_MS } from "../connections/client_connection.ts";
 import { Link } from "../connections/link.ts";
 
-const PIECE_TIMEOUT_MS = 30_000;
+const CHUNK_TIMEOUT_MS = 30_000;
 
 export interface SnapshotDownloadOptions {
   readonly address: Address;
@@ -82,7 +82,7 @@ export class SnapshotDownload {
     try {
       const { consistency } = options;
       const message = { type: "openSnapshot" as const, requestId: 0, consistency };
-      const answer = await link.ask(message, {
+      const answer = await link.request(message, {
         timeoutMs: Infinity,
         connectTimeoutMs: options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
       });
@@ -101,18 +101,18 @@ export class SnapshotDownload {
    */
   async *chunks(): AsyncGenerator<Bytes, void> {
     const { totalBytes } = this.source;
-    const asked: Promise<SnapshotDataAnswer>[] = [];
-    let askedBytes = 0;
+    const pending: Promise<ReadSnapshotResponse>[] = [];
+    let nextOffset = 0;
     for (let at = 0; at < totalBytes;) {
-      while (asked.length < BACKUP_READS_AHEAD && askedBytes < totalBytes) {
-        const piece = this.#ask(askedBytes);
+      while (pending.length < BACKUP_READS_AHEAD && nextOffset < totalBytes) {
+        const chunk = this.#readChunk(nextOffset);
         // Avoid an unhandled rejection. This promise is never awaited if an earlier chunk fails.
-        piece.catch(() => {});
-        asked.push(piece);
-        askedBytes += SNAPSHOT_SEND_BYTES_MAX;
+        chunk.catch(() => {});
+        pending.push(chunk);
+        nextOffset += SNAPSHOT_SEND_BYTES_MAX;
       }
-      const { offset, data } = await asked.shift()!;
-      this.#link.checkWanted();
+      const { offset, data } = await pending.shift()!;
+      this.#link.throwIfAborted();
       const wanted = Math.min(SNAPSHOT_SEND_BYTES_MAX, totalBytes - at);
       if (offset !== at || data.length !== wanted) {
         const what = `${data.length} bytes at offset ${offset}`;
@@ -124,7 +124,7 @@ export class SnapshotDownload {
       at += data.length;
       yield data as Bytes;
     }
-    assert(asked.length === 0, () => `${asked.length} pieces were asked for in vain`);
+    assert(pending.length === 0, () => `${pending.length} pieces were asked for in vain`);
   }
 
   /** Closes the connection, which makes the node close the snapshot. */
@@ -137,14 +137,14 @@ export class SnapshotDownload {
     this.close();
   }
 
-  async #ask(offset: number): Promise<SnapshotDataAnswer> {
+  async #readChunk(offset: number): Promise<ReadSnapshotResponse> {
     const message = { type: "readSnapshot" as const, requestId: 0, offset };
-    const answer = await this.#link.ask(message, { timeoutMs: PIECE_TIMEOUT_MS });
+    const answer = await this.#link.request(message, { timeoutMs: CHUNK_TIMEOUT_MS });
     if (answer.type !== "snapshotData") throw unexpected(answer);
     return answer;
   }
 }
 
-function unexpected(answer: ClientAnswer): InternalError {
+function unexpected(answer: ClientResponse): InternalError {
   return new InternalError(`Unexpected response of type "${answer.type}"`, "no");
 }

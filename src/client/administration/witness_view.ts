@@ -13,13 +13,13 @@ import {
   hasOneCopy,
   isFilling,
   type StatusMember,
-  type ToldStatus,
+  type WireStatus,
   type WitnessDiskFault,
 } from "../../core/wire/messages/node_status.ts";
 import type { Membership } from "./membership.ts";
 
-interface Answer
-  extends Pick<ToldStatus, "nodeId" | "role" | "term" | "promotions" | "drained" | "witness"> {
+interface Status
+  extends Pick<WireStatus, "nodeId" | "role" | "term" | "promotions" | "drained" | "witness"> {
   readonly commitIndex: Index;
   readonly members: readonly Pick<StatusMember, "id" | "voter" | "reachable">[];
 }
@@ -57,16 +57,16 @@ export interface WitnessView {
 }
 
 /** Returns null if the cluster has no witness. */
-export function viewWitness(answers: readonly Answer[]): WitnessView | null {
-  const leads = ({ role }: Answer): number => Number(role === "leader");
+export function viewWitness(statuses: readonly Status[]): WitnessView | null {
+  const leads = ({ role }: Status): number => Number(role === "leader");
   // Use the most up-to-date status. A disconnected server may not know that it has lost its vote.
-  const [chosen] = answers.filter(({ term }) => term > 0).sort((a, b) =>
+  const [chosen] = statuses.filter(({ term }) => term > 0).sort((a, b) =>
     b.term - a.term || leads(b) - leads(a) || b.commitIndex - a.commitIndex
   );
   const member = chosen?.members.find(({ id }) => id === chosen.witness?.id);
   if (chosen?.witness === undefined || member === undefined) return null;
   const { id, voter, reachable } = member;
-  const own = answers.find(({ nodeId }) => nodeId === id);
+  const own = statuses.find(({ nodeId }) => nodeId === id);
   const { storedBytes = null, storeBytesMax = null, storingMs = 0 } = own?.witness ?? {};
   // Without a leader, only the witness itself knows whether it is storing entries.
   const { isCalled, isFull, standsInFor } = (leads(chosen) ? null : own?.witness) ?? chosen.witness;
@@ -112,7 +112,7 @@ export function viewWitness(answers: readonly Answer[]): WitnessView | null {
   };
 }
 
-function oneCopy({ members, witness }: Answer): WitnessAlarm {
+function oneCopy({ members, witness }: Status): WitnessAlarm {
   const node = members.find(({ voter }) => voter)!.id;
   const { oneCopySinceMs, isOneCopyOlder } = witness!;
   const time = new Date(oneCopySinceMs).toISOString().slice(0, 16).replace("T", " ");
@@ -124,22 +124,22 @@ function oneCopy({ members, witness }: Answer): WitnessAlarm {
   return { name: "one_copy", node, message };
 }
 
-function risksOf({ members, witness }: Answer, member: Answer["members"][number]): string[] {
+function risksOf({ members, witness }: Status, member: Status["members"][number]): string[] {
   const voters = members.filter(({ voter }) => voter);
   // A non-voting witness is no risk if it is reachable or the number of voters is odd.
   if (!member.voter && (member.reachable || voters.length % 2 === 1)) return [];
-  const away = voters.filter(({ reachable }) => !reachable).map(({ id }) => id);
-  const spareCount = Math.floor((voters.length - 1) / 2) - away.length;
+  const missing = voters.filter(({ reachable }) => !reachable).map(({ id }) => id);
+  const margin = Math.floor((voters.length - 1) / 2) - missing.length;
   if (!member.reachable) {
-    const cost = spareCount === 0 ? ": if a server fails, writes become unavailable" : "";
+    const cost = margin === 0 ? ": if a server fails, writes become unavailable" : "";
     return [`the witness is unreachable${cost}`];
   }
   const are = (ids: readonly NodeId[]): string => `${namedNodes(ids)} ${isOrAre(ids.length)}`;
-  if (spareCount === 0) {
-    return [`${are(away)} unreachable and the witness is active: one more failure stops writes`];
+  if (margin === 0) {
+    return [`${are(missing)} unreachable and the witness is active: one more failure stops writes`];
   }
   const { standsInFor } = witness!;
-  if (spareCount < 0 || standsInFor.length === 0) return [];
+  if (margin < 0 || standsInFor.length === 0) return [];
   return [`${are(standsInFor)} behind, so the witness is active`];
 }
 

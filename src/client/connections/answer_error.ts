@@ -15,14 +15,17 @@ import {
   TooLargeError,
 } from "../../base/errors.ts";
 import { codedReasonOf } from "../../base/reason_codes.ts";
-import type { ErrorAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { ErrorResponse } from "../../core/wire/messages/client_messages.ts";
 
 /**
  * Returns null if a retry may succeed, either later or on another node.
  *
  * @param causedBy Builds the cause lazily, because most error responses are retried.
  */
-export function answerError(answer: ErrorAnswer, causedBy: () => ErrorOptions): RaftError | null {
+export function responseError(
+  answer: ErrorResponse,
+  causedBy: () => ErrorOptions,
+): RaftError | null {
   const { message, fix } = answer;
   const options = (): RaftErrorOptions => ({ ...causedBy(), ...codedReasonOf(answer), fix });
   switch (answer.code) {

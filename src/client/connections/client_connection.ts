@@ -37,20 +37,20 @@ import {
   type DialingRuntime,
   NetworkError,
 } from "../../base/runtime/runtime.ts";
-import { type AnsweredConnection, Dial, helloOfClient } from "../../core/transport/dial.ts";
+import { Dial, type DialedConnection, helloOfClient } from "../../core/transport/dial.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
 import { ByteBuilder } from "../../core/wire/format/byte_builder.ts";
 import { ForeignBytesError, type FrameDecoder } from "../../core/wire/format/frame.ts";
 import { decodeClientMessage, writeClientMessage } from "../../core/wire/messages/client_codec.ts";
 import {
   type CancelWatchRequest,
-  type ClientAnswer,
   type ClientMessage,
   type ClientRequest,
-  type ErrorAnswer,
+  type ClientResponse,
+  type ErrorResponse,
   EVERY_WATCH,
-  type StatusAnswer,
-  type WatchAnswer,
+  type StatusResponse,
+  type WatchResponse,
 } from "../../core/wire/messages/client_messages.ts";
 import {
   type Caller,
@@ -63,7 +63,7 @@ import {
 } from "../../core/wire/messages/hello.ts";
 import { withoutUninitializedPrefix } from "../../core/wire/messages/legacy_text.ts";
 import { isQueryNotice } from "../../core/wire/messages/query_notice.ts";
-import { piecesOf } from "../pending/byte_slab.ts";
+import { splitChunk } from "../pending/byte_slab.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { RequestWindow } from "../../base/collections/request_window.ts";
 import { HostCheck } from "./host_check.ts";
@@ -75,7 +75,7 @@ export const CONNECT_TIMEOUT_MS = 2_000;
 export const CONNECT_TIMEOUT_MS_MAX = 10_000;
 
 /** The time without data before a status probe, or two round trips if that is longer. */
-const SILENCE_MS = 1_000;
+const PROBE_AFTER_MS = 1_000;
 
 /**
  * The time without data before a connection is overdue, or two round trips if that is longer. A
@@ -84,19 +84,19 @@ const SILENCE_MS = 1_000;
 const OVERDUE_MS = 200;
 
 /** After this much idle time the next request uses a new connection. */
-const FORGOTTEN_MS = 4 * 60 * 1000;
+const IDLE_MS_MAX = 4 * 60 * 1000;
 
 /** The margin is for the client's internal requests, which the node does not count. */
 export const CONNECTION_REQUESTS_MAX: number = CLIENT_REQUESTS_MAX + 64;
 
 /** The request types that need no graceful close, because they only read information. */
-const ENDLESS: ReadonlySet<string> = new Set<OutgoingRequest["type"]>([
+const INFO_TYPES: ReadonlySet<string> = new Set<OutgoingRequest["type"]>([
   "status",
   "activity",
   "watch",
 ]);
 
-const PASSING_REFUSALS: ReadonlySet<string> = new Set(["notReady", "tooManyConnections"]);
+const TEMPORARY_REFUSALS: ReadonlySet<string> = new Set(["notReady", "tooManyConnections"]);
 
 /** A request type with a writable `requestId`, which the connection assigns. */
 export type Unnumbered<Request> = Request extends unknown
@@ -105,7 +105,7 @@ export type Unnumbered<Request> = Request extends unknown
 
 export type OutgoingRequest = Unnumbered<Exclude<ClientRequest, CancelWatchRequest>>;
 
-export type ClusterSeen = Pick<HelloReply, "clusterId" | "clusterName" | "nodeId">;
+export type NodeIdentity = Pick<HelloReply, "clusterId" | "clusterName" | "nodeId">;
 
 export interface SendFailure {
   /**
@@ -128,7 +128,7 @@ export interface SendFailure {
   /** For `deadline`: true if the request is a query that may still be blocking the node. */
   readonly isRunning?: boolean;
   /** For `denied`: the cluster that the rejecting node belongs to. */
-  readonly cluster?: ClusterSeen;
+  readonly cluster?: NodeIdentity;
 }
 
 type Reason = Pick<SendFailure, "reason" | "reasonCode" | "waitsFor">;
@@ -136,8 +136,8 @@ type Reason = Pick<SendFailure, "reason" | "reasonCode" | "waitsFor">;
 /**
  * A request and its callbacks in one object, so that the connection allocates nothing per request.
  *
- * Exactly one of `answered` and `failed` is called, once, and never synchronously from `send`. For
- * a watch, `answered` is called for every response, up to and including the first error.
+ * Exactly one of `result` and `failed` is called, once, and never synchronously from `send`. For
+ * a watch, `result` is called for every response, up to and including the first error.
  */
 export interface ConnectionRequest {
   /** The message is encoded lazily, so it must not change while the request is pending. */
@@ -150,16 +150,16 @@ export interface ConnectionRequest {
    */
   readonly connectByMs?: number;
   /** Also called for an error response. `atMs` is the arrival time on the monotonic clock. */
-  answered(answer: ClientAnswer, atMs: number): void;
+  responded(answer: ClientResponse, atMs: number): void;
   /** Called just before a queued request is sent. It may still modify `message`. */
-  greeted?(): void;
+  handshakeDone?(): void;
   /** Called before the first response of a watch. */
-  served?(common: CommonNews): void;
+  served?(progress: SharedProgress): void;
   failed(failure: SendFailure): void;
 }
 
 /** The latest progress notification that the node sent for all watches on a connection. */
-export interface CommonNews {
+export interface SharedProgress {
   readonly result: Uint8Array | null;
 }
 
@@ -170,9 +170,9 @@ export interface ConnectionOwner {
    */
   connectionDelayed(failure: SendFailure): void;
   /** Called with the response to a status probe. */
-  connectionProbed?(status: StatusAnswer): void;
+  connectionProbed?(status: StatusResponse): void;
   /** May be called repeatedly. `receivedMs` is the time at which data last arrived. */
-  connectionOverdue?(heardMs: number): void;
+  connectionOverdue?(receivedMs: number): void;
   /** The connection accepts no more requests, but stays open for the pending responses. */
   connectionDismissed?(failure: SendFailure): void;
   /** Also called if the connection failed to open. Pending requests fail after this call. */
@@ -196,7 +196,7 @@ export interface ClientConnectionOptions {
   readonly owner: ConnectionOwner;
 }
 
-interface Try {
+interface Attempt {
   readonly dial: Dial;
   firstUnsentId: number;
 }
@@ -209,24 +209,24 @@ export class ClientConnection {
   readonly #timer: EarliestTimer;
   readonly #builder = new ByteBuilder();
   /** Empty after the connection has opened or closed. */
-  readonly #tries = new Set<Try>();
+  readonly #attempts = new Set<Attempt>();
   readonly #connectDeadlineMs: number;
-  #nextTryMs: number;
-  #silenceMs = SILENCE_MS;
+  #nextDialMs: number;
+  #probeAfterMs = PROBE_AFTER_MS;
   #overdueMs = OVERDUE_MS;
   /** The send time of the first command or query since data last arrived. Null if none was sent. */
-  #askedMs: number | null = null;
+  #firstSentMs: number | null = null;
   /**
    * True if a sent request was abandoned and no data has arrived since. The next request then does
    * not reset `#waitStartMs`, so that short timeouts still detect an unresponsive node.
    */
-  #isOwed = false;
+  #hasAbandoned = false;
   readonly #pending = new RequestWindow<ConnectionRequest>();
   /** The number of watches in `#pending`. */
-  #beginningCount = 0;
+  #newWatchCount = 0;
   /** The watches that have had their first response, by request id. */
-  readonly #served = new Map<number, ConnectionRequest>();
-  readonly #common: { result: Uint8Array | null } = { result: null };
+  readonly #watches = new Map<number, ConnectionRequest>();
+  readonly #progress: { result: Uint8Array | null } = { result: null };
   readonly #cancelled: number[] = [];
   #state: "connecting" | "open" | "closed" = "connecting";
   #stream: ByteStream | null = null;
@@ -235,9 +235,9 @@ export class ClientConnection {
   /**
    * Set when data arrives, because callers often send their next request right after a response.
    */
-  #mayHurry = true;
+  #mayFlushEarly = true;
   /** The time at which data last arrived, or at which a request was sent on an idle connection. */
-  #heardMs = 0;
+  #waitStartMs = 0;
   #arrivedMs = -Infinity;
   /** The time at which the wait for a status probe started. Null if no probe is pending. */
   #probedMs: number | null = null;
@@ -245,7 +245,7 @@ export class ClientConnection {
    * The wall clock minus the monotonic clock when the connection opened. The difference grows while
    * the host is suspended.
    */
-  #sleepFreeMs = 0;
+  #clockOffsetMs = 0;
   /** The failure to report for requests that the node rejects after dismissing this client. */
   #dismissal: SendFailure | null = null;
   /**
@@ -263,8 +263,8 @@ export class ClientConnection {
     this.#timer = new EarliestTimer(runtime.clock, () => this.#onTimer());
     const nowMs = this.#clock.nowMs();
     this.#connectDeadlineMs = nowMs + CONNECT_TIMEOUT_MS_MAX;
-    this.#nextTryMs = nowMs + CONNECT_TIMEOUT_MS;
-    this.#timer.arm(this.#nextTryMs);
+    this.#nextDialMs = nowMs + CONNECT_TIMEOUT_MS;
+    this.#timer.arm(this.#nextDialMs);
     this.#dial();
   }
 
@@ -280,11 +280,11 @@ export class ClientConnection {
    * True if a NAT or firewall may have dropped the idle connection. A request sent on it could have
    * an unknown outcome, so the caller should reconnect first.
    */
-  get isForgotten(): boolean {
+  get isIdleTooLong(): boolean {
     if (this.#state !== "open" || this.pendingCount > 0) return false;
     const nowMs = this.#clock.nowMs();
-    const sleptMs = Math.max(0, this.#clock.wallMs() - nowMs - this.#sleepFreeMs);
-    return nowMs - this.#heardMs + sleptMs > FORGOTTEN_MS;
+    const sleptMs = Math.max(0, this.#clock.wallMs() - nowMs - this.#clockOffsetMs);
+    return nowMs - this.#waitStartMs + sleptMs > IDLE_MS_MAX;
   }
 
   get isOverdue(): boolean {
@@ -293,20 +293,20 @@ export class ClientConnection {
   }
 
   get #overdueAtMs(): number {
-    return Math.max(this.#heardMs, this.#askedMs ?? 0) + this.#overdueMs;
+    return Math.max(this.#waitStartMs, this.#firstSentMs ?? 0) + this.#overdueMs;
   }
 
   /**
    * If this connection is overdue, fails its commands and queries so that they are retried on the
    * new leader. Requests that are unsafe to retry keep waiting, because the node may only be slow.
    */
-  recall(): void {
+  failOver(): void {
     if (!this.isOverdue) return;
     const reason = "no response, and another node is now the leader";
     for (const requestId of this.#pending.requestIds()) {
       if (!isMovable(this.#pending.get(requestId)) || this.#isRunning(requestId)) continue;
       const sent = requestId < this.#firstUnsentId;
-      this.#isOwed ||= sent;
+      this.#hasAbandoned ||= sent;
       this.#take(requestId)?.failed({ kind: "lost", sent, ...noResponse(reason) });
     }
     if (!this.isOpen || this.pendingCount > 0) return;
@@ -321,24 +321,24 @@ export class ClientConnection {
     assert(this.pendingCount === 0, () => `${this.pendingCount} requests are unanswered`);
     this.#state = "closed";
     this.#timer.clear();
-    this.#abandonTries();
+    this.#abandonDials();
     this.#stream?.destroy();
   }
 
   get pendingCount(): number {
-    return this.#pending.size + this.#served.size;
+    return this.#pending.size + this.#watches.size;
   }
 
   /** Returns false if the connection is closed or too many requests are pending. */
   send(request: ConnectionRequest): boolean {
     if (this.#state === "closed") return false;
-    if (request.message.type === "watch") this.#beginningCount += 1;
-    else if (this.#pending.size - this.#beginningCount >= CONNECTION_REQUESTS_MAX) return false;
-    const wasIdle = this.pendingCount === 0 && !this.#isOwed;
-    if (wasIdle) this.#heardMs = this.#clock.nowMs();
+    if (request.message.type === "watch") this.#newWatchCount += 1;
+    else if (this.#pending.size - this.#newWatchCount >= CONNECTION_REQUESTS_MAX) return false;
+    const wasIdle = this.pendingCount === 0 && !this.#hasAbandoned;
+    if (wasIdle) this.#waitStartMs = this.#clock.nowMs();
     // Arm the overdue timer only for the first request. Otherwise it could fire on every send.
-    if ((this.#askedMs === null || this.pendingCount === 0) && isMovable(request)) {
-      this.#askedMs ??= wasIdle ? this.#heardMs : this.#clock.nowMs();
+    if ((this.#firstSentMs === null || this.pendingCount === 0) && isMovable(request)) {
+      this.#firstSentMs ??= wasIdle ? this.#waitStartMs : this.#clock.nowMs();
       this.#timer.arm(this.#overdueAtMs);
     }
     this.#enqueue(request);
@@ -377,7 +377,7 @@ export class ClientConnection {
   closeIfStale(hosts: readonly string[]): void {
     if (!this.isOpen || hosts.includes(hostOf(this.#stream!.remoteAddress))) return;
     const requests = this.#pending.requestIds().flatMap((id) => this.#pending.get(id) ?? []);
-    if (!requests.every(isRepeatable)) return;
+    if (!requests.every(isRetryable)) return;
     const reason = "its host name now resolves to another address";
     this.#end({ kind: "lost", sent: true, reason, isDismissed: true });
   }
@@ -389,7 +389,7 @@ export class ClientConnection {
     // exiting.
     const isInUse = this.#state === "open" &&
       this.#pending.requestIds().some((requestId) =>
-        !ENDLESS.has(this.#pending.get(requestId)?.message.type ?? "status")
+        !INFO_TYPES.has(this.#pending.get(requestId)?.message.type ?? "status")
       );
     if (isInUse) this.#flush();
     const how = isInUse ? "close" : "destroy";
@@ -406,51 +406,51 @@ export class ClientConnection {
   }
 
   #get(requestId: number): ConnectionRequest | null {
-    return this.#served.get(requestId) ?? this.#pending.get(requestId);
+    return this.#watches.get(requestId) ?? this.#pending.get(requestId);
   }
 
   #take(requestId: number): ConnectionRequest | null {
     const request = this.#pending.take(requestId);
     if (request !== null) {
-      if (this.#beginningCount > 0 && request.message.type === "watch") this.#beginningCount -= 1;
+      if (this.#newWatchCount > 0 && request.message.type === "watch") this.#newWatchCount -= 1;
       return request;
     }
-    const watch = this.#served.get(requestId) ?? null;
-    this.#served.delete(requestId);
+    const watch = this.#watches.get(requestId) ?? null;
+    this.#watches.delete(requestId);
     return watch;
   }
 
   /** Established watches come last, so that the other requests are retried first. */
   #requestIds(): number[] {
-    return [...this.#pending.requestIds(), ...this.#served.keys()];
+    return [...this.#pending.requestIds(), ...this.#watches.keys()];
   }
 
   #enqueue(request: ConnectionRequest): void {
     request.message.requestId = this.#pending.next;
     this.#pending.add(request);
-    this.#timer.arm(Math.min(request.deadlineMs, this.#heardMs + this.#silenceMs));
+    this.#timer.arm(Math.min(request.deadlineMs, this.#waitStartMs + this.#probeAfterMs));
     if (this.#state === "open") this.#scheduleFlush();
   }
 
   #dial(): void {
     const { address } = this.#options;
-    const attempt: Try = {
+    const attempt: Attempt = {
       dial: new Dial(this.#runtime, {
         address,
         timeoutMs: Math.max(1, this.#connectDeadlineMs - this.#clock.nowMs()),
-        greeting: () => {
+        handshake: () => {
           const builder = new ByteBuilder();
           writeClientMessage(builder, { type: "hello", hello: this.#hello });
-          attempt.firstUnsentId = this.#writeQuestions(builder);
+          attempt.firstUnsentId = this.#writeProbes(builder);
           return builder.take();
         },
       }),
       firstUnsentId: 1,
     };
-    this.#tries.add(attempt);
-    const { answered } = attempt.dial;
-    answered.then((connection) => this.#onReply(attempt, connection), (error) => {
-      if (error instanceof ProtocolError) this.#giveUp(foreignAnswer(error));
+    this.#attempts.add(attempt);
+    const { result: responded } = attempt.dial;
+    responded.then((connection) => this.#onReply(attempt, connection), (error) => {
+      if (error instanceof ProtocolError) this.#giveUp(wrongProtocol(error));
       else this.#onLost(error);
     });
   }
@@ -469,7 +469,7 @@ export class ClientConnection {
    * trip. They have no side effects, so this is safe. Returns the id of the first unwritten
    * request.
    */
-  #writeQuestions(builder: ByteBuilder): number {
+  #writeProbes(builder: ByteBuilder): number {
     let requestId = this.#firstUnsentId;
     for (; requestId < this.#pending.next; requestId += 1) {
       const request = this.#pending.get(requestId);
@@ -482,16 +482,16 @@ export class ClientConnection {
 
   #onData(decoder: FrameDecoder, chunk: Uint8Array): void {
     if (this.isClosed) return;
-    this.#arrivedMs = this.#heardMs = this.#clock.nowMs();
+    this.#arrivedMs = this.#waitStartMs = this.#clock.nowMs();
     this.#probedMs = null;
-    this.#askedMs = null;
-    this.#isOwed = false;
-    this.#mayHurry = true;
-    for (const piece of piecesOf(chunk, this.#pending.size)) decoder.push(piece);
-    this.#readAnswers(decoder);
+    this.#firstSentMs = null;
+    this.#hasAbandoned = false;
+    this.#mayFlushEarly = true;
+    for (const part of splitChunk(chunk, this.#pending.size)) decoder.push(part);
+    this.#readResponses(decoder);
   }
 
-  #readAnswers(decoder: FrameDecoder): void {
+  #readResponses(decoder: FrameDecoder): void {
     try {
       for (let frame = decoder.next(); frame !== null; frame = decoder.next()) {
         this.#onMessage(decodeClientMessage(frame));
@@ -499,7 +499,7 @@ export class ClientConnection {
       }
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.#giveUp(foreignAnswer(error));
+      this.#giveUp(wrongProtocol(error));
     }
   }
 
@@ -520,10 +520,10 @@ export class ClientConnection {
       case "blackBoxData":
       case "retireAnswer":
       case "errorAnswer":
-        this.#onAnswer(message);
+        this.#onResponse(message);
         return;
       case "watchAnswer":
-        this.#onWatchAnswer(message);
+        this.#onWatchResponse(message);
         return;
       default:
         throw new ProtocolError(
@@ -532,7 +532,7 @@ export class ClientConnection {
     }
   }
 
-  #onAnswer(answer: ClientAnswer): void {
+  #onResponse(answer: ClientResponse): void {
     if (answer.requestId >= this.#firstUnsentId) {
       throw new ProtocolError(
         `Received a response to request ${answer.requestId}, which was not sent`,
@@ -541,11 +541,11 @@ export class ClientConnection {
     if (answer.requestId === 0 && answer.type === "errorAnswer") return this.#onDismissed(answer);
     // The request is null if it has already timed out.
     const request = this.#take(answer.requestId);
-    if (this.#dismissal !== null && isNotTaken(answer)) request?.failed(this.#dismissal);
-    else request?.answered(answer, this.#heardMs);
+    if (this.#dismissal !== null && isNotAccepted(answer)) request?.failed(this.#dismissal);
+    else request?.responded(answer, this.#waitStartMs);
   }
 
-  #onDismissed({ applied, message: reason }: ErrorAnswer): void {
+  #onDismissed({ applied, message: reason }: ErrorResponse): void {
     const failure: SendFailure = { kind: "lost", sent: false, reason, isDismissed: true };
     if (applied === "no") return this.#end(failure);
     this.#dismissal = failure;
@@ -558,19 +558,19 @@ export class ClientConnection {
   }
 
   /** A response for a cancelled watch can still arrive, and is ignored. */
-  #onWatchAnswer(answer: WatchAnswer): void {
+  #onWatchResponse(answer: WatchResponse): void {
     if (answer.requestId === EVERY_WATCH) {
-      this.#common.result = new Uint8Array(answer.result);
+      this.#progress.result = new Uint8Array(answer.result);
       // One watch is enough to trigger the periodic work that the client does while watching.
-      return this.#served.values().next().value?.answered(answer, this.#heardMs);
+      return this.#watches.values().next().value?.responded(answer, this.#waitStartMs);
     }
-    this.#tell(answer.requestId, answer);
-    for (const requestId of answer.others) this.#tell(requestId, answer);
+    this.#deliver(answer.requestId, answer);
+    for (const requestId of answer.others) this.#deliver(requestId, answer);
   }
 
-  #tell(requestId: number, answer: WatchAnswer): void {
-    const served = this.#served.get(requestId);
-    if (served !== undefined) return served.answered(answer, this.#heardMs);
+  #deliver(requestId: number, answer: WatchResponse): void {
+    const served = this.#watches.get(requestId);
+    if (served !== undefined) return served.responded(answer, this.#waitStartMs);
     const request = this.#pending.get(requestId);
     if (requestId >= this.#firstUnsentId || (request && request.message.type !== "watch")) {
       throw new ProtocolError(
@@ -579,25 +579,25 @@ export class ClientConnection {
     }
     if (request === null) return;
     this.#take(requestId);
-    this.#served.set(requestId, request);
-    request.served?.(this.#common);
-    request.answered(answer, this.#heardMs);
+    this.#watches.set(requestId, request);
+    request.served?.(this.#progress);
+    request.responded(answer, this.#waitStartMs);
   }
 
-  #onReply(attempt: Try, connection: AnsweredConnection): void {
+  #onReply(attempt: Attempt, connection: DialedConnection): void {
     if (this.#state !== "connecting") return;
     const { reply } = connection;
     const { refusal, reason, reasonCode, protocol } = reply;
-    const objection = this.#objectionTo(reply);
-    if (PASSING_REFUSALS.has(refusal)) {
+    const mismatch = this.#checkCluster(reply);
+    if (TEMPORARY_REFUSALS.has(refusal)) {
       this.#unreachable(notReady(reply));
     } else if (refusal !== "none") {
       this.#end({ kind: "denied", sent: false, reason, reasonCode, cluster: reply });
-    } else if (objection !== null) {
+    } else if (mismatch !== null) {
       this.#end({
         kind: "denied",
         sent: false,
-        reason: objection,
+        reason: mismatch,
         reasonCode: "wrong_cluster",
         cluster: reply,
       });
@@ -606,11 +606,11 @@ export class ClientConnection {
       const error = new ProtocolError(
         `Unsupported protocol version ${protocol}: expected ${range}`,
       );
-      this.#giveUp(foreignAnswer(error));
+      this.#giveUp(wrongProtocol(error));
     } else this.#open(attempt, connection);
   }
 
-  #objectionTo(reply: HelloReply): string | null {
+  #checkCluster(reply: HelloReply): string | null {
     const { clusterId, clusterName, isNameRequired = false } = this.#options;
     const own = `the node belongs to cluster "${reply.clusterName}"`;
     if (isNameRequired && reply.clusterName !== clusterName) return `${own}, not "${clusterName}"`;
@@ -619,31 +619,31 @@ export class ClientConnection {
     return isOther ? `${own} (${reply.clusterId})` : null;
   }
 
-  #open(attempt: Try, { stream, reply, decoder, handOver }: AnsweredConnection): void {
-    this.#tries.delete(attempt);
-    this.#abandonTries();
+  #open(attempt: Attempt, { stream, reply, decoder, handOver }: DialedConnection): void {
+    this.#attempts.delete(attempt);
+    this.#abandonDials();
     this.#state = "open";
     this.#stream = stream;
     this.#firstUnsentId = attempt.firstUnsentId;
-    this.#heardMs = this.#clock.nowMs();
-    this.#sleepFreeMs = this.#clock.wallMs() - this.#heardMs;
-    const wayMs = this.#heardMs - (attempt.dial.reachedAtMs ?? this.#heardMs);
-    this.#silenceMs = Math.max(SILENCE_MS, 2 * wayMs);
-    this.#overdueMs = Math.max(OVERDUE_MS, 2 * wayMs);
+    this.#waitStartMs = this.#clock.nowMs();
+    this.#clockOffsetMs = this.#clock.wallMs() - this.#waitStartMs;
+    const rttMs = this.#waitStartMs - (attempt.dial.reachedAtMs ?? this.#waitStartMs);
+    this.#probeAfterMs = Math.max(PROBE_AFTER_MS, 2 * rttMs);
+    this.#overdueMs = Math.max(OVERDUE_MS, 2 * rttMs);
     decoder.frameBytesMax = FRAME_BYTES_MAX;
     handOver({
       data: (chunk) => this.#onData(decoder, chunk),
       closed: (error) => this.#onLost(error),
     });
     this.#options.owner.connectionOpened(reply);
-    for (const id of this.#pending.requestIds()) this.#pending.get(id)?.greeted?.();
+    for (const id of this.#pending.requestIds()) this.#pending.get(id)?.handshakeDone?.();
     if (this.#pending.size > 0) this.#scheduleFlush();
-    this.#readAnswers(decoder);
+    this.#readResponses(decoder);
   }
 
-  #abandonTries(): void {
-    for (const { dial } of this.#tries) dial.abandon();
-    this.#tries.clear();
+  #abandonDials(): void {
+    for (const { dial } of this.#attempts) dial.abandon();
+    this.#attempts.clear();
   }
 
   /**
@@ -657,9 +657,9 @@ export class ClientConnection {
       this.#flushScheduled = false;
       if (this.#state === "open") this.#flush();
     };
-    if (this.#mayHurry) Promise.resolve().then(flush);
+    if (this.#mayFlushEarly) Promise.resolve().then(flush);
     else this.#clock.defer(flush);
-    this.#mayHurry = false;
+    this.#mayFlushEarly = false;
   }
 
   #flush(): void {
@@ -694,16 +694,16 @@ export class ClientConnection {
       const isRunning = this.#isRunning(requestId);
       this.#take(requestId);
       const sent = requestId < this.#firstUnsentId;
-      this.#isOwed ||= sent && this.#state === "open";
+      this.#hasAbandoned ||= sent && this.#state === "open";
       const failure: SendFailure = { kind: "deadline", sent, ...noResponse("request timed out") };
       request.failed(isRunning ? { ...failure, isRunning } : failure);
       if (this.isClosed) return;
     }
     if (this.#state === "connecting") {
-      if (nowMs >= this.#nextTryMs) this.#delayed(nowMs);
-      earliestMs = Math.min(earliestMs, this.#nextTryMs);
+      if (nowMs >= this.#nextDialMs) this.#delayed(nowMs);
+      earliestMs = Math.min(earliestMs, this.#nextDialMs);
     } else if (this.pendingCount > 0) {
-      earliestMs = Math.min(earliestMs, this.#checkSilence(nowMs));
+      earliestMs = Math.min(earliestMs, this.#checkLiveness(nowMs));
     } else if (this.#isDetached) this.close();
     if (this.isClosed) return;
     if (hasMovable) {
@@ -717,7 +717,7 @@ export class ClientConnection {
 
   /** Fails the requests that can go to another node, and starts a parallel attempt. */
   #delayed(nowMs: number): void {
-    const isDialed = [...this.#tries].some(({ dial }) => dial.reachedAtMs !== null);
+    const isDialed = [...this.#attempts].some(({ dial }) => dial.reachedAtMs !== null);
     const reason = noResponse(isDialed ? "handshake timed out" : "connection timed out");
     const failure: SendFailure = { kind: "unreachable", sent: false, ...reason };
     this.#options.owner.connectionDelayed(failure);
@@ -728,18 +728,18 @@ export class ClientConnection {
     if (this.isClosed) return;
     const isOver = nowMs >= this.#connectDeadlineMs;
     if (isOver || this.#pending.size === 0) return this.#unreachable(reason);
-    this.#nextTryMs = Math.min(nowMs + CONNECT_TIMEOUT_MS, this.#connectDeadlineMs);
+    this.#nextDialMs = Math.min(nowMs + CONNECT_TIMEOUT_MS, this.#connectDeadlineMs);
     this.#dial();
   }
 
   /** Returns the time of the next check. */
-  #checkSilence(nowMs: number): number {
-    const quietMs = nowMs - Math.max(this.#heardMs, this.#probedMs ?? 0);
-    if (quietMs < this.#silenceMs) return nowMs + this.#silenceMs - quietMs;
+  #checkLiveness(nowMs: number): number {
+    const quietMs = nowMs - Math.max(this.#waitStartMs, this.#probedMs ?? 0);
+    if (quietMs < this.#probeAfterMs) return nowMs + this.#probeAfterMs - quietMs;
     // If this process was paused, responses may be waiting unread, so wait one more interval.
-    const selfPaused = quietMs > 2 * this.#silenceMs;
+    const selfPaused = quietMs > 2 * this.#probeAfterMs;
     if (this.#probedMs !== null && !selfPaused) {
-      const reason = noResponse(`unresponsive for ${Math.round(nowMs - this.#heardMs)} ms`);
+      const reason = noResponse(`unresponsive for ${Math.round(nowMs - this.#waitStartMs)} ms`);
       if (!this.#hasRunningQuery || this.#hostCheck?.isReachable !== true) {
         this.#giveUp(reason);
         return Infinity;
@@ -751,13 +751,13 @@ export class ClientConnection {
     const firstProbe = this.#probedMs === null;
     this.#probedMs = nowMs;
     if (firstProbe) this.#probe();
-    return nowMs + this.#silenceMs;
+    return nowMs + this.#probeAfterMs;
   }
 
   #checkHost(): void {
     this.#hostCheck?.cancel();
     const { address } = this.#options;
-    this.#hostCheck = new HostCheck(this.#runtime, { address, timeoutMs: this.#silenceMs });
+    this.#hostCheck = new HostCheck(this.#runtime, { address, timeoutMs: this.#probeAfterMs });
   }
 
   /** Stops using a blocked node. Fails all requests except the queries that may be blocking it. */
@@ -776,7 +776,7 @@ export class ClientConnection {
     this.#enqueue({
       message: { type: "status", requestId: 0 },
       deadlineMs: Infinity,
-      answered: (answer) => {
+      responded: (answer) => {
         if (answer.type === "statusAnswer") this.#options.owner.connectionProbed?.(answer);
       },
       failed: () => {},
@@ -807,7 +807,7 @@ export class ClientConnection {
     this.#timer.clear();
     this.#hostCheck?.cancel();
     this.#stream?.[how]();
-    this.#abandonTries();
+    this.#abandonDials();
     this.#options.owner.connectionClosed(failure);
     for (const requestId of this.#requestIds()) {
       const sent = failure.sent && requestId < this.#firstUnsentId;
@@ -822,12 +822,12 @@ function isMovable(request: ConnectionRequest | null): boolean {
   return type === "propose" || (type === "query" && !request?.connectByMs);
 }
 
-function isRepeatable(request: ConnectionRequest): boolean {
+function isRetryable(request: ConnectionRequest): boolean {
   const { type } = request.message;
-  return isMovable(request) || ENDLESS.has(type) || type === "events";
+  return isMovable(request) || INFO_TYPES.has(type) || type === "events";
 }
 
-function isNotTaken(answer: ClientAnswer): boolean {
+function isNotAccepted(answer: ClientResponse): boolean {
   return answer.type === "errorAnswer" && answer.code === "shutdown" && answer.applied === "no";
 }
 
@@ -843,7 +843,7 @@ function notReady({ reason: sent, reasonCode }: HelloReply): Reason {
   return { reason, reasonCode: reasonCode === "cluster_not_on_port" ? reasonCode : "not_ready" };
 }
 
-function foreignAnswer(error: ProtocolError): Reason {
+function wrongProtocol(error: ProtocolError): Reason {
   const fault = error instanceof ForeignBytesError ? error.fault : error.message;
   return {
     reason: `the response is not in the Raft protocol: ${fault}`,

@@ -16,22 +16,22 @@ import { severalClustersFix } from "./endpoint_advice.ts";
 import { DeniedError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
-import type { ClusterSeen } from "./client_connection.ts";
+import type { NodeIdentity } from "./client_connection.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /** The minimum wait for a seed that is probably a member. The wait is longer on a slow network. */
-const MEMBER_PATIENCE_MS = 50;
+const MEMBER_WAIT_MS = 50;
 
 export class ClusterChoice {
   isMade: boolean;
   readonly #isGiven: boolean;
   /** The result of each endpoint's last dial. Null if the endpoint was unreachable. */
-  readonly #seen = new Map<Endpoint, ClusterSeen | null>();
+  readonly #seen = new Map<Endpoint, NodeIdentity | null>();
   /** Unreachable seeds that may belong to a different cluster than the chosen one. */
-  #doubted: readonly Endpoint[] = [];
+  #suspects: readonly Endpoint[] = [];
   #members: readonly NodeId[] = [];
-  #lookedMs: number | null = null;
-  #heardMs: number | null = null;
+  #dialStartMs: number | null = null;
+  #firstReplyMs: number | null = null;
   readonly #clock: Clock;
 
   /** If `clusterId` is not empty, the user has already chosen the cluster. */
@@ -42,58 +42,58 @@ export class ClusterChoice {
   }
 
   /** `seen` is null if the dial failed or is slow. */
-  saw(endpoint: Endpoint, seen: ClusterSeen | null): void {
+  recordDial(endpoint: Endpoint, seen: NodeIdentity | null): void {
     if (this.#isGiven) return;
     this.#seen.set(endpoint, seen);
-    if (seen !== null) this.#heardMs ??= this.#clock.nowMs();
+    if (seen !== null) this.#firstReplyMs ??= this.#clock.nowMs();
   }
 
   /** Records the member list that a node reported. */
   learned(members: readonly { readonly id: NodeId }[]): void {
     if (members.length > 0) this.#members = members.map(({ id }) => id);
-    for (const endpoint of this.#doubted) endpoint.connect();
+    for (const endpoint of this.#suspects) endpoint.connect();
   }
 
   /** Chooses the cluster if enough endpoints have responded. Returns an error if they conflict. */
-  judge(endpoints: readonly Endpoint[]): DeniedError | null {
+  evaluate(endpoints: readonly Endpoint[]): DeniedError | null {
     if (this.#isGiven) return null;
     const clusters = this.#clusters(this.isMade ? this.#relevant(endpoints) : endpoints);
-    if (clusters.size > 1) return disagreement(clusters);
+    if (clusters.size > 1) return conflictError(clusters);
     if (this.isMade || clusters.size === 0) return null;
-    const unheard = endpoints.filter((one) => one.isSeed && !this.#seen.get(one)?.clusterId);
-    const met = new Set(endpoints.map((one) => this.#seen.get(one)?.nodeId));
-    const unmetCount = this.#members.filter((id) => !met.has(id)).length;
-    const isDoubtful = unheard.length > unmetCount;
-    const isSilent = unheard.some((one) => !this.#seen.has(one));
-    if (isSilent && (isDoubtful || this.#isPatient)) return null;
+    const missing = endpoints.filter((one) => one.isSeed && !this.#seen.get(one)?.clusterId);
+    const reached = new Set(endpoints.map((one) => this.#seen.get(one)?.nodeId));
+    const unreachedCount = this.#members.filter((id) => !reached.has(id)).length;
+    const isSuspect = missing.length > unreachedCount;
+    const isPending = missing.some((one) => !this.#seen.has(one));
+    if (isPending && (isSuspect || this.#shouldWait)) return null;
     this.isMade = true;
-    this.#doubted = isDoubtful ? unheard : [];
+    this.#suspects = isSuspect ? missing : [];
     return null;
   }
 
-  look(endpoints: readonly Endpoint[]): void {
-    this.#lookedMs ??= this.#clock.nowMs();
+  dialSeeds(endpoints: readonly Endpoint[]): void {
+    this.#dialStartMs ??= this.#clock.nowMs();
     for (const one of endpoints) if (one.isSeed && !this.#seen.has(one)) one.connect();
   }
 
   /** Undoes the choice, so that the next request checks again. */
   reset(): void {
     this.isMade = this.#isGiven;
-    this.#doubted = [];
-    this.#lookedMs = null;
-    this.#heardMs = null;
+    this.#suspects = [];
+    this.#dialStartMs = null;
+    this.#firstReplyMs = null;
     for (const endpoint of this.#seen.keys()) if (!endpoint.isOpen) this.#seen.delete(endpoint);
   }
 
-  get #isPatient(): boolean {
+  get #shouldWait(): boolean {
     const nowMs = this.#clock.nowMs();
-    const sinceMs = this.#lookedMs ?? nowMs;
-    const fairMs = 2 * ((this.#heardMs ?? nowMs) - sinceMs);
-    return nowMs - sinceMs < Math.max(MEMBER_PATIENCE_MS, fairMs);
+    const sinceMs = this.#dialStartMs ?? nowMs;
+    const fairMs = 2 * ((this.#firstReplyMs ?? nowMs) - sinceMs);
+    return nowMs - sinceMs < Math.max(MEMBER_WAIT_MS, fairMs);
   }
 
   #relevant(endpoints: readonly Endpoint[]): Endpoint[] {
-    return endpoints.filter((one) => one.isOpen || this.#doubted.includes(one));
+    return endpoints.filter((one) => one.isOpen || this.#suspects.includes(one));
   }
 
   #clusters(endpoints: readonly Endpoint[]): Map<ClusterId, Endpoint[]> {
@@ -107,7 +107,7 @@ export class ClusterChoice {
   }
 }
 
-function disagreement(clusters: ReadonlyMap<ClusterId, readonly Endpoint[]>): DeniedError {
+function conflictError(clusters: ReadonlyMap<ClusterId, readonly Endpoint[]>): DeniedError {
   const sides = [...clusters].map(([clusterId, endpoints]) =>
     `${endpoints.map(({ address }) => address).join(", ")} to ${clusterId}`
   );

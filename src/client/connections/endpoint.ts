@@ -8,7 +8,7 @@ import { hostOf, splitAddress } from "../../base/address.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
-import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
 import { FORWARDING_PROTOCOL, type HelloReply } from "../../core/wire/messages/hello.ts";
 import type { StatusMember } from "../../core/wire/messages/node_status.ts";
 import type { Dialer } from "../pending/process_hold.ts";
@@ -19,7 +19,7 @@ import {
   type ConnectionRequest,
   type SendFailure,
 } from "./client_connection.ts";
-import { heardLeader } from "./heard_leader.ts";
+import { liveLeader } from "./heard_leader.ts";
 import { isName } from "./name_check.ts";
 import { type ProbeFailure, probeFailureOf } from "../pending/probe_failure.ts";
 
@@ -35,8 +35,8 @@ export interface EndpointContext {
   clusterId: ClusterId | "";
   readonly opened: (endpoint: Endpoint, reply: HelloReply) => void;
   /** Called when an unresponsive endpoint responds to a status probe. */
-  readonly probed: (endpoint: Endpoint, status: StatusAnswer) => void;
-  readonly overdue: (endpoint: Endpoint, heardMs: number) => void;
+  readonly probed: (endpoint: Endpoint, status: StatusResponse) => void;
+  readonly overdue: (endpoint: Endpoint, receivedMs: number) => void;
   /** Called when an endpoint's connection has closed or is slow to open. */
   readonly closed: (endpoint: Endpoint, failure: SendFailure) => void;
 }
@@ -55,7 +55,7 @@ export class Endpoint {
   /** The reason why the node rejects this client, or null. */
   denial: string | null = null;
   /** The time of the node's last response, on the monotonic clock. */
-  answeredMs = -Infinity;
+  respondedMs = -Infinity;
   isProbed = false;
   /** The monotonic time since which every dial has failed. Null after a successful dial. */
   unreachedSinceMs: number | null = null;
@@ -66,7 +66,7 @@ export class Endpoint {
   /**
    * The node id from the last handshake, or 0. Unlike `nodeId`, the member list does not set it.
    */
-  metId: NodeId = 0;
+  helloId: NodeId = 0;
   /** For a forwarding endpoint (see `forwarder`), the normal endpoint of the same node. */
   readonly direct: Endpoint | null;
   readonly #context: EndpointContext;
@@ -76,13 +76,13 @@ export class Endpoint {
   /** The last status or failure, for error reports. */
   #seen: Pick<EndpointObservation, "text" | "isLeader" | "failure"> = { text: "no response yet" };
   /** True if the node has no cluster configuration yet. */
-  #waits = false;
+  #isJoining = false;
   /** The notices for operators from the node's last status. */
   #notes: readonly string[] = [];
   /** The leader that the node last reported, or 0 for none. */
   #leaderId: NodeId = 0;
   protocol = 0;
-  #detour: Endpoint | null = null;
+  #forwarder: Endpoint | null = null;
   #nameCheckDueMs = -Infinity;
 
   constructor(
@@ -98,11 +98,11 @@ export class Endpoint {
    * A second endpoint for the same node, on which the node forwards requests to the leader. Null if
    * the node does not support forwarding.
    */
-  get detour(): Endpoint | null {
+  get forwarder(): Endpoint | null {
     if (this.protocol < FORWARDING_PROTOCOL) return null;
     const { address } = this;
     const context = this.#context;
-    return this.#detour ??= new Endpoint({ address, isSeed: false, context, direct: this });
+    return this.#forwarder ??= new Endpoint({ address, isSeed: false, context, direct: this });
   }
 
   get isOpen(): boolean {
@@ -113,12 +113,12 @@ export class Endpoint {
     return this.#connection?.isOverdue === true;
   }
 
-  recall(): void {
-    this.#connection?.recall();
+  failOver(): void {
+    this.#connection?.failOver();
   }
 
   get pendingCount(): number {
-    let count = (this.#connection?.pendingCount ?? 0) + (this.#detour?.pendingCount ?? 0);
+    let count = (this.#connection?.pendingCount ?? 0) + (this.#forwarder?.pendingCount ?? 0);
     for (const { pendingCount } of this.#dismissed) count += pendingCount;
     return count;
   }
@@ -126,13 +126,17 @@ export class Endpoint {
   get observation(): EndpointObservation {
     const { address, nodeId, voter } = this;
     const reached = this.isOpen;
-    const said = { waits: this.#waits, notes: this.#notes, leaderId: this.#leaderId || null };
-    return { address, id: nodeId || null, nodeId, voter, reached, ...said, ...this.#seen };
+    const reported = {
+      waits: this.#isJoining,
+      notes: this.#notes,
+      leaderId: this.#leaderId || null,
+    };
+    return { address, id: nodeId || null, nodeId, voter, reached, ...reported, ...this.#seen };
   }
 
   /** Returns the current connection, and dials a new one if necessary. */
   connect(): ClientConnection {
-    if (this.#connection?.isForgotten === false) return this.#connection;
+    if (this.#connection?.isIdleTooLong === false) return this.#connection;
     this.#connection?.retire();
     const context = this.#context;
     const { runtime, clusterName, isNameRequired } = context;
@@ -155,15 +159,15 @@ export class Endpoint {
     return [this.#connection, ...this.#dismissed].some((one) => one?.withdraw(request));
   }
 
-  observeStatus(status: StatusAnswer): void {
+  observeStatus(status: StatusResponse): void {
     this.nodeId = status.nodeId;
     this.isWitness = status.witness?.id === status.nodeId;
-    this.answeredMs = this.#context.runtime.clock.nowMs();
+    this.respondedMs = this.#context.runtime.clock.nowMs();
     const isLeader = status.role === "leader" && !this.isWitness;
     this.#seen = { text: describeStatus(status), ...(isLeader && { isLeader }) };
-    this.#waits = status.configurationIndex === 0;
+    this.#isJoining = status.configurationIndex === 0;
     this.#notes = status.notes;
-    this.#leaderId = heardLeader(status);
+    this.#leaderId = liveLeader(status);
     // The node may have been removed, and its name given to its replacement.
     if (!isLeader && this.#leaderId === 0) this.recheckName();
   }
@@ -183,22 +187,22 @@ export class Endpoint {
     });
   }
 
-  noteAnswer(): void {
-    this.answeredMs = this.#context.runtime.clock.nowMs();
+  noteResponse(): void {
+    this.respondedMs = this.#context.runtime.clock.nowMs();
   }
 
   close(): void {
-    this.#detour?.close();
+    this.#forwarder?.close();
     this.#connection?.close();
     for (const connection of [...this.#dismissed]) connection.close();
   }
 
   get isDialing(): boolean {
-    return this.dialedSinceMs !== null || this.#detour?.isDialing === true;
+    return this.dialedSinceMs !== null || this.#forwarder?.isDialing === true;
   }
 
   abandonDial(): void {
-    this.#detour?.abandonDial();
+    this.#forwarder?.abandonDial();
     this.#connection?.abandonDial();
   }
 
@@ -207,7 +211,7 @@ export class Endpoint {
     return {
       connectionOpened: (reply) => this.#opened(reply),
       connectionProbed: (status) => this.#context.probed(this, status),
-      connectionOverdue: (heardMs) => this.#context.overdue(this, heardMs),
+      connectionOverdue: (receivedMs) => this.#context.overdue(this, receivedMs),
       connectionDelayed: (failure) => this.#delayed(failure),
       connectionDismissed: (failure) => {
         if (this.#connection !== connection()) return;
@@ -225,11 +229,11 @@ export class Endpoint {
     this.isDown = false;
     this.denial = null;
     this.nodeId = reply.nodeId;
-    this.metId = reply.nodeId;
+    this.helloId = reply.nodeId;
     this.unreachedSinceMs = null;
     this.protocol = reply.protocol;
-    this.answeredMs = this.#context.runtime.clock.nowMs();
-    this.dialTookMs = this.answeredMs - (this.dialedSinceMs ?? this.answeredMs);
+    this.respondedMs = this.#context.runtime.clock.nowMs();
+    this.dialTookMs = this.respondedMs - (this.dialedSinceMs ?? this.respondedMs);
     this.dialedSinceMs = null;
     this.#seen = { text: "connected" };
     this.#context.opened(this, reply);
@@ -300,7 +304,7 @@ export class EndpointDirectory implements Dialer {
     if (address === "") return this.#byNodeId(leaderId);
     const known = this.#endpoints.get(address);
     if (known !== undefined) return known;
-    if (!this.#hasRoom() || splitAddress(address) === null) return this.#byNodeId(leaderId);
+    if (!this.#hasCapacity() || splitAddress(address) === null) return this.#byNodeId(leaderId);
     const endpoint = this.#add(address, false);
     endpoint.nodeId = leaderId;
     return endpoint;
@@ -309,7 +313,7 @@ export class EndpointDirectory implements Dialer {
   /**
    * Updates the endpoints from a member list, and removes discovered endpoints that are not in it.
    */
-  learn(status: StatusAnswer): void {
+  learn(status: StatusResponse): void {
     if (status.configurationIndex < this.#configurationIndex) return;
     if (status.members.length === 0) return;
     this.#configurationIndex = status.configurationIndex;
@@ -337,12 +341,12 @@ export class EndpointDirectory implements Dialer {
     const observations: EndpointObservation[] = [];
     for (const endpoint of this.#endpoints.values()) {
       const { observation } = endpoint;
-      const twin = observations.findIndex((other) =>
+      const duplicate = observations.findIndex((other) =>
         observation.id !== null && other.id === observation.id
       );
-      if (twin < 0) observations.push(observation);
-      else if (!observations[twin]?.reached && observation.reached) {
-        observations[twin] = observation;
+      if (duplicate < 0) observations.push(observation);
+      else if (!observations[duplicate]?.reached && observation.reached) {
+        observations[duplicate] = observation;
       }
     }
     for (const { id, address, voter, reason: text } of this.#displaced) {
@@ -371,23 +375,23 @@ export class EndpointDirectory implements Dialer {
    * address of a failed member.
    */
   #holderOf(member: StatusMember, members: readonly StatusMember[]): StatusMember {
-    const there = members.filter(({ address }) => address === member.address);
-    if (there.length === 1 || member.address === "") return member;
+    const matches = members.filter(({ address }) => address === member.address);
+    if (matches.length === 1 || member.address === "") return member;
     const endpoint = this.#endpoints.get(member.address);
-    return there.find(({ id }) => endpoint?.isOpen && id === endpoint.metId) ??
-      there.find(({ reachable }) => reachable) ??
-      there.reduce((one, other) => other.id > one.id ? other : one);
+    return matches.find(({ id }) => endpoint?.isOpen && id === endpoint.helloId) ??
+      matches.find(({ reachable }) => reachable) ??
+      matches.reduce((one, other) => other.id > one.id ? other : one);
   }
 
   #learnMember(member: StatusMember, named: Set<Address>): void {
     if (splitAddress(member.address) === null) return;
     named.add(member.address);
     const known = this.#endpoints.get(member.address);
-    if (known === undefined && !this.#hasRoom()) return;
+    if (known === undefined && !this.#hasCapacity()) return;
     const endpoint = known ?? this.#add(member.address, false);
     endpoint.nodeId = member.id;
     endpoint.voter = member.voter;
-    if (endpoint.metId !== member.id) endpoint.recheckName();
+    if (endpoint.helloId !== member.id) endpoint.recheckName();
   }
 
   #add(address: Address, isSeed: boolean): Endpoint {
@@ -404,18 +408,18 @@ export class EndpointDirectory implements Dialer {
   }
 
   /** The limit allows for an old and a new configuration, plus the same number of seeds. */
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     return this.#endpoints.size < 4 * MEMBERS_MAX;
   }
 }
 
 /** Formats a node's status as one line: `follower, term 42, no leader for 38s`. */
-function describeStatus(status: StatusAnswer): string {
+function describeStatus(status: StatusResponse): string {
   const { role, term, leaderId, leaderContactAgeMs, notes } = status;
   const parts: string[] = [status.witness?.id === status.nodeId ? "witness" : role, `term ${term}`];
   if (role === "leader") {
     if (leaderContactAgeMs >= 1000) parts.push(`no quorum for ${formatSpan(leaderContactAgeMs)}`);
-  } else if (heardLeader(status) === 0) {
+  } else if (liveLeader(status) === 0) {
     parts.push(`no leader for ${formatSpan(leaderContactAgeMs)}`);
   } else {
     parts.push(`its leader is node ${leaderId}`);

@@ -3,7 +3,7 @@ import type { Words } from "../../base/advice.ts";
 import type { Address } from "../../base/types.ts";
 
 export function severalClustersFix(endpoint: Address): Words[] {
-  const founded = "on an empty directory has created a new cluster: if that was a mistake, " +
+  const created = "on an empty directory has created a new cluster: if that was a mistake, " +
     "restart the node with its original data directory, and keep the new directory too";
   return [
     {
@@ -12,8 +12,8 @@ export function severalClustersFix(endpoint: Address): Words[] {
       command: `check each endpoint separately: raft status -e ${endpoint}`,
     },
     {
-      program: `a node that was started with formation.kind "bootstrap" ${founded}`,
-      command: `a node that was started with --bootstrap ${founded}`,
+      program: `a node that was started with formation.kind "bootstrap" ${created}`,
+      command: `a node that was started with --bootstrap ${created}`,
     },
     "otherwise list endpoints of only one cluster",
   ];

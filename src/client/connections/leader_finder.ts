@@ -18,7 +18,7 @@ import { ELECTION_TIMEOUT_MS_DEFAULT } from "../../base/limits.ts";
 import type { Clock, DialingRuntime, Random } from "../../base/runtime/runtime.ts";
 import { Backoff } from "../../core/transport/backoff.ts";
 import type { Address, NodeId, Term } from "../../base/types.ts";
-import type { ClientAnswer, StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { ClientResponse, StatusResponse } from "../../core/wire/messages/client_messages.ts";
 import { EarliestTimer } from "../pending/earliest_timer.ts";
 import { CONNECT_TIMEOUT_MS_MAX } from "./client_connection.ts";
 import type { Endpoint, EndpointDirectory } from "./endpoint.ts";
@@ -33,7 +33,7 @@ const MEMBERS_REFRESH_MS = 1_000;
  * A dial to the leader that takes longer is assumed to be blocked, because dropped packets cause no
  * error. A wrong guess is cheap: the client only forwards through a follower for a moment.
  */
-const DIAL_PATIENCE_MS = 200;
+const DIAL_WAIT_MS = 200;
 
 /** How often to retry an unreachable leader while requests are forwarded. */
 const RETRY_DIRECT_MS = 10_000;
@@ -54,7 +54,7 @@ const ELECTION_PAUSE_MS = 50;
  * The other nodes are probed within this time after the last data from an overdue leader. It is
  * below the default election timeout, to leave time for connecting.
  */
-const DOUBT_MS_MAX = 800;
+const SUSPECT_MS_MAX = 800;
 
 /** How long after a leader change requests may still be pending on the previous leader. */
 const FORMER_MS = 2_000;
@@ -69,7 +69,7 @@ export interface LeaderFinderOwner {
   progressed(): void;
   /** Called if at least one endpoint rejects this client and the rest are unreachable. */
   denied(reason: string): void;
-  learned(status: StatusAnswer): void;
+  learned(status: StatusResponse): void;
 }
 
 export class LeaderFinder {
@@ -129,18 +129,18 @@ export class LeaderFinder {
    * An overdue endpoint may be a dead leader that another node has replaced. `receivedMs` is the
    * monotonic time at which data last arrived from it.
    */
-  doubt(endpoint: Endpoint, heardMs: number): void {
+  suspect(endpoint: Endpoint, receivedMs: number): void {
     const nowMs = this.#clock.nowMs();
     if (endpoint === this.#leader) {
       // Limit the rate of rounds, because the leader may only be slow.
       if (nowMs - this.#lastRoundMs < BACKOFF_MAX_MS) return;
       // Add jitter, because all clients of a slow leader get here at the same time.
-      this.#timer.arm(nowMs + this.#jittered(Math.max(0, heardMs + DOUBT_MS_MAX - nowMs)));
+      this.#timer.arm(nowMs + this.#jittered(Math.max(0, receivedMs + SUSPECT_MS_MAX - nowMs)));
     } else if (endpoint === this.#former?.endpoint) {
       // Long after the leader change, the node is a follower on which a slow query is legitimate.
       const isRecent = nowMs - this.#former.atMs < FORMER_MS;
       this.#former = null;
-      if (isRecent) endpoint.recall();
+      if (isRecent) endpoint.failOver();
     }
   }
 
@@ -183,15 +183,15 @@ export class LeaderFinder {
   #startRound(): void {
     this.#isScheduled = false;
     if (this.#isClosed) return;
-    const isInDoubt = this.#leader?.isOverdue === true;
-    if (!isInDoubt && !this.#owner.isWaiting) return;
+    const isSuspect = this.#leader?.isOverdue === true;
+    if (!isSuspect && !this.#owner.isWaiting) return;
     this.#round++;
     this.#lastRoundMs = this.#clock.nowMs();
     for (const endpoint of [...this.#directory.values()]) {
       // Retry down endpoints, except those whose previous probe is still pending.
       if (!endpoint.isProbed) endpoint.isDown = false;
     }
-    if (this.#leader === null || isInDoubt) {
+    if (this.#leader === null || isSuspect) {
       for (const endpoint of [...this.#directory.values()]) {
         if (endpoint !== this.#leader) this.#probe(endpoint);
       }
@@ -207,12 +207,12 @@ export class LeaderFinder {
       message: { type: "status", requestId: 0 },
       deadlineMs,
       connectByMs: deadlineMs,
-      answered: (answer) => this.#onProbed(endpoint, answer),
+      responded: (answer) => this.#onProbed(endpoint, answer),
       failed: () => this.#onProbed(endpoint, null),
     });
   }
 
-  #onProbed(endpoint: Endpoint, answer: ClientAnswer | null): void {
+  #onProbed(endpoint: Endpoint, answer: ClientResponse | null): void {
     endpoint.isProbed = false;
     if (this.#isClosed) return;
     if (answer?.type !== "statusAnswer") {
@@ -231,7 +231,7 @@ export class LeaderFinder {
   }
 
   /** Schedules the next round for shortly after the expected election. */
-  #expectElection({ role, leaderContactAgeMs }: StatusAnswer): void {
+  #expectElection({ role, leaderContactAgeMs }: StatusResponse): void {
     const leader = this.#leader;
     if (role === "leader" || !(leader === null ? this.#owner.isWaiting : leader.isOverdue)) return;
     const overMs = leaderContactAgeMs - ELECTION_TIMEOUT_MS_DEFAULT;
@@ -248,7 +248,7 @@ export class LeaderFinder {
     return boundMs * (1 - this.#random.uint32() / TWO_POW_32 / 2);
   }
 
-  learnStatus(endpoint: Endpoint, status: StatusAnswer): void {
+  learnStatus(endpoint: Endpoint, status: StatusResponse): void {
     endpoint.observeStatus(status);
     this.#directory.learn(status);
     this.#owner.learned(status);
@@ -262,49 +262,49 @@ export class LeaderFinder {
       this.#leaderTerm = status.term;
       // Compare the node ids too, because one node may be known at two addresses.
       if (former === null || former === this.#leader || former.nodeId === status.nodeId) return;
-      if (former.isOverdue) former.recall();
+      if (former.isOverdue) former.failOver();
       else this.#former = { endpoint: former, atMs: this.#clock.nowMs() };
     }
   }
 
-  #learnFollower(endpoint: Endpoint, status: StatusAnswer): void {
-    const isLed = status.leaderId !== 0;
+  #learnFollower(endpoint: Endpoint, status: StatusResponse): void {
+    const hasLeader = status.leaderId !== 0;
     if (this.#leader === endpoint) {
-      if (endpoint.direct === null || !isLed) this.dismiss(endpoint);
+      if (endpoint.direct === null || !hasLeader) this.dismiss(endpoint);
       else this.#tryDirect(status);
-    } else if (this.#leader === null && isLed && this.#isOutOfReach(endpoint, status)) {
-      const { detour } = endpoint;
-      if (detour === null) return;
-      detour.isDown = false;
-      this.#leader = detour;
+    } else if (this.#leader === null && hasLeader && this.#needsForwarding(endpoint, status)) {
+      const { forwarder } = endpoint;
+      if (forwarder === null) return;
+      forwarder.isDown = false;
+      this.#leader = forwarder;
       this.#triedDirectMs = this.#clock.nowMs();
     }
   }
 
   /** True if a follower is in contact with its leader, but this client cannot reach that leader. */
-  #isOutOfReach(
+  #needsForwarding(
     { dialTookMs }: Endpoint,
-    { leaderId, leaderAddress, leaderContactAgeMs }: StatusAnswer,
+    { leaderId, leaderAddress, leaderContactAgeMs }: StatusResponse,
   ): boolean {
-    const there = this.#directory.hinted(leaderId, leaderAddress);
-    if (there === null) return true;
+    const target = this.#directory.hinted(leaderId, leaderAddress);
+    if (target === null) return true;
     // A different node may respond at the leader's address.
-    if (there.isOpen) return there.metId !== leaderId;
-    const heardMs = this.#clock.nowMs() - leaderContactAgeMs;
-    const patienceMs = Math.max(DIAL_PATIENCE_MS, 2 * dialTookMs);
-    const sinceMs = there.unreachedSinceMs ?? (there.dialedSinceMs ?? Infinity) + patienceMs;
-    return heardMs > sinceMs;
+    if (target.isOpen) return target.helloId !== leaderId;
+    const receivedMs = this.#clock.nowMs() - leaderContactAgeMs;
+    const waitMs = Math.max(DIAL_WAIT_MS, 2 * dialTookMs);
+    const sinceMs = target.unreachedSinceMs ?? (target.dialedSinceMs ?? Infinity) + waitMs;
+    return receivedMs > sinceMs;
   }
 
   /** Probes the leader directly while requests are being forwarded. */
-  #tryDirect({ leaderId, leaderAddress }: StatusAnswer): void {
-    const there = this.#directory.hinted(leaderId, leaderAddress);
+  #tryDirect({ leaderId, leaderAddress }: StatusResponse): void {
+    const target = this.#directory.hinted(leaderId, leaderAddress);
     const nowMs = this.#clock.nowMs();
-    if (there === null || (there.isOpen && there.metId !== leaderId)) return;
-    if (there.unreachedSinceMs !== null && nowMs - this.#triedDirectMs < RETRY_DIRECT_MS) return;
+    if (target === null || (target.isOpen && target.helloId !== leaderId)) return;
+    if (target.unreachedSinceMs !== null && nowMs - this.#triedDirectMs < RETRY_DIRECT_MS) return;
     this.#triedDirectMs = nowMs;
-    there.isDown = false;
-    this.#probe(there);
+    target.isDown = false;
+    this.#probe(target);
   }
 
   /** Fails early if retrying cannot help, because every reachable endpoint rejects this client. */

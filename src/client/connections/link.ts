@@ -10,9 +10,9 @@ import {
 } from "../../base/errors.ts";
 import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
-import type { ClientAnswer, ErrorAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { ClientResponse, ErrorResponse } from "../../core/wire/messages/client_messages.ts";
 import { ClientConnection, type OutgoingRequest, type SendFailure } from "./client_connection.ts";
-import { answerError } from "./answer_error.ts";
+import { responseError } from "./answer_error.ts";
 import { ProcessHold } from "../pending/process_hold.ts";
 
 interface LinkOptions {
@@ -42,7 +42,7 @@ export class Link {
     this.#address = address;
     this.#hold = new ProcessHold(runtime.clock);
     this.#signal = signal;
-    this.checkWanted();
+    this.throwIfAborted();
     signal?.addEventListener("abort", this.#abort);
     this.#connection = new ClientConnection(runtime, {
       address,
@@ -65,18 +65,18 @@ export class Link {
   }
 
   /** Sends a request. Rejects on an error response, a timeout or a connection failure. */
-  ask(
+  request(
     message: OutgoingRequest,
     { timeoutMs, connectTimeoutMs = 0 }: { timeoutMs: number; connectTimeoutMs?: number },
-  ): Promise<ClientAnswer> {
+  ): Promise<ClientResponse> {
     const nowMs = this.#runtime.clock.nowMs();
     this.#hold.enter();
-    const answered = new Promise<ClientAnswer>((resolve, reject) => {
+    const response = new Promise<ClientResponse>((resolve, reject) => {
       const isSent = this.#connection.send({
         message,
         deadlineMs: nowMs + timeoutMs,
         connectByMs: nowMs + connectTimeoutMs,
-        answered: (answer) => {
+        responded: (answer) => {
           if (answer.type === "errorAnswer") reject(refusal(answer));
           else resolve(answer);
         },
@@ -85,14 +85,14 @@ export class Link {
       const over = { kind: "lost", sent: false, reason: "the connection is closed" } as const;
       if (!isSent) reject(this.#lost(this.#failure ?? over));
     });
-    return answered.finally(() => this.#hold.leave());
+    return response.finally(() => this.#hold.leave());
   }
 
   close(): void {
     this.#connection.close();
   }
 
-  checkWanted(): void {
+  throwIfAborted(): void {
     if (this.#signal?.aborted === true) throw new AbortedError(this.#signal, "no");
   }
 
@@ -106,8 +106,8 @@ export class Link {
   }
 }
 
-function refusal(answer: ErrorAnswer): RaftError {
-  const error = answerError(answer, () => ({}));
+function refusal(answer: ErrorResponse): RaftError {
+  const error = responseError(answer, () => ({}));
   if (error !== null) return error;
   if (answer.code === "overloaded") return new OverloadedError(answer.message);
   if (answer.code === "shutdown") return new ShutdownError(answer.message);

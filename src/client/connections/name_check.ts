@@ -47,7 +47,9 @@ export async function checkNames(
     await Promise.allSettled(hosts.map(async (one) => {
       const address = joinAddress({ host: one, port });
       const link = new Link(dialing, { address, clusterId: "", clusterName, signal });
-      const answer = await link.ask({ type: "status", requestId: 0 }, { timeoutMs: CHECK_MS_MAX })
+      const answer = await link.request({ type: "status", requestId: 0 }, {
+        timeoutMs: CHECK_MS_MAX,
+      })
         .finally(() => link.close());
       if (answer.type !== "statusAnswer" || answer.configurationIndex === 0) return;
       if (answer.witness?.id === answer.nodeId) return;

@@ -6,10 +6,10 @@
 import { stuckMessage } from "../../core/state_machine/state_machine_advice.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { FindingCode, HealthFinding } from "../../core/wire/messages/health_verdict.ts";
-import { isOfWitness, type NodeStatus } from "../../core/wire/messages/node_status.ts";
+import { isFromWitness, type NodeStatus } from "../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
 import { notesOf } from "../../core/wire/messages/status_notes.ts";
-import { differenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
+import { divergenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
 import { viewWitness, type WitnessView } from "../administration/witness_view.ts";
 import { finding } from "./finding.ts";
 import { actionsFor, SAME_MACHINE_FIX } from "./health_advice.ts";
@@ -22,7 +22,7 @@ export function reportedFindings(state: ClusterState): HealthFinding[] {
   const { statuses } = state;
   return [
     ...witnessFindings(state),
-    ...differenceAlarms(statuses).map(({ nodeId, message }) =>
+    ...divergenceAlarms(statuses).map(({ nodeId, message }) =>
       finding("state_divergence", message, { nodes: nodeId === 0 ? [] : [nodeId] })
     ),
     ...stuckEntries(statuses).map((entry) =>
@@ -31,7 +31,7 @@ export function reportedFindings(state: ClusterState): HealthFinding[] {
     // All servers have the same store, so take its notes only from the most up-to-date node.
     ...statuses.flatMap((status, at) =>
       noteFindings(status, statuses.slice(0, at)).filter(({ code }) =>
-        !STORE_NOTES.includes(code) || status === state.reference || isOfWitness(state.reference)
+        !STORE_NOTES.includes(code) || status === state.reference || isFromWitness(state.reference)
       )
     ),
     ...relayedFindings(state),
@@ -99,9 +99,9 @@ function machineOf({ version }: NodeStatus): { readonly program: string; readonl
 }
 
 function mismatchFindings({ reference, statuses }: ClusterState): HealthFinding[] {
-  if (isOfWitness(reference)) return [];
+  if (isFromWitness(reference)) return [];
   const expected = machineOf(reference);
-  return statuses.filter((status) => !isOfWitness(status)).flatMap((status) => {
+  return statuses.filter((status) => !isFromWitness(status)).flatMap((status) => {
     const { program, name } = machineOf(status);
     // Compare only equal program versions, because applications choose their own version strings.
     if (program !== expected.program || name === expected.name) return [];

@@ -9,7 +9,7 @@
 import type { Address, NodeId } from "../../base/types.ts";
 import type { NodeStatus, StatusMember } from "../../core/wire/messages/node_status.ts";
 import type { MemberStatus } from "../administration/ask_every_member.ts";
-import { heardLeader } from "../connections/heard_leader.ts";
+import { liveLeader } from "../connections/heard_leader.ts";
 import type { ProbeFailure } from "../pending/probe_failure.ts";
 
 export type Probe = Pick<MemberStatus, "address" | "id" | "status" | "failure">;
@@ -57,7 +57,7 @@ const PROOFS_OF_DOWN: readonly ProbeFailure["code"][] = [
 ];
 
 /** Returns null if no node responded. */
-export function readSurvey(probes: readonly Probe[]): ClusterState | null {
+export function clusterStateOf(probes: readonly Probe[]): ClusterState | null {
   const statuses = probes.flatMap(({ status }) => status ?? []);
   if (statuses.length === 0) return null;
   const leader = activeLeader(statuses);
@@ -105,7 +105,7 @@ function activeLeader(statuses: readonly NodeStatus[]): NodeStatus | null {
 /** Returns a leader that did not respond itself but is in contact with a node that did. */
 function followedLeader(statuses: readonly NodeStatus[], reference: NodeStatus): NodeId | null {
   const follower = statuses.find((status) => {
-    const id = heardLeader(status);
+    const id = liveLeader(status);
     // A learner never clears its leader id, and does not list a removed leader as a member.
     const isLost = status.role === "learner"
       ? !hasConnection(status, id)
@@ -114,7 +114,7 @@ function followedLeader(statuses: readonly NodeStatus[], reference: NodeStatus):
       status.leaderContactAgeMs <= CONTACT_AGE_MS_MAX &&
       statuses.every(({ nodeId }) => nodeId !== id);
   });
-  return follower === undefined ? null : heardLeader(follower);
+  return follower === undefined ? null : liveLeader(follower);
 }
 
 function failureOf(

@@ -11,7 +11,7 @@ import type { NodeId } from "../../base/types.ts";
 import { lagOf } from "../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
 import { notesOf } from "../../core/wire/messages/status_notes.ts";
-import { differenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
+import { divergenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
 import { type ClusterState, lacksConnection, type MemberState } from "./survey.ts";
 
 /** A follower that is behind by more than this many entries has not caught up. */
@@ -68,7 +68,7 @@ export function canStore({ id, own }: MemberState, { leader }: ClusterState): bo
 
 function failedStateMachines({ statuses }: ClusterState): NodeId[] {
   return [
-    ...differenceAlarms(statuses).map(({ nodeId }) => nodeId),
+    ...divergenceAlarms(statuses).map(({ nodeId }) => nodeId),
     ...stuckEntries(statuses).flatMap(({ nodes }) => nodes),
   ];
 }

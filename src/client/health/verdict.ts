@@ -9,11 +9,11 @@ import type {
   HealthFinding,
   HealthVerdict,
 } from "../../core/wire/messages/health_verdict.ts";
-import { nodeStatusOf, type ToldStatus } from "../../core/wire/messages/node_status.ts";
+import { nodeStatusOf, type WireStatus } from "../../core/wire/messages/node_status.ts";
 import { action, finding } from "./finding.ts";
 import { memberFindings } from "./member_findings.ts";
 import { reportedFindings } from "./reported_findings.ts";
-import { type ClusterState, readSurvey } from "./survey.ts";
+import { type ClusterState, clusterStateOf } from "./survey.ts";
 import { failuresTolerated } from "./tolerance.ts";
 import { writeFindings } from "./write_findings.ts";
 
@@ -58,9 +58,9 @@ export function assessCluster(state: ClusterState | null, readError?: string): H
 }
 
 /** The result covers that node's connections, but not faults that only another node can report. */
-export function assessFromNode(told: Omit<ToldStatus, "type" | "requestId">): HealthVerdict {
-  const status = nodeStatusOf(told);
-  return assessCluster(readSurvey([{ address: "", id: status.nodeId, status, failure: null }]));
+export function assessFromNode(reported: Omit<WireStatus, "type" | "requestId">): HealthVerdict {
+  const status = nodeStatusOf(reported);
+  return assessCluster(clusterStateOf([{ address: "", id: status.nodeId, status, failure: null }]));
 }
 
 export function unknownVerdict(message: string, steps: readonly string[]): HealthVerdict {

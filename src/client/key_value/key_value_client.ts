@@ -5,12 +5,12 @@
  */
 import {
   checkBytes,
+  checkEnum,
   checkIndex,
   checkNames,
   checkObject,
   checkOptions,
   checkText,
-  checkWord,
   invalid,
   toBytes,
 } from "../../base/checks.ts";
@@ -62,7 +62,7 @@ import {
   type ProposeOutcome,
   type Proposer,
   type QueryOptions,
-  type TakingProposer,
+  type ZeroCopyProposer,
 } from "../proposer.ts";
 import { watchOpenerOf } from "../watch_opener.ts";
 import { ConditionFailedError, olderNodeError, readResult, resultOf } from "./key_value_answer.ts";
@@ -216,7 +216,7 @@ export interface ListOptions extends ReadOptions {
  * ```
  */
 export class KeyValueClient {
-  readonly #client: TakingProposer;
+  readonly #client: ZeroCopyProposer;
 
   /**
    * Sends requests through a `RaftClient`, a `Session` or a node in this process. The caller
@@ -322,7 +322,7 @@ export class KeyValueClient {
     if (options.revision !== undefined) {
       const range = { keys: keyRange(toBytes(key)), revision: options.revision };
       const { entries, servedBy, ageMs } = await this.#range(range, options);
-      const { revision, createRevision, version, value } = entries[0] ?? NOTHING;
+      const { revision, createRevision, version, value } = entries[0] ?? MISSING_KEY;
       const found = entries.length > 0;
       return { type: "get", found, revision, createRevision, version, value, servedBy, ageMs };
     }
@@ -464,7 +464,7 @@ export class KeyValueClient {
     const command = encodeTransaction(transaction);
     const isApplied = isWriting(command);
     const outcome = isApplied
-      ? await this.#proposeLater(command, options)
+      ? await this.#proposeNewer(command, options)
       : await this.#query(command, options);
     const result = resultOf(outcome, "transaction");
     return describeResult(transaction, result, isApplied) as TransactionResult<Then, Else>;
@@ -673,7 +673,7 @@ export class KeyValueClient {
     checkIndex("changesMax", changesMax);
     checkIndex("bytesMax", bytesMax);
     const command = { type: "keepHistory", changesMax, bytesMax } as const;
-    return resultOf(await this.#proposeLater(command, options), "history");
+    return resultOf(await this.#proposeNewer(command, options), "history");
   }
 
   /**
@@ -687,7 +687,7 @@ export class KeyValueClient {
    */
   async compactHistory(revision: Index, options: ProposeOptions = {}): Promise<KvHistoryResult> {
     checkIndex("revision", revision);
-    const outcome = await this.#proposeLater({ type: "compact", revision }, options);
+    const outcome = await this.#proposeNewer({ type: "compact", revision }, options);
     try {
       return resultOf(outcome, "history");
     } catch (error) {
@@ -723,7 +723,7 @@ export class KeyValueClient {
    */
   async setQuota(quotaBytes: number, options: ProposeOptions = {}): Promise<KvQuotaResult> {
     checkIndex("quotaBytes", quotaBytes);
-    return resultOf(await this.#proposeLater({ type: "setQuota", quotaBytes }, options), "quota");
+    return resultOf(await this.#proposeNewer({ type: "setQuota", quotaBytes }, options), "quota");
   }
 
   /**
@@ -767,10 +767,10 @@ export class KeyValueClient {
       checkObject("a rule", rule);
       const { name, may, prefix } = rule;
       checkText("name", name);
-      checkWord("may", may, ["read", "write"]);
+      checkEnum("may", may, ["read", "write"]);
       return { name, may, prefix: toBytes(prefix) };
     });
-    const outcome = await this.#proposeLater({ type: "setAccess", rules, revision }, options);
+    const outcome = await this.#proposeNewer({ type: "setAccess", rules, revision }, options);
     try {
       return resultOf(outcome, "access");
     } catch (error) {
@@ -900,7 +900,7 @@ export class KeyValueClient {
   }
 
   /** Proposes a command that an older leader may not support. */
-  #proposeLater(command: LaterCommand, options: ProposeOptions): Promise<ProposeOutcome> {
+  #proposeNewer(command: LaterCommand, options: ProposeOptions): Promise<ProposeOutcome> {
     const bytes = encodeKvCommand(command);
     this.#client[handOver]?.handOver(bytes);
     const outcome = this.#client.propose(bytes, options);
@@ -935,7 +935,7 @@ export class KeyValueClient {
   }
 }
 
-const NOTHING = { revision: 0, createRevision: 0, version: 0, value: new Uint8Array(0) };
+const MISSING_KEY = { revision: 0, createRevision: 0, version: 0, value: new Uint8Array(0) };
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
@@ -969,7 +969,7 @@ function conditionOf(options: ConditionOptions): KvCondition {
 }
 
 function checkCondition(condition: KvCondition): void {
-  checkWord("condition.type", condition?.type, CONDITIONS);
+  checkEnum("condition.type", condition?.type, CONDITIONS);
   if (condition.type === "revision") checkIndex("condition.revision", condition.revision);
   if (condition.type === "value") checkBytes("condition.value", condition.value);
 }

@@ -78,7 +78,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   readonly #changes = this.#run();
   readonly #reader: WatchReader = {
     request: () => this.#request(),
-    told: (bytes) => this.#told(bytes),
+    told: (bytes) => this.#onResponse(bytes),
     lost: () => void (this.#isCutOff = true),
     failed: (error) => this.#failed(error),
   };
@@ -87,7 +87,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   #taken = 0;
   #queuedBytes = 0;
   /** All changes up to this revision have been received. Null until the start revision is known. */
-  #toldTo: Index | null;
+  #receivedTo: Index | null;
   /** The number of changes received after `#receivedTo`, from a possibly incomplete revision. */
   #aheadCount = 0;
   /** The number of changes to skip after a reconnect, because the new node sends them again. */
@@ -99,8 +99,8 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   #failure: RaftError | null = null;
   #isClosed = false;
   #firstPage: Promise<KvRangeResult> | null = null;
-  #news: Promise<void> | null = null;
-  #tellNews = (): void => {};
+  #update: Promise<void> | null = null;
+  #notify = (): void => {};
 
   /**
    * Creates the watch. No request is sent until the application waits for the watch.
@@ -117,7 +117,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     this.#source = source;
     this.#keys = keys;
     this.#options = options;
-    this.#toldTo = from === undefined ? null : from - 1;
+    this.#receivedTo = from === undefined ? null : from - 1;
   }
 
   /**
@@ -130,7 +130,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   get revision(): Index {
     this.#open?.catchUp();
     const next = this.#queue[this.#taken];
-    return Math.min(this.#toldTo ?? 0, next === undefined ? Infinity : next.revision - 1);
+    return Math.min(this.#receivedTo ?? 0, next === undefined ? Infinity : next.revision - 1);
   }
 
   /** True while the watch is looking for a new node. Changes are delayed, but not lost. */
@@ -141,7 +141,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   /** Resolves after the watch has started. Every later change is delivered. */
   async ready(): Promise<void> {
     if (this.#options.initial === true) return void await this.#readFirst();
-    while (!this.#isServed && !this.#isClosed && this.#failure === null) await this.#awaitNews();
+    while (!this.#isServed && !this.#isClosed && this.#failure === null) await this.#awaitUpdate();
     if (this.#failure !== null) throw this.#failure;
   }
 
@@ -173,9 +173,9 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     this.#isClosed = true;
     this.#pause();
     // Rewind `revision`, so that a watch that resumes from it delivers the unconsumed changes.
-    if (this.#taken < this.#queue.length) this.#toldTo = this.revision;
+    if (this.#taken < this.#queue.length) this.#receivedTo = this.revision;
     this.#queue = [];
-    this.#tellNews();
+    this.#notify();
   }
 
   /** Returns the watch itself. If several loops iterate it, each change goes to only one loop. */
@@ -190,13 +190,13 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
 
   async *#run(): AsyncGenerator<KvChange, void> {
     try {
-      if (this.#options.initial === true) yield* this.#readPresent();
+      if (this.#options.initial === true) yield* this.#readInitial();
       while (!this.#isClosed && this.revision < this.#lastRevision) {
         const { signal } = this.#options;
         if (signal?.aborted === true) throw new AbortedError(signal, "no");
         if (this.#taken < this.#queue.length) yield this.#take();
         else if (this.#failure !== null) throw this.#failure;
-        else await this.#awaitNews();
+        else await this.#awaitUpdate();
       }
     } finally {
       this.close();
@@ -204,20 +204,20 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   }
 
   /** Yields the existing keys at one revision. The change stream starts after that revision. */
-  async *#readPresent(): AsyncGenerator<KvChange, void> {
+  async *#readInitial(): AsyncGenerator<KvChange, void> {
     let page = await this.#readFirst();
     const { revision } = page;
     for (;;) {
       const last = page.entries.at(-1);
       for (const entry of page.entries) {
         if (this.#isClosed) return;
-        if (entry === last && !page.more) this.#toldTo = revision;
+        if (entry === last && !page.more) this.#receivedTo = revision;
         yield { op: "put", ...entry, previous: null };
       }
       if (!page.more || last === undefined) break;
-      page = await this.#source.read(keysBehind(last, this.#keys), revision);
+      page = await this.#source.read(keysAfter(last, this.#keys), revision);
     }
-    this.#toldTo = revision;
+    this.#receivedTo = revision;
   }
 
   #readFirst(): Promise<KvRangeResult> {
@@ -236,17 +236,17 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   }
 
   /** Opens the stream if necessary, and waits until changes arrive or the watch starts or ends. */
-  async #awaitNews(): Promise<void> {
-    const news = this.#news ??= new Promise((resolve) => {
-      this.#tellNews = () => {
-        this.#news = null;
+  async #awaitUpdate(): Promise<void> {
+    const update = this.#update ??= new Promise((resolve) => {
+      this.#notify = () => {
+        this.#update = null;
         resolve();
       };
     });
     this.#resume();
     const hold = this.#options.keepsProcess === false ? null : this.#open?.processHold;
     hold?.enter();
-    await news;
+    await update;
     hold?.leave();
   }
 
@@ -268,14 +268,14 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
     this.#repeatedCount = this.#aheadCount;
     return encodeKvWatch({
       keys: this.#keys,
-      from: this.#toldTo === null ? 0 : this.#toldTo + 1,
+      from: this.#receivedTo === null ? 0 : this.#receivedTo + 1,
       withPrevious: this.#options.withPrevious ?? false,
       withoutPuts: false,
       withoutDeletes: false,
     });
   }
 
-  #told(bytes: Bytes): void {
+  #onResponse(bytes: Bytes): void {
     try {
       const result = decodeKvResult(bytes);
       if (result.type === "changes") this.#add(result);
@@ -294,7 +294,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   #failed(error: RaftError): void {
     this.#failure = error;
     this.#open = null;
-    this.#tellNews();
+    this.#notify();
   }
 
   #end(error: RaftError): void {
@@ -305,7 +305,7 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
   #add({ changes, revision }: KvChanges): void {
     // A progress notification does not wake the application, because all watches receive it at
     // once.
-    const isNews = changes.length > 0 || !this.#isServed || revision >= this.#lastRevision;
+    const isUpdate = changes.length > 0 || !this.#isServed || revision >= this.#lastRevision;
     this.#isServed = true;
     this.#isCutOff = false;
     for (const change of changes) {
@@ -319,16 +319,16 @@ export class KeyValueWatch implements AsyncIterableIterator<KvChange> {
       const valueBytes = value.length + (previous?.value.length ?? 0);
       this.#queuedBytes += key.length + valueBytes + CHANGE_BYTES;
     }
-    if (revision > (this.#toldTo ?? -1)) {
-      this.#toldTo = revision;
+    if (revision > (this.#receivedTo ?? -1)) {
+      this.#receivedTo = revision;
       this.#aheadCount = changes.filter((change) => change.revision > revision).length;
     }
     if (this.#queuedBytes > WATCH_QUEUE_BYTES_MAX) this.#pause();
-    if (isNews) this.#tellNews();
+    if (isUpdate) this.#notify();
   }
 }
 
-function keysBehind({ key }: KvEntry, { end }: KvKeys): KvKeys {
+function keysAfter({ key }: KvEntry, { end }: KvKeys): KvKeys {
   const next = new Uint8Array(key.length + 1);
   next.set(key);
   return { key: next, end };

@@ -5,11 +5,11 @@
  */
 import { unreachable } from "../../base/assert.ts";
 import {
+  checkEnum,
   checkIndex,
   checkNames,
   checkNumber,
   checkObject,
-  checkWord,
   invalid,
   toBytes,
 } from "../../base/checks.ts";
@@ -243,7 +243,7 @@ function encodeCompare(compare: Compare): KvCompare {
   if ((key === undefined) === (prefix === undefined)) {
     throw new InvalidRequestError("Invalid compare: expected exactly one of key and prefix");
   }
-  checkWord("is", relation, RELATIONS);
+  checkEnum("is", relation, RELATIONS);
   const keys = key === undefined ? prefixRange(toBytes(prefix!)) : keyRange(toBytes(key));
   const named = (Object.keys(TARGETS) as (keyof typeof TARGETS)[])
     .filter((name) => compare[name] !== undefined);
@@ -311,7 +311,7 @@ function encodeDelete(keys: KvKeys, step: DeleteStep | DeletePrefixStep) {
 
 function encodeList(step: ListStep): KvRange {
   const { order = PLAIN_RANGE.order } = step;
-  checkWord("order.by", order?.by, ORDERS);
+  checkEnum("order.by", order?.by, ORDERS);
   checkNames(step, OPTIONS.listStep);
   checkNames(order, OPTIONS.order);
   return {
@@ -335,7 +335,7 @@ function checkedIndex(name: string, value: Index = 0): Index {
 }
 
 export function checkLifetime(lifetime: KvLifetime): void {
-  checkWord("lifetime.type", lifetime?.type, ["ttl", "lease"]);
+  checkEnum("lifetime.type", lifetime?.type, ["ttl", "lease"]);
   if (lifetime.type === "lease") checkedIndex("lifetime.leaseId", lifetime.leaseId);
   else checkNumber("lifetime.ttlMs", lifetime.ttlMs, { min: 1, isInteger: true });
 }
@@ -350,19 +350,19 @@ export function describeResult(
   isApplied: boolean,
 ): TransactionResult {
   const steps = (succeeded ? transaction.then : transaction.else) ?? [];
-  const isOfSteps = results.length === steps.length &&
-    steps.every((step, place) => answerTypeOf(step) === results[place]!.type);
-  if (!isOfSteps) {
+  const matchesSteps = results.length === steps.length &&
+    steps.every((step, at) => resultTypeOf(step) === results[at]!.type);
+  if (!matchesSteps) {
     throw new InternalError(
       `The response does not match the ${steps.length} steps of the transaction`,
       isApplied ? "yes" : "no",
     );
   }
-  const described = results.map((result, place) => describeStep(steps[place]!, result, isApplied));
+  const described = results.map((result, at) => describeStep(steps[at]!, result, isApplied));
   return { revision, succeeded, results: described } as TransactionResult;
 }
 
-function answerTypeOf(step: TransactionStep): KvOperationResult["type"] {
+function resultTypeOf(step: TransactionStep): KvOperationResult["type"] {
   if ("put" in step) return "put";
   if ("get" in step || "list" in step) return "range";
   return "delete" in step || "deletePrefix" in step ? "delete" : "transaction";
@@ -377,7 +377,7 @@ function describeStep(
     case "range": {
       const { entries: items, more } = result;
       if (!("get" in step)) return { items, more };
-      if (items.length === 0 && more) throw noRoom(isApplied);
+      if (items.length === 0 && more) throw tooLargeError(isApplied);
       return items[0] ?? null;
     }
     case "put":
@@ -391,7 +391,7 @@ function describeStep(
   }
 }
 
-function noRoom(isApplied: boolean): RaftError {
+function tooLargeError(isApplied: boolean): RaftError {
   const message =
     "Cannot return everything that the transaction read: the response would be too large";
   const options = { fix: ["read fewer keys at once"] };

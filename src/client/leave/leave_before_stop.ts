@@ -25,7 +25,7 @@ import { pause } from "../../base/runtime/pause.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, MemberChangeRequest, NodeId } from "../../base/types.ts";
 import type { RaftClient } from "../raft_client.ts";
-import { furthestFirst, heirsOf } from "./leave_cluster.ts";
+import { furthestFirst, sparesFor } from "./leave_cluster.ts";
 import type { ClusterMember, Membership } from "../administration/membership.ts";
 
 const ROUND_PAUSE_MS = 50;
@@ -118,33 +118,33 @@ class Leave {
     const { members, commitIndex, leaderId, witness } = membership;
     const candidates = this.#candidates(membership);
     // Do not require the commit index, because under load a spare is usually one batch behind.
-    const heirs = heirsOf(membership, id).filter((spare) =>
+    const standbys = sparesFor(membership, id).filter((spare) =>
       candidates.includes(spare) && spare.matchIndex >= membership.configurationIndex
     );
     const reserveMs = Math.min(RESERVE_MS_MAX, RESERVE_FRACTION * timeoutMs);
     const mayWait = candidates.length > 0 && this.#remainingMs > reserveMs;
-    if (mayWait && heirs.length === 0 && id !== witness?.id) return "again";
+    if (mayWait && standbys.length === 0 && id !== witness?.id) return "again";
     const servers = members.filter((member) =>
       member.voter && member.reachable && member.id !== id && member.id !== witness?.id
     );
-    await Promise.all([...servers, ...heirs].map((member) => this.#probe(member)));
+    await Promise.all([...servers, ...standbys].map((member) => this.#probe(member)));
     const staying = servers.filter((server) => !this.#stopping.has(server.id));
     if (leaderId === id && servers.length > 0) {
       const [target] = furthestFirst(membership, staying);
       if (target !== undefined && !this.#hasTriedTransfer) return await this.#transfer(target.id);
       // All other servers are stopping too, so let a follower leave first. Its replacement can then
       // receive the leadership without an election timeout.
-      const defers = staying.length === 0 && heirs.length > 0 && mayWait;
+      const defers = staying.length === 0 && standbys.length > 0 && mayWait;
       if (defers && (this.#deferralCount += 1) <= DEFERRALS_MAX) return "again";
     }
-    for (const heir of heirs.filter((spare) => !this.#stopping.has(spare.id))) {
-      const result = await this.#remove(membership, heir.id).catch((error) => {
+    for (const standby of standbys.filter((spare) => !this.#stopping.has(spare.id))) {
+      const result = await this.#remove(membership, standby.id).catch((error) => {
         if (error instanceof RefusedError) return null;
         throw error;
       });
       if (result !== null) return result;
-      if (heir.matchIndex < commitIndex) continue;
-      this.#rejections.set(heir.id, (this.#rejections.get(heir.id) ?? 0) + 1);
+      if (standby.matchIndex < commitIndex) continue;
+      this.#rejections.set(standby.id, (this.#rejections.get(standby.id) ?? 0) + 1);
     }
     if (staying.length > 0 && (!mayWait || id === witness?.id)) {
       return await this.#remove(membership);
@@ -184,7 +184,7 @@ class Leave {
   }
 
   /** Removes the member and promotes the spare `standby` in one membership change. */
-  async #remove({ members }: Membership, heir?: NodeId): Promise<RoundResult> {
+  async #remove({ members }: Membership, standby?: NodeId): Promise<RoundResult> {
     const { id } = this.#options;
     // A `setAddress` with a voter's current address changes nothing, but fails if that voter has
     // left, also on older leaders. Without this precondition, voters that stop together would all
@@ -196,7 +196,7 @@ class Leave {
       : [{ action: "remove", id }];
     const changes: MemberChangeRequest[] = [
       ...preconditions,
-      ...(heir === undefined ? [] : [{ action: "promote", id: heir } as const]),
+      ...(standby === undefined ? [] : [{ action: "promote", id: standby } as const]),
       ...leaves,
     ];
     try {

@@ -16,9 +16,9 @@ import type { RaftClient } from "../raft_client.ts";
 import type { ClusterMember, Membership } from "../administration/membership.ts";
 
 /** A new leader refuses to promote a spare until the spare has responded to it. */
-const OFFERS_MAX = 3;
+const ATTEMPTS_MAX = 3;
 
-const OFFER_PAUSE_MS = 100;
+const RETRY_PAUSE_MS = 100;
 
 type Cluster = Pick<RaftClient, "changeMembership" | "transferLeadership">;
 
@@ -33,7 +33,7 @@ export interface LeaveOptions {
 
 export interface LeaveOutcome {
   /** The spare that was promoted to replace the member, or null. */
-  readonly heir: NodeId | null;
+  readonly spareId: NodeId | null;
   /** The log index of the configuration that no longer contains the member. */
   readonly configurationIndex: Index;
 }
@@ -49,30 +49,30 @@ export async function leaveCluster(cluster: Cluster, options: LeaveOptions): Pro
     timeoutMs: Math.max(1, part * (endMs - clock.nowMs())),
     ...(signal && { signal }),
   });
-  const heirs = heirsOf(membership, id);
-  if (membership.leaderId === id && hasSuccessor(membership, heirs)) {
+  const standbys = sparesFor(membership, id);
+  if (membership.leaderId === id && hasSuccessor(membership, standbys)) {
     // A removed leader also transfers leadership, but only if a follower has every entry.
     await cluster.transferLeadership(within(1 / 2)).catch(() => {});
   }
   const remove = { action: "remove", id } as const;
-  for (let offer = 0; offer < OFFERS_MAX && heirs.length > 0; offer += 1) {
-    if (offer > 0) await sleep(clock, Math.min(OFFER_PAUSE_MS, within(1 / 4).timeoutMs));
-    for (const { id: heir } of heirs) {
-      const changes = [{ action: "promote", id: heir }, remove] as const;
+  for (let attempt = 0; attempt < ATTEMPTS_MAX && standbys.length > 0; attempt += 1) {
+    if (attempt > 0) await sleep(clock, Math.min(RETRY_PAUSE_MS, within(1 / 4).timeoutMs));
+    for (const { id: spareId } of standbys) {
+      const changes = [{ action: "promote", id: spareId }, remove] as const;
       const outcome = await cluster.changeMembership(changes, within()).catch((error) => {
         // The spare is behind, is unhealthy, or has left the cluster.
         if (error instanceof RefusedError || error instanceof NotFoundError) return null;
         throw error;
       });
-      if (outcome !== null) return { heir, configurationIndex: outcome.configurationIndex };
+      if (outcome !== null) return { spareId, configurationIndex: outcome.configurationIndex };
     }
   }
   const { configurationIndex } = await cluster.changeMembership([remove], within());
-  return { heir: null, configurationIndex };
+  return { spareId: null, configurationIndex };
 }
 
 /** Returns the spares that could replace voter `id`, the most up-to-date first. */
-export function heirsOf(membership: Membership, id: NodeId): ClusterMember[] {
+export function sparesFor(membership: Membership, id: NodeId): ClusterMember[] {
   const { members, spares = [], witness } = membership;
   if (id === witness?.id || !members.some((one) => one.id === id && one.voter)) return [];
   return furthestFirst(
@@ -94,9 +94,12 @@ export function furthestFirst(
  * True if another voter can become leader and will have a quorum after the removal. Otherwise the
  * removal will be refused, and a refused removal should not change the leader.
  */
-function hasSuccessor({ members, leaderId }: Membership, heirs: readonly ClusterMember[]): boolean {
+function hasSuccessor(
+  { members, leaderId }: Membership,
+  standbys: readonly ClusterMember[],
+): boolean {
   const others = members.filter(({ id, voter }) => voter && id !== leaderId);
-  const voters = [...others, ...heirs.slice(0, 1)];
+  const voters = [...others, ...standbys.slice(0, 1)];
   return others.some(({ reachable }) => reachable) &&
     2 * voters.filter(({ reachable }) => reachable).length > voters.length;
 }

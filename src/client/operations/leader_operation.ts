@@ -16,15 +16,15 @@ import {
 } from "../../base/errors.ts";
 import type { Address, NodeId, Term } from "../../base/types.ts";
 import type {
-  AdminAnswer,
   AdminRequest,
-  ClientAnswer,
-  ErrorAnswer,
-  SnapshotAnswer,
-  StatusAnswer,
+  AdminResponse,
+  ClientResponse,
+  ErrorResponse,
+  SnapshotResponse,
+  StatusResponse,
 } from "../../core/wire/messages/client_messages.ts";
 import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
-import { answerError } from "../connections/answer_error.ts";
+import { responseError } from "../connections/answer_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
 
 /** A request follows this many redirects before it waits for the next probing round. */
@@ -33,7 +33,7 @@ const HINTS_FOLLOWED_MAX = 3;
 export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
   #hintsFollowed = 0;
 
-  place(_nowMs: number): boolean {
+  dispatch(_nowMs: number): boolean {
     const { finder } = this.host;
     const { leader } = finder;
     if (leader === null) return false;
@@ -43,7 +43,7 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
   }
 
   /** Retries after a temporary error response. */
-  protected goOn(answer: ErrorAnswer): void {
+  protected retryAfter(answer: ErrorResponse): void {
     this.refusal = answer;
     switch (answer.code) {
       case "notLeader":
@@ -52,11 +52,11 @@ export abstract class LeaderOperation<Outcome> extends Operation<Outcome> {
       case "changeInProgress":
         return this.waitForNextRound();
       default:
-        return this.lookElsewhere();
+        return this.retryElsewhere();
     }
   }
 
-  protected lookElsewhere(): void {
+  protected retryElsewhere(): void {
     if (this.endpoint !== null) this.host.finder.dismiss(this.endpoint);
     this.retry();
   }
@@ -82,7 +82,7 @@ export interface Leader {
 
 export interface LeaderStatus extends Leader {
   /** The status of a follower if this client cannot reach the leader directly. */
-  readonly status: StatusAnswer;
+  readonly status: StatusResponse;
   /** The address at which this client reaches the node that sent `status`. */
   readonly reachedAt: Address;
 }
@@ -91,12 +91,12 @@ export interface LeaderStatus extends Leader {
 export class FindLeaderOperation extends LeaderOperation<LeaderStatus> {
   readonly message = { type: "status" as const, requestId: 0 };
 
-  answered(status: ClientAnswer): void {
+  responded(status: ClientResponse): void {
     const { endpoint } = this;
-    if (status.type !== "statusAnswer" || endpoint === null) return this.lookElsewhere();
+    if (status.type !== "statusAnswer" || endpoint === null) return this.retryElsewhere();
     this.host.finder.learnStatus(endpoint, status);
     const leads = status.role === "leader";
-    if (!leads && (endpoint.direct === null || status.leaderId === 0)) return this.lookElsewhere();
+    if (!leads && (endpoint.direct === null || status.leaderId === 0)) return this.retryElsewhere();
     const { nodeId, leaderId, term } = status;
     const id = leads ? nodeId : leaderId;
     const member = status.members.find((other) => other.id === id);
@@ -107,7 +107,7 @@ export class FindLeaderOperation extends LeaderOperation<LeaderStatus> {
   }
 
   protected giveUpError(): RaftError {
-    return this.wasAnybodyThere
+    return this.reachedAnyNode
       ? new NoQuorumError(`No leader within ${this.elapsed}`, this.causedBy())
       : this.notAppliedError("no leader is known");
   }
@@ -115,15 +115,15 @@ export class FindLeaderOperation extends LeaderOperation<LeaderStatus> {
 
 export type LeaderRequest = Exclude<AdminRequest, { readonly type: "triggerSnapshot" }>;
 
-export type LeaderRequestAnswer = Exclude<AdminAnswer, SnapshotAnswer>;
+export type LeaderResult = Exclude<AdminResponse, SnapshotResponse>;
 
-export class LeaderRequestOperation extends LeaderOperation<LeaderRequestAnswer> {
+export class LeaderRequestOperation extends LeaderOperation<LeaderResult> {
   readonly message: Unnumbered<LeaderRequest>;
   /** The name of the request in error messages, such as `the change`. */
   readonly #subject: string;
 
   constructor(
-    options: OperationOptions<LeaderRequestAnswer> & {
+    options: OperationOptions<LeaderResult> & {
       readonly request: Unnumbered<LeaderRequest>;
       readonly subject: string;
     },
@@ -133,7 +133,7 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderRequestAnswer>
     this.#subject = options.subject;
   }
 
-  answered(answer: ClientAnswer, atMs: number): void {
+  responded(answer: ClientResponse, atMs: number): void {
     switch (answer.type) {
       case "membershipAnswer":
       case "transferAnswer":
@@ -142,7 +142,7 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderRequestAnswer>
       case "errorAnswer":
         return this.#refused(answer);
       default:
-        this.failForeign(answer, "unknown");
+        this.failUnexpected(answer, "unknown");
     }
   }
 
@@ -163,12 +163,12 @@ export class LeaderRequestOperation extends LeaderOperation<LeaderRequestAnswer>
     return this.notAppliedError(`${this.#subject} was not performed`);
   }
 
-  #refused(answer: ErrorAnswer): void {
-    this.endpoint?.noteAnswer();
+  #refused(answer: ErrorResponse): void {
+    this.endpoint?.noteResponse();
     if (answer.applied === "unknown") return this.#lost(answer.message);
-    const error = answerError(answer, () => this.causedBy());
+    const error = responseError(answer, () => this.causedBy());
     if (error !== null) this.fail(error);
-    else this.goOn(answer);
+    else this.retryAfter(answer);
   }
 
   #lost(reason: string): void {

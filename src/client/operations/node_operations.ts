@@ -5,23 +5,23 @@
  */
 import { type RaftError, UnknownOutcomeError } from "../../base/errors.ts";
 import type {
-  ClientAnswer,
-  EventsAnswer,
+  ClientResponse,
   EventsRequest,
-  SnapshotAnswer,
-  StatusAnswer,
+  EventsResponse,
+  SnapshotResponse,
+  StatusResponse,
 } from "../../core/wire/messages/client_messages.ts";
 import { ACTIVITY_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
 import type { OperationOptions } from "./operation.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";
 
-export class StatusOperation extends ReadOperation<StatusAnswer> {
+export class StatusOperation extends ReadOperation<StatusResponse> {
   readonly message: { type: "status" | "activity"; requestId: number };
   readonly #type: "status" | "activity";
 
   constructor(
-    options: OperationOptions<StatusAnswer> & {
+    options: OperationOptions<StatusResponse> & {
       readonly route: ReadRoute;
       readonly activity: boolean;
     },
@@ -31,19 +31,19 @@ export class StatusOperation extends ReadOperation<StatusAnswer> {
     this.message = { type: this.#type, requestId: 0 };
   }
 
-  override place(): boolean {
+  override dispatch(): boolean {
     this.message.type = this.#type;
-    const isPlaced = super.place();
-    if (isPlaced && this.endpoint?.isOpen === true) this.greeted();
-    return isPlaced;
+    const isSent = super.dispatch();
+    if (isSent && this.endpoint?.isOpen === true) this.handshakeDone();
+    return isSent;
   }
 
   /** A node that is too old for `activity` would close the connection. */
-  greeted(): void {
+  handshakeDone(): void {
     if (this.endpoint!.protocol < ACTIVITY_PROTOCOL) this.message.type = "status";
   }
 
-  answered(answer: ClientAnswer): void {
+  responded(answer: ClientResponse): void {
     const { endpoint } = this;
     if (answer.type !== "statusAnswer" || endpoint === null) return this.tryAnother();
     this.host.finder.learnStatus(endpoint, answer);
@@ -59,11 +59,11 @@ export class StatusOperation extends ReadOperation<StatusAnswer> {
   }
 }
 
-export class EventsOperation extends ReadOperation<EventsAnswer> {
+export class EventsOperation extends ReadOperation<EventsResponse> {
   readonly message: Unnumbered<EventsRequest>;
 
   constructor(
-    options: OperationOptions<EventsAnswer> & Pick<EventsRequest, "after" | "waitMs"> & {
+    options: OperationOptions<EventsResponse> & Pick<EventsRequest, "after" | "waitMs"> & {
       readonly route: ReadRoute;
     },
   ) {
@@ -72,10 +72,10 @@ export class EventsOperation extends ReadOperation<EventsAnswer> {
     this.message = { type: "events", requestId: 0, after, waitMs };
   }
 
-  answered(answer: ClientAnswer): void {
+  responded(answer: ClientResponse): void {
     if (answer.type === "eventsAnswer") this.succeed(answer);
     else if (answer.type === "errorAnswer") this.refused(answer);
-    else this.failForeign(answer);
+    else this.failUnexpected(answer);
   }
 
   protected giveUpError(): RaftError {
@@ -84,14 +84,14 @@ export class EventsOperation extends ReadOperation<EventsAnswer> {
 }
 
 /** The request is safe to retry. */
-export class TriggerSnapshotOperation extends ReadOperation<SnapshotAnswer> {
+export class TriggerSnapshotOperation extends ReadOperation<SnapshotResponse> {
   readonly message = { type: "triggerSnapshot" as const, requestId: 0 };
   #isSent = false;
 
-  answered(answer: ClientAnswer): void {
+  responded(answer: ClientResponse): void {
     if (answer.type === "snapshotAnswer") this.succeed(answer);
     else if (answer.type === "errorAnswer") this.refused(answer);
-    else this.failForeign(answer);
+    else this.failUnexpected(answer);
   }
 
   override failed(failure: SendFailure): void {

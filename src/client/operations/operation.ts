@@ -18,7 +18,7 @@ import {
 } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { LogTimeMs } from "../../base/types.ts";
-import type { ClientAnswer, ErrorAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { ClientResponse, ErrorResponse } from "../../core/wire/messages/client_messages.ts";
 import type {
   ConnectionRequest,
   OutgoingRequest,
@@ -37,7 +37,7 @@ export interface OperationHost {
   readonly finder: LeaderFinder;
   readonly directory: EndpointDirectory;
   readonly isClosed: boolean;
-  readonly endNote: string;
+  readonly closeMessage: string;
   /** Requests to the cluster wait until the client knows which cluster its endpoints belong to. */
   readonly isClusterKnown: boolean;
   readonly slab: ByteSlab;
@@ -69,11 +69,11 @@ export interface OperationOptions<Outcome> {
 }
 
 /** The client that runs an operation, with the timeout and the abort signal. */
-export type Place = Pick<OperationOptions<never>, "host" | "timeoutMs" | "signal">;
+export type CallContext = Pick<OperationOptions<never>, "host" | "timeoutMs" | "signal">;
 
 /** Starts an operation and returns a promise for its outcome. Not intended for the hot path. */
 export function perform<Outcome>(
-  { host, timeoutMs, signal }: Place,
+  { host, timeoutMs, signal }: CallContext,
   create: (options: OperationOptions<Outcome>) => Operation,
 ): Promise<Outcome> {
   return new Promise((resolve, reject) => {
@@ -94,12 +94,12 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   /** The sequence number of the operation within its client. Infinity for watches. */
   order = Infinity;
   /** False while the operation is queued. */
-  isUnderWay = false;
+  isAdmitted = false;
   protected readonly host: OperationHost;
   /** The endpoint of the current or most recent attempt. */
   protected endpoint: Endpoint | null = null;
   /** The most recent temporary error response. */
-  protected refusal: Pick<ErrorAnswer, "code" | "message"> | null = null;
+  protected refusal: Pick<ErrorResponse, "code" | "message"> | null = null;
   readonly #settle: Settle<Outcome>;
   #attempts = 0;
   #isFinished = false;
@@ -115,14 +115,14 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   }
 
   /** True for an operation that runs until it is closed, such as a watch. */
-  get isLasting(): boolean {
+  get isLongLived(): boolean {
     return false;
   }
 
   /** Sends the request. Returns false if the operation must wait for a suitable node. */
-  abstract place(nowMs: number): boolean;
+  abstract dispatch(nowMs: number): boolean;
 
-  abstract answered(answer: ClientAnswer, atMs: number): void;
+  abstract responded(answer: ClientResponse, atMs: number): void;
 
   failed(failure: SendFailure): void {
     if (failure.kind === "deadline") this.giveUp();
@@ -138,7 +138,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   /** Makes the next attempt, or the first one. Parks the operation if it cannot be sent yet. */
   retry(nowMs: number = this.host.clock.nowMs()): void {
     if (this.#isOver(nowMs)) this.giveUp();
-    else if (!this.place(nowMs)) this.host.wait(this);
+    else if (!this.dispatch(nowMs)) this.host.wait(this);
   }
 
   protected waitForNextRound(): void {
@@ -149,7 +149,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
 
   /** Fails the operation because it timed out or the client was closed. */
   giveUp(): void {
-    this.fail(this.host.isClosed ? new ShutdownError(this.host.endNote) : this.giveUpError());
+    this.fail(this.host.isClosed ? new ShutdownError(this.host.closeMessage) : this.giveUpError());
   }
 
   aborted(signal: AbortSignal): void {
@@ -173,7 +173,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     this.#settle.reject(error);
   }
 
-  protected failForeign({ type }: ClientAnswer, applied: "no" | "unknown" = "no"): void {
+  protected failUnexpected({ type }: ClientResponse, applied: "no" | "unknown" = "no"): void {
     this.fail(new InternalError(`Unexpected response of type "${type}"`, applied, this.causedBy()));
   }
 
@@ -197,23 +197,23 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
 
   /** Only an operation that is pinned to one endpoint waits for a slow dial. */
   get connectByMs(): number {
-    return this.onlyEndpoint === null ? 0 : this.deadlineMs;
+    return this.pinnedEndpoint === null ? 0 : this.deadlineMs;
   }
 
   /** False if the request addresses an individual node. */
   get isForCluster(): boolean {
-    return this.onlyEndpoint === null;
+    return this.pinnedEndpoint === null;
   }
 
   /** Null if any endpoint may serve the operation. */
-  protected get onlyEndpoint(): Endpoint | null {
+  protected get pinnedEndpoint(): Endpoint | null {
     return null;
   }
 
   /** True if any eligible endpoint is connected, or has responded since the operation started. */
-  protected get wasAnybodyThere(): boolean {
+  protected get reachedAnyNode(): boolean {
     for (const endpoint of this.#candidates) {
-      if (endpoint.isOpen || endpoint.answeredMs >= this.startedMs) return true;
+      if (endpoint.isOpen || endpoint.respondedMs >= this.startedMs) return true;
     }
     return false;
   }
@@ -226,9 +226,9 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   causedBy(): { cause: RequestReport } {
     return {
       cause: new RequestReport({
-        observations: this.onlyEndpoint === null
+        observations: this.pinnedEndpoint === null
           ? this.host.directory.observations()
-          : [this.onlyEndpoint.observation],
+          : [this.pinnedEndpoint.observation],
         commandId: this.commandId,
         attempts: this.#attempts,
         elapsedMs: this.host.clock.nowMs() - this.startedMs,
@@ -248,7 +248,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
     if (this.refusal?.code === "tooStale") {
       return new StaleReadError(`No node has sufficiently recent data: ${subject}`, cause);
     }
-    if (this.wasAnybodyThere) {
+    if (this.reachedAnyNode) {
       const leader = unreachedLeader(cause.cause.observations);
       const what = leader === null
         ? "No leader or no quorum"
@@ -265,7 +265,7 @@ export abstract class Operation<Outcome = never> implements ConnectionRequest, A
   }
 
   get #candidates(): Iterable<Endpoint> {
-    return this.onlyEndpoint === null ? this.host.directory.values() : [this.onlyEndpoint];
+    return this.pinnedEndpoint === null ? this.host.directory.values() : [this.pinnedEndpoint];
   }
 
   #isOver(nowMs: number): boolean {

@@ -25,11 +25,11 @@ import {
   requestIssueTimeMs,
 } from "../../core/state_machine/exactly_once/command_id.ts";
 import type { Bytes } from "../../base/types.ts";
-import type { ClientAnswer, ErrorAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { ClientResponse, ErrorResponse } from "../../core/wire/messages/client_messages.ts";
 import type { SendFailure } from "../connections/client_connection.ts";
 import type { ProposeOutcome } from "../proposer.ts";
 import { retryError } from "../retry_error.ts";
-import { answerError } from "../connections/answer_error.ts";
+import { responseError } from "../connections/answer_error.ts";
 import { LeaderOperation } from "./leader_operation.ts";
 import type { OperationOptions } from "./operation.ts";
 
@@ -71,20 +71,20 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     };
   }
 
-  override place(nowMs: number): boolean {
+  override dispatch(nowMs: number): boolean {
     if (!this.#hasId && this.host.finder.leader !== null) this.#renewId(nowMs);
-    return super.place(nowMs);
+    return super.dispatch(nowMs);
   }
 
   /**
    * The previous id may be based on a very old log time from another node. The leader would reject
    * it as expired, and if that response were lost, the outcome would be unknown.
    */
-  greeted(): void {
+  handshakeDone(): void {
     if (!this.#isIdGiven && !this.#isUnknown) this.#renewId(this.host.clock.nowMs());
   }
 
-  answered(answer: ClientAnswer, atMs: number): void {
+  responded(answer: ClientResponse, atMs: number): void {
     switch (answer.type) {
       case "proposeAnswer":
         this.host.finder.confirmed(atMs);
@@ -101,7 +101,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
         return;
       default:
         this.#isUnknown = true;
-        this.failForeign(answer, "unknown");
+        this.failUnexpected(answer, "unknown");
     }
   }
 
@@ -133,9 +133,9 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
     return this.notAppliedError("the command was not applied");
   }
 
-  #refused(answer: ErrorAnswer): void {
-    this.endpoint?.noteAnswer();
-    if (this.#isIdOff(answer)) return this.#expired(answer);
+  #refused(answer: ErrorResponse): void {
+    this.endpoint?.noteResponse();
+    if (this.#isIdRejected(answer)) return this.#expired(answer);
     if (answer.code === "sessionExpired") {
       const applied = this.#isUnknown ? "unknown" : "no";
       return this.fail(new SessionExpiredError(answer.message, applied, this.causedBy()));
@@ -144,13 +144,13 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
       return this.fail(new AnswerForgottenError(answer.message, this.causedBy()));
     }
     if (answer.applied === "unknown") this.#isUnknown = true;
-    const error = answerError(answer, () => this.causedBy());
+    const error = responseError(answer, () => this.causedBy());
     if (error !== null) this.fail(error);
-    else this.goOn(answer);
+    else this.retryAfter(answer);
   }
 
   /** True if the id was rejected because its timestamp is too old or too far in the future. */
-  #isIdOff(answer: ErrorAnswer): boolean {
+  #isIdRejected(answer: ErrorResponse): boolean {
     if (answer.code === "requestExpired") return true;
     // The command ids of a session contain no timestamp.
     if (isSessionCommand(this.message.commandId)) return false;
@@ -159,7 +159,7 @@ export class ProposeOperation extends LeaderOperation<ProposeOutcome> {
   }
 
   /** The id is replaced only if the cluster cannot have applied it earlier. */
-  #expired(answer: ErrorAnswer): void {
+  #expired(answer: ErrorResponse): void {
     this.host.setLogTime(answer.logTimeMs);
     if (this.#isIdGiven && !this.#isUnknown && answer.code === "invalidRequest") {
       // An id that is in the future now was also in the future for every earlier attempt.

@@ -6,15 +6,15 @@
  */
 import { OverloadedError, type RaftError, RefusedError } from "../../base/errors.ts";
 import type {
-  ClientAnswer,
-  ErrorAnswer,
+  ClientResponse,
+  ErrorResponse,
   QueryFreshness,
   QueryOutcome,
   QueryRequest,
 } from "../../core/wire/messages/client_messages.ts";
 import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
-import { answerError } from "../connections/answer_error.ts";
+import { responseError } from "../connections/answer_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
 
 export interface ReadRoute {
@@ -38,7 +38,7 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     this.#route = options.route;
   }
 
-  place(): boolean {
+  dispatch(): boolean {
     if (this.#triedRound !== this.host.finder.round) {
       this.#tried = NONE;
       this.#triedRound = this.host.finder.round;
@@ -58,8 +58,8 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     this.retry();
   }
 
-  protected refused(answer: ErrorAnswer): void {
-    this.endpoint?.noteAnswer();
+  protected refused(answer: ErrorResponse): void {
+    this.endpoint?.noteResponse();
     if (this.endpoint !== null && !this.#canServe(this.endpoint)) {
       if (this.#route.pinned === null) return this.tryAnother();
       const message =
@@ -67,7 +67,7 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
         "a server";
       return this.fail(new RefusedError(message, [], this.causedBy()));
     }
-    const error = answerError(answer, () => this.causedBy());
+    const error = responseError(answer, () => this.causedBy());
     if (error !== null) return this.fail(error);
     this.refusal = answer;
     const isLeaderInDoubt = answer.code !== "overloaded" && answer.code !== "tooStale";
@@ -75,35 +75,35 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
     this.tryAnother();
   }
 
-  protected override get onlyEndpoint(): Endpoint | null {
+  protected override get pinnedEndpoint(): Endpoint | null {
     return this.#route.pinned;
   }
 
   /** Returns null if no endpoint is left in this probing round. */
   protected choose(): Endpoint | null {
     const { pinned, turn } = this.#route;
-    if (pinned !== null) return this.#isChoice(pinned) ? pinned : null;
-    if (turn !== null) return this.#chooseInTurn(turn);
+    if (pinned !== null) return this.#isEligible(pinned) ? pinned : null;
+    if (turn !== null) return this.#roundRobin(turn);
     const { nearest } = this.host.directory;
-    if (nearest !== null && nearest.isOpen && this.#isChoice(nearest)) return nearest;
+    if (nearest !== null && nearest.isOpen && this.#isEligible(nearest)) return nearest;
     return this.chooseOpen();
   }
 
   protected chooseOpen(): Endpoint | null {
     const { leader } = this.host.finder;
-    if (leader !== null && leader.isOpen && this.#isChoice(leader)) return leader;
+    if (leader !== null && leader.isOpen && this.#isEligible(leader)) return leader;
     for (const endpoint of this.host.directory.values()) {
-      if (endpoint.isOpen && this.#isChoice(endpoint)) return endpoint;
+      if (endpoint.isOpen && this.#isEligible(endpoint)) return endpoint;
     }
     return null;
   }
 
-  #chooseInTurn(turn: number): Endpoint | null {
-    const choices = [...this.host.directory.values()].filter((other) => this.#isChoice(other));
+  #roundRobin(turn: number): Endpoint | null {
+    const choices = [...this.host.directory.values()].filter((other) => this.#isEligible(other));
     return choices[turn % choices.length] ?? null;
   }
 
-  #isChoice(endpoint: Endpoint): boolean {
+  #isEligible(endpoint: Endpoint): boolean {
     return !endpoint.isDown && !this.#tried.includes(endpoint) &&
       (this.#canServe(endpoint) || endpoint === this.#route.pinned);
   }
@@ -129,7 +129,7 @@ export class QueryOperation extends ReadOperation<QueryOutcome> {
     this.message = { type: "query", requestId: 0, consistency, maxAgeMs, query };
   }
 
-  answered(answer: ClientAnswer, atMs: number): void {
+  responded(answer: ClientResponse, atMs: number): void {
     switch (answer.type) {
       case "queryAnswer": {
         const { servedBy, index, ageMs } = answer;
@@ -140,7 +140,7 @@ export class QueryOperation extends ReadOperation<QueryOutcome> {
       case "errorAnswer":
         return this.refused(answer);
       default:
-        this.failForeign(answer);
+        this.failUnexpected(answer);
     }
   }
 

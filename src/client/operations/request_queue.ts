@@ -42,7 +42,7 @@ export class RequestQueue {
     const count = this.#operations.size;
     const isFull = count >= REQUESTS_QUEUED_MAX ||
       (count > 0 && this.#bytes + operation.bytes > REQUESTS_QUEUED_BYTES_MAX);
-    if (isFull && !operation.isLasting) {
+    if (isFull && !operation.isLongLived) {
       const message = `The client's request queue is full with ${counted(count, "request")} ` +
         `(${counted(this.#bytes, "byte")}): await responses before you send more`;
       return operation.fail(new OverloadedError(message, operation.causedBy()));

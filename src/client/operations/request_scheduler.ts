@@ -5,14 +5,14 @@
  * @module
  */
 import { counted, isOrAre } from "../../base/counted.ts";
-import { DeniedError, OverloadedError, saidOf } from "../../base/errors.ts";
+import { DeniedError, errorText, OverloadedError } from "../../base/errors.ts";
 import { CLIENT_REQUESTS_MAX, PROPOSALS_WAITING_BYTES_MAX } from "../../base/limits.ts";
 import type { Clock, DialingRuntime } from "../../base/runtime/runtime.ts";
 import { RequestIds } from "../../core/state_machine/exactly_once/command_id.ts";
 import type { Address, ClusterId, LogTimeMs } from "../../base/types.ts";
-import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
 import type { HelloReply } from "../../core/wire/messages/hello.ts";
-import type { ClusterSeen } from "../connections/client_connection.ts";
+import type { NodeIdentity } from "../connections/client_connection.ts";
 import { ClusterChoice } from "../connections/cluster_choice.ts";
 import { type Endpoint, type EndpointContext, EndpointDirectory } from "../connections/endpoint.ts";
 import { LeaderFinder, type LeaderFinderOwner } from "../connections/leader_finder.ts";
@@ -63,9 +63,9 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   #startedCount = 0;
   /** The pending call of `settled`. `left` counts the operations with an `order` below `before`. */
   #settling: { readonly before: number; left: number; readonly resolve: () => void } | null = null;
-  #endNote = "";
+  #closeMessage = "";
   #logTimeMs: LogTimeMs = 0;
-  #logTimeHeardMs = -Infinity;
+  #logTimeAtMs = -Infinity;
   readonly #commandIds: RequestIds;
 
   /** No connection is opened until the first operation starts. */
@@ -79,10 +79,10 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       clusterId: options.clusterId,
       opened: (endpoint, reply) => this.#onOpened(endpoint, reply),
       probed: (endpoint, status) => this.finder.learnStatus(endpoint, status),
-      overdue: (endpoint, heardMs) => this.finder.doubt(endpoint, heardMs),
+      overdue: (endpoint, receivedMs) => this.finder.suspect(endpoint, receivedMs),
       closed: (endpoint, { cluster = null }) => {
         this.finder.dismiss(endpoint);
-        this.#saw(endpoint, cluster);
+        this.#recordDial(endpoint, cluster);
       },
     };
     this.#choice = new ClusterChoice(runtime.clock, options.clusterId);
@@ -108,8 +108,8 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     }
     if (this.#choice.isMade) return true;
     const endpoints = [...this.directory.values()];
-    this.#choice.judge(endpoints);
-    if (!this.#choice.isMade) this.#choice.look(endpoints);
+    this.#choice.evaluate(endpoints);
+    if (!this.#choice.isMade) this.#choice.dialSeeds(endpoints);
     return this.#choice.isMade;
   }
 
@@ -118,12 +118,12 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   }
 
   get isClosed(): boolean {
-    return this.#endNote !== "";
+    return this.#closeMessage !== "";
   }
 
   /** Empty while the client is open. */
-  get endNote(): string {
-    return this.#endNote;
+  get closeMessage(): string {
+    return this.#closeMessage;
   }
 
   start(operation: Operation): void {
@@ -134,9 +134,9 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
       this.aborts.add(signal, operation);
     }
     // A watch does not count towards the in-flight limits, and `settled` does not wait for it.
-    if (operation.isLasting) return operation.retry();
+    if (operation.isLongLived) return operation.retry();
     operation.order = this.#startedCount++;
-    if (this.#queuedCount === 0 && this.#hasRoomFor(operation)) {
+    if (this.#queuedCount === 0 && this.#hasCapacity(operation)) {
       return this.#admit(operation, operation.startedMs);
     }
     this.#queue ??= new RequestQueue(this.clock, (late) => this.#expired(late));
@@ -147,7 +147,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     return this.#queue?.size ?? 0;
   }
 
-  #hasRoomFor({ bytes }: Operation): boolean {
+  #hasCapacity({ bytes }: Operation): boolean {
     if (this.#count === 0) return true;
     return this.#count < CLIENT_REQUESTS_MAX && this.#bytes + bytes <= PROPOSALS_WAITING_BYTES_MAX;
   }
@@ -155,7 +155,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   #admit(operation: Operation, nowMs: number): void {
     this.#count++;
     this.#bytes += operation.bytes;
-    operation.isUnderWay = true;
+    operation.isAdmitted = true;
     if (operation.isAwaited) this.processHold.enter();
     operation.retry(nowMs);
   }
@@ -170,7 +170,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     const nowMs = this.clock.nowMs();
     for (;;) {
       const next = queue.first;
-      if (next === null || !this.#hasRoomFor(next)) break;
+      if (next === null || !this.#hasCapacity(next)) break;
       queue.remove(next);
       this.#admit(next, nowMs);
     }
@@ -215,7 +215,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     }
     if (operation.signal !== null) this.aborts.remove(operation.signal, operation);
     if (this.#waiting.size > 0) this.#waiting.delete(operation);
-    if (!operation.isUnderWay) return void this.#queue?.remove(operation);
+    if (!operation.isAdmitted) return void this.#queue?.remove(operation);
     this.#count--;
     this.#bytes -= operation.bytes;
     if (this.#queue?.isEmpty === false) this.#admitQueued(this.#queue);
@@ -226,7 +226,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     const nowMs = this.clock.nowMs();
     for (const operation of this.#waiting) {
       if (operation.heldUntilRound > this.finder.round) continue;
-      if (operation.place(nowMs)) this.#waiting.delete(operation);
+      if (operation.dispatch(nowMs)) this.#waiting.delete(operation);
     }
   }
 
@@ -239,7 +239,7 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   }
 
   /** Only the leader's log time is authoritative. */
-  learned(status: StatusAnswer): void {
+  learned(status: StatusResponse): void {
     this.#choice.learned(status.members);
     if (status.role === "leader") this.setLogTime(status.logTimeMs);
   }
@@ -250,18 +250,20 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
 
   /** This is an estimate, because log time advances only while the cluster has a leader. */
   #logTimeNow(nowMs: number): LogTimeMs {
-    const sinceMs = Math.max(0, nowMs - this.#logTimeHeardMs);
+    const sinceMs = Math.max(0, nowMs - this.#logTimeAtMs);
     return this.#logTimeMs + (sinceMs < Infinity ? sinceMs : 0);
   }
 
   setLogTime(logTimeMs: LogTimeMs): void {
     this.#logTimeMs = logTimeMs;
-    this.#logTimeHeardMs = this.clock.nowMs();
+    this.#logTimeAtMs = this.clock.nowMs();
   }
 
   close(reason: string): void {
     if (this.isClosed) return;
-    this.#endNote = reason === "" ? "The client was closed" : `The client was closed: ${reason}`;
+    this.#closeMessage = reason === ""
+      ? "The client was closed"
+      : `The client was closed: ${reason}`;
     this.finder.close();
     this.#timer.clear();
     for (const operation of [...this.#waiting]) operation.giveUp();
@@ -271,11 +273,11 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
   }
 
   /** Fails the waiting operations if the endpoints belong to different clusters. */
-  #saw(endpoint: Endpoint, cluster: ClusterSeen | null): void {
+  #recordDial(endpoint: Endpoint, cluster: NodeIdentity | null): void {
     const wasMade = this.#choice.isMade;
-    this.#choice.saw(endpoint, cluster);
+    this.#choice.recordDial(endpoint, cluster);
     const endpoints = [...this.directory.values()];
-    const refusal = this.#choice.judge(endpoints);
+    const refusal = this.#choice.evaluate(endpoints);
     // If all connections close before a cluster is chosen, forget the first cluster's id.
     if (!this.#choice.isMade && !endpoints.some(({ isOpen }) => isOpen)) {
       this.context.clusterId = "";
@@ -303,14 +305,14 @@ export class RequestScheduler implements OperationHost, LeaderFinderOwner {
     // A request to an individual node is valid whichever cluster the node belongs to.
     for (const operation of [...this.#waiting]) {
       if (!operation.isForCluster) continue;
-      const { message, fix } = saidOf(refusal);
+      const { message, fix } = errorText(refusal);
       operation.fail(new DeniedError(message, { fix, ...operation.causedBy() }));
     }
   }
 
   #onOpened(endpoint: Endpoint, reply: HelloReply): void {
     if (this.context.clusterId === "") this.context.clusterId = reply.clusterId;
-    this.#saw(endpoint, reply);
+    this.#recordDial(endpoint, reply);
     // A follower reports the log time of its last entry, which can be very old.
     const isLeader = endpoint === this.finder.leader && endpoint.direct === null;
     if (isLeader || reply.logTimeMs > this.#logTimeNow(this.clock.nowMs())) {

@@ -5,39 +5,39 @@
  * @module
  */
 import { OverloadedError, type RaftError, RefusedError } from "../../base/errors.ts";
-import { CLIENT_WATCHES_BEGINNING_MAX } from "../../base/limits.ts";
+import { CLIENT_WATCHES_STARTING_MAX } from "../../base/limits.ts";
 import type { Bytes } from "../../base/types.ts";
 import type {
-  ClientAnswer,
+  ClientResponse,
   QueryFreshness,
   WatchRequest,
 } from "../../core/wire/messages/client_messages.ts";
 import { WATCH_PROTOCOL } from "../../core/wire/messages/hello.ts";
-import type { CommonNews, Unnumbered } from "../connections/client_connection.ts";
+import type { SharedProgress, Unnumbered } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
 import type { ProcessHold } from "../pending/process_hold.ts";
 import { formatSpan } from "../pending/request_report.ts";
 import type { OpenWatch, WatchReader } from "../watch_opener.ts";
 import type { OperationOptions } from "./operation.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";
-import type { WatchTurns } from "./watch_turns.ts";
+import type { WatchLimiter } from "./watch_turns.ts";
 
 /** The probing rounds to wait for the chosen node to connect, before another node is used. */
-const PATIENCE_ROUNDS = 2;
+const CONNECT_ROUNDS = 2;
 
 /** The operation succeeds when the watch is closed. */
 export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   readonly message: Unnumbered<WatchRequest> & { watch: Uint8Array };
   readonly #reader: WatchReader;
-  readonly #turns: WatchTurns;
-  readonly #patienceMs: number;
+  readonly #limiter: WatchLimiter;
+  readonly #extensionMs: number;
   readonly #timeoutMs: number;
   #isServed = false;
   /** Null while no node serves this watch. */
-  #common: CommonNews | null = null;
+  #progress: SharedProgress | null = null;
   /** The last shared progress notification that the reader has received or does not need. */
   #known: Uint8Array | null = null;
-  #hasWaitedForTurn = false;
+  #wasQueued = false;
   /** The probing round in which the watch chose a node that is not connected yet, or null. */
   #chosenRound: number | null = null;
 
@@ -46,22 +46,22 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     options: Omit<OperationOptions<void>, "settle"> & QueryFreshness & {
       readonly route: ReadRoute;
       readonly reader: WatchReader;
-      readonly turns: WatchTurns;
+      readonly limiter: WatchLimiter;
       /** A queued watch times out no earlier than this long after another watch has started. */
-      readonly patienceMs: number;
+      readonly extensionMs: number;
     },
   ) {
     const { consistency, maxAgeMs, reader } = options;
     const reject = (error: Error): void => reader.failed(error as RaftError);
     super({ ...options, isAwaited: false, settle: { resolve: () => {}, reject } });
     this.#reader = reader;
-    this.#turns = options.turns;
-    this.#patienceMs = options.patienceMs;
+    this.#limiter = options.limiter;
+    this.#extensionMs = options.extensionMs;
     this.#timeoutMs = options.timeoutMs;
-    this.message = { type: "watch", requestId: 0, consistency, maxAgeMs, watch: NOTHING };
+    this.message = { type: "watch", requestId: 0, consistency, maxAgeMs, watch: EMPTY };
   }
 
-  override get isLasting(): boolean {
+  override get isLongLived(): boolean {
     return true;
   }
 
@@ -72,17 +72,17 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   /** Queues the watch if too many watches are starting. */
   override retry(nowMs: number = this.host.clock.nowMs()): void {
     this.#isServed = false;
-    if (this.#hasWaitedForTurn) {
-      this.deadlineMs = Math.max(this.deadlineMs, this.#turns.begunMs + this.#patienceMs);
+    if (this.#wasQueued) {
+      this.deadlineMs = Math.max(this.deadlineMs, this.#limiter.lastStartMs + this.#extensionMs);
     }
-    if (nowMs >= this.deadlineMs || this.#turns.enter(this)) super.retry(nowMs);
-    else this.#hasWaitedForTurn = true;
+    if (nowMs >= this.deadlineMs || this.#limiter.enter(this)) super.retry(nowMs);
+    else this.#wasQueued = true;
   }
 
   override fail(error: RaftError): void {
     this.#leaveNode();
     super.fail(error);
-    this.#turns.leave(this);
+    this.#limiter.leave(this);
   }
 
   protected override tryAnother(): void {
@@ -91,13 +91,13 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     super.tryAnother();
   }
 
-  served(common: CommonNews): void {
-    this.#common = common;
+  served(progress: SharedProgress): void {
+    this.#progress = progress;
   }
 
   /** Passes the latest shared progress notification to the reader, unless the reader is ahead. */
   catchUp(): void {
-    const result = this.#common?.result ?? null;
+    const result = this.#progress?.result ?? null;
     if (result === null || result === this.#known) return;
     this.#known = result;
     this.#reader.told(result as Bytes);
@@ -106,18 +106,18 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
   /** Later progress notifications from the current node do not apply to this watch. */
   #leaveNode(): void {
     this.catchUp();
-    this.#common = null;
+    this.#progress = null;
   }
 
   close(): void {
-    this.#common = null;
+    this.#progress = null;
     this.endpoint?.withdraw(this);
     this.succeed();
-    this.#turns.leave(this);
+    this.#limiter.leave(this);
   }
 
   protected override sendTo(endpoint: Endpoint): boolean {
-    if (endpoint.isOpen && !knowsWatches(endpoint)) {
+    if (endpoint.isOpen && !supportsWatches(endpoint)) {
       this.#refuse(endpoint);
       return true;
     }
@@ -127,8 +127,8 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     return isSent;
   }
 
-  greeted(): void {
-    if (this.endpoint === null || knowsWatches(this.endpoint)) return;
+  handshakeDone(): void {
+    if (this.endpoint === null || supportsWatches(this.endpoint)) return;
     this.endpoint.withdraw(this);
     this.#refuse(this.endpoint);
   }
@@ -145,53 +145,53 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
     );
   }
 
-  answered(answer: ClientAnswer, atMs: number): void {
+  responded(answer: ClientResponse, atMs: number): void {
     switch (answer.type) {
       case "watchAnswer":
-        if (!this.#isServed) this.#begun(atMs);
-        this.#known = this.#common?.result ?? null;
+        if (!this.#isServed) this.#onStarted(atMs);
+        this.#known = this.#progress?.result ?? null;
         if (this.endpoint !== null) this.host.finder.refreshMembers(atMs, this.endpoint);
         return this.#reader.told(this.host.slab.detach(answer.result));
       case "errorAnswer":
-        if (answer.code === "overloaded") this.#turns.answeredMs = atMs;
+        if (answer.code === "overloaded") this.#limiter.respondedMs = atMs;
         return this.refused(answer);
       default:
-        this.failForeign(answer);
+        this.failUnexpected(answer);
     }
   }
 
-  #begun(atMs: number): void {
+  #onStarted(atMs: number): void {
     this.#isServed = true;
     this.deadlineMs = Infinity;
-    this.#turns.begunMs = atMs;
-    this.#turns.answeredMs = atMs;
-    this.#turns.leave(this);
+    this.#limiter.lastStartMs = atMs;
+    this.#limiter.respondedMs = atMs;
+    this.#limiter.leave(this);
   }
 
   /** Chooses only connected nodes, because it takes seconds to detect a node that hangs. */
   protected override choose(): Endpoint | null {
     const choice = super.choose();
-    if (choice === null || choice.isOpen || this.onlyEndpoint !== null) return choice;
+    if (choice === null || choice.isOpen || this.pinnedEndpoint !== null) return choice;
     choice.connect();
     const { round } = this.host.finder;
     this.#chosenRound ??= round;
-    if (round < this.#chosenRound + PATIENCE_ROUNDS) return null;
+    if (round < this.#chosenRound + CONNECT_ROUNDS) return null;
     return this.chooseOpen();
   }
 
   protected giveUpError(): RaftError {
-    const busyMs = this.#turns.busyMs(this);
+    const busyMs = this.#limiter.busyMs(this);
     const wasBusy = busyMs > this.#timeoutMs / 2;
     // If no node has responded to other watches either, the cause is an unavailable cluster.
-    const isLate = this.#hasWaitedForTurn && this.#turns.answeredMs >= this.startedMs;
+    const isLate = this.#wasQueued && this.#limiter.respondedMs >= this.startedMs;
     if (!(isLate || wasBusy) || this.refusal !== null) {
       return this.notAppliedError("the watch did not start");
     }
-    const turns = `a client starts at most ${CLIENT_WATCHES_BEGINNING_MAX} watches at a time`;
+    const limiter = `a client starts at most ${CLIENT_WATCHES_STARTING_MAX} watches at a time`;
     const why = wasBusy
       ? `this program was busy for ${formatSpan(busyMs)} while it opened many watches, and ` +
-        `${turns}`
-      : `${turns}, and other watches were queued first`;
+        `${limiter}`
+      : `${limiter}, and other watches were queued first`;
     const message = `The watch did not start within ${this.elapsed} because ${why}: increase ` +
       "the timeout, or watch one prefix instead of many keys";
     return new OverloadedError(message, this.causedBy());
@@ -199,8 +199,8 @@ export class WatchOperation extends ReadOperation<void> implements OpenWatch {
 }
 
 /** An older node closes the connection if it receives a watch request. */
-function knowsWatches({ protocol }: Endpoint): boolean {
+function supportsWatches({ protocol }: Endpoint): boolean {
   return protocol >= WATCH_PROTOCOL;
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);

@@ -4,23 +4,23 @@
  *
  * @module
  */
-import { CLIENT_WATCHES_BEGINNING_MAX } from "../../base/limits.ts";
+import { CLIENT_WATCHES_STARTING_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Operation } from "./operation.ts";
 import { RequestQueue } from "./request_queue.ts";
 
-export class WatchTurns {
-  begunMs = -Infinity;
+export class WatchLimiter {
+  lastStartMs = -Infinity;
   /** The time at which a node last started a watch or rejected one as overloaded. */
-  answeredMs = -Infinity;
-  readonly #beginning = new Set<Operation>();
+  respondedMs = -Infinity;
+  readonly #starting = new Set<Operation>();
   readonly #queue: RequestQueue;
   readonly #clock: Clock;
   #isAdmitting = false;
   /**
    * The latest period in which the application blocked the event loop while watches were queued.
    */
-  #opening: { readonly sinceMs: number; endMs: number | null } | null = null;
+  #busy: { readonly sinceMs: number; endMs: number | null } | null = null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -29,32 +29,32 @@ export class WatchTurns {
 
   /** Acquires a slot. If no slot is free, queues the watch and returns false. */
   enter(watch: Operation): boolean {
-    if (this.#beginning.size < CLIENT_WATCHES_BEGINNING_MAX) this.#beginning.add(watch);
-    if (this.#beginning.has(watch)) return true;
-    if (this.#queue.isEmpty) this.#timeOpening();
+    if (this.#starting.size < CLIENT_WATCHES_STARTING_MAX) this.#starting.add(watch);
+    if (this.#starting.has(watch)) return true;
+    if (this.#queue.isEmpty) this.#measureBusy();
     this.#queue.add(watch);
     return false;
   }
 
   /** Returns the length of `#busy`, or 0 if that period ended before the watch was created. */
   busyMs({ startedMs }: Operation): number {
-    if (this.#opening === null) return 0;
-    const endMs = this.#opening.endMs ?? this.#clock.nowMs();
-    return endMs < startedMs ? 0 : endMs - this.#opening.sinceMs;
+    if (this.#busy === null) return 0;
+    const endMs = this.#busy.endMs ?? this.#clock.nowMs();
+    return endMs < startedMs ? 0 : endMs - this.#busy.sinceMs;
   }
 
   /** Measures the time until the event loop next runs timers. */
-  #timeOpening(): void {
-    const opening = this.#opening = { sinceMs: this.#clock.nowMs(), endMs: null as number | null };
-    this.#clock.setTimer(() => opening.endMs = this.#clock.nowMs(), 0);
+  #measureBusy(): void {
+    const busy = this.#busy = { sinceMs: this.#clock.nowMs(), endMs: null as number | null };
+    this.#clock.setTimer(() => busy.endMs = this.#clock.nowMs(), 0);
   }
 
   /** A watch that fails immediately re-enters this method, so `#isAdmitting` prevents recursion. */
   leave(watch: Operation): void {
-    if (!this.#beginning.delete(watch)) return void this.#queue.remove(watch);
+    if (!this.#starting.delete(watch)) return void this.#queue.remove(watch);
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;
-    while (this.#beginning.size < CLIENT_WATCHES_BEGINNING_MAX) {
+    while (this.#starting.size < CLIENT_WATCHES_STARTING_MAX) {
       const next = this.#queue.first;
       if (next === null) break;
       this.#queue.remove(next);

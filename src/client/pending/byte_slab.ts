@@ -18,13 +18,13 @@ const EMPTY = new Uint8Array(0);
  * If a received chunk holds many small responses, copies it into slab-sized buffers, so that no
  * response needs its own copy.
  */
-export function piecesOf(chunk: Uint8Array, answerCount: number): Uint8Array[] {
-  if (chunk.length <= SLAB_BYTES || chunk.length > answerCount * SMALL_BYTES) return [chunk];
-  const pieces: Uint8Array[] = [];
+export function splitChunk(chunk: Uint8Array, responseCount: number): Uint8Array[] {
+  if (chunk.length <= SLAB_BYTES || chunk.length > responseCount * SMALL_BYTES) return [chunk];
+  const parts: Uint8Array[] = [];
   for (let start = 0; start < chunk.length; start += SLAB_BYTES) {
-    pieces.push(new Uint8Array(chunk.subarray(start, start + SLAB_BYTES)));
+    parts.push(new Uint8Array(chunk.subarray(start, start + SLAB_BYTES)));
   }
-  return pieces;
+  return parts;
 }
 
 /**

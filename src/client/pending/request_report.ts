@@ -119,9 +119,9 @@ export function leaderlessMajority(
   observations: readonly EndpointObservation[],
 ): readonly EndpointObservation[] {
   const voters = observations.filter(({ voter }) => voter === true);
-  const there = voters.filter(({ reached, waits }) => reached && waits !== true);
-  const isLed = there.some(({ isLeader }) => isLeader);
-  return isLed || there.length <= voters.length / 2 ? [] : there;
+  const responding = voters.filter(({ reached, waits }) => reached && waits !== true);
+  const hasLeader = responding.some(({ isLeader }) => isLeader);
+  return hasLeader || responding.length <= voters.length / 2 ? [] : responding;
 }
 
 /** Formats a duration for messages, for example as `350ms` or `38s`. */
@@ -133,33 +133,35 @@ export function formatSpan(spanMs: number): string {
 
 /** Returns the summary line of a report. */
 function countVoters({ observations, elapsedMs }: RequestReportFields): string {
-  const there = observations.filter(({ reached }) => reached);
-  const note = there.every(({ waits }) => waits === true) ? there[0]?.notes?.[0] : undefined;
+  const responding = observations.filter(({ reached }) => reached);
+  const note = responding.every(({ waits }) => waits === true)
+    ? responding[0]?.notes?.[0]
+    : undefined;
   if (note !== undefined) return note;
   const within = `within ${formatSpan(elapsedMs)}`;
   const voters = observations.filter((observation) => observation.voter === true);
   if (voters.length === 0 || observations.length === 1) {
-    const answered = observations.filter((observation) => observation.reached).length;
-    return `${answered} of ${counted(observations.length, "endpoint")} responded ${within}`;
+    const responded = observations.filter((observation) => observation.reached).length;
+    return `${responded} of ${counted(observations.length, "endpoint")} responded ${within}`;
   }
   const leader = unreachedLeader(observations);
   if (leader !== null) {
-    const answered = voters.filter(({ reached }) => reached).length;
-    return `${answered} of ${counted(voters.length, "voter")} responded ${within}, but this ` +
+    const responded = voters.filter(({ reached }) => reached).length;
+    return `${responded} of ${counted(voters.length, "voter")} responded ${within}, but this ` +
       `client cannot reach their leader, node ${leader.id}`;
   }
   // If all voters are waiting, the cluster is not bootstrapped yet, and they all count.
   const isFormed = voters.some(({ waits }) => waits !== true);
   const reached = voters.filter((observation) => observation.reached);
   const waiting = isFormed ? reached.filter(({ waits }) => waits === true).length : 0;
-  const answered = reached.length - waiting;
+  const responded = reached.length - waiting;
   const needed = Math.floor(voters.length / 2) + 1;
   const others = waiting === 0 ? "" : `, and ${waiting} cannot vote until a leader admits them`;
-  const unled = leaderlessMajority(observations).length > 0
+  const suffix = leaderlessMajority(observations).length > 0
     ? ", but none of them is the leader"
     : others;
   return `${needed} of ${counted(voters.length, "voter")} ${isOrAre(needed)} needed, ` +
-    `${answered} responded ${within}${unled}`;
+    `${responded} responded ${within}${suffix}`;
 }
 
 function formatObservation({ id, address, text }: EndpointObservation): string {

@@ -85,19 +85,19 @@ export async function* observeElection(
   options: QueryOptions = {},
 ): AsyncGenerator<LockPlace | null, void> {
   checkLockName(name);
-  let told: string | null | undefined;
-  let patience = {};
+  let reported: string | null | undefined;
+  let timeout = {};
   for (;;) {
     try {
-      await using watch = store.watchPrefix(`${name}/`, { ...options, ...patience });
+      await using watch = store.watchPrefix(`${name}/`, { ...options, ...timeout });
       await watch.ready();
       // After the first connection, wait through outages instead of timing out.
-      patience = { timeoutMs: Infinity };
+      timeout = { timeoutMs: Infinity };
       for (;;) {
-        const [leader = null] = await lockPlaces(store, name, { ...options, ...patience });
+        const [leader = null] = await lockPlaces(store, name, { ...options, ...timeout });
         const state = leader && `${leader.key} ${leader.value.join()}`;
-        if (state !== told) yield leader;
-        told = state;
+        if (state !== reported) yield leader;
+        reported = state;
         // The keys of waiting candidates do not affect the leader.
         for (;;) {
           const { value: change, done } = await watch.next();

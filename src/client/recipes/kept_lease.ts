@@ -20,7 +20,7 @@ import type { Index } from "../../base/types.ts";
 import type { KvLease } from "../../core/wire/messages/kv_messages.ts";
 import { LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
-import { OPTIONS, tellOfOptions } from "../known_options.ts";
+import { OPTIONS, warnOfOptions } from "../known_options.ts";
 import type { ProposeOptions } from "../proposer.ts";
 
 const TTL_MS = 10_000;
@@ -76,7 +76,7 @@ export interface KeepLeaseOptions {
   readonly runtime?: Pick<Runtime, "clock">;
 }
 
-type Sending = Pick<ProposeOptions, "signal" | "timeoutMs">;
+type SendOptions = Pick<ProposeOptions, "signal" | "timeoutMs">;
 
 interface Renewed {
   readonly id: Index;
@@ -155,11 +155,11 @@ export class KeptLease {
    *
    * @ignore
    */
-  async resume(send: Sending): Promise<KeptLease | null> {
+  async resume(send: SendOptions): Promise<KeptLease | null> {
     this.#end();
     const clock = this.#clock;
     try {
-      const renewed = await freshly(clock, () => this.#store.keepLeaseAlive(this.id, send));
+      const renewed = await freshLease(clock, () => this.#store.keepLeaseAlive(this.id, send));
       return new KeptLease(this.#store, renewed, { ...this.#options, clock });
     } catch (error) {
       if (error instanceof LeaseNotFoundError) return null;
@@ -263,7 +263,7 @@ export class KeptLease {
   }
 }
 
-async function revoke(store: LeaseStore, id: Index, send: Sending): Promise<void> {
+async function revoke(store: LeaseStore, id: Index, send: SendOptions): Promise<void> {
   try {
     await store.revokeLease(id, send);
   } catch (error) {
@@ -281,7 +281,7 @@ function revokeLater(store: LeaseStore, id: Index): void {
  *
  * @ignore
  */
-export async function revokeReleased(store: LeaseStore, send: Sending): Promise<void> {
+export async function revokeReleased(store: LeaseStore, send: SendOptions): Promise<void> {
   const ids = unrevoked.get(store) ?? [];
   unrevoked.delete(store);
   await Promise.all(Array.from(ids, (id) => revoke(store, id, send)));
@@ -291,12 +291,15 @@ export async function revokeReleased(store: LeaseStore, send: Sending): Promise<
  * Grants or renews a lease, and renews it again if the response was slow. The TTL counts from the
  * time of sending, so the lease could otherwise be lost immediately.
  */
-async function freshly(clock: Clock, ask: (late?: Index) => Promise<KvLease>): Promise<Renewed> {
+async function freshLease(
+  clock: Clock,
+  request: (late?: Index) => Promise<KvLease>,
+): Promise<Renewed> {
   let sentAtMs = clock.nowMs();
-  const { id, ttlMs } = await ask();
+  const { id, ttlMs } = await request();
   if (clock.nowMs() - sentAtMs <= ttlMs * RENEWAL_SHARE) return { id, ttlMs, sentAtMs };
   sentAtMs = clock.nowMs();
-  return { ...await ask(id), sentAtMs };
+  return { ...await request(id), sentAtMs };
 }
 
 /**
@@ -317,11 +320,11 @@ export async function keepLease(
   store: LeaseStore,
   options: KeepLeaseOptions = {},
 ): Promise<KeptLease> {
-  tellOfOptions(options, OPTIONS.keepLease);
+  warnOfOptions(options, OPTIONS.keepLease);
   const { clock } = options.runtime ?? await detectRuntime();
   const { leaseId, ttlMs = TTL_MS, signal, timeoutMs } = options;
   const send = { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };
-  const renewed = await freshly(clock, (id = leaseId) => {
+  const renewed = await freshLease(clock, (id = leaseId) => {
     if (id === undefined) return store.grantLease(ttlMs, send);
     return store.keepLeaseAlive(id, send).catch((error) => {
       // The lease that was just granted has already expired, because this process was paused.

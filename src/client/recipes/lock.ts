@@ -17,7 +17,7 @@ import type { Bytes, BytesOrText, Index } from "../../base/types.ts";
 import type { KvEntry } from "../../core/wire/messages/kv_messages.ts";
 import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value_answer.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
-import { OPTIONS, tellOfOptions, warnOnce } from "../known_options.ts";
+import { OPTIONS, warnOfOptions, warnOnce } from "../known_options.ts";
 import type { QueryOptions, RequestOptions } from "../proposer.ts";
 import { keepLease, type KeptLease, type LeaseStore, revokeReleased } from "./kept_lease.ts";
 
@@ -49,7 +49,7 @@ export interface LockOptions {
 export interface BreakOptions extends RequestOptions {
   readonly clock: Clock;
   /** How long to wait for the holder to release the lock voluntarily. */
-  readonly patienceMs: number;
+  readonly graceMs: number;
 }
 
 /** An entry in the queue of a lock: the holder or a waiter. */
@@ -83,12 +83,12 @@ export function checkLockName(name: unknown): void {
 }
 
 /** The key is made well-formed, so that it equals the key that is read back from the store. */
-function placeKey(name: string, leaseId: Index): string {
+function queueKey(name: string, leaseId: Index): string {
   return `${name}/${leaseId.toString(16)}`.toWellFormed();
 }
 
 /** Returns null if the key is not a queue entry. */
-async function placeOf(
+async function queueEntryOf(
   store: LockStore,
   name: string,
   entry: KvEntry,
@@ -98,9 +98,9 @@ async function placeOf(
   const key = decoder.decode(entry.key);
   // The prefix may also contain unrelated keys, or nested locks such as `a/b` under `a`.
   const text = key.slice(name.length + 1);
-  const isPlace = leaseId !== 0 && (key === placeKey(name, leaseId) ||
+  const isQueued = leaseId !== 0 && (key === queueKey(name, leaseId) ||
     (await etcdIdFor(store, { text, leaseId }, options))?.toString(16) === text);
-  return isPlace ? { key, leaseId, token: createRevision, value } : null;
+  return isQueued ? { key, leaseId, token: createRevision, value } : null;
 }
 
 /** Returns the id that an etcd client chose for the lease, if `text` could be such an id. */
@@ -132,18 +132,18 @@ export async function belongsToQueue(
   options: QueryOptions,
 ): Promise<boolean> {
   const parts = decoder.decode(key).split("/");
-  if (`/${parts.at(-1)}` === ASKED) parts.pop();
+  if (`/${parts.at(-1)}` === BREAK_SUFFIX) parts.pop();
   const text = parts.at(-1)!;
   if (leaseId === 0 || parts.length < 2) return false;
   // The etcd client for Node.js uses `election/NAME/ID` with a decimal id for elections.
   const mayBeDecimal = parts.slice(0, -2).some((part) => part.endsWith("election"));
-  const isSpelled = (id: number | bigint | null): boolean =>
+  const matchesId = (id: number | bigint | null): boolean =>
     text === id?.toString(16) || (mayBeDecimal && text === id?.toString());
-  return isSpelled(leaseId) || isSpelled(await etcdIdFor(store, { text, leaseId }, options));
+  return matchesId(leaseId) || matchesId(await etcdIdFor(store, { text, leaseId }, options));
 }
 
 /** Yields the queue entries of a lock from newest to oldest, starting at `token`. */
-async function* placesBackwards(
+async function* queueBackwards(
   store: LockStore,
   name: string,
   { token, limit, ...options }: QueryOptions & { readonly token?: Index; readonly limit?: number },
@@ -155,7 +155,7 @@ async function* placesBackwards(
     const { results } = await store.transaction({ then: [{ ...step, ...bound }] }, options);
     const { items, more } = results[0]!;
     for (const item of items) {
-      const place = await placeOf(store, name, item, options);
+      const place = await queueEntryOf(store, name, item, options);
       if (place !== null) yield place;
     }
     const last = items.at(-1);
@@ -182,7 +182,7 @@ export async function lockPlaces(
 ): Promise<LockPlace[]> {
   checkLockName(name);
   const places: LockPlace[] = [];
-  for await (const place of placesBackwards(store, name, options)) places.push(place);
+  for await (const place of queueBackwards(store, name, options)) places.push(place);
   return places.reverse();
 }
 
@@ -248,7 +248,7 @@ export class HeldLock implements LockPlace {
 }
 
 /** `breakLock` appends this to the holder's key to request a release. */
-const ASKED = "/break";
+const BREAK_SUFFIX = "/break";
 
 /**
  * Waits until a queue key is deleted. Never times out, even if the cluster is unreachable.
@@ -256,7 +256,7 @@ const ASKED = "/break";
  * @param isHolder True if the key is the caller's own. A break request then also ends the wait, and
  *   the wait does not keep the process alive.
  */
-async function untilGone(
+async function untilDeleted(
   store: LockStore,
   key: string,
   signal: AbortSignal,
@@ -271,7 +271,9 @@ async function untilGone(
       if (await store.getItem(key, options) === null) return;
       for await (const { op, key: changed } of watch) {
         const isOwn = decoder.decode(changed) === key;
-        if (isOwn ? op !== "put" : isHolder && decoder.decode(changed) === key + ASKED) return;
+        if (isOwn ? op !== "put" : isHolder && decoder.decode(changed) === key + BREAK_SUFFIX) {
+          return;
+        }
       }
     } catch (error) {
       // If the watch fell behind the retained history, start again from the current state.
@@ -280,11 +282,11 @@ async function untilGone(
   }
 }
 
-interface Wish extends LockOptions {
+interface LockRequest extends LockOptions {
   readonly name: string;
-  readonly isPatient: boolean;
+  readonly isBlocking: boolean;
   /** The request timeout. It becomes infinite after a blocking caller has joined the queue. */
-  patience: { readonly timeoutMs?: number };
+  timeout: { readonly timeoutMs?: number };
 }
 
 /**
@@ -296,27 +298,27 @@ interface Wish extends LockOptions {
 async function queueUp(
   store: LockStore,
   lease: KeptLease,
-  wish: Wish,
+  request: LockRequest,
 ): Promise<LockPlace | null | "late"> {
-  const { name, value = "", isPatient, signal: stop } = wish;
+  const { name, value = "", isBlocking, signal: stop } = request;
   const signal = AbortSignal.any([lease.lost, ...(stop === undefined ? [] : [stop])]);
-  const key = placeKey(name, lease.id);
+  const key = queueKey(name, lease.id);
   const lifetime = { type: "lease", leaseId: lease.id } as const;
-  const send = { condition: { type: "absent" }, lifetime, signal, ...wish.patience } as const;
+  const send = { condition: { type: "absent" }, lifetime, signal, ...request.timeout } as const;
   const token = await store.put(key, value, send).then(({ revision }) => revision, (error) => {
     if (!(error instanceof ConditionFailedError)) throw error;
     return error.current!.createRevision;
   });
-  if (isPatient) wish.patience = { timeoutMs: Infinity };
+  if (isBlocking) request.timeout = { timeoutMs: Infinity };
   for (;;) {
     // A small page is usually enough: this entry, its predecessor, and possibly an unrelated key.
-    const queue = placesBackwards(store, name, { token, limit: 3, signal, ...wish.patience });
+    const queue = queueBackwards(store, name, { token, limit: 3, signal, ...request.timeout });
     const { value: own } = await queue.next();
     if (own?.key !== key) return "late";
     const { value: ahead } = await queue.next();
     if (!ahead) return lease.isFresh ? own : "late";
-    if (!isPatient) return null;
-    await untilGone(store, ahead.key, signal);
+    if (!isBlocking) return null;
+    await untilDeleted(store, ahead.key, signal);
   }
 }
 
@@ -324,30 +326,34 @@ async function queueUp(
  * A waiter keeps its queue position through an outage that is longer than its TTL, because the
  * cluster's clock stops and the lease does not expire.
  */
-async function take(
+async function acquire(
   store: LockStore,
   name: string,
-  options: LockOptions & { readonly isPatient: boolean },
+  options: LockOptions & { readonly isBlocking: boolean },
 ): Promise<HeldLock | null> {
-  const { value: _value, isPatient: _isPatient, ...leasing } = options;
+  const { value: _value, isBlocking: _isBlocking, ...leasing } = options;
   const { timeoutMs, signal } = options;
-  const wish: Wish = { ...options, name, patience: timeoutMs === undefined ? {} : { timeoutMs } };
+  const request: LockRequest = {
+    ...options,
+    name,
+    timeout: timeoutMs === undefined ? {} : { timeoutMs },
+  };
   let lease = await keepLease(store, leasing);
   let lock: HeldLock | null = null;
   try {
     for (;;) {
-      const place = await queueUp(store, lease, wish).catch((error) => {
+      const place = await queueUp(store, lease, request).catch((error) => {
         const isLost = lease.lost.aborted || error instanceof LeaseNotFoundError;
         if (!isLost || signal?.aborted === true) throw error;
         return "late" as const;
       });
       if (place === null) return null;
       if (place !== "late") {
-        void lease.loseAfter((ended) => untilGone(store, place.key, ended, true));
+        void lease.loseAfter((ended) => untilDeleted(store, place.key, ended, true));
         return lock = new HeldLock(store, name, place, lease);
       }
-      lease = await lease.resume({ signal, ...wish.patience }) ??
-        await keepLease(store, { ...leasing, ...wish.patience });
+      lease = await lease.resume({ signal, ...request.timeout }) ??
+        await keepLease(store, { ...leasing, ...request.timeout });
     }
   } finally {
     if (lock === null) await lease.release();
@@ -365,13 +371,13 @@ async function take(
 export async function breakLock(
   store: LockStore,
   { key, leaseId }: LockPlace,
-  { clock, patienceMs, ...options }: BreakOptions,
+  { clock, graceMs, ...options }: BreakOptions,
 ): Promise<boolean> {
   const stop = new AbortController();
-  const timer = clock.setTimer(() => stop.abort(), patienceMs);
+  const timer = clock.setTimer(() => stop.abort(), graceMs);
   try {
-    await store.put(key + ASKED, "", { ...options, lifetime: { type: "lease", leaseId } });
-    await untilGone(store, key, stop.signal);
+    await store.put(key + BREAK_SUFFIX, "", { ...options, lifetime: { type: "lease", leaseId } });
+    await untilDeleted(store, key, stop.signal);
     return true;
   } catch (error) {
     if (error instanceof LeaseNotFoundError) return true;
@@ -413,8 +419,8 @@ export async function acquireLock(
   options: LockOptions = {},
 ): Promise<HeldLock> {
   checkLockName(name);
-  tellOfOptions(options, OPTIONS.lock);
-  return (await take(store, name, { ...options, isPatient: true }))!;
+  warnOfOptions(options, OPTIONS.lock);
+  return (await acquire(store, name, { ...options, isBlocking: true }))!;
 }
 
 /**
@@ -435,10 +441,10 @@ export async function tryLock(
   options: LockOptions = {},
 ): Promise<HeldLock | null> {
   checkLockName(name);
-  tellOfOptions(options, OPTIONS.lock);
+  warnOfOptions(options, OPTIONS.lock);
   const { signal } = options;
   await revokeReleased(store, { signal });
   // Read first, so that most callers avoid a write if many try at the same time.
   const places = await lockPlaces(store, name, { signal });
-  return places.length > 0 ? null : await take(store, name, { ...options, isPatient: false });
+  return places.length > 0 ? null : await acquire(store, name, { ...options, isBlocking: false });
 }

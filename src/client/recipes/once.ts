@@ -109,7 +109,7 @@ export type OnceOutcome<Result> =
   };
 
 /** One caller's view of a scheduled run. */
-class Occasion {
+class ScheduledRun {
   readonly #store: LockStore;
   readonly #caller: Caller;
   readonly #keys: JobKeys;
@@ -133,7 +133,7 @@ class Occasion {
   }
 
   /** Makes the caller's first read, which determines `#from`. Returns the last run. */
-  async arrive(): Promise<StoredRun | null> {
+  async firstRead(): Promise<StoredRun | null> {
     const { signal, timeoutMs } = this.#options;
     const { name, clock, calledAtMs } = this.#caller;
     const send = { signal, ...(timeoutMs === undefined ? {} : { timeoutMs }) };
@@ -211,7 +211,7 @@ class Occasion {
     const isOwn = { key: this.#keys.record, revision: run.revision };
     const marker = this.#keys.markers[state];
     const failures = run.failures + (state === "failed" ? 1 : 0);
-    const ways: readonly Transaction[] = [
+    const variants: readonly Transaction[] = [
       // Prefer a put to a deletion, because `raft undelete` would list a deletion for every run.
       { compare: [isOwn], then: [this.#resultStep({ ...run, state, failures })] },
       // Fallback for a full store, which rejects puts but accepts deletions.
@@ -219,11 +219,11 @@ class Occasion {
     ];
     const deadlineMs = clock.nowMs() + RECORD_MS_MAX;
     for (;;) {
-      for (const way of ways) {
+      for (const variant of variants) {
         const timeoutMs = deadlineMs - clock.nowMs();
         if (timeoutMs <= 0) return false;
         try {
-          return (await this.#store.transaction(way, { timeoutMs })).succeeded;
+          return (await this.#store.transaction(variant, { timeoutMs })).succeeded;
         } catch (error) {
           if (!(error instanceof RaftError)) throw error;
           // The client reports a refusal that follows a lost response as an unknown outcome.
@@ -269,28 +269,28 @@ function expiringPut(
 }
 
 /** Null if the lock was lost, or the call was aborted, before the job started. */
-type Turn<Result> =
+type Attempt<Result> =
   | OnceOutcome<Result>
   | { readonly state: "threw"; readonly error: unknown }
   | null;
 
 /** If the job throws after it was interrupted, the error is rethrown and no failure is recorded. */
-async function takeTurn<Result>(
-  occasion: Occasion,
+async function runLocked<Result>(
+  scheduled: ScheduledRun,
   { lock, job, signal }: {
     readonly lock: HeldLock;
     readonly job: (run: OnceRun) => Result | Promise<Result>;
     readonly signal: AbortSignal | undefined;
   },
-): Promise<Turn<Result>> {
+): Promise<Attempt<Result>> {
   let run: StoredRun | null = null;
   try {
     while (run === null) {
-      const state = await occasion.read(lock);
-      const outcome = occasion.outcomeOf(state.last);
+      const state = await scheduled.read(lock);
+      const outcome = scheduled.outcomeOf(state.last);
       if (outcome !== null) return outcome;
       if (signal?.aborted === true) return null;
-      run = await occasion.begin(lock, state);
+      run = await scheduled.begin(lock, state);
     }
   } catch (error) {
     if (lock.lost.aborted) return null;
@@ -301,14 +301,14 @@ async function takeTurn<Result>(
     result = await job({ lock, attempt: run.attempts });
   } catch (error) {
     if (lock.lost.aborted || signal?.aborted === true) throw error;
-    if (!await occasion.end(run, "failed")) throw error;
+    if (!await scheduled.end(run, "failed")) throw error;
     return { state: "threw", error };
   }
-  return { state: "ran", result, isKnown: await occasion.end(run, "done") };
+  return { state: "ran", result, isKnown: await scheduled.end(run, "done") };
 }
 
 /** Validates the arguments early, so that they cannot cause an error after a run has started. */
-function checkWish(options: OnceOptions | undefined, job: unknown): void {
+function checkArguments(options: OnceOptions | undefined, job: unknown): void {
   const { withinMs = NaN, retries = 0 } = options ?? {};
   if (!Number.isInteger(withinMs) || withinMs < 1 || withinMs > WITHIN_MS_MAX) {
     const wanted = `an integer from 1 to ${WITHIN_MS_MAX}`;
@@ -357,20 +357,20 @@ export async function runOnce<Result>(
   job: (run: OnceRun) => Result | Promise<Result>,
 ): Promise<OnceOutcome<Result>> {
   checkLockName(name);
-  checkWish(options, job);
+  checkArguments(options, job);
   checkNames(options, OPTIONS.runOnce);
   const { retries = 0, withinMs: _withinMs, ...locking } = options;
   const { signal } = options;
   const { clock } = options.runtime ?? await detectRuntime();
-  const occasion = new Occasion(store, name, { ...options, clock });
-  let outcome: OnceOutcome<Result> | null = occasion.outcomeOf(await occasion.arrive());
+  const scheduled = new ScheduledRun(store, name, { ...options, clock });
+  let outcome: OnceOutcome<Result> | null = scheduled.outcomeOf(await scheduled.firstRead());
   let own: { readonly error: unknown } | null = null;
-  for (let wish = locking; outcome === null; wish = { ...locking, timeoutMs: Infinity }) {
-    const lock = await acquireLock(store, name, wish);
-    const turn = await takeTurn(occasion, { lock, job, signal }).finally(() => lock.release());
-    if (turn?.state !== "threw") outcome = turn;
-    else if (retries === 0) throw turn.error;
-    else own = turn;
+  for (let request = locking; outcome === null; request = { ...locking, timeoutMs: Infinity }) {
+    const lock = await acquireLock(store, name, request);
+    const attempt = await runLocked(scheduled, { lock, job, signal }).finally(() => lock.release());
+    if (attempt?.state !== "threw") outcome = attempt;
+    else if (retries === 0) throw attempt.error;
+    else own = attempt;
   }
   if (own !== null && outcome.state !== "ran" && outcome.state !== "done") throw own.error;
   return outcome;

@@ -23,9 +23,9 @@ import type { ConsensusOptions } from "../consensus/state.ts";
 import { RaftError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, NodeId } from "../../base/types.ts";
-import { BoxFile, type LeftFile } from "./box_file.ts";
-import type { BoxEvent, BoxOwner, Happening } from "./happening.ts";
-import { Notebook } from "./notebook.ts";
+import { BoxFile, type SavedFile } from "./box_file.ts";
+import type { BoxEvent, BoxOwner, BoxRecord } from "./happening.ts";
+import { RecordBuffer } from "./notebook.ts";
 import { Packer } from "./packing.ts";
 import { Pages, type PagesRead } from "./pages.ts";
 
@@ -33,27 +33,27 @@ export interface BlackBoxOptions {
   readonly clock: Clock;
   readonly bytesMax: number;
   /** If omitted, the recording is kept only in memory. */
-  readonly saved?: LeftFile;
+  readonly saved?: SavedFile;
 }
 
 /** The buffer is packed after it has reached this many items. */
-const JOTTINGS_MAX = 256;
+const ITEMS_MAX = 256;
 /** The interval between writes to the file. A fault triggers a write immediately. */
 const SAVE_MS = 250;
 /** The fsync after a fault is delayed, so that it does not compete with those of an election. */
 const SYNC_MS = 1_000;
 /** Writing stops after this long with only heartbeats and reads, so that the disk can go idle. */
-export const REST_MS = 60_000;
+export const IDLE_MS = 60_000;
 /** A section ends after this long, or after it has filled this fraction of the recorder. */
-const STRETCH_MS = 30_000;
-const STRETCH_SHARE = 1 / 64;
+const SECTION_MS = 30_000;
+const SECTION_SHARE = 1 / 64;
 /** A section does not end until it is this many times the size of its checkpoint. */
 const CHECKPOINT_TIMES = 4;
 /** The smallest change of the wall clock that is recorded as a jump. */
 const JUMP_MS = 1_000;
 
 /** The node events that count as faults. A section that contains a fault is retained longer. */
-export const TROUBLE: ReadonlySet<string> = new Set([
+export const FAULT_EVENTS: ReadonlySet<string> = new Set([
   ...["leader", "no_leader", "disconnected", "members", "snapshot_installed", "stopped"],
   ...["alarm", "disk_full", "directory_gone", "witness_called", "witness_full"],
 ]);
@@ -65,17 +65,17 @@ export class BlackBox {
   readonly #clock: Clock;
   readonly #pages: Pages;
   readonly #file: BoxFile | null;
-  readonly #notebook = new Notebook();
-  readonly #stretchBytes: number;
+  readonly #buffer = new RecordBuffer();
+  readonly #sectionBytes: number;
   /** The offset from the monotonic clock to the recorder's timestamps. */
   readonly #offsetMs: number;
   /** Nothing is recorded while this is null: before `createCore` and after `close`. */
   #owner: BoxOwner | null = null;
   #packer = this.#createPacker();
   #packedAtMs = 0;
-  #stretch = { endMs: 0, bytes: 0, bytesMin: 0 };
+  #section = { endMs: 0, bytes: 0, bytesMin: 0 };
   #saveAtMs = 0;
-  #restAtMs = 0;
+  #idleAtMs = 0;
   #syncAtMs = Infinity;
   #savedIndex: Index = 0;
   /** The wall clock minus the recorder's clock, as of the last check. */
@@ -84,40 +84,43 @@ export class BlackBox {
   /** Loads the pages of the previous process. Recording starts with `createCore`. */
   constructor({ clock, bytesMax, saved }: BlackBoxOptions) {
     this.#clock = clock;
-    this.#pages = new Pages(bytesMax, saved?.left ?? new Uint8Array(0));
+    this.#pages = new Pages(bytesMax, saved?.previous ?? new Uint8Array(0));
     this.#file = saved === undefined ? null : new BoxFile(saved, this.#pages);
-    this.#stretchBytes = bytesMax * STRETCH_SHARE;
+    this.#sectionBytes = bytesMax * SECTION_SHARE;
     this.#offsetMs = this.#pages.endMs + 1 - clock.nowMs();
   }
 
   createCore(options: ConsensusOptions, owner: BoxOwner): Consensus {
     const core = new RecordedCore(options, {
-      notebook: this.#notebook,
-      turned: () => this.#turned(core),
+      buffer: this.#buffer,
+      endTurn: () => this.#endTurn(core),
       storageChanged: (input) => this.#storageChanged(input),
-      noteNow: (happening) => this.#noteNow(happening, false),
+      recordNow: (record) => this.#recordNow(record, false),
     });
     this.#owner = owner;
     const { tracer: _, ...kept } = options;
     this.#begin(core, kept);
-    this.#troubled();
+    this.#markFault();
     return core;
   }
 
   event(event: string, fields: Readonly<Record<string, unknown>>): void {
     const numbers = EVENT_NUMBERS.filter((name) => typeof fields[name] === "number");
     const kept = Object.fromEntries(numbers.map((name) => [name, fields[name]]));
-    this.#noteNow({ type: "event", event, ...kept }, TROUBLE.has(event));
+    this.#recordNow({ type: "event", event, ...kept }, FAULT_EVENTS.has(event));
   }
 
-  read(fromStretch: number): PagesRead {
+  read(fromSection: number): PagesRead {
     if (this.#owner !== null) this.#pack(this.#nowMs);
-    return this.#pages.read(fromStretch);
+    return this.#pages.read(fromSection);
   }
 
   /** `error` is null for a graceful stop. Never rejects. */
   async close(error: Error | null): Promise<void> {
-    this.#noteNow({ type: "event", event: "stopped", ...(error !== null && codesOf(error)) }, true);
+    this.#recordNow(
+      { type: "event", event: "stopped", ...(error !== null && codesOf(error)) },
+      true,
+    );
     this.#owner = null;
     await this.#file?.close(this.#clock);
   }
@@ -126,33 +129,33 @@ export class BlackBox {
     return this.#clock.nowMs() + this.#offsetMs;
   }
 
-  #turned(core: Consensus): void {
+  #endTurn(core: Consensus): void {
     const atMs = this.#nowMs;
-    const count = this.#notebook.jottings.push(atMs);
-    if (count >= JOTTINGS_MAX || atMs >= this.#saveAtMs) this.#tend(core, atMs);
+    const count = this.#buffer.items.push(atMs);
+    if (count >= ITEMS_MAX || atMs >= this.#saveAtMs) this.#maintain(core, atMs);
   }
 
   /** Does the periodic work between two turns. */
-  #tend(core: Consensus, atMs: number): void {
-    if (this.#owner === null) return void this.#notebook.take();
+  #maintain(core: Consensus, atMs: number): void {
+    if (this.#owner === null) return void this.#buffer.take();
     this.#pack(atMs);
     this.#checkWallClock();
-    const { endMs, bytes, bytesMin } = this.#stretch;
-    if (bytes >= bytesMin && (atMs >= endMs || bytes >= this.#stretchBytes)) this.#begin(core);
+    const { endMs, bytes, bytesMin } = this.#section;
+    if (bytes >= bytesMin && (atMs >= endMs || bytes >= this.#sectionBytes)) this.#begin(core);
     if (atMs < this.#saveAtMs) return;
     this.#saveAtMs = atMs + SAVE_MS;
-    if (core.lastIndex !== this.#savedIndex) this.#restAtMs = atMs + REST_MS;
+    if (core.lastIndex !== this.#savedIndex) this.#idleAtMs = atMs + IDLE_MS;
     this.#savedIndex = core.lastIndex;
     const isSynced = atMs >= this.#syncAtMs;
     if (isSynced) this.#syncAtMs = Infinity;
-    if (isSynced || atMs < this.#restAtMs) this.#file?.save({ isSynced });
+    if (isSynced || atMs < this.#idleAtMs) this.#file?.save({ isSynced });
   }
 
   #checkWallClock(): void {
     const wallMs = this.#clock.wallMs();
     const jumpMs = Math.round(wallMs - this.#nowMs - this.#wallAheadMs);
     this.#wallAheadMs += jumpMs;
-    if (Math.abs(jumpMs) >= JUMP_MS) this.#noteNow({ type: "clock", jumpMs, wallMs }, true);
+    if (Math.abs(jumpMs) >= JUMP_MS) this.#recordNow({ type: "clock", jumpMs, wallMs }, true);
   }
 
   /** Starts a new section. Only the first section of a process has `options`. */
@@ -162,48 +165,48 @@ export class BlackBox {
     this.#wallAheadMs = wallMs - atMs;
     this.#pages.begin(atMs);
     this.#packer = this.#createPacker();
-    this.#stretch = { endMs: atMs + STRETCH_MS, bytes: 0, bytesMin: 0 };
+    this.#section = { endMs: atMs + SECTION_MS, bytes: 0, bytesMin: 0 };
     const from = options === undefined ? { checkpoint: core.checkpoint() } : { options };
-    this.#notebook.note({ type: "begin", ...this.#owner!, wallMs, ...from });
-    this.#notebook.standing(core);
-    this.#notebook.jottings.push(atMs);
+    this.#buffer.note({ type: "begin", ...this.#owner!, wallMs, ...from });
+    this.#buffer.noteState(core);
+    this.#buffer.items.push(atMs);
     this.#pack(atMs);
-    this.#stretch.bytesMin = CHECKPOINT_TIMES * this.#stretch.bytes;
+    this.#section.bytesMin = CHECKPOINT_TIMES * this.#section.bytes;
   }
 
   /** Records something that happens outside a turn of the core. */
-  #noteNow(happening: Happening, isTrouble: boolean): void {
+  #recordNow(record: BoxRecord, isFault: boolean): void {
     if (this.#owner === null) return;
     const atMs = this.#nowMs;
-    this.#notebook.note(happening);
-    this.#notebook.jottings.push(atMs);
+    this.#buffer.note(record);
+    this.#buffer.items.push(atMs);
     this.#pack(atMs);
-    if (!isTrouble) return;
-    this.#troubled();
+    if (!isFault) return;
+    this.#markFault();
     this.#file?.save();
   }
 
   #storageChanged(input: Input): void {
     // Mark a storage stall as a fault here, because the event journal has no event for it.
-    if (input.type !== "storageRoom") this.#troubled();
+    if (input.type !== "storageRoom") this.#markFault();
     else if (this.#file !== null) this.#file.isDiskFull = input.isFull;
   }
 
-  #troubled(): void {
-    this.#pages.markTrouble();
+  #markFault(): void {
+    this.#pages.markFault();
     this.#saveAtMs = 0;
-    this.#restAtMs = this.#nowMs + REST_MS;
+    this.#idleAtMs = this.#nowMs + IDLE_MS;
     this.#syncAtMs = Math.min(this.#syncAtMs, this.#nowMs + SYNC_MS);
   }
 
   #pack(atMs: number): void {
     this.#packedAtMs = atMs;
-    this.#packer.pack(this.#notebook.take());
+    this.#packer.pack(this.#buffer.take());
   }
 
   #createPacker(): Packer {
     return new Packer((bytes) => {
-      this.#stretch.bytes += bytes.length;
+      this.#section.bytes += bytes.length;
       this.#pages.append(bytes, this.#packedAtMs);
     });
   }
@@ -222,11 +225,11 @@ function codesOf(error: Error): Pick<BoxEvent, "code" | "systemCode"> {
 }
 
 interface Recorder {
-  readonly notebook: Notebook;
+  readonly buffer: RecordBuffer;
   /** Called at the end of each turn, after the effects have been recorded. */
-  turned(): void;
+  endTurn(): void;
   storageChanged(input: Input): void;
-  noteNow(happening: Happening): void;
+  recordNow(record: BoxRecord): void;
 }
 
 class RecordedCore extends Consensus {
@@ -238,26 +241,26 @@ class RecordedCore extends Consensus {
   }
 
   override setJoinIndex(index: Index): void {
-    this.#recorder.notebook.note({ type: "joinedAnew", index });
+    this.#recorder.buffer.note({ type: "joinedAnew", index });
     super.setJoinIndex(index);
   }
 
-  override repeated(to: NodeId, message: AppendEntriesRequest): void {
+  override heartbeatRepeated(to: NodeId, message: AppendEntriesRequest): void {
     const send = { type: "message", to, message } as const;
-    this.#recorder.noteNow({ type: "send", send, isRepeated: true });
-    super.repeated(to, message);
+    this.#recorder.recordNow({ type: "send", send, isRepeated: true });
+    super.heartbeatRepeated(to, message);
   }
 
   override step(input: Input): void {
     const recorder = this.#recorder;
-    recorder.notebook.input(input);
+    recorder.buffer.input(input);
     if (input.type === "storageStalled" || input.type === "storageRoom") {
       recorder.storageChanged(input);
     }
     try {
       super.step(input);
     } catch (error) {
-      recorder.notebook.note({ type: "broke", at: "input" });
+      recorder.buffer.note({ type: "broke", at: "input" });
       throw error;
     }
   }
@@ -268,11 +271,11 @@ class RecordedCore extends Consensus {
     try {
       effects = super.takeEffects();
     } catch (error) {
-      recorder.notebook.note({ type: "broke", at: "effects" });
+      recorder.buffer.note({ type: "broke", at: "effects" });
       throw error;
     }
-    recorder.notebook.effects(this, effects);
-    recorder.turned();
+    recorder.buffer.effects(this, effects);
+    recorder.endTurn();
     return effects;
   }
 }

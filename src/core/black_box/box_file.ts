@@ -17,21 +17,21 @@ const WRITE_PAGES_MAX = 64;
 const CLOSE_MS_MAX = 250;
 
 /** The open recorder file, with the pages that the previous process wrote to it. */
-export interface LeftFile {
+export interface SavedFile {
   readonly file: File;
-  readonly left: Uint8Array;
+  readonly previous: Uint8Array;
 }
 
 /** Reads the recorder file. If it is larger than `bytesMax`, shrinks it to its newest sections. */
-export async function readLeftFile(file: File, bytesMax: number): Promise<LeftFile> {
+export async function readSavedFile(file: File, bytesMax: number): Promise<SavedFile> {
   const size = await file.size();
   const bytes = new Uint8Array(Math.min(size, BLACK_BOX_BYTES_MAX));
   const all = bytes.subarray(0, await file.read(bytes, 0));
-  if (size <= bytesMax) return { file, left: all };
-  const left = newestPages(all, bytesMax);
-  file.write([left], 0);
-  await file.truncate(left.length);
-  return { file, left };
+  if (size <= bytesMax) return { file, previous: all };
+  const previous = newestPages(all, bytesMax);
+  file.write([previous], 0);
+  await file.truncate(previous.length);
+  return { file, previous };
 }
 
 export class BoxFile {
@@ -42,21 +42,21 @@ export class BoxFile {
   /** The length of the file, in pages. */
   #length: number;
   #saving: Promise<void> | null = null;
-  #isAsked = false;
-  #isSyncAsked = false;
+  #needsSave = false;
+  #needsSync = false;
   /** No write may start after `close` has returned, because the next process may own the file. */
-  #isGivenUp = false;
+  #isClosed = false;
 
-  constructor({ file, left }: LeftFile, pages: Pages) {
+  constructor({ file, previous }: SavedFile, pages: Pages) {
     this.#file = file;
     this.#pages = pages;
-    this.#length = Math.floor(left.length / PAGE_BYTES);
+    this.#length = Math.floor(previous.length / PAGE_BYTES);
   }
 
   save({ isSynced = false }: { readonly isSynced?: boolean } = {}): void {
-    this.#isAsked = true;
-    this.#isSyncAsked ||= isSynced;
-    this.#saving ??= this.#saveWhileAsked();
+    this.#needsSave = true;
+    this.#needsSync ||= isSynced;
+    this.#saving ??= this.#saveLoop();
   }
 
   /** Saves, syncs and closes the file. Waits at most `CLOSE_MS_MAX`, and never rejects. */
@@ -69,39 +69,39 @@ export class BoxFile {
         resolve();
       });
     });
-    this.#isGivenUp = true;
+    this.#isClosed = true;
   }
 
-  async #saveWhileAsked(): Promise<void> {
-    while (this.#isAsked) {
-      const isSynced = this.#isSyncAsked;
-      this.#isAsked = false;
-      this.#isSyncAsked = false;
-      const places = [...this.#pages.unsaved].sort((a, b) => a - b);
-      await this.#saveAll(places.filter((place) => place < this.#length || !this.isDiskFull));
+  async #saveLoop(): Promise<void> {
+    while (this.#needsSave) {
+      const isSynced = this.#needsSync;
+      this.#needsSave = false;
+      this.#needsSync = false;
+      const slots = [...this.#pages.dirty].sort((a, b) => a - b);
+      await this.#saveAll(slots.filter((slot) => slot < this.#length || !this.isDiskFull));
       if (isSynced) await new Promise((resolve) => this.#file.sync(resolve)).catch(() => {});
     }
     this.#saving = null;
   }
 
   /** Issues one write for each run of adjacent pages. */
-  async #saveAll(places: readonly number[]): Promise<void> {
-    const { unsaved } = this.#pages;
-    for (let end = 0; end < places.length && !this.#isGivenUp;) {
+  async #saveAll(slots: readonly number[]): Promise<void> {
+    const { dirty } = this.#pages;
+    for (let end = 0; end < slots.length && !this.#isClosed;) {
       const start = end++;
-      while (places[end] === places[end - 1]! + 1 && end - start < WRITE_PAGES_MAX) end += 1;
-      const neighbours = places.slice(start, end);
-      const bytes = this.#pages.copy(neighbours);
-      const position = neighbours[0]! * PAGE_BYTES;
-      for (const place of neighbours) unsaved.delete(place);
+      while (slots[end] === slots[end - 1]! + 1 && end - start < WRITE_PAGES_MAX) end += 1;
+      const adjacent = slots.slice(start, end);
+      const bytes = this.#pages.copy(adjacent);
+      const position = adjacent[0]! * PAGE_BYTES;
+      for (const slot of adjacent) dirty.delete(slot);
       try {
         if (this.#file.writeAside === undefined) this.#file.write([bytes], position);
         else await this.#file.writeAside(bytes, position);
       } catch {
-        for (const place of neighbours) unsaved.add(place);
+        for (const slot of adjacent) dirty.add(slot);
         return;
       }
-      this.#length = Math.max(this.#length, neighbours.at(-1)! + 1);
+      this.#length = Math.max(this.#length, adjacent.at(-1)! + 1);
     }
   }
 }

@@ -30,7 +30,7 @@ export interface BoxOwner {
 }
 
 /** The first record of a section. A replay creates the core from it. `StateRecord`s follow it. */
-export type Beginning =
+export type BeginRecord =
   & BoxOwner
   & { readonly type: "begin"; readonly wallMs: number }
   & (
@@ -40,7 +40,7 @@ export type Beginning =
   );
 
 /** One part of the core's state, recorded at the start of a section and after each change. */
-export type Standing =
+export type StateRecord =
   | {
     readonly type: "role";
     readonly role: Role;
@@ -67,7 +67,7 @@ export type Standing =
 
 /** An output of the core. The `effects` record is the last output of each turn. */
 export type Output =
-  | Standing
+  | StateRecord
   /**
    * An outgoing message. A later `sent` input records how many entries were really sent.
    * `isRepeated` marks a heartbeat that the transport, not the core, sent ahead of large entries.
@@ -108,8 +108,8 @@ export interface BoxEvent {
   readonly systemCode?: string;
 }
 
-export type Happening =
-  | Beginning
+export type BoxRecord =
+  | BeginRecord
   | { readonly type: "input"; readonly input: Input }
   | { readonly type: "joinedAnew"; readonly index: Index }
   | Output

@@ -8,11 +8,11 @@ import type { Consensus } from "../consensus/consensus.ts";
 import type { Effects } from "../consensus/effects.ts";
 import type { Input } from "../consensus/input.ts";
 import type { Configuration } from "../../base/types.ts";
-import type { Happening } from "./happening.ts";
+import type { BoxRecord } from "./happening.ts";
 import { effectsRow, inputRow, promisedRow, readRow, type Row, sendRow } from "./rows.ts";
 
 /** A record as a row or as JSON, or a timestamp (a number) for the records before it. */
-export type Jotting = Row | string | number;
+export type BufferItem = Row | string | number;
 
 const TERM_RUNS_MAX = 16;
 
@@ -23,59 +23,59 @@ export function jsonOf(value: unknown): string {
   return JSON.stringify(value, (name, field) => OPAQUE.has(name) ? null : field);
 }
 
-export class Notebook {
-  jottings: Jotting[] = [];
+export class RecordBuffer {
+  items: BufferItem[] = [];
   /** The most recently recorded state of the core, for detecting changes. */
   #lastTerm = 0;
   #baseIndex = 0;
   #configuration: Configuration | null = null;
 
   /** Appends a record that has no row encoding. */
-  note(happening: Happening): void {
-    this.jottings.push(jsonOf(happening));
+  note(record: BoxRecord): void {
+    this.items.push(jsonOf(record));
   }
 
   input(input: Input): void {
     const row = inputRow(input);
     if (row === null) this.note({ type: "input", input });
-    else this.jottings.push(row);
+    else this.items.push(row);
   }
 
   effects(core: Consensus, effects: Effects): void {
-    const { jottings } = this;
+    const { items } = this;
     const { messagesNow, reads, logChanges, roundPromised } = effects;
     for (let i = 0; i < messagesNow.length; i += 1) {
       const send = messagesNow[i]!;
-      jottings.push(sendRow(send) ?? jsonOf({ type: "send", send }));
+      items.push(sendRow(send) ?? jsonOf({ type: "send", send }));
     }
     for (let i = 0; i < reads.length; i += 1) {
       const read = reads[i]!;
-      if (read.readIndex !== null) jottings.push(readRow(read.readId, read.readIndex));
+      if (read.readIndex !== null) items.push(readRow(read.readId, read.readIndex));
       else this.note({ type: "outcome", of: "read", result: read.reason });
     }
-    if (roundPromised !== null) jottings.push(promisedRow(roundPromised));
+    if (roundPromised !== null) items.push(promisedRow(roundPromised));
     const isUsual = effects.softState === null && effects.hardState === null &&
       effects.refusals.length + effects.changes.length + effects.transfers.length === 0 &&
       (logChanges.length === 0 || (logChanges.length === 1 && logChanges[0]!.type === "append")) &&
       core.lastTerm === this.#lastTerm && core.baseIndex === this.#baseIndex &&
       core.configuration === this.#configuration;
-    if (!isUsual) this.#noteTheRest(core, effects);
-    jottings.push(effectsRow(core, effects));
+    if (!isUsual) this.#noteUnusual(core, effects);
+    items.push(effectsRow(core, effects));
   }
 
-  standing(core: Consensus): void {
+  noteState(core: Consensus): void {
     this.#noteRole(core);
     this.#noteLog(core);
     this.#noteMembers(core);
   }
 
-  take(): Jotting[] {
-    const { jottings } = this;
-    this.jottings = [];
-    return jottings;
+  take(): BufferItem[] {
+    const { items } = this;
+    this.items = [];
+    return items;
   }
 
-  #noteTheRest(core: Consensus, effects: Effects): void {
+  #noteUnusual(core: Consensus, effects: Effects): void {
     for (const { reason } of effects.refusals) {
       this.note({ type: "outcome", of: "proposal", result: reason });
     }

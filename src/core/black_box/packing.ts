@@ -18,8 +18,8 @@
  *
  * @module
  */
-import type { Happening } from "./happening.ts";
-import type { Jotting } from "./notebook.ts";
+import type { BoxRecord } from "./happening.ts";
+import type { BufferItem } from "./notebook.ts";
 import { FIRST_PEER_KIND, type Row } from "./rows.ts";
 
 const TIME = 0;
@@ -28,7 +28,7 @@ const TICKS_PER_MS = 10;
 
 const ITEM_BYTES_MAX = 256;
 
-export type Stored = Row | Happening;
+export type Stored = Row | BoxRecord;
 
 /** The records that share one timestamp. */
 export interface StoredTurn {
@@ -52,18 +52,18 @@ export class Packer {
     this.#append = append;
   }
 
-  pack(jottings: readonly Jotting[]): void {
+  pack(items: readonly BufferItem[]): void {
     let at = 0;
-    for (let i = 0; i < jottings.length; i += 1) {
-      const jotting = jottings[i]!;
-      if (typeof jotting === "object") at = this.#putRow(at, jotting);
-      else if (typeof jotting === "number") {
-        const ticks = Math.floor(jotting * TICKS_PER_MS);
+    for (let i = 0; i < items.length; i += 1) {
+      const item = items[i]!;
+      if (typeof item === "object") at = this.#putRow(at, item);
+      else if (typeof item === "number") {
+        const ticks = Math.floor(item * TICKS_PER_MS);
         scratch[at] = TIME;
         at = putNumber(at + 1, ticks - this.#lastTicks);
         this.#lastTicks = ticks;
       } else {
-        const text = encoder.encode(jotting);
+        const text = encoder.encode(item);
         scratch[at] = JSON_TEXT;
         this.#append(scratch.subarray(0, putNumber(at + 1, text.length)));
         this.#append(text);
@@ -114,11 +114,11 @@ export function* unpack(bytes: Uint8Array): Generator<StoredTurn> {
   const reader = new Reader(bytes);
   let stored: Stored[] = [];
   let ticks = 0;
-  while (reader.isWhole) {
+  while (reader.inBounds) {
     const head = reader.byte();
     if (head === TIME) {
       ticks += reader.number();
-      if (reader.isWhole) yield { atMs: ticks / TICKS_PER_MS, stored };
+      if (reader.inBounds) yield { atMs: ticks / TICKS_PER_MS, stored };
       stored = [];
     } else {
       const item = head === JSON_TEXT ? reader.json() : reader.row(head);
@@ -140,7 +140,7 @@ class Reader {
     this.#bytes = bytes;
   }
 
-  get isWhole(): boolean {
+  get inBounds(): boolean {
     return this.#at <= this.#bytes.length;
   }
 
@@ -171,11 +171,11 @@ class Reader {
     return this.#lastRows[head] = row;
   }
 
-  json(): Happening | null {
+  json(): BoxRecord | null {
     const length = this.number();
     const start = this.#at;
     this.#at += length;
-    if (!(length > 0) || !this.isWhole) return null;
+    if (!(length > 0) || !this.inBounds) return null;
     try {
       return JSON.parse(new TextDecoder().decode(this.#bytes.subarray(start, this.#at)));
     } catch {

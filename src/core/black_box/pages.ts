@@ -29,14 +29,14 @@
  * @module
  */
 import { getUint32, getUint64, joinBytes, putUint32, putUint64 } from "../../base/bytes.ts";
-import { BLACK_BOX_ANSWER_BYTES, BLACK_BOX_CALM_MS } from "../../base/limits.ts";
+import { BLACK_BOX_CALM_MS, BLACK_BOX_PAGE_BYTES } from "../../base/limits.ts";
 import { crc32 } from "../../base/runtime/checksum.ts";
 
 export const PAGE_BYTES = 4096;
 const HEADER_BYTES = 28;
 const CONTENT_BYTES = PAGE_BYTES - HEADER_BYTES;
 const VERSION = 1;
-const TROUBLED = 1;
+const HAS_FAULT = 1;
 const FOLLOWED = 2;
 
 export interface PagesRead {
@@ -45,19 +45,19 @@ export interface PagesRead {
   readonly nextStretch: number;
 }
 
-export interface FoundStretch {
+export interface Section {
   readonly number: number;
   /** The indexes of the section's pages in the page array, in section order. */
-  readonly places: number[];
-  isTroubled: boolean;
+  readonly slots: number[];
+  hasFault: boolean;
   /** True if no records are missing between this section and the next, even across a restart. */
   isFollowed: boolean;
   endMs: number;
 }
 
-interface Found {
+interface PageScan {
   /** Sorted by section number. */
-  readonly stretches: FoundStretch[];
+  readonly sections: Section[];
   /** The highest section number on any page, even if that section's first page is missing. */
   readonly lastNumber: number;
   /** True if some pages have a valid checksum but a newer format version. */
@@ -65,59 +65,59 @@ interface Found {
 }
 
 /** Reassembles the sections from pages in any order. Skips corrupt pages. */
-export function findStretches(bytes: Uint8Array): Found {
-  const all = Array.from({ length: Math.floor(bytes.length / PAGE_BYTES) }, (_, place) => {
-    const page = pageAt(bytes, place);
-    return { page, place, number: getUint64(page, 8), position: getUint32(page, 24) };
+export function findSections(bytes: Uint8Array): PageScan {
+  const all = Array.from({ length: Math.floor(bytes.length / PAGE_BYTES) }, (_, slot) => {
+    const page = pageAt(bytes, slot);
+    return { page, place: slot, number: getUint64(page, 8), position: getUint32(page, 24) };
   }).filter(({ page }) => page[4] !== 0 && getUint32(page, 0) === checksumOf(page));
   const pages = all.filter(({ page }) => page[4] === VERSION)
     .sort((a, b) => a.number - b.number || a.position - b.position);
-  const stretches: FoundStretch[] = [];
+  const sections: Section[] = [];
   let isOpen = false;
-  for (const { page, place, number, position } of pages) {
-    if (position === 0 && number !== stretches.at(-1)?.number) {
-      stretches.push({ number, places: [], isTroubled: false, isFollowed: false, endMs: 0 });
+  for (const { page, place: slot, number, position } of pages) {
+    if (position === 0 && number !== sections.at(-1)?.number) {
+      sections.push({ number, slots: [], hasFault: false, isFollowed: false, endMs: 0 });
       isOpen = true;
     }
-    const stretch = stretches.at(-1);
-    if (!isOpen || stretch?.number !== number || stretch.places.length !== position) continue;
-    stretch.places.push(place);
-    stretch.isTroubled ||= (page[5]! & TROUBLED) !== 0;
-    stretch.isFollowed = (page[5]! & FOLLOWED) !== 0;
-    stretch.endMs = getUint64(page, 16);
+    const section = sections.at(-1);
+    if (!isOpen || section?.number !== number || section.slots.length !== position) continue;
+    section.slots.push(slot);
+    section.hasFault ||= (page[5]! & HAS_FAULT) !== 0;
+    section.isFollowed = (page[5]! & FOLLOWED) !== 0;
+    section.endMs = getUint64(page, 16);
     isOpen = usedOf(page) === CONTENT_BYTES;
   }
   const lastNumber = pages.at(-1)?.number ?? 0;
-  return { stretches, lastNumber, hasNewerPages: pages.length < all.length };
+  return { sections, lastNumber, hasNewerPages: pages.length < all.length };
 }
 
 /** Returns the packed records of a section. */
-export function contentOf(bytes: Uint8Array, { places }: FoundStretch): Uint8Array {
-  return joinBytes(places.map((place) => {
-    const page = pageAt(bytes, place);
+export function contentOf(bytes: Uint8Array, { slots }: Section): Uint8Array {
+  return joinBytes(slots.map((slot) => {
+    const page = pageAt(bytes, slot);
     return page.subarray(HEADER_BYTES, HEADER_BYTES + usedOf(page));
   }));
 }
 
 /** Returns the pages of the newest sections that together fit in `bytesMax`. */
 export function newestPages(bytes: Uint8Array, bytesMax: number): Uint8Array {
-  const places: number[] = [];
-  for (const stretch of findStretches(bytes).stretches.reverse()) {
-    if ((places.length + stretch.places.length) * PAGE_BYTES > bytesMax) break;
-    places.unshift(...stretch.places);
+  const slots: number[] = [];
+  for (const section of findSections(bytes).sections.reverse()) {
+    if ((slots.length + section.slots.length) * PAGE_BYTES > bytesMax) break;
+    slots.unshift(...section.slots);
   }
-  return joinBytes(places.map((place) => pageAt(bytes, place)));
+  return joinBytes(slots.map((slot) => pageAt(bytes, slot)));
 }
 
 export class Pages {
   /** The slots of the pages that still have to be written to the file. */
-  readonly unsaved = new Set<number>();
+  readonly dirty = new Set<number>();
   readonly #countMax: number;
   readonly #pages: Uint8Array[] = [];
   /** Unused slots in descending order. Reusing the lowest first keeps the file short. */
   #free: number[] = [];
   /** The sections, oldest first. After `begin`, the last one is the current section. */
-  #stretches: FoundStretch[];
+  #sections: Section[];
   #lastNumber: number;
   /**
    * The page that receives appends. Null before `begin`, or if the current section has filled all
@@ -126,36 +126,36 @@ export class Pages {
   #page: Uint8Array | null = null;
 
   /** `previous` holds the pages of the previous process. It must not exceed `bytesMax`. */
-  constructor(bytesMax: number, left: Uint8Array) {
+  constructor(bytesMax: number, previous: Uint8Array) {
     this.#countMax = Math.floor(bytesMax / PAGE_BYTES);
-    const { stretches, lastNumber } = findStretches(left);
-    this.#stretches = stretches;
+    const { sections, lastNumber } = findSections(previous);
+    this.#sections = sections;
     this.#lastNumber = lastNumber;
-    const taken = new Set(stretches.flatMap(({ places }) => places));
-    for (let place = 0; place < Math.floor(left.length / PAGE_BYTES); place += 1) {
-      this.#pages.push(pageAt(left, place));
-      if (!taken.has(place)) this.#free.push(place);
+    const taken = new Set(sections.flatMap(({ slots }) => slots));
+    for (let slot = 0; slot < Math.floor(previous.length / PAGE_BYTES); slot += 1) {
+      this.#pages.push(pageAt(previous, slot));
+      if (!taken.has(slot)) this.#free.push(slot);
     }
     this.#free.reverse();
   }
 
   get endMs(): number {
-    return this.#stretches.at(-1)?.endMs ?? 0;
+    return this.#sections.at(-1)?.endMs ?? 0;
   }
 
   /** Ends the current section, evicts expired sections, and starts a new section. */
   begin(atMs: number): void {
     this.#flag(FOLLOWED);
     const number = this.#lastNumber += 1;
-    this.#stretches.push({ number, places: [], isTroubled: false, isFollowed: false, endMs: atMs });
-    const { calm } = this.#sorted();
+    this.#sections.push({ number, slots: [], hasFault: false, isFollowed: false, endMs: atMs });
+    const { calm } = this.#classify();
     for (const old of calm) if (old.endMs < atMs - BLACK_BOX_CALM_MS) this.#drop(old);
     this.#addPage();
   }
 
   append(bytes: Uint8Array, atMs: number): void {
-    const stretch = this.#stretches.at(-1)!;
-    stretch.endMs = atMs;
+    const section = this.#sections.at(-1)!;
+    section.endMs = atMs;
     for (let done = 0; done < bytes.length;) {
       if (this.#page !== null && usedOf(this.#page) === CONTENT_BYTES) this.#addPage();
       const page = this.#page;
@@ -166,82 +166,82 @@ export class Pages {
       page[6] = (used + part.length) & 255;
       page[7] = (used + part.length) >> 8;
       putUint64(page, 16, Math.ceil(atMs));
-      this.unsaved.add(stretch.places.at(-1)!);
+      this.dirty.add(section.slots.at(-1)!);
       done += part.length;
     }
   }
 
-  markTrouble(): void {
-    this.#stretches.at(-1)!.isTroubled = true;
-    this.#flag(TROUBLED);
+  markFault(): void {
+    this.#sections.at(-1)!.hasFault = true;
+    this.#flag(HAS_FAULT);
   }
 
   /** Updates the checksums of the pages, and returns a copy of them. */
-  copy(places: readonly number[]): Uint8Array {
-    const pages = places.map((place) => this.#pages[place]!);
+  copy(slots: readonly number[]): Uint8Array {
+    const pages = slots.map((slot) => this.#pages[slot]!);
     for (const page of pages) putUint32(page, 0, checksumOf(page));
     return joinBytes(pages);
   }
 
   /** Returns the next batch of sections. A section is never split between batches. */
-  read(fromStretch: number): PagesRead {
-    const places: number[] = [];
-    for (const stretch of this.#stretches) {
-      if (stretch.number < fromStretch) continue;
-      if (places.length * PAGE_BYTES >= BLACK_BOX_ANSWER_BYTES) {
-        return { bytes: this.copy(places), nextStretch: stretch.number };
+  read(fromSection: number): PagesRead {
+    const slots: number[] = [];
+    for (const section of this.#sections) {
+      if (section.number < fromSection) continue;
+      if (slots.length * PAGE_BYTES >= BLACK_BOX_PAGE_BYTES) {
+        return { bytes: this.copy(slots), nextStretch: section.number };
       }
-      places.push(...stretch.places);
+      slots.push(...section.slots);
     }
-    return { bytes: this.copy(places), nextStretch: 0 };
+    return { bytes: this.copy(slots), nextStretch: 0 };
   }
 
   #flag(flag: number): void {
     if (this.#page === null) return;
     this.#page[5]! |= flag;
-    this.unsaved.add(this.#stretches.at(-1)!.places.at(-1)!);
+    this.dirty.add(this.#sections.at(-1)!.slots.at(-1)!);
   }
 
   #addPage(): void {
-    if (this.#free.length === 0 && this.#pages.length === this.#countMax) this.#makeRoom();
-    const place = this.#free.pop() ?? this.#pages.length;
+    if (this.#free.length === 0 && this.#pages.length === this.#countMax) this.#evict();
+    const slot = this.#free.pop() ?? this.#pages.length;
     this.#page = null;
-    if (place === this.#countMax) return;
-    const stretch = this.#stretches.at(-1)!;
-    const page = this.#page = this.#pages[place]?.fill(0) ?? new Uint8Array(PAGE_BYTES);
-    this.#pages[place] = page;
+    if (slot === this.#countMax) return;
+    const section = this.#sections.at(-1)!;
+    const page = this.#page = this.#pages[slot]?.fill(0) ?? new Uint8Array(PAGE_BYTES);
+    this.#pages[slot] = page;
     page[4] = VERSION;
-    putUint64(page, 8, stretch.number);
-    putUint32(page, 24, stretch.places.length);
-    stretch.places.push(place);
+    putUint64(page, 8, section.number);
+    putUint32(page, 24, section.slots.length);
+    section.slots.push(slot);
   }
 
-  #makeRoom(): void {
-    const { calm, kept } = this.#sorted();
-    const keptCount = kept.reduce((sum, { places }) => sum + places.length, 0);
+  #evict(): void {
+    const { calm, kept } = this.#classify();
+    const keptCount = kept.reduce((sum, { slots }) => sum + slots.length, 0);
     const oldest = keptCount > this.#countMax / 2 ? kept[0] : calm[0] ?? kept[0];
     if (oldest !== undefined) this.#drop(oldest);
   }
 
   /** Splits the finished sections into those at or next to a fault (`kept`), and the others. */
-  #sorted(): { readonly calm: FoundStretch[]; readonly kept: FoundStretch[] } {
-    const stretches = this.#stretches;
-    const troubled = new Set(stretches.filter((one) => one.isTroubled).map((one) => one.number));
-    const isKept = ({ number }: FoundStretch): boolean =>
-      troubled.has(number - 1) || troubled.has(number) || troubled.has(number + 1);
-    const before = stretches.slice(0, -1);
+  #classify(): { readonly calm: Section[]; readonly kept: Section[] } {
+    const sections = this.#sections;
+    const faulty = new Set(sections.filter((one) => one.hasFault).map((one) => one.number));
+    const isKept = ({ number }: Section): boolean =>
+      faulty.has(number - 1) || faulty.has(number) || faulty.has(number + 1);
+    const before = sections.slice(0, -1);
     return { calm: before.filter((one) => !isKept(one)), kept: before.filter(isKept) };
   }
 
-  #drop(stretch: FoundStretch): void {
-    this.#stretches = this.#stretches.filter((other) => other !== stretch);
-    for (const place of stretch.places) this.unsaved.delete(place);
-    this.#free = [...this.#free, ...stretch.places].sort((a, b) => b - a);
+  #drop(section: Section): void {
+    this.#sections = this.#sections.filter((other) => other !== section);
+    for (const slot of section.slots) this.dirty.delete(slot);
+    this.#free = [...this.#free, ...section.slots].sort((a, b) => b - a);
   }
 }
 
-function pageAt(bytes: Uint8Array, place: number): Uint8Array {
-  return bytes.subarray(place * PAGE_BYTES, (place + 1) * PAGE_BYTES);
+function pageAt(bytes: Uint8Array, slot: number): Uint8Array {
+  return bytes.subarray(slot * PAGE_BYTES, (slot + 1) * PAGE_BYTES);
 }
 
 function usedOf(page: Uint8Array): number {

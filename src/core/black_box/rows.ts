@@ -13,7 +13,7 @@ import type { Effects, RoundPromised, Send } from "../consensus/effects.ts";
 import type { Input, Timer } from "../consensus/input.ts";
 import type { AppendEntriesRequest, Message } from "../consensus/messages.ts";
 import type { EntryKind, Index, NodeId } from "../../base/types.ts";
-import type { Happening } from "./happening.ts";
+import type { BoxRecord } from "./happening.ts";
 
 /** An array of integers from 0 to 2^53 - 1. */
 export type Row = readonly number[];
@@ -182,7 +182,7 @@ function requestRow(peer: NodeId, request: AppendEntriesRequest): number[] | nul
 }
 
 /** The row's kind must be known. */
-export function happeningOf(row: Row): Happening {
+export function recordOf(row: Row): BoxRecord {
   const [kind = 0, a = 0, b = 0, c = 0, d = 0, armed = 0, canceled = 0] = row;
   if (kind === READ) return { type: "read", readId: a, readIndex: b };
   if (kind === PROMISED) return { type: "promised", readSequence: a, term: b, promiseMs: c };

@@ -6,13 +6,13 @@
 import { UsageError } from "./usage_error.ts";
 
 /** One period of a retention policy, such as `7d`. */
-export interface KeepTerm {
+export interface RetentionPeriod {
   readonly count: number;
   readonly unitMs: number;
 }
 
 /** The periods are ordered from the shortest unit to the longest. */
-export type KeepRule = readonly KeepTerm[];
+export type RetentionPolicy = readonly RetentionPeriod[];
 
 const DAY_MS = 86_400_000;
 
@@ -32,18 +32,18 @@ const FIX = [
   "the units are s, m (minutes), h, d, w, mo (30 days) and y",
 ];
 
-export function parseKeepRule(text: string): KeepRule {
+export function parseRetention(text: string): RetentionPolicy {
   const refusal = (why: string): UsageError =>
     new UsageError(`Cannot use "${text}" as a retention policy: ${why}`, { fix: FIX });
-  const terms = text.split(",").map((word) => {
+  const periods = text.split(",").map((word) => {
     const [, count = "0", unit = ""] = /^(\d{1,6}) *([a-z]+)$/.exec(word.trim()) ?? [];
     const unitMs = UNITS_MS.get(unit);
     if (unitMs !== undefined && Number(count) > 0) return { count: Number(count), unitMs };
     throw refusal(`"${word.trim()}" is not a positive integer with a unit`);
   });
   // Reject input such as `7d,4w,12m`. The user means 12 months, but `m` is minutes.
-  if (terms.some(({ unitMs }, at) => at > 0 && unitMs <= terms[at - 1]!.unitMs)) {
+  if (periods.some(({ unitMs }, at) => at > 0 && unitMs <= periods[at - 1]!.unitMs)) {
     throw refusal("each unit must be longer than the previous one");
   }
-  return terms;
+  return periods;
 }

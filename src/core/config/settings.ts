@@ -16,7 +16,7 @@ import {
   parsePeers,
   type Peer,
 } from "./address.ts";
-import { type KeepRule, parseKeepRule } from "./keep_rule.ts";
+import { parseRetention, type RetentionPolicy } from "./keep_rule.ts";
 import { nearestMatch } from "./nearest_match.ts";
 import {
   DURATION_FORMS,
@@ -160,7 +160,7 @@ export function repeated(metadata: SettingMetadata): Setting<readonly string[] |
   return optional(setting(schema, { ...metadata, isList: true, isVerbatim: true }));
 }
 
-function parseProgramWord(value: string): string {
+function parseProgramArg(value: string): string {
   if (value.isWellFormed()) return value;
   throw new UsageError(`Cannot pass "${value.toWellFormed()}" to the command: it is not UTF-8`, {
     fix: ["put the command in a script, and run the script"],
@@ -169,7 +169,7 @@ function parseProgramWord(value: string): string {
 
 /** The command to run and its arguments, given after `--`. */
 export function program(metadata: SettingMetadata): Setting<readonly string[] | undefined> {
-  const schema: MakeSchema<readonly string[]> = () => z.array(parsed(parseProgramWord, "text")());
+  const schema: MakeSchema<readonly string[]> = () => z.array(parsed(parseProgramArg, "text")());
   const described = { placeholder: "CMD", isProgram: true, isRest: true, isList: true };
   return optional(setting(schema, { ...described, ...metadata }));
 }
@@ -284,9 +284,9 @@ export function peerList(metadata: SettingMetadata): Setting<Peer[]> {
   return setting(parsed(parsePeers, "1=10.0.0.1:7238,2=10.0.0.2:7238"), described);
 }
 
-export function keepRule(metadata: SettingMetadata): Setting<KeepRule> {
+export function retention(metadata: SettingMetadata): Setting<RetentionPolicy> {
   const described = { placeholder: "SPAN,…", isList: true, ...metadata };
-  return setting(parsed(parseKeepRule, "24h,7d,4w"), described);
+  return setting(parsed(parseRetention, "24h,7d,4w"), described);
 }
 
 export interface ReadConsistency {

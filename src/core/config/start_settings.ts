@@ -16,8 +16,8 @@ import {
   ENTRY_BYTES_MAX,
   ETCD_WATCH_PROGRESS_MS,
   ETCD_WATCH_PROGRESS_MS_MIN,
-  FOUNDERS_MAX,
   HEARTBEAT_MS_DEFAULT,
+  INITIAL_VOTERS_MAX,
   REPLACE_AFTER_MS_DEFAULT,
   RESTORE_AFTER_MS_DEFAULT,
   SEGMENT_BYTES_DEFAULT,
@@ -39,9 +39,9 @@ import {
   configurable,
   duration,
   integer,
-  keepRule,
   optional,
   peerList,
+  retention,
   type Setting,
   settings,
   size,
@@ -55,7 +55,7 @@ import { formatDuration, formatSize } from "./units.ts";
 export const CLUSTER_DEFAULT = "raft";
 
 /** A client is identified by the name in its certificate, or by its address. */
-function clientBound(summary: string): Setting<number | undefined> {
+function clientLimit(summary: string): Setting<number | undefined> {
   const defaultNote = "75% of the overall limit";
   return optional(
     integer({ placeholder: "N", summary, min: 1, defaultNote }),
@@ -153,10 +153,10 @@ export const nodeSettings = configurable({
     min: 1,
     defaultText: String(CONNECTIONS_MAX),
   }),
-  connectionsPerAddress: clientBound("Maximum number of client connections from one IP address"),
-  watchesPerClient: clientBound("Maximum number of watches per client"),
-  sessionsPerClient: clientBound("Maximum number of sessions per client, enforced by the leader"),
-  leasesPerClient: clientBound("Maximum number of leases per client, enforced by the leader"),
+  connectionsPerAddress: clientLimit("Maximum number of client connections from one IP address"),
+  watchesPerClient: clientLimit("Maximum number of watches per client"),
+  sessionsPerClient: clientLimit("Maximum number of sessions per client, enforced by the leader"),
+  leasesPerClient: clientLimit("Maximum number of leases per client, enforced by the leader"),
 });
 
 const configurableSettings = configurable({
@@ -202,7 +202,7 @@ const configurableSettings = configurable({
     summary: "With --find: number of empty nodes needed to bootstrap a new cluster. Nodes beyond " +
       "the number of voters become spares (standby nodes without a vote)",
     min: 1,
-    max: FOUNDERS_MAX,
+    max: INITIAL_VOTERS_MAX,
     defaultNote: "--voters",
   })),
   voters: optional(integer({
@@ -210,7 +210,7 @@ const configurableSettings = configurable({
     summary: "With --find: number of voters to maintain. A spare (a standby node without a " +
       "vote) automatically replaces a failed voter",
     min: 1,
-    max: FOUNDERS_MAX,
+    max: INITIAL_VOTERS_MAX,
     defaultNote: "no automatic replacement",
   })),
   replaceAfterMs: duration({
@@ -249,7 +249,7 @@ const configurableSettings = configurable({
     min: BACKUP_EVERY_MS_MIN,
     defaultText: formatDuration(BACKUP_EVERY_MS_DEFAULT),
   }),
-  backupKeep: optional(keepRule({
+  backupKeep: optional(retention({
     summary: "With --backup: retention policy. 24h,7d,4w keeps all backups for 24 hours, one " +
       "per day for 7 days, and one per week for 4 weeks",
     defaultNote: "keep all",

@@ -15,7 +15,7 @@ const DURATION_UNITS_MS: ReadonlyMap<string, number> = new Map([
   ["d", 86_400_000],
 ]);
 
-const DURATION_WORDS: readonly (readonly [word: RegExp, unit: string])[] = [
+const DURATION_ALIASES: readonly (readonly [word: RegExp, unit: string])[] = [
   [/^(?:msecs?|millis(?:econds?)?)$/, "ms"],
   [/^sec(?:ond)?s?$/, "s"],
   [/^min(?:ute)?s?$/, "m"],
@@ -75,7 +75,7 @@ function plainDuration(text: string): string {
   if (!/^(?:\d+(?:\.\d+)?\s*[a-z]+\s*)+$/.test(text)) return text;
   let [totalMs, lastUnitMs] = [0, Infinity];
   for (const [, number, word = ""] of text.matchAll(/([\d.]+)\s*([a-z]+)/g)) {
-    const unit = DURATION_WORDS.find(([words]) => words.test(word))?.[1] ?? word;
+    const unit = DURATION_ALIASES.find(([words]) => words.test(word))?.[1] ?? word;
     const unitMs = DURATION_UNITS_MS.get(unit) ?? Infinity;
     if (unitMs >= lastUnitMs) return text;
     totalMs += Number(number) * unitMs;

@@ -44,7 +44,7 @@ export function membersApplyBehind(state: ConsensusState): NodeId[] {
  * A leader that starts to lag later keeps its leadership, because the same load would slow down the
  * next leader too.
  */
-export function handOverWhileBehind(state: ConsensusState): void {
+export function transferIfBehind(state: ConsensusState): void {
   if (state.role !== "leader" || !state.leader.isBehindSinceElection || state.transfer !== null) {
     return;
   }

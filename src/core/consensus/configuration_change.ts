@@ -90,13 +90,13 @@ function checkAnyId(
   changes: readonly MemberChange[],
   { formatWaits: waits = [] }: ChangeFacts,
 ): ChangeRefusal | null {
-  const asking = changes.find(({ id }) => id === ANY_ID);
-  if (asking !== undefined) {
-    const isAdded = asking.action.startsWith("add") && asking.instanceId !== "";
+  const anyIdChange = changes.find(({ id }) => id === ANY_ID);
+  if (anyIdChange !== undefined) {
+    const isAdded = anyIdChange.action.startsWith("add") && anyIdChange.instanceId !== "";
     if (!isAdded || changes.length > 1) return refuse("invalid", { code: "any_id_not_alone" });
   } else if (!changes.some(({ action }) => action === "addSpare")) return null;
   if (format >= SPARE_FORMAT) return null;
-  const feature = asking === undefined ? "spare" : "any_id";
+  const feature = anyIdChange === undefined ? "spare" : "any_id";
   return refuse("in_progress", { code: "needs_format", feature, format: SPARE_FORMAT, waits });
 }
 
@@ -204,12 +204,12 @@ function configurationOf(
   const witness = all.find(({ isWitness }) => isWitness)?.member.id;
   const spares = all.filter(({ isSpare }) => isSpare).map(({ member }) => member.id);
   const lastId = lastIdOf(before);
-  const isLastGone = current.format >= SPARE_FORMAT && lastId > (all.at(-1)?.member.id ?? 0);
+  const isLastRemoved = current.format >= SPARE_FORMAT && lastId > (all.at(-1)?.member.id ?? 0);
   return {
     // Keep the data format and the state machine version.
     ...current,
     ...(spares.length > 0 && { spares }),
-    ...(isLastGone && { lastId }),
+    ...(isLastRemoved && { lastId }),
     ...(witness !== undefined && { witness }),
     voters: all.filter(({ voter }) => voter).map(({ member }) => member),
     votersOld: [],

@@ -87,7 +87,7 @@ function isConfirmed(state: ConsensusState, round: number): boolean {
 
 /** A leader confirms the read itself. A follower requests the read index from the leader. */
 export function stepReadIndex(state: ConsensusState, readId: number): void {
-  if (state.isWitness) return answer(state, { from: 0, readId }, null);
+  if (state.isWitness) return respond(state, { from: 0, readId }, null);
   if (state.role === "leader") {
     addLeaderRead(state, { from: 0, readId });
     return;
@@ -110,7 +110,7 @@ export function receiveReadIndexRequest(
   request: ReadIndexRequest,
 ): void {
   if (state.role !== "leader" || request.term !== state.currentTerm) {
-    answer(state, { from, readId: request.readId }, null);
+    respond(state, { from, readId: request.readId }, null);
     return;
   }
   addLeaderRead(state, { from, readId: request.readId });
@@ -123,7 +123,7 @@ export function receiveReadIndexResponse(
   // Accept a failure from any term, because the leader's term may have changed since the request.
   if (response.readIndex !== null && response.term !== state.currentTerm) return;
   if (!state.reads.asked.delete(response.readId)) return;
-  answer(state, { from: 0, readId: response.readId }, response.readIndex);
+  respond(state, { from: 0, readId: response.readId }, response.readIndex);
 }
 
 /**
@@ -149,20 +149,20 @@ function maybeFinishReadRound(state: ConsensusState): void {
   if (round === null) return;
   if (!isConfirmed(state, round.readSequence)) return;
   state.reads.round = null;
-  for (const read of round.reads) answer(state, read, round.readIndex);
+  for (const read of round.reads) respond(state, read, round.readIndex);
   maybeStartReadRound(state);
 }
 
 /** Called if a leader change or a lost connection means that reads can no longer be confirmed. */
 export function failReads(state: ConsensusState): void {
-  for (const read of state.reads.drain()) answer(state, read, null);
-  for (const readId of state.reads.asked) answer(state, { from: 0, readId }, null);
+  for (const read of state.reads.drain()) respond(state, read, null);
+  for (const readId of state.reads.asked) respond(state, { from: 0, readId }, null);
   state.reads.asked.clear();
 }
 
 function addLeaderRead(state: ConsensusState, read: LeaderRead): void {
   if (state.isWitness || state.reads.waiting.length >= READS_WAITING_MAX) {
-    answer(state, read, null);
+    respond(state, read, null);
     return;
   }
   state.reads.waiting.push(read);
@@ -170,7 +170,7 @@ function addLeaderRead(state: ConsensusState, read: LeaderRead): void {
 }
 
 /** Responds to the local driver or to a follower. A null `readIndex` means that the read failed. */
-function answer(
+function respond(
   state: ConsensusState,
   { from, readId }: LeaderRead,
   readIndex: Index | null,

@@ -77,7 +77,7 @@ import { type ConsensusOptions, ConsensusState } from "./state.ts";
 import {
   membersOutOfSpace,
   stepStateDiverged,
-  stepStorageRoom,
+  stepStorageSpace,
   stepStorageStalled,
 } from "./unfit_to_lead.ts";
 import { versionWaits } from "./version_upgrade.ts";
@@ -257,7 +257,7 @@ export class Consensus {
   step(input: Input): void {
     const state = this.#state;
     const before = observe(state);
-    this.#take(input);
+    this.#dispatch(input);
     checkBasic(state);
     checkDelta(before, state);
   }
@@ -282,7 +282,7 @@ export class Consensus {
   }
 
   /** Traces an extra heartbeat that the transport sent ahead of queued entries. */
-  repeated(to: NodeId, message: AppendEntriesRequest): void {
+  heartbeatRepeated(to: NodeId, message: AppendEntriesRequest): void {
     this.#state.tracing?.sent(to, message);
   }
 
@@ -332,7 +332,7 @@ export class Consensus {
     };
   }
 
-  #take(input: Input): void {
+  #dispatch(input: Input): void {
     const state = this.#state;
     switch (input.type) {
       case "message":
@@ -357,7 +357,7 @@ export class Consensus {
       case "storageStalled":
         return stepStorageStalled(state);
       case "storageRoom":
-        return stepStorageRoom(state, input.isFull);
+        return stepStorageSpace(state, input.isFull);
       case "applyLag":
         return stepApplyLag(state, input.isBehind);
       case "stateDeviates":

@@ -5,7 +5,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/types.ts";
-import { handOverWhileBehind } from "./apply_lag.ts";
+import { transferIfBehind } from "./apply_lag.ts";
 import { dropRemovedMembers } from "./followers.ts";
 import { maybePromote, maybeUpgrade } from "./membership_change.ts";
 import type { TimeoutNow } from "./messages.ts";
@@ -108,11 +108,11 @@ export function stepPeerReached(state: ConsensusState, peer: NodeId): void {
   state.follower.connectedPeers.add(peer);
   if (!state.mayCampaign) return;
   const { latest: { configuration } } = state.membership;
-  const canAsk = hasQuorum(
+  const isQuorumConnected = hasQuorum(
     configuration,
     (id) => id === state.nodeId || state.follower.connectedPeers.has(id),
   );
-  if (canAsk) state.outbox.arm("succession");
+  if (isQuorumConnected) state.outbox.arm("succession");
 }
 
 /**
@@ -191,7 +191,7 @@ export function stepQuorumTimer(state: ConsensusState): void {
   maybePromote(state);
   maybeUpgrade(state);
   handOverIfFull(state);
-  handOverWhileBehind(state);
+  transferIfBehind(state);
   state.outbox.arm("quorum");
 }
 
@@ -218,9 +218,9 @@ function requestVotes(
   options: { readonly preVote: boolean; readonly leadershipTransfer: boolean },
 ): void {
   const { voters, votersOld } = state.membership.latest.configuration;
-  const asked = new Set([...voters, ...votersOld].map((member) => member.id));
-  asked.delete(state.nodeId);
-  for (const to of asked) {
+  const recipients = new Set([...voters, ...votersOld].map((member) => member.id));
+  recipients.delete(state.nodeId);
+  for (const to of recipients) {
     state.outbox.send(to, {
       type: "requestVoteRequest",
       term: options.preVote ? state.currentTerm + 1 : state.currentTerm,

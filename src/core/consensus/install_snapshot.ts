@@ -29,20 +29,20 @@ export function receiveInstallSnapshotRequest(
   // 1. "Reply immediately if term < currentTerm". The term in the response makes a stale leader
   //    step down.
   if (request.term < state.currentTerm) {
-    answer(state, { to: from, request, status: "refused" });
+    respond(state, { to: from, request, status: "refused" });
     return;
   }
   followLeader(state, from, request);
   // Store the chunk only if the log lacks the snapshot's last entry. This check must come first:
   // after a crash, a witness would restart its log from any stored base and lose its entries.
-  if (!holds(state, request)) {
+  if (!logCovers(state, request)) {
     state.outbox.record.snapshotChunks.push({ from, request });
     return;
   }
   verify(state, request.lastIncludedIndex);
   const isDurable = state.log.durableIndex >= request.lastIncludedIndex;
   // If the entries are not durable yet, the next log sync acknowledges them.
-  answer(state, { to: from, request, status: isDurable ? "installed" : "refused" });
+  respond(state, { to: from, request, status: isDurable ? "installed" : "refused" });
   if (!isDurable) state.follower.acknowledgementDue = true;
 }
 
@@ -58,7 +58,7 @@ export function stepSnapshotReceived(
   );
   // A leader's log already has all entries that were committed before its term.
   if (state.role === "leader") return;
-  if (holds(state, snapshot)) {
+  if (logCovers(state, snapshot)) {
     verify(state, snapshot.lastIncludedIndex);
   } else {
     // Abandon any campaign, because the vote requests described the log that is being replaced.
@@ -69,7 +69,7 @@ export function stepSnapshotReceived(
   const isDurable = state.log.durableIndex >= snapshot.lastIncludedIndex;
   if (!isDurable) return acknowledge(state);
   const request = { ...snapshot, session: state.follower.leaderSession };
-  answer(state, { to: state.leaderId, request, status: "installed" });
+  respond(state, { to: state.leaderId, request, status: "installed" });
 }
 
 /** A learner may now acknowledge the entries after the snapshot. */
@@ -77,8 +77,8 @@ export function stepSnapshotRestored(state: ConsensusState, index: Index): void 
   if (state.follower.restoringIndex !== index) return;
   const before = acknowledgedIndex(state);
   state.follower.restoringIndex = 0;
-  const isOwed = acknowledgedIndex(state) > before;
-  if (isOwed && state.role === "follower" && state.leaderId !== null) acknowledge(state);
+  const isAckDue = acknowledgedIndex(state) > before;
+  if (isAckDue && state.role === "follower" && state.leaderId !== null) acknowledge(state);
 }
 
 export function receiveInstallSnapshotResponse(
@@ -120,7 +120,7 @@ export function stepCompacted(state: ConsensusState, index: Index): void {
  * "If existing log entry has same index and term as snapshot's last included entry, retain log
  * entries following it and reply" (Figure 13).
  */
-function holds(
+function logCovers(
   state: ConsensusState,
   snapshot: { readonly lastIncludedIndex: Index; readonly lastIncludedTerm: Term },
 ): boolean {
@@ -157,7 +157,7 @@ function replaceLog(state: ConsensusState, snapshot: SnapshotSummary, source: un
   state.outbox.record.logChanges.push({ type: "installSnapshot", snapshot, source });
 }
 
-function answer(
+function respond(
   state: ConsensusState,
   options: {
     readonly to: NodeId;

@@ -31,7 +31,7 @@ export function stepTransferLeadership(
   if (target === null) return refuse(state, source, "no_other_voter");
   const { witness } = state.membership.latest.configuration;
   if (target === witness) return refuse(state, source, "is_witness");
-  if (!isVoterToBe(state, target)) return refuse(state, source, "not_a_voter");
+  if (!staysVoter(state, target)) return refuse(state, source, "not_a_voter");
   // A transfer to an unreachable target would only block writes until it times out.
   if (state.leader.progress.get(target)?.isDown ?? false) {
     return refuse(state, source, "target_down");
@@ -53,7 +53,7 @@ export function beginTransfer(state: ConsensusState, target: NodeId, source: unk
 export function advanceTransfer(state: ConsensusState, transfer: Transfer): void {
   assert(state.role === "leader", () => `a ${state.role} does not hand over`);
   if (transfer.timeoutNowSent) return;
-  if (!isVoterToBe(state, transfer.target)) return failTransfer(state, "target_gone");
+  if (!staysVoter(state, transfer.target)) return failTransfer(state, "target_gone");
   const { lastIndex } = state.log;
   const matchIndex = state.leader.progress.get(transfer.target)?.matchIndex ?? 0;
   if (matchIndex < lastIndex || state.appliableIndex < lastIndex) return;
@@ -137,6 +137,6 @@ function refuse(state: ConsensusState, source: unknown, failure: TransferFailure
 }
 
 /** True if `id` is a voter that the current membership change does not remove or demote. */
-function isVoterToBe(state: ConsensusState, id: NodeId): boolean {
+function staysVoter(state: ConsensusState, id: NodeId): boolean {
   return state.membership.latest.configuration.voters.some((member) => member.id === id);
 }

@@ -152,7 +152,7 @@ export class Membership {
   load({ version, configurations, joinedAt, commitIndex, formatSeen }: SavedMembership): void {
     this.version = version;
     this.#configurations = [...configurations];
-    configurations.forEach((entry, place) => this.#joinedAt.set(entry, new Map(joinedAt[place])));
+    configurations.forEach((entry, at) => this.#joinedAt.set(entry, new Map(joinedAt[at])));
     this.#commitIndex = commitIndex;
     this.#formatSeen = formatSeen;
   }

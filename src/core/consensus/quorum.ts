@@ -21,7 +21,7 @@ export function hasQuorum(
   configuration: Configuration,
   test: (id: NodeId) => boolean,
 ): boolean {
-  return halves(configuration).every((voters) =>
+  return voterSets(configuration).every((voters) =>
     count(voters, (member) => !isLost(configuration, member) && test(member.id)) >=
       majority(voters.length)
   );
@@ -42,7 +42,7 @@ export function quorumIndex(
   indexOf: (id: NodeId) => Index,
 ): Index {
   let index = Infinity;
-  for (const voters of halves(configuration)) {
+  for (const voters of voterSets(configuration)) {
     // Insertion sort. This runs for every response, and is faster than `sort` for so few elements.
     const reached: Index[] = [];
     for (const member of voters) {
@@ -58,7 +58,7 @@ export function quorumIndex(
 
 /** In a joint configuration, the old voters count too. */
 export function isVoter(configuration: Configuration, id: NodeId): boolean {
-  return halves(configuration).some((voters) =>
+  return voterSets(configuration).some((voters) =>
     voters.some((member) => member.id === id && !isLost(configuration, member))
   );
 }
@@ -87,8 +87,8 @@ export function allMembers(configuration: Configuration): Member[] {
 }
 
 export function isSameMembers(one: readonly Member[], other: readonly Member[]): boolean {
-  return one.length === other.length && one.every((member, place) => {
-    const { id, address, instanceId } = other[place]!;
+  return one.length === other.length && one.every((member, at) => {
+    const { id, address, instanceId } = other[at]!;
     return member.id === id && member.address === address && member.instanceId === instanceId;
   });
 }
@@ -99,7 +99,7 @@ export function hasSameVoters(a: Configuration, b: Configuration): boolean {
   return a.voters.length === b.voters.length && b.voters.every(({ id }) => ids.has(id));
 }
 
-function halves(configuration: Configuration): (readonly Member[])[] {
+function voterSets(configuration: Configuration): (readonly Member[])[] {
   return configuration.votersOld.length === 0
     ? [configuration.voters]
     : [configuration.voters, configuration.votersOld];

@@ -22,7 +22,7 @@ import {
   skipCommitted,
 } from "./witness_replication.ts";
 
-const NOBODY: ReadonlySet<NodeId> = new Set();
+const NO_NODES: ReadonlySet<NodeId> = new Set();
 
 /** Sends each follower its missing entries or a heartbeat. Called for each `Effects` record. */
 export function replicate(state: ConsensusState): void {
@@ -60,7 +60,7 @@ function isHeartbeatDue(state: ConsensusState, progress: Progress): boolean {
  * if the responders and the leader form a quorum, so that the heartbeat confirms leadership.
  */
 function requiredResponders(state: ConsensusState): ReadonlySet<NodeId> | null {
-  if (!state.leader.heartbeatDue) return NOBODY;
+  if (!state.leader.heartbeatDue) return NO_NODES;
   if (state.reads.round !== null || state.heartbeatsPerAnswer === 1) return null;
   const responders = new Set<NodeId>();
   let turn = state.leader.heartbeatCount;

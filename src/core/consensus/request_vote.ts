@@ -19,13 +19,13 @@ export function receiveRequestVoteRequest(
   // "If a server receives a RequestVote within the minimum election timeout of hearing from a
   // current leader, it does not update its term or grant its vote (§6)."
   if ((hasLeaderContact(state) || state.lease.promised) && !request.leadershipTransfer) {
-    answer(state, from, { granted: false, request });
+    respond(state, from, { granted: false, request });
     return;
   }
   // A node that has not joined yet must not vote. Learners and removed nodes do vote, because the
   // candidate may have a newer configuration in which they are voters.
   if (!state.hasJoined) {
-    answer(state, from, { granted: false, request });
+    respond(state, from, { granted: false, request });
     return;
   }
   if (request.preVote) {
@@ -33,13 +33,13 @@ export function receiveRequestVoteRequest(
     // not persist the real vote, but a full disk can, because that space is preallocated.
     const granted = request.term > state.currentTerm && isUpToDate(state, request) &&
       (!state.health.storageStalled || state.health.storageFull);
-    answer(state, from, { granted, request });
+    respond(state, from, { granted, request });
     if (granted) yieldTurn(state, from);
   } else {
     // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert to
     // follower (§5.1)."
     if (request.term > state.currentTerm) becomeFollower(state, request.term, null);
-    answer(state, from, { granted: maybeGrant(state, from, request), request });
+    respond(state, from, { granted: maybeGrant(state, from, request), request });
   }
   if (!hasLeaderContact(state) && !isUpToDate(state, request)) campaignIfWitness(state);
 }
@@ -94,7 +94,7 @@ function hasLeaderContact(state: ConsensusState): boolean {
   return state.role === "leader" || (state.leaderId !== null && state.follower.leaderContact);
 }
 
-function answer(
+function respond(
   state: ConsensusState,
   to: NodeId,
   options: { readonly granted: boolean; readonly request: RequestVoteRequest },

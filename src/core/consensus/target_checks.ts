@@ -116,8 +116,8 @@ function checkVoters(
     // that the rejoining node retries.
     const others = current.voters.length - lost.size;
     const needed = majority(current.voters.length);
-    const mayCome = others >= needed;
-    return refuse(mayCome ? "in_progress" : "refused", {
+    const mayRecover = others >= needed;
+    return refuse(mayRecover ? "in_progress" : "refused", {
       code: "rejoin_without_quorum",
       ids: [...lost],
       up: left.length,

@@ -189,8 +189,8 @@ export class Tracing {
   }
 
   sent(to: NodeId, message: Message): void {
-    const shown = show(message, this.#state.nodeId, to);
-    if (shown !== null) this.#emit(sendName(shown.type), { msg: shown });
+    const traced = toTraced(message, this.#state.nodeId, to);
+    if (traced !== null) this.#emit(sendName(traced.type), { msg: traced });
   }
 
   sending(to: NodeId, message: AppendEntriesRequest): void {
@@ -212,21 +212,21 @@ export class Tracing {
     const { nodeId, currentTerm: term, log } = this.#state;
     const ends = { term, from: String(nodeId), to: String(to) };
     this.#emit("SendSnapshot", {
-      msg: { ...NOTHING, type: "MsgSnap", ...ends, entries: log.baseIndex },
+      msg: { ...MESSAGE_DEFAULTS, type: "MsgSnap", ...ends, entries: log.baseIndex },
     });
   }
 
   /** Call before the core processes the message. */
   received(from: NodeId, message: Message): void {
-    const shown = show(message, from, this.#state.nodeId);
-    if (shown !== null) this.#emit(receiveName(shown.type), { msg: shown });
+    const traced = toTraced(message, from, this.#state.nodeId);
+    if (traced !== null) this.#emit(receiveName(traced.type), { msg: traced });
   }
 
   /** Traces a synthetic message that an etcd node would send to itself. */
   #emitOwn(name: TransitionName, type: "MsgAppResp" | "MsgVoteResp", index: Index = 0): void {
     const { nodeId, currentTerm: term } = this.#state;
     const id = String(nodeId);
-    this.#emit(name, { msg: { ...NOTHING, type, term, from: id, to: id, index } });
+    this.#emit(name, { msg: { ...MESSAGE_DEFAULTS, type, term, from: id, to: id, index } });
   }
 
   #emit(
@@ -247,7 +247,7 @@ export class Tracing {
   }
 }
 
-const NOTHING = {
+const MESSAGE_DEFAULTS = {
   entries: 0,
   logTerm: 0,
   index: 0,
@@ -258,10 +258,10 @@ const NOTHING = {
 };
 
 /** Returns null for messages that etcd does not trace. */
-function show(message: Message, sender: NodeId, receiver: NodeId): TransitionMessage | null {
+function toTraced(message: Message, sender: NodeId, receiver: NodeId): TransitionMessage | null {
   const from = String(sender);
   const to = String(receiver);
-  const common = { ...NOTHING, term: message.term, from, to };
+  const common = { ...MESSAGE_DEFAULTS, term: message.term, from, to };
   switch (message.type) {
     case "appendEntriesRequest": {
       const { entries, prevLogIndex: index, prevLogTerm: logTerm, leaderCommit } = message;

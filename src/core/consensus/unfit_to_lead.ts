@@ -51,7 +51,7 @@ function stepDown(state: ConsensusState): void {
   becomeFollower(state, state.currentTerm, null);
 }
 
-export function stepStorageRoom(state: ConsensusState, isFull: boolean): void {
+export function stepStorageSpace(state: ConsensusState, isFull: boolean): void {
   const hasChanged = state.health.storageFull !== isFull;
   state.health.storageFull = isFull;
   // Notify the leader immediately. It may not request a response soon, and would keep accepting

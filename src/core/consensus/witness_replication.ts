@@ -23,9 +23,9 @@ import type { ConsensusState } from "./state.ts";
 import type { WitnessProgress } from "./witness_progress.ts";
 import { hasQuorumOfServers } from "./witness_quorum.ts";
 
-type ProgressOfWitness = Progress & { readonly witness: WitnessProgress };
+type WitnessFollower = Progress & { readonly witness: WitnessProgress };
 
-export function isOfWitness(progress: Progress): progress is ProgressOfWitness {
+export function isOfWitness(progress: Progress): progress is WitnessFollower {
   return progress.witness !== null;
 }
 
@@ -42,7 +42,7 @@ export function prepareWitnessSend(state: ConsensusState, to: NodeId, progress: 
   return isHeartbeatDue;
 }
 
-function sendBaseOrResume(state: ConsensusState, to: NodeId, progress: ProgressOfWitness): void {
+function sendBaseOrResume(state: ConsensusState, to: NodeId, progress: WitnessFollower): void {
   const { witness, matchIndex } = progress;
   if (!witness.isActive) progress.pause();
   if (progress.mode !== "paused") return;
@@ -60,13 +60,13 @@ function sendBaseOrResume(state: ConsensusState, to: NodeId, progress: ProgressO
 }
 
 /** Pauses replication, so that the witness receives a base instead of committed entries. */
-export function skipCommitted(state: ConsensusState, progress: ProgressOfWitness): void {
+export function skipCommitted(state: ConsensusState, progress: WitnessFollower): void {
   progress.witness.wantedIndex = state.commitIndex;
   progress.pause();
 }
 
 /** A base must be committed (witness.ts, rule 1), so it is taken at the commit index. */
-function sendBase(state: ConsensusState, to: NodeId, progress: ProgressOfWitness): void {
+function sendBase(state: ConsensusState, to: NodeId, progress: WitnessFollower): void {
   const { witness, session } = progress;
   const index = state.commitIndex;
   const committed = state.membership.latestCommitted;
@@ -101,7 +101,7 @@ export function checkWitnessNeed(state: ConsensusState): void {
   }
 }
 
-function checkNeed(state: ConsensusState, id: NodeId, progress: ProgressOfWitness): void {
+function checkNeed(state: ConsensusState, id: NodeId, progress: WitnessFollower): void {
   const { witness } = progress;
   // Ignore the no-op that `deactivate` appended, because no client waits for it. Otherwise a slow
   // server would reactivate the witness in a loop.
@@ -149,14 +149,14 @@ export function checkWitnessSpace(state: ConsensusState, progress: Progress): vo
  * If a quorum of servers keeps up, even slowly, the witness becomes idle. Otherwise the lagging
  * servers are demoted until they have caught up, so that the others can commit without the witness.
  */
-function handleFullWitness(state: ConsensusState, progress: ProgressOfWitness): void {
+function handleFullWitness(state: ConsensusState, progress: WitnessFollower): void {
   const { witness } = progress;
   if (serversHave(state, witness.checkedIndex)) return deactivate(state, witness);
   activate(state, progress);
   demoteLaggingServers(state, (id) => !serverHas(state, id, witness.checkedIndex));
 }
 
-function activate(state: ConsensusState, progress: ProgressOfWitness): void {
+function activate(state: ConsensusState, progress: WitnessFollower): void {
   const { witness } = progress;
   const isFarBehind = progress.mode === "replicate" && progress.nextIndex <= state.commitIndex;
   if (!witness.isActive || isFarBehind) skipCommitted(state, progress);

@@ -20,21 +20,21 @@ import type {
   ShownMessage,
   ShownMessageKind,
 } from "../wire/messages/node_activity.ts";
-import type { PeerWord } from "../wire/messages/peer_codec.ts";
+import type { PeerPayload } from "../wire/messages/peer_codec.ts";
 import type { Timers } from "./timers.ts";
 
 /** A recorder stops if it has not been read for this long. */
-const ASKED_MS = 5_000;
+const IDLE_MS = 5_000;
 /** Events older than this are not reported. */
-const TOLD_MS = 1_000;
+const RECENT_MS = 1_000;
 /** At most one message of each kind is recorded per peer in this interval. */
-const ALIKE_MS = 250;
+const SAMPLE_MS = 250;
 /** Limits for one report. */
 const MESSAGES_MAX = 64;
 const COMMITS_MAX = 32;
 const TERM_RUNS_MAX = 32;
 
-const KINDS: Readonly<Record<PeerWord["type"], ShownMessageKind>> = {
+const KINDS: Readonly<Record<PeerPayload["type"], ShownMessageKind>> = {
   appendEntriesRequest: "entries",
   appendEntriesResponse: "answer",
   requestVoteRequest: "vote",
@@ -65,19 +65,19 @@ interface Watched {
   readonly timers: Timers;
 }
 
-type Noted<Value> = Value & { readonly atMs: number };
+type Timed<Value> = Value & { readonly atMs: number };
 
 /** Recording starts in the constructor. */
 export class ActivityRecorder implements SendWatcher {
   readonly #watched: Watched;
-  #askedAtMs = 0;
+  #readAtMs = 0;
   #messageCount = 0;
-  readonly #messages: Noted<Omit<ShownMessage, "ageMs">>[] = [];
+  readonly #messages: Timed<Omit<ShownMessage, "ageMs">>[] = [];
   /** For each peer, the time at which each kind of message was last recorded. */
-  readonly #notedAtMs = new Map<NodeId, Partial<Record<ShownMessageKind, number>>>();
-  readonly #commits: Noted<{ readonly tookMs: number }>[] = [];
+  readonly #sampledAtMs = new Map<NodeId, Partial<Record<ShownMessageKind, number>>>();
+  readonly #commits: Timed<{ readonly tookMs: number }>[] = [];
   /** The entry whose commit latency is being measured. */
-  #awaited: Noted<{ readonly index: Index }> | null = null;
+  #awaited: Timed<{ readonly index: Index }> | null = null;
   #lastIndex: Index;
 
   constructor(watched: Watched) {
@@ -86,18 +86,18 @@ export class ActivityRecorder implements SendWatcher {
     watched.transport.watcher = this;
   }
 
-  sent(to: NodeId, message: PeerWord): void {
+  sent(to: NodeId, message: PeerPayload): void {
     this.#messageCount += 1;
     const carried = message.type === "appendEntriesRequest" ? message.entries : null;
     const entries = carried === null ? 0 : carried.lastIndex - carried.firstIndex + 1;
     const isHeartbeat = message.type === "appendEntriesRequest" && entries === 0;
     const kind = isHeartbeat ? "heartbeat" : KINDS[message.type];
     const atMs = this.#watched.clock.nowMs();
-    let noted = this.#notedAtMs.get(to);
-    if (noted === undefined) this.#notedAtMs.set(to, noted = {});
+    let sampled = this.#sampledAtMs.get(to);
+    if (sampled === undefined) this.#sampledAtMs.set(to, sampled = {});
     // Record every vote message. An election has only a few messages, and each one matters.
-    if (kind !== "vote" && atMs - (noted[kind] ?? -Infinity) < ALIKE_MS) return;
-    noted[kind] = atMs;
+    if (kind !== "vote" && atMs - (sampled[kind] ?? -Infinity) < SAMPLE_MS) return;
+    sampled[kind] = atMs;
     const agrees = agreement(message);
     const number = this.#messageCount;
     const firstIndex = carried?.firstIndex ?? 0;
@@ -109,10 +109,10 @@ export class ActivityRecorder implements SendWatcher {
    * Called after each driver loop iteration. Returns false if no client reads the recorder any
    * more.
    */
-  turned(): boolean {
+  afterTurn(): boolean {
     const { clock, transport, consensus: { isLeader, lastIndex, commitIndex } } = this.#watched;
     const atMs = clock.nowMs();
-    if (atMs - this.#askedAtMs > ASKED_MS) {
+    if (atMs - this.#readAtMs > IDLE_MS) {
       transport.watcher = null;
       return false;
     }
@@ -134,8 +134,8 @@ export class ActivityRecorder implements SendWatcher {
   read(): NodeActivity {
     const { clock, consensus, timers } = this.#watched;
     const nowMs = clock.nowMs();
-    this.#askedAtMs = nowMs;
-    const isRecent = ({ atMs }: Noted<unknown>): boolean => nowMs - atMs <= TOLD_MS;
+    this.#readAtMs = nowMs;
+    const isRecent = ({ atMs }: Timed<unknown>): boolean => nowMs - atMs <= RECENT_MS;
     return {
       votedFor: consensus.status().votedFor,
       electionTimer: isVoter(consensus.configuration, consensus.nodeId) ? timers.election : null,
@@ -149,7 +149,7 @@ export class ActivityRecorder implements SendWatcher {
   }
 }
 
-function agreement(message: PeerWord): boolean | null {
+function agreement(message: PeerPayload): boolean | null {
   if (message.type === "requestVoteResponse") return message.voteGranted;
   if (message.type === "appendEntriesResponse") return message.accepted;
   return message.type === "installSnapshotResponse" ? message.status !== "refused" : null;

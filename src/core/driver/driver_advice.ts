@@ -26,7 +26,8 @@ export function noInodesFix(id: NodeId): string {
 }
 
 /** Advice in the status of a running node whose data directory is missing. */
-export const PUT_IT_BACK = "put it back, or back up (raft snapshot save FILE) and replace the node";
+export const DIR_MISSING_FIX =
+  "put it back, or back up (raft snapshot save FILE) and replace the node";
 
 export function directoryGoneFix(id: NodeId): Words[] {
   const save = "or save the node's data before the process exits";
@@ -54,23 +55,24 @@ export const SEE_STATUS_FIX: Words = {
   command: "check the status of each node: raft status",
 };
 
-export function deviationMessage(id: NodeId, index: Index, whatRuns = ""): string {
+export function divergenceMessage(id: NodeId, index: Index, versions = ""): string {
   return `${
-    deviation(id, index)
-  }${whatRuns}. Stop it, run "raft recover rejoin --data DIR" on its data ` +
+    divergence(id, index)
+  }${versions}. Stop it, run "raft recover rejoin --data DIR" on its data ` +
     "directory, and start it again";
 }
 
-export function deviatingRead(id: NodeId, index: Index): Words {
+export function divergedRead(id: NodeId, index: Index): Words {
   return {
-    program: `Cannot serve the read: ${deviation(id, index)}. Stop it, repair its data directory ` +
+    program:
+      `Cannot serve the read: ${divergence(id, index)}. Stop it, repair its data directory ` +
       "from the other members, and start it again; with the command line: raft recover rejoin " +
       "--data DIR",
-    command: `Cannot serve the read: ${deviationMessage(id, index)}`,
+    command: `Cannot serve the read: ${divergenceMessage(id, index)}`,
   };
 }
 
-function deviation(id: NodeId, index: Index): string {
+function divergence(id: NodeId, index: Index): string {
   return `The state of node ${id} has diverged from the majority of the voters since entry ` +
     `${index}, so the node rejects client requests`;
 }
@@ -79,6 +81,6 @@ function deviation(id: NodeId, index: Index): string {
  * Advice for diverged states if no majority shows which state is correct. In that case no node is
  * marked as diverged, so a rejoin without `--keep-nothing` would reuse the wrong snapshot.
  */
-export const UNDECIDED_DEVIATION_FIX =
+export const UNDECIDED_STATE_FIX =
   'determine which state is correct. Stop each node with a wrong state, run "raft recover ' +
   'rejoin --force --keep-nothing --data DIR", and start it again';

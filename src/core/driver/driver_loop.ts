@@ -34,13 +34,13 @@ import type { QueryFreshness } from "../wire/messages/client_messages.ts";
 import type { NodeActivity } from "../wire/messages/node_activity.ts";
 import { ActivityRecorder } from "./activity.ts";
 import { ApplyLag } from "./apply/apply_lag.ts";
-import { type ApplyFollower, ApplyLoop } from "./apply/apply_loop.ts";
+import { type ApplyListener, ApplyLoop } from "./apply/apply_loop.ts";
 import { positionOf } from "./apply/restore_state.ts";
 import { StateComparison } from "./apply/state_comparison.ts";
 import { StuckNodes } from "./apply/stuck_nodes.ts";
 import type { DriverOptions } from "./driver_options.ts";
 import { EntrySender } from "./entry_sender.ts";
-import type { AppliedPosition, Facts, Inbox } from "./inbox.ts";
+import type { AppliedPosition, DriverView, Inbox } from "./inbox.ts";
 import { LeaderContact } from "./requests/leader_contact.ts";
 import { LeaderLease } from "./leader_lease.ts";
 import { LogTime, TickTimer } from "./log_time.ts";
@@ -62,13 +62,13 @@ import { sendBase } from "./snapshots/base_sender.ts";
 import { type ReceivedSnapshot, SnapshotIntake } from "./snapshots/snapshot_intake.ts";
 import { SnapshotSender } from "./snapshots/snapshot_sender.ts";
 import { SnapshotTaker } from "./snapshots/snapshot_taker.ts";
-import { SnapshotTrouble } from "./snapshots/snapshot_trouble.ts";
+import { SnapshotFaults } from "./snapshots/snapshot_trouble.ts";
 import { TailCache } from "./tail_cache.ts";
 import { Timers } from "./timers.ts";
 import { TurnSchedule } from "./turns.ts";
 import { WitnessStore } from "./witness_store.ts";
 
-export class DriverLoop implements Inbox, Facts, ApplyFollower {
+export class DriverLoop implements Inbox, DriverView, ApplyListener {
   // Each component depends on those declared before it, and calls back through `Inbox`.
   readonly timers: Timers;
   readonly logTime: LogTime;
@@ -80,7 +80,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   readonly writer: LogWriter;
   readonly sender: EntrySender;
   readonly taker: SnapshotTaker;
-  readonly trouble: SnapshotTrouble;
+  readonly faults: SnapshotFaults;
   readonly snapshotSender: SnapshotSender;
   readonly snapshotIntake: SnapshotIntake;
   readonly applyLoop: ApplyLoop;
@@ -132,9 +132,9 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.writer = new LogWriter(options, this, { cache, logTime, proposals, witness });
     this.sender = new EntrySender(options, this, cache);
     this.taker = new SnapshotTaker(options, this);
-    this.trouble = new SnapshotTrouble(options, this, this.taker);
-    this.snapshotSender = new SnapshotSender(options, this, this.trouble);
-    this.snapshotIntake = new SnapshotIntake(options, this, this.trouble);
+    this.faults = new SnapshotFaults(options, this, this.taker);
+    this.snapshotSender = new SnapshotSender(options, this, this.faults);
+    this.snapshotIntake = new SnapshotIntake(options, this, this.faults);
     this.applyLoop = new ApplyLoop(options, this, { cache, proposals });
     this.applyLag = isWitness ? null : new ApplyLag(options, this);
     const tooEarly = () => tooEarlyError(options.consensus);
@@ -148,14 +148,14 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     const { gate } = options;
     this.shares = new ClientShares({
       ...options,
-      isThere: (grant, index) => gate.isGranted(grant, index),
+      exists: (grant, index) => gate.isGranted(grant, index),
     });
     const { reads, contact, shares } = this;
     this.watches = new Watches(options, this, {
       reads,
       contact,
       shares,
-      ask: (query, freshness) => this.query(query, freshness),
+      submit: (query, freshness) => this.query(query, freshness),
       tooEarly,
       hold,
     });
@@ -192,7 +192,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
 
   get readableIndex(): Index {
     const { applyLoop } = this;
-    return applyLoop.isWhole ? applyLoop.appliedIndex : -1;
+    return applyLoop.isReadable ? applyLoop.appliedIndex : -1;
   }
 
   get stateAgeMs(): number {
@@ -205,12 +205,12 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
 
   start(): void {
     this.states.start();
-    this.#options.log.watchShortage?.(() => this.#roomChanged());
+    this.#options.log.watchShortage?.(() => this.#spaceChanged());
     if (this.witness !== null) {
       this.taker.stop();
-      void this.witness.watchDisk().then(() => this.writer.tellRoom());
+      void this.witness.watchDisk().then(() => this.writer.reportSpace());
     }
-    if (this.writer.isFull) this.#roomChanged();
+    if (this.writer.isFull) this.#spaceChanged();
     this.wake();
   }
 
@@ -227,7 +227,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
         this.#perform(effects);
       } while (this.#inputs.length > 0 && !this.#stopped);
       this.#options.transport.flush();
-      this.#tellMembership();
+      this.#reportMembership();
       this.#checkDrained();
     } catch (error) {
       // An invariant is violated. Stop the node before it causes damage.
@@ -235,7 +235,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     } finally {
       this.#isTurning = false;
       // Schedule another iteration for inputs that were queued during the last steps above.
-      if (this.#inputs.length > 0) this.#turns.hurry();
+      if (this.#inputs.length > 0) this.#turns.wakeNow();
     }
   }
 
@@ -246,15 +246,15 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.#inputs = [];
     applyLag?.report();
     for (const input of inputs) {
-      if (input.type === "timer" && timers.takeOvertaken(input.timer)) continue;
+      if (input.type === "timer" && timers.takeObsolete(input.timer)) continue;
       applyLag?.beforeStep(input);
       contact.step(input);
-      this.#noteSnapshots(input);
+      this.#trackSnapshots(input);
     }
     // More client requests may be about to arrive. Wait, so that they join the same batch.
-    if (this.#turns.isGathering) return;
+    if (this.#turns.isBatching) return;
     if (reads.hasQueries && reads.isDue && !this.#turns.queries.mayGrow(reads)) {
-      consensus.step({ type: "readIndex", readId: reads.ask() });
+      consensus.step({ type: "readIndex", readId: reads.startBatch() });
       this.#armReadTimer();
     }
     // Commands proposed during an fsync wait for the next batch, because they could not become
@@ -297,8 +297,8 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   #perform(effects: Effects): void {
     const { writer, applyLoop, proposals, lease, timers } = this;
     const { observer, transport } = this.#options;
-    if (this.#activity?.turned() === false) this.#activity = null;
-    const lostLeadership = this.#noteLeadership(effects.softState);
+    if (this.#activity?.afterTurn() === false) this.#activity = null;
+    const lostLeadership = this.#trackLeadership(effects.softState);
     let appended = false;
     for (const change of effects.logChanges) {
       if (change.type === "installSnapshot") this.#install(change.source as ReceivedSnapshot);
@@ -313,7 +313,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     }
     for (const chunk of effects.snapshotChunks) {
       observer?.receiving?.(chunk.request);
-      this.snapshotIntake.take(chunk);
+      this.snapshotIntake.enqueue(chunk);
     }
     if (effects.appliableIndex !== null) {
       observer?.committed(effects.appliableIndex, writer.durableTerm);
@@ -338,7 +338,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   push(input: Input): void {
     if (this.#stopped) return;
     this.#inputs.push(input);
-    if (!this.#isTurning) this.#turns.hurry();
+    if (!this.#isTurning) this.#turns.wakeNow();
   }
 
   wake(): void {
@@ -348,7 +348,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   /** After a storage error, a leader first tries to transfer leadership. */
   fail(error: unknown): void {
     if (this.#stopped) return;
-    if (error instanceof StorageError) this.#abdicate();
+    if (error instanceof StorageError) this.#stepDown();
     const cause = error instanceof Error ? error : new Error(String(error));
     this.stop(cause);
     assert(this.#stopped, "a failed loop goes on");
@@ -360,7 +360,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     if (this.witness !== null) {
       return proposal.sink.proposalFailed(proposal.requestId, this.contact.notLeader());
     }
-    const admitted = this.#isClosed ? this.#shutdown() : this.admission.judge(proposal);
+    const admitted = this.#isClosed ? this.#shutdown() : this.admission.check(proposal);
     if (admitted instanceof RaftError) {
       return proposal.sink.proposalFailed(proposal.requestId, admitted);
     }
@@ -462,7 +462,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.stuckNodes.close();
     this.snapshotSender.stop();
     this.snapshotIntake.stop();
-    this.trouble.close();
+    this.faults.close();
     this.timers.close();
     this.ticks.close();
     this.writer.close();
@@ -481,8 +481,8 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
     this.#resolveDrained?.();
   }
 
-  agreed(index: Index): void {
-    this.states.take(index);
+  hashDue(index: Index): void {
+    this.states.hashAt(index);
   }
 
   ticked(logTimeMs: LogTimeMs): void {
@@ -558,21 +558,21 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   }
 
   /** `loss` describes how the data directory disappeared, and is null if it is back. */
-  placeChanged(loss: string | null): void {
+  directoryChanged(loss: string | null): void {
     if (this.#stopped) return;
-    this.writer.placeChanged(loss);
+    this.writer.directoryChanged(loss);
     // Free space now. After a long wait, the log only rarely retries creating its next segment.
-    if (loss === null) this.taker.makeRoom();
+    if (loss === null) this.taker.reclaim();
   }
 
-  #roomChanged(): void {
+  #spaceChanged(): void {
     if (this.#stopped) return;
     const { writer, taker } = this;
-    writer.roomChanged();
-    if (writer.isFull) taker.makeRoom();
+    writer.spaceChanged();
+    if (writer.isFull) taker.reclaim();
   }
 
-  #tellMembership(): void {
+  #reportMembership(): void {
     const version = this.#options.consensus.membershipVersion;
     if (version === this.#membershipVersion || this.#stopped) return;
     this.#membershipVersion = version;
@@ -581,7 +581,7 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   }
 
   /** Starts or stops the log clock. Returns true if this node lost leadership. */
-  #noteLeadership(softState: SoftState | null): boolean {
+  #trackLeadership(softState: SoftState | null): boolean {
     if (softState === null) return false;
     const leadingTerm = softState.role === "leader" ? softState.term : null;
     if (leadingTerm === this.#leadingTerm) return false;
@@ -645,9 +645,9 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
    * messages are exempt.
    */
   #assertDurable(message: Message): void {
-    const isQuestion = (message.type === "requestVoteRequest" ||
+    const isPreVote = (message.type === "requestVoteRequest" ||
       message.type === "requestVoteResponse") && message.preVote;
-    if (isQuestion) return;
+    if (isPreVote) return;
     const { durableTerm } = this.writer;
     assert(
       message.term <= durableTerm,
@@ -690,14 +690,14 @@ export class DriverLoop implements Inbox, Facts, ApplyFollower {
   }
 
   /** The core tracks a follower's progress only by index, but the snapshot sender tracks bytes. */
-  #noteSnapshots(input: Input): void {
+  #trackSnapshots(input: Input): void {
     if (input.type === "connectionLost") this.snapshotSender.connectionLost(input.peer);
     if (input.type !== "message" || input.message.type !== "installSnapshotResponse") return;
-    this.snapshotSender.answered(input.from, input.message);
+    this.snapshotSender.onResponse(input.from, input.message);
   }
 
   /** Transfers leadership after a storage failure. This works because it needs no disk write. */
-  #abdicate(): void {
+  #stepDown(): void {
     const { consensus, transport } = this.#options;
     if (!consensus.isLeader || consensus.term !== this.#leadingTerm) return;
     consensus.step({ type: "storageStalled" });

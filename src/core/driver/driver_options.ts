@@ -135,7 +135,7 @@ export interface DriverNode {
   /** Durably records the data format, before entries of that format are written to the log. */
   saveFormat(format: Format): Promise<void>;
   /** Records that this node's state has diverged from the other nodes since entry `index`. */
-  deviates(index: Index): void;
+  diverged(index: Index): void;
   /** Called for a new alarm, which is visible by the end of the current driver loop iteration. */
   alarmed?(): void;
   /** Called once if the driver has stopped because of a fatal error. */

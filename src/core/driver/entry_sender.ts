@@ -8,7 +8,7 @@ import type { SendEntries } from "../consensus/effects.ts";
 import { APPEND_BYTES_MAX } from "../../base/limits.ts";
 import type { Index, Term } from "../../base/types.ts";
 import type { DriverOptions } from "./driver_options.ts";
-import type { Facts, Inbox } from "./inbox.ts";
+import type { DriverView, Inbox } from "./inbox.ts";
 import type { RecordParts, TailCache } from "./tail_cache.ts";
 
 type EntrySenderOptions = Pick<
@@ -18,10 +18,10 @@ type EntrySenderOptions = Pick<
 
 export class EntrySender {
   readonly #options: EntrySenderOptions;
-  readonly #driver: Inbox & Facts;
+  readonly #driver: Inbox & DriverView;
   readonly #cache: TailCache;
 
-  constructor(options: EntrySenderOptions, driver: Inbox & Facts, cache: TailCache) {
+  constructor(options: EntrySenderOptions, driver: Inbox & DriverView, cache: TailCache) {
     this.#options = options;
     this.#driver = driver;
     this.#cache = cache;

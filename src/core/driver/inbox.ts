@@ -19,7 +19,7 @@ export interface Inbox {
 }
 
 /** The driver's current state, which may be read at any time. */
-export interface Facts {
+export interface DriverView {
   readonly isLeader: boolean;
   readonly term: Term;
   readonly commitIndex: Index;

@@ -59,12 +59,12 @@ export class LeaderLease {
   /** Extends the lease after a quorum has acknowledged this round and all earlier rounds. */
   roundPromised({ term, readSequence, promiseMs }: RoundPromised): void {
     if (term !== this.#term) return;
-    let answered: Round | null = null;
+    let acked: Round | null = null;
     while (this.#rounds.length > 0 && this.#rounds[0]!.readSequence <= readSequence) {
-      answered = this.#rounds.shift()!;
+      acked = this.#rounds.shift()!;
     }
-    if (answered === null) return;
-    this.#promised = { round: answered, durationMs: leaseDurationMs(promiseMs) };
+    if (acked === null) return;
+    this.#promised = { round: acked, durationMs: leaseDurationMs(promiseMs) };
   }
 
   isHeldIn(term: Term): boolean {

@@ -27,7 +27,10 @@ import { decodeConfiguration, type Identity } from "../wire/messages/storage_cod
 /**
  * The configuration of a joining node that has not received one. The node cannot vote or campaign.
  */
-const NOBODY: IndexedConfiguration = { index: 0, configuration: configurationOf([], FORMAT_MIN) };
+const NO_MEMBERS: IndexedConfiguration = {
+  index: 0,
+  configuration: configurationOf([], FORMAT_MIN),
+};
 
 export interface LogContents {
   readonly baseIndex: Index;
@@ -54,7 +57,7 @@ export function logContents(
   const base = baseOf(log, snapshot);
   const isEmpty = lastIndex < log.firstIndex;
   const configurations = configurationsOf(log, snapshot);
-  if (isJoining && configurations.length === 0) configurations.push(NOBODY);
+  if (isJoining && configurations.length === 0) configurations.push(NO_MEMBERS);
   if (configurations.length === 0) {
     throw new BadDataError(
       "Cannot start the node: it was a cluster member, but its log contains no membership " +
@@ -119,8 +122,8 @@ function baseOf(
 function termRunsAfter(log: Log, baseIndex: Index): TermRun[] {
   const firstIndex = baseIndex + 1;
   if (firstIndex > log.lastIndex) return [];
-  const behind = log.recovery.termRuns.filter((run) => run.firstIndex > firstIndex);
-  return [{ term: termAt(log, firstIndex), firstIndex }, ...behind];
+  const later = log.recovery.termRuns.filter((run) => run.firstIndex > firstIndex);
+  return [{ term: termAt(log, firstIndex), firstIndex }, ...later];
 }
 
 function configurationsOf(log: Log, snapshot: SnapshotMeta | null): IndexedConfiguration[] {

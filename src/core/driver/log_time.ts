@@ -27,15 +27,15 @@ import type { Input } from "../consensus/input.ts";
 import { StateMachineError } from "../../base/errors.ts";
 import {
   TICK_INTERVAL_MS_MIN,
-  TIME_FORGOTTEN_MS_MAX,
-  TIME_FORGOTTEN_MS_MIN,
-  TIME_FORGOTTEN_SHARE,
+  TIME_LOSS_MS_MAX,
+  TIME_LOSS_MS_MIN,
+  TIME_LOSS_SHARE,
 } from "../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
 import type { CommandGate } from "../state_machine/exactly_once/command_gate.ts";
 import { recordBytes } from "../storage/log/record.ts";
 import { EntryKind, type LogTimeMs } from "../../base/types.ts";
-import type { Facts, Inbox } from "./inbox.ts";
+import type { DriverView, Inbox } from "./inbox.ts";
 
 export class LogTime {
   readonly #clock: Clock;
@@ -97,7 +97,7 @@ interface TickTimerOptions {
 
 export class TickTimer {
   readonly #options: TickTimerOptions;
-  readonly #driver: Inbox & Facts;
+  readonly #driver: Inbox & DriverView;
   readonly #logTime: LogTime;
   #handle: TimerHandle | null = null;
   /** The monotonic time at which the pending runtime timer fires. */
@@ -105,7 +105,7 @@ export class TickTimer {
   #lastTickMs = -Infinity;
   #closed = false;
 
-  constructor(options: TickTimerOptions, driver: Inbox & Facts, logTime: LogTime) {
+  constructor(options: TickTimerOptions, driver: Inbox & DriverView, logTime: LogTime) {
     this.#options = options;
     this.#driver = driver;
     this.#logTime = logTime;
@@ -145,8 +145,8 @@ export class TickTimer {
     const { lastEntryMs, atElectionMs } = this.#logTime;
     const shorterMs = Math.min(deadlineMs - lastEntryMs, lastEntryMs - atElectionMs);
     const intervalMs = Math.min(
-      Math.max(shorterMs * TIME_FORGOTTEN_SHARE, TIME_FORGOTTEN_MS_MIN),
-      TIME_FORGOTTEN_MS_MAX,
+      Math.max(shorterMs * TIME_LOSS_SHARE, TIME_LOSS_MS_MIN),
+      TIME_LOSS_MS_MAX,
     );
     return Math.min(deadlineMs, lastEntryMs + Math.floor(intervalMs));
   }

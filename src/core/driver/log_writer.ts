@@ -11,12 +11,12 @@
  *
  * @module
  */
-import { commandWords, type Words } from "../../base/advice.ts";
+import { cliText, type Words } from "../../base/advice.ts";
 import {
+  DIR_MISSING_FIX,
   directoryGoneFix,
   diskFullFix,
   noInodesFix,
-  PUT_IT_BACK,
   SEE_STATUS_FIX,
 } from "./driver_advice.ts";
 import { assert } from "../../base/assert.ts";
@@ -30,7 +30,7 @@ import type { HardState } from "../storage/directory/hard_state_store.ts";
 import type { LogShortage, RecordBatch } from "../storage/log/log.ts";
 import { encodeEntry } from "../storage/log/record.ts";
 import type { SnapshotMeta } from "../storage/snapshots/snapshot_format.ts";
-import { restartLogBehind } from "../storage/stores.ts";
+import { restartLogAfter } from "../storage/stores.ts";
 import { type Configuration, EntryKind, type NodeId, type Term } from "../../base/types.ts";
 import type { Note } from "../wire/messages/note_codes.ts";
 import { encodeConfiguration } from "../wire/messages/storage_codec.ts";
@@ -50,7 +50,7 @@ type LogWriterOptions = Pick<
 >;
 
 /** The components that are updated for every appended entry. */
-interface Written {
+interface WriterParts {
   readonly cache: TailCache;
   readonly logTime: LogTime;
   readonly proposals: Proposals;
@@ -64,23 +64,23 @@ export class LogWriter {
   readonly durations = new DurationHistogram();
   readonly #options: LogWriterOptions;
   readonly #driver: Inbox;
-  readonly #written: Written;
+  readonly #parts: WriterParts;
   readonly #failed = (error: unknown): void => this.#driver.fail(error);
   #durable: HardState;
   readonly #stallMs: number;
-  #underWay = 0;
+  #syncCount = 0;
   /** The start of the first pending fsync, or the latest completion if that is later. */
   #sinceMs = 0;
   #timer: TimerHandle | null = null;
   /** Describes how the data directory disappeared. Null while it exists. */
   #loss: string | null = null;
   /** The sequence number of the latest sync while the data directory was missing, or 0. */
-  #syncedAway = 0;
+  #heldSequence = 0;
 
-  constructor(options: LogWriterOptions, driver: Inbox, written: Written) {
+  constructor(options: LogWriterOptions, driver: Inbox, parts: WriterParts) {
     this.#options = options;
     this.#driver = driver;
-    this.#written = written;
+    this.#parts = parts;
     this.#durable = options.hardState.state;
     this.#stallMs = 2 * options.electionTimeoutMs;
   }
@@ -94,18 +94,18 @@ export class LogWriter {
   }
 
   get isSyncing(): boolean {
-    return this.#underWay > 0;
+    return this.#syncCount > 0;
   }
 
   /** A full disk does not count as stalled, because an fsync then waits for free space. */
   get isStalled(): boolean {
     const stalledMs = this.#sinceMs + this.#stallMs;
-    return this.#underWay > 0 && this.#options.clock.nowMs() >= stalledMs && !this.isFull;
+    return this.#syncCount > 0 && this.#options.clock.nowMs() >= stalledMs && !this.isFull;
   }
 
   get notes(): Note[] {
     if (this.#loss !== null) {
-      return [{ code: "data_directory_lost", message: `${this.#loss}: ${PUT_IT_BACK}` }];
+      return [{ code: "data_directory_lost", message: `${this.#loss}: ${DIR_MISSING_FIX}` }];
     }
     const shortage = this.#shortage;
     if (shortage !== null) {
@@ -143,7 +143,7 @@ export class LogWriter {
   /** Returns true for an append, which the caller must then sync. */
   change(change: Exclude<LogChange, { readonly type: "installSnapshot" }>): boolean {
     const { log, observer } = this.#options;
-    const { cache } = this.#written;
+    const { cache } = this.#parts;
     if (change.type === "truncateSuffix") {
       log.truncateSuffix(change.lastIndexKept).catch(this.#failed);
       cache.truncateSuffix(change.lastIndexKept);
@@ -154,7 +154,7 @@ export class LogWriter {
     log.append(batch);
     cache.push(batch);
     observer?.appended(batch);
-    if (this.#written.witness?.appended(batch) === true) this.tellRoom();
+    if (this.#parts.witness?.appended(batch) === true) this.reportSpace();
     return true;
   }
 
@@ -163,16 +163,16 @@ export class LogWriter {
    * already durable, and crash recovery discards a log that lacks the snapshot's last entry.
    */
   restart(meta: SnapshotMeta): void {
-    restartLogBehind(this.#options.log, meta).catch(this.#failed);
-    this.#written.cache.truncateSuffix(0);
-    this.#written.logTime.appended(meta.logTimeMs);
+    restartLogAfter(this.#options.log, meta).catch(this.#failed);
+    this.#parts.cache.truncateSuffix(0);
+    this.#parts.logTime.appended(meta.logTimeMs);
     this.#options.observer?.installed(meta);
-    if (this.#written.witness?.cleared() === true) this.tellRoom();
+    if (this.#parts.witness?.cleared() === true) this.reportSpace();
   }
 
   /** A witness also counts as full if it has reached its store limit. */
-  tellRoom(): void {
-    const isFull = this.isFull || this.#written.witness?.isFull === true;
+  reportSpace(): void {
+    const isFull = this.isFull || this.#parts.witness?.isFull === true;
     this.#driver.push({ type: "storageRoom", isFull });
   }
 
@@ -180,15 +180,15 @@ export class LogWriter {
   sync(sequence: number): void {
     const { clock, log, observer } = this.#options;
     const synced = observer?.syncing?.();
-    if (this.#underWay === 0) this.#sinceMs = clock.nowMs();
-    this.#underWay += 1;
+    if (this.#syncCount === 0) this.#sinceMs = clock.nowMs();
+    this.#syncCount += 1;
     if (this.#timer === null) this.#arm(this.#stallMs);
     log.sync((error) => {
       this.#completed();
       if (error !== null) return this.#driver.fail(error);
       synced?.();
       if (this.#loss === null) this.#driver.push({ type: "durable", sequence });
-      else this.#syncedAway = sequence;
+      else this.#heldSequence = sequence;
     });
   }
 
@@ -196,21 +196,23 @@ export class LogWriter {
    * While the data directory is missing, writes still reach the open files, but a restart might not
    * find those files. The writes therefore count as durable only after the directory has returned.
    */
-  placeChanged(loss: string | null): void {
+  directoryChanged(loss: string | null): void {
     const { logger, consensus } = this.#options;
     this.#loss = loss;
-    this.tellRoom();
+    this.reportSpace();
     if (loss !== null) {
       logger.error("The data directory is missing: this node rejects writes", {
         event: "directory_gone",
         reason: loss,
-        fix: directoryGoneFix(consensus.nodeId).map(commandWords).join("; "),
+        fix: directoryGoneFix(consensus.nodeId).map(cliText).join("; "),
       });
       return;
     }
     logger.info("The data directory is available again", { event: "directory_back" });
-    if (this.#syncedAway > 0) this.#driver.push({ type: "durable", sequence: this.#syncedAway });
-    this.#syncedAway = 0;
+    if (this.#heldSequence > 0) {
+      this.#driver.push({ type: "durable", sequence: this.#heldSequence });
+    }
+    this.#heldSequence = 0;
   }
 
   close(): void {
@@ -219,7 +221,7 @@ export class LogWriter {
   }
 
   #batch(append: Append): RecordBatch {
-    const { logTime, proposals } = this.#written;
+    const { logTime, proposals } = this.#parts;
     if (append.kind === null) {
       const received = append.source as ReceivedRecords;
       logTime.appended(lastTimestampMs(received));
@@ -240,8 +242,8 @@ export class LogWriter {
   }
 
   #completed(): void {
-    assert(this.#underWay > 0, "a sync completed that never began");
-    this.#underWay -= 1;
+    assert(this.#syncCount > 0, "a sync completed that never began");
+    this.#syncCount -= 1;
     const nowMs = this.#options.clock.nowMs();
     this.durations.add(nowMs - this.#sinceMs);
     this.#sinceMs = nowMs;
@@ -257,11 +259,11 @@ export class LogWriter {
   #fire(dueMs: number): void {
     const stallMs = this.#stallMs;
     this.#timer = null;
-    if (this.#underWay === 0) return;
+    if (this.#syncCount === 0) return;
     const nowMs = this.#options.clock.nowMs();
     // If the process was paused, the fsync may have completed without its callback having run yet.
-    const stoodStill = nowMs - dueMs > stallMs / 2;
-    if (stoodStill) this.#sinceMs = nowMs;
+    const wasPaused = nowMs - dueMs > stallMs / 2;
+    if (wasPaused) this.#sinceMs = nowMs;
     const stalledMs = this.#sinceMs + stallMs;
     // Compare timestamps rather than durations. Rounding can leave a duration smaller than the
     // clock's resolution, and such a timer would fire at the same instant forever.
@@ -271,10 +273,10 @@ export class LogWriter {
   }
 
   /** Called when the log runs out of space or has space again. */
-  roomChanged(): void {
+  spaceChanged(): void {
     const shortage = this.#shortage;
     const { logger, consensus } = this.#options;
-    this.tellRoom();
+    this.reportSpace();
     // A missing data directory causes this shortage too, and has already been logged.
     if (this.#loss !== null) return;
     if (shortage === null) {
@@ -288,7 +290,7 @@ export class LogWriter {
       ...(shortage.lacksInodes === true ? { lacks: "inodes" } : {}),
       neededBytes: shortage.neededBytes,
       ...(shortage.freeBytes === null ? {} : { freeBytes: shortage.freeBytes }),
-      fix: commandWords(fixOf(shortage, consensus.nodeId)[0]!),
+      fix: cliText(fixOf(shortage, consensus.nodeId)[0]!),
     });
   }
 

@@ -15,7 +15,7 @@ import type { EntryHeader, Log, RecordBatch } from "../storage/log/log.ts";
 import type { SnapshotMeta } from "../storage/snapshots/snapshot_format.ts";
 import type { RaftStorage } from "../storage/stores.ts";
 import type { Index, InstanceId, NodeId, Term } from "../../base/types.ts";
-import type { ToldAlarm } from "../wire/messages/node_status.ts";
+import type { WireAlarm } from "../wire/messages/node_status.ts";
 
 export interface NodeStart {
   readonly log: Log;
@@ -54,7 +54,7 @@ export interface RaftObserver {
   committed(index: Index, term: Term): void;
   applying(header: EntryHeader, payload: Uint8Array): void;
   roleChanged(state: SoftState): void;
-  alarmed?(alarm: ToldAlarm, kind: AlarmKind): void;
+  alarmed?(alarm: WireAlarm, kind: AlarmKind): void;
   /** Called when the node sends a message. Log entries are not included in `message`. */
   said?(message: Message, to: NodeId): void;
   /** Called when the entries are actually sent. The message was already reported to `said()`. */

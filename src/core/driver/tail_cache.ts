@@ -115,12 +115,12 @@ export class TailCache {
     while (index <= lastIndex) {
       const batch = this.batchAt(index);
       if (batch === null) break;
-      const piece = cut(batch, { index, lastIndex, bytesMax: bytesMax - bytes }, bytes === 0);
-      if (piece === null) break;
-      parts.push(piece.bytes);
-      bytes += piece.bytes.length;
-      index = piece.lastIndex + 1;
-      if (piece.lastIndex < batch.lastIndex) break;
+      const chunk = cut(batch, { index, lastIndex, bytesMax: bytesMax - bytes }, bytes === 0);
+      if (chunk === null) break;
+      parts.push(chunk.bytes);
+      bytes += chunk.bytes.length;
+      index = chunk.lastIndex + 1;
+      if (chunk.lastIndex < batch.lastIndex) break;
     }
     return parts.length === 0 ? null : { parts, lastIndex: index - 1, bytes };
   }

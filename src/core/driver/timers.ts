@@ -50,10 +50,10 @@ const EARLY_MS_MAX = 1;
  */
 const TURNS_TIMEOUT_MS_MIN = 500;
 
-/** A gap of this many heartbeats marks the leader as unsteady for `FALTER_ELECTION_TIMEOUTS`. */
-const FALTER_HEARTBEATS = 2.5;
+/** A gap of this many heartbeats marks the leader as unsteady for `LATE_ELECTION_TIMEOUTS`. */
+const LATE_HEARTBEATS = 2.5;
 
-const FALTER_ELECTION_TIMEOUTS = 30;
+const LATE_ELECTION_TIMEOUTS = 30;
 
 const TWO_POW_32 = 4294967296;
 
@@ -84,12 +84,12 @@ export class Timers {
   /** Timers that have expired, but whose expiry the core has not processed yet. */
   readonly #due = new Set<Timer>();
   /** Timers that were re-armed or cancelled before the core processed their expiry. */
-  readonly #overtaken = new Set<Timer>();
+  readonly #obsolete = new Set<Timer>();
   /** The time and term of the last message from a leader. */
-  #heardMs = 0;
-  #heardTerm: Term = 0;
+  #contactMs = 0;
+  #contactTerm: Term = 0;
   /** The last time that a message from the leader arrived late. */
-  #falteredMs = -Infinity;
+  #lateAtMs = -Infinity;
   /** The timer for this node's turn to campaign after the leader has timed out. */
   #turn: TimerHandle | null = null;
 
@@ -102,7 +102,7 @@ export class Timers {
 
   change(change: TimerChange): void {
     const timer = this.#timer(change.timer);
-    if (this.#due.delete(change.timer)) this.#overtaken.add(change.timer);
+    if (this.#due.delete(change.timer)) this.#obsolete.add(change.timer);
     if (!change.armed) {
       timer.deadlineMs = Infinity;
       return;
@@ -110,7 +110,7 @@ export class Timers {
     timer.durationMs = this.#delayMs(change.timer);
     const nowMs = this.#options.clock.nowMs();
     timer.deadlineMs = nowMs + timer.durationMs;
-    if (change.timer === "leaderContact") this.#leaderHeard(nowMs);
+    if (change.timer === "leaderContact") this.#onContact(nowMs);
     // A new, shorter promise not to vote must not cut short a promise made before the restart.
     if (change.timer === "promise" && timer.deadlineMs < this.#owedUntilMs) {
       timer.deadlineMs = this.#owedUntilMs;
@@ -120,8 +120,8 @@ export class Timers {
   }
 
   /** True if a queued expiry is obsolete, because a message has re-armed the timer meanwhile. */
-  takeOvertaken(timer: Timer): boolean {
-    if (this.#overtaken.delete(timer)) return true;
+  takeObsolete(timer: Timer): boolean {
+    if (this.#obsolete.delete(timer)) return true;
     this.#due.delete(timer);
     return false;
   }
@@ -173,18 +173,18 @@ export class Timers {
       return;
     }
     timer.deadlineMs = Infinity;
-    if (name === "succession") this.#succession.come();
+    if (name === "succession") this.#succession.backOff();
     if (name === "leaderContact") this.#awaitTurn(lateMs);
     this.#due.add(name);
     this.#driver.push({ type: "timer", timer: name });
   }
 
-  #leaderHeard(nowMs: number): void {
+  #onContact(nowMs: number): void {
     const { heartbeatMs, consensus: { term } } = this.#options;
-    const isLate = nowMs - this.#heardMs > FALTER_HEARTBEATS * heartbeatMs;
-    if (isLate && term === this.#heardTerm) this.#falteredMs = nowMs;
-    this.#heardMs = nowMs;
-    this.#heardTerm = term;
+    const isLate = nowMs - this.#contactMs > LATE_HEARTBEATS * heartbeatMs;
+    if (isLate && term === this.#contactTerm) this.#lateAtMs = nowMs;
+    this.#contactMs = nowMs;
+    this.#contactTerm = term;
     this.#cancelTurn();
   }
 
@@ -199,14 +199,14 @@ export class Timers {
     const turnsMs = turnMs * votingServers(configuration).length;
     if (electionTimeoutMs < TURNS_TIMEOUT_MS_MIN || turnsMs >= electionTimeoutMs) return;
     const nowMs = clock.nowMs();
-    const isCalm = lateMs <= heartbeatMs &&
-      nowMs - this.#falteredMs >= FALTER_ELECTION_TIMEOUTS * electionTimeoutMs;
-    const leastMs = isCalm ? turnsMs : electionTimeoutMs / 2;
+    const isSteady = lateMs <= heartbeatMs &&
+      nowMs - this.#lateAtMs >= LATE_ELECTION_TIMEOUTS * electionTimeoutMs;
+    const leastMs = isSteady ? turnsMs : electionTimeoutMs / 2;
     const leftMs = leastMs + (electionTimeoutMs - leastMs) * random.uint32() / TWO_POW_32;
     election.deadlineMs = nowMs + leftMs;
-    election.durationMs = election.deadlineMs - this.#heardMs;
+    election.durationMs = election.deadlineMs - this.#contactMs;
     this.#set("election", election);
-    if (!isCalm) return;
+    if (!isSteady) return;
     const dueMs = nowMs - lateMs + turnMs * (1 + rankOf(consensus));
     this.#turn = clock.setTimer(() => {
       this.#turn = null;
@@ -283,7 +283,7 @@ export class SuccessionTurns {
     return turnMs * 2 ** this.#tries * (before + random.uint32() / TWO_POW_32 / 4);
   }
 
-  come(): void {
+  backOff(): void {
     this.#tries = Math.min(TRIES_MAX, this.#tries + 1);
   }
 }

@@ -24,7 +24,7 @@ import type { Clock, TimerHandle } from "../../base/runtime/runtime.ts";
 import type { Inbox } from "./inbox.ts";
 
 /** The batch size above which the cost per request barely decreases. */
-const BATCH_WORTH = 256;
+const BATCH_TARGET = 256;
 
 /** The fraction of the recent concurrent requests that a batch waits for. */
 const SHARE = 0.9;
@@ -44,14 +44,14 @@ interface RequestCounts {
 }
 
 /** Briefly delays a batch so that more requests can join it. */
-export class Gathering {
+export class BatchDelay {
   readonly #clock: Clock;
   readonly #driver: Pick<Inbox, "wake">;
   /**
    * The peak number of concurrent requests since the last batch, and in the interval before that.
    */
-  #most = 0;
-  #mostBefore = 0;
+  #peak = 0;
+  #peakBefore = 0;
   #timer: TimerHandle | null = null;
   /** True if the current batch has reached its maximum wait. */
   #isLate = false;
@@ -65,9 +65,9 @@ export class Gathering {
 
   /** If this returns false, the caller must start the batch now. */
   mayGrow({ waitingCount, pendingCount }: RequestCounts): boolean {
-    this.#most = Math.max(this.#most, pendingCount);
-    const most = Math.max(this.#most, this.#mostBefore);
-    const isLarge = most < PENDING_MIN || waitingCount >= Math.min(BATCH_WORTH, SHARE * most);
+    this.#peak = Math.max(this.#peak, pendingCount);
+    const peak = Math.max(this.#peak, this.#peakBefore);
+    const isLarge = peak < PENDING_MIN || waitingCount >= Math.min(BATCH_TARGET, SHARE * peak);
     if (isLarge || this.#isLate || this.#skips > 0) {
       this.#begin(isLarge);
       return false;
@@ -89,47 +89,47 @@ export class Gathering {
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
     this.#timer = null;
     this.#isLate = false;
-    this.#mostBefore = this.#most;
-    this.#most = 0;
+    this.#peakBefore = this.#peak;
+    this.#peak = 0;
   }
 }
 
 export class TurnSchedule {
   readonly #clock: Clock;
   readonly #turn: () => void;
-  readonly commands: Gathering;
-  readonly queries: Gathering;
-  #isGathering = false;
-  #isHurried = false;
+  readonly commands: BatchDelay;
+  readonly queries: BatchDelay;
+  #isBatching = false;
+  #isQueued = false;
 
   constructor(clock: Clock, turn: () => void) {
     this.#clock = clock;
     this.#turn = turn;
-    this.commands = new Gathering(clock, this);
-    this.queries = new Gathering(clock, this);
+    this.commands = new BatchDelay(clock, this);
+    this.queries = new BatchDelay(clock, this);
   }
 
   /** True while pending I/O events may still deliver more client requests. */
-  get isGathering(): boolean {
-    return this.#isGathering;
+  get isBatching(): boolean {
+    return this.#isBatching;
   }
 
   /** Schedules an iteration after the pending I/O events. */
   wake(): void {
-    if (this.#isGathering) return;
-    this.#isGathering = true;
+    if (this.#isBatching) return;
+    this.#isBatching = true;
     this.#clock.defer(() => {
-      this.#isGathering = false;
+      this.#isBatching = false;
       this.#turn();
     });
   }
 
   /** Schedules an iteration as a microtask. */
-  hurry(): void {
-    if (this.#isHurried) return;
-    this.#isHurried = true;
+  wakeNow(): void {
+    if (this.#isQueued) return;
+    this.#isQueued = true;
     Promise.resolve().then(() => {
-      this.#isHurried = false;
+      this.#isQueued = false;
       this.#turn();
     });
   }

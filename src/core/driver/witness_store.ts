@@ -12,7 +12,7 @@
 import { formatSize } from "../config/units.ts";
 import {
   WITNESS_FREE_BYTES_MIN,
-  WITNESS_LOOK_MS,
+  WITNESS_POLL_MS,
   WITNESS_STORE_BYTES_DEFAULT,
 } from "../../base/limits.ts";
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
@@ -37,7 +37,7 @@ export interface WriteFault {
 export class WitnessStore {
   readonly #options: WitnessStoreOptions;
   readonly #logTime: LogTime;
-  readonly #givenBytes: number;
+  readonly #limitBytes: number;
   /** The free disk space in bytes, as it would be if the witness stored no entries. */
   #freeBytes = Infinity;
   #timer: TimerHandle | null = null;
@@ -52,7 +52,7 @@ export class WitnessStore {
     const { log, snapshots, witnessStoreBytes = WITNESS_STORE_BYTES_DEFAULT } = options;
     this.#options = options;
     this.#logTime = logTime;
-    this.#givenBytes = witnessStoreBytes;
+    this.#limitBytes = witnessStoreBytes;
     if (log.lastIndex < log.firstIndex) return;
     // A log supplied by the application may provide only an estimate.
     const { held } = log.recovery;
@@ -76,7 +76,7 @@ export class WitnessStore {
         fields,
       );
     }
-    this.#timer = clock.setTimer(() => void this.watchDisk(), WITNESS_LOOK_MS);
+    this.#timer = clock.setTimer(() => void this.watchDisk(), WITNESS_POLL_MS);
   }
 
   diskChecked(fault: WriteFault | null): void {
@@ -118,7 +118,7 @@ export class WitnessStore {
   }
 
   get #bytesMax(): number {
-    return Math.min(this.#givenBytes, Math.max(1, Math.floor(this.#freeBytes / 2)));
+    return Math.min(this.#limitBytes, Math.max(1, Math.floor(this.#freeBytes / 2)));
   }
 
   get isFull(): boolean {

@@ -16,7 +16,7 @@ import {
 } from "./metric_catalogue.ts";
 import type { PeerReadings } from "./node_readings.ts";
 
-const SAME = {
+const ETCD_ALIASES = {
   ["etcd_server_has_leader"]: "raft_has_leader",
   ["etcd_server_is_leader"]: "raft_is_leader",
   ["etcd_server_leader_changes_seen_total"]: "raft_leader_changes_total",
@@ -45,50 +45,50 @@ function ofPeers<Key extends keyof PeerReadings>(label: "To" | "From", key: Key)
   };
 }
 
-function clientTraffic(way: "sent" | "received"): Metric {
-  return counter(`etcd_network_client_grpc_${way}_bytes_total`, {
-    help: `Bytes of gRPC messages ${way} on etcd client connections`,
-    worry: "the rate is near the network bandwidth",
-    value: ({ etcdCalls }) => etcdCalls.reduce((sum, call) => sum + call[`${way}Bytes`], 0),
+function clientTraffic(direction: "sent" | "received"): Metric {
+  return counter(`etcd_network_client_grpc_${direction}_bytes_total`, {
+    help: `Bytes of gRPC messages ${direction} on etcd client connections`,
+    alert: "the rate is near the network bandwidth",
+    value: ({ etcdCalls }) => etcdCalls.reduce((sum, call) => sum + call[`${direction}Bytes`], 0),
   });
 }
 
 export const etcdMetrics: readonly Metric[] = [
-  ...Object.entries(SAME).flatMap(([name, own]) =>
+  ...Object.entries(ETCD_ALIASES).flatMap(([name, own]) =>
     metricCatalogue.filter((metric) => metric.name === own).map((metric) => ({ ...metric, name }))
   ),
   gauge("etcd_server_quota_backend_bytes", {
     // Report "no quota" as +Inf. Alerts divide by this value, and would treat 0 as a full database.
     help: "The storage quota in bytes; +Inf if no quota is set",
-    worry: "no quota is set",
+    alert: "no quota is set",
     value: ({ quota }) => quota === null ? null : quota.quotaBytes || Infinity,
   }),
   {
     type: "histogram",
     name: "etcd_network_peer_round_trip_time_seconds",
     help: "Time from a heartbeat to the peer's response, measured while this node is the leader",
-    worry: "the 99th percentile is near the heartbeat interval",
+    alert: "the 99th percentile is near the heartbeat interval",
     ...ofPeers("To", "roundTrips"),
   },
   {
     type: "counter",
     name: "etcd_network_peer_sent_failures_total",
     help: "Messages that were dropped because the peer was not connected",
-    worry: "it increases for longer than a restart takes",
+    alert: "it increases for longer than a restart takes",
     ...ofPeers("To", "droppedCount"),
   },
   {
     type: "counter",
     name: "etcd_network_peer_sent_bytes_total",
     help: "Bytes of Raft messages sent to the peer",
-    worry: "the rate is near the network bandwidth",
+    alert: "the rate is near the network bandwidth",
     ...ofPeers("To", "sentBytes"),
   },
   {
     type: "counter",
     name: "etcd_network_peer_received_bytes_total",
     help: "Bytes of Raft messages received from the peer",
-    worry: "the rate is near the network bandwidth",
+    alert: "the rate is near the network bandwidth",
     ...ofPeers("From", "receivedBytes"),
   },
   clientTraffic("sent"),
@@ -97,7 +97,7 @@ export const etcdMetrics: readonly Metric[] = [
     type: "histogram",
     name: "grpc_server_handling_seconds",
     help: "Duration of unary gRPC calls, excluding calls that wait for a lock or an election",
-    worry: "the 99th percentile is above 150 ms",
+    alert: "the 99th percentile is above 150 ms",
     labels: CALL_LABELS,
     read: ({ etcdCalls }) =>
       etcdCalls.flatMap((call) =>

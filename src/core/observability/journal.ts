@@ -9,10 +9,10 @@
  */
 import { EVENT_CHARACTERS_MAX, EVENTS_KEPT } from "../../base/limits.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
-import type { ToldEvent } from "../wire/messages/client_messages.ts";
+import type { WireEvent } from "../wire/messages/client_messages.ts";
 import { type LogFields, type Logger, silentLogger } from "./logger.ts";
 
-type KeptEvent = Omit<ToldEvent, "ageMs"> & { readonly atMs: number };
+type KeptEvent = Omit<WireEvent, "ageMs"> & { readonly atMs: number };
 
 /**
  * Events that are printed to the console once, even if the application has configured no logger.
@@ -40,15 +40,15 @@ export class Journal implements Logger {
   }
 
   info(message: string, fields?: LogFields): void {
-    this.#logger.info(message, this.#heard(message, fields));
+    this.#logger.info(message, this.#record(message, fields));
   }
 
   warn(message: string, fields?: LogFields): void {
-    this.#logger.warn(message, this.#heard(message, fields));
+    this.#logger.warn(message, this.#record(message, fields));
   }
 
   error(message: string, fields?: LogFields): void {
-    this.#logger.error(message, this.#heard(message, fields));
+    this.#logger.error(message, this.#record(message, fields));
   }
 
   /** Records an event without logging it. */
@@ -72,11 +72,11 @@ export class Journal implements Logger {
   }
 
   /** If there are no events after `after`, waits up to `waitMs` for one. */
-  async since(after: number, waitMs = 0): Promise<ToldEvent[]> {
+  async since(after: number, waitMs = 0): Promise<WireEvent[]> {
     // A cursor in the future comes from before a restart, when this node's clock was ahead.
-    const told = (): number => after > this.#last ? 0 : after;
-    if (this.#last <= told() && waitMs > 0) await this.#next(waitMs);
-    const from = told();
+    const cursor = (): number => after > this.#last ? 0 : after;
+    if (this.#last <= cursor() && waitMs > 0) await this.#next(waitMs);
+    const from = cursor();
     const nowMs = this.#clock.nowMs();
     return this.#events.slice(-EVENTS_KEPT).filter(({ number }) => number > from)
       .map(({ atMs, ...event }) => ({ ...event, ageMs: Math.max(0, Math.round(nowMs - atMs)) }));
@@ -103,7 +103,7 @@ export class Journal implements Logger {
   }
 
   /** Records the line if it has an `event` field. Returns the remaining fields to log. */
-  #heard(message: string, fields: LogFields = {}): LogFields {
+  #record(message: string, fields: LogFields = {}): LogFields {
     const { event, ...rest } = fields;
     if (typeof event !== "string") return fields;
     this.note(event, message, rest);

@@ -33,7 +33,7 @@ export interface LimitReport {
 }
 
 /** The minimum interval between two log lines about one limit. */
-const SAID_AGAIN_MS = 10 * 60_000;
+const SAME_CLIENT_MS = 10 * 60_000;
 const OTHER_CLIENT_MS = 10_000;
 
 export class LimitReports {
@@ -42,7 +42,7 @@ export class LimitReports {
   readonly #clock: Clock;
   readonly #counts = { ...NO_REFUSALS };
   /** The last logged report for each limit, with the rejection count at that time. */
-  readonly #said = new Map<LimitName, { client: string; atMs: number; count: number }>();
+  readonly #logged = new Map<LimitName, { client: string; atMs: number; count: number }>();
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
@@ -63,10 +63,10 @@ export class LimitReports {
     this.count(limit);
     const count = this.#counts[limit];
     const atMs = this.#clock.nowMs();
-    const last = this.#said.get(limit);
-    const quietMs = last?.client === client ? SAID_AGAIN_MS : OTHER_CLIENT_MS;
+    const last = this.#logged.get(limit);
+    const quietMs = last?.client === client ? SAME_CLIENT_MS : OTHER_CLIENT_MS;
     if (last !== undefined && atMs - last.atMs < quietMs) return;
-    this.#said.set(limit, { client, atMs, count });
+    this.#logged.set(limit, { client, atMs, count });
     const refusedCount = count - (last?.count ?? 0);
     this.logger.warn("A client reached a limit: requests beyond the limit are rejected", {
       event: "limit",

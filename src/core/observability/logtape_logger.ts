@@ -23,7 +23,7 @@ const CATEGORY = "raft";
 
 const libraryLevels = { debug: "debug", info: "info", warn: "warning", error: "error" } as const;
 
-const levelWords: Readonly<Record<LogRecord["level"], LogLevel>> = {
+const levelNames: Readonly<Record<LogRecord["level"], LogLevel>> = {
   trace: "debug",
   debug: "debug",
   info: "info",
@@ -52,7 +52,7 @@ function formatField([name, value]: readonly [string, unknown]): string {
 /** Formats a text line, for example `06:17:02.123 INFO  Connected to a peer  peer=2`. */
 function formatText(record: LogRecord, isColored: boolean): string {
   const time = new Date(record.timestamp).toISOString().slice(11, 23);
-  const level = levelWords[record.level];
+  const level = levelNames[record.level];
   const word = level.toUpperCase().padEnd(5);
   const colored = isColored ? `\x1b[${levelColors[level]}m${word}\x1b[0m` : word;
   const fields = Object.entries(record.properties).map(formatField).join(" ");
@@ -63,7 +63,7 @@ function formatText(record: LogRecord, isColored: boolean): string {
 function formatJson(record: LogRecord): string {
   const own = {
     time: new Date(record.timestamp).toISOString(),
-    level: levelWords[record.level],
+    level: levelNames[record.level],
     message: String(record.rawMessage),
   };
   const fields = Object.entries(record.properties)

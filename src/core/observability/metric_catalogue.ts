@@ -19,7 +19,7 @@ import type { HealthVerdict } from "../wire/messages/health_verdict.ts";
 import {
   hasOneCopy,
   isFilling,
-  isOfWitness,
+  isFromWitness,
   isStuckAlarm,
   lagOf,
 } from "../wire/messages/node_status.ts";
@@ -40,7 +40,7 @@ interface Explanation {
   /** A one-sentence description, used as the Prometheus help text. */
   readonly help: string;
   /** The condition under which an operator should investigate. */
-  readonly worry: string;
+  readonly alert: string;
 }
 
 export interface ValueMetric extends Explanation {
@@ -175,23 +175,23 @@ interface Reader<Parts extends readonly unknown[]> extends Explanation {
 }
 
 /** A gauge without labels. It has no sample if its value is null. */
-export function gauge(name: string, { value, ...words }: Reader<[MetricReadings]>): Metric {
-  return { type: "gauge", name, ...words, labels: [], read: (all) => samples(value(all)) };
+export function gauge(name: string, { value, ...docs }: Reader<[MetricReadings]>): Metric {
+  return { type: "gauge", name, ...docs, labels: [], read: (all) => samples(value(all)) };
 }
 
 /** A counter without labels. It has no sample if its value is null. */
-export function counter(name: string, { value, ...words }: Reader<[MetricReadings]>): Metric {
-  return { type: "counter", name, ...words, labels: [], read: (all) => samples(value(all)) };
+export function counter(name: string, { value, ...docs }: Reader<[MetricReadings]>): Metric {
+  return { type: "counter", name, ...docs, labels: [], read: (all) => samples(value(all)) };
 }
 
 /** A metric that has a sample only after the node has become part of a cluster. */
 function raftMetric(
   type: ValueMetric["type"],
   name: string,
-  { value, ...words }: Reader<[RaftReadings]>,
+  { value, ...docs }: Reader<[RaftReadings]>,
 ): Metric {
   const read: ValueMetric["read"] = ({ raft }) => raft === null ? [] : samples(value(raft));
-  return { type, name, ...words, labels: [], read };
+  return { type, name, ...docs, labels: [], read };
 }
 
 function raftGauge(name: string, reader: Reader<[RaftReadings]>): Metric {
@@ -205,14 +205,14 @@ function raftCounter(name: string, reader: Reader<[RaftReadings]>): Metric {
 /** A gauge with one sample per peer. */
 function ofPeers(
   name: string,
-  { value, ...words }: Reader<[MetricReadings["status"]["members"][number], MetricReadings]>,
+  { value, ...docs }: Reader<[MetricReadings["status"]["members"][number], MetricReadings]>,
 ): Metric {
   const read: ValueMetric["read"] = (readings) =>
     readings.status.members.filter(({ id }) => id !== readings.status.nodeId).flatMap((peer) => {
       const labels = { peer: String(peer.id) };
       return samples(value(peer, readings)).map((sample) => ({ ...sample, labels }));
     });
-  return { type: "gauge", name, ...words, labels: ["peer"], read };
+  return { type: "gauge", name, ...docs, labels: ["peer"], read };
 }
 
 export const CALL_LABELS: readonly string[] = ["grpc_type", "grpc_service", "grpc_method"];
@@ -247,7 +247,7 @@ export const metricCatalogue: readonly Metric[] = [
     type: "gauge",
     name: "raft_build_info",
     help: "Always 1; the labels identify the node, the cluster and the program version",
-    worry: "nodes run different versions for longer than an upgrade takes",
+    alert: "nodes run different versions for longer than an upgrade takes",
     labels: ["node", "cluster", "cluster_id", "version"],
     read: ({ status: { nodeId, clusterName, clusterId, version } }) => [{
       labels: { node: String(nodeId), cluster: clusterName, ["cluster_id"]: clusterId, version },
@@ -256,14 +256,14 @@ export const metricCatalogue: readonly Metric[] = [
   },
   gauge("raft_uptime_seconds", {
     help: "Seconds since the node started",
-    worry: "it resets repeatedly: the last log lines show why the node stopped",
+    alert: "it resets repeatedly: the last log lines show why the node stopped",
     value: ({ status }) => status.uptimeMs / 1000,
   }),
   {
     type: "gauge",
     name: "raft_alarm",
     help: "1 if the alarm is active and needs an operator, otherwise 0",
-    worry: "any alarm is 1 for a minute",
+    alert: "any alarm is 1 for a minute",
     labels: ["alarm"],
     read: (readings) => {
       const { raft } = readings;
@@ -278,7 +278,7 @@ export const metricCatalogue: readonly Metric[] = [
     type: "gauge",
     name: "raft_health_finding",
     help: "1 for each reason code in this node's health report",
-    worry: "the severity stays at warning or critical",
+    alert: "the severity stays at warning or critical",
     labels: ["code", "severity"],
     read: ({ health }) =>
       [...new Map(health.findings.map(({ code, severity }) => [code, severity]))].map((
@@ -288,24 +288,24 @@ export const metricCatalogue: readonly Metric[] = [
   gauge("raft_failures_tolerated", {
     help: "Number of additional node failures that the cluster tolerates, as seen by this node; " +
       "absent without a leader",
-    worry: "0 with three or more voters",
+    alert: "0 with three or more voters",
     value: ({ health }) => health.status === "no_quorum" ? null : health.failuresTolerated,
   }),
   gauge("raft_notes", {
     help: "Number of status notes and warnings on this node; raft status shows them",
-    worry: "it stays above 0",
+    alert: "it stays above 0",
     value: ({ status }) => status.notes.length + (status.warnings?.length ?? 0),
   }),
   gauge("raft_machine_version", {
     help: "The active version of the state machine",
-    worry: "it does not increase after you deploy a new version",
+    alert: "it does not increase after you deploy a new version",
     value: ({ status }) => status.machine?.version ?? null,
   }),
   {
     type: "gauge",
     name: "raft_certificate_expiry_timestamp_seconds",
     help: "Expiry time of the node certificate and of the CA certificate, in Unix seconds",
-    worry:
+    alert:
       "the node certificate expires within three weeks, or the CA certificate within three months",
     labels: ["of"],
     read: ({ certificate }) =>
@@ -316,53 +316,53 @@ export const metricCatalogue: readonly Metric[] = [
   },
   gauge("raft_backup_age_seconds", {
     help: "Age of this cluster's last verified backup; requires --backup",
-    worry: "it is much larger than --backup-every",
+    alert: "it is much larger than --backup-every",
     value: ({ backups }) => typeof backups?.ageMs === "number" ? backups.ageMs / 1000 : null,
   }),
   counter("raft_backup_failures_total", {
     help:
       "Number of failed attempts by this node to write a backup or to read the backup destination",
-    worry: "it increases",
+    alert: "it increases",
     value: ({ backups }) => backups?.failedCount ?? null,
   }),
 
   // Leadership.
   gauge("raft_is_leader", {
     help: "1 if this node is the leader, otherwise 0",
-    worry: "the sum over the cluster differs from 1 for several seconds",
+    alert: "the sum over the cluster differs from 1 for several seconds",
     value: leads,
   }),
   gauge("raft_has_leader", {
     help: "1 if this node knows a leader, otherwise 0",
-    worry: "0 for longer than two election timeouts",
+    alert: "0 for longer than two election timeouts",
     value: ({ status }) => status.leaderId !== 0,
   }),
   gauge("raft_leader_id", {
     help: "The node id of the leader; 0 if no leader is known",
-    worry: "nodes keep reporting different leaders",
+    alert: "nodes keep reporting different leaders",
     value: ({ status }) => status.leaderId,
   }),
   raftCounter("raft_leader_changes_total", {
     help: "Number of leader changes that this node has seen since it started",
-    worry: "more than a few per hour: check for a slow disk, an overloaded machine or an " +
+    alert: "more than a few per hour: check for a slow disk, an overloaded machine or an " +
       "unreliable network",
     value: ({ leaderChanges }) => leaderChanges,
   }),
   gauge("raft_leader_contact_age_seconds", {
     help: "Seconds since the last contact with a leader; 0 on a leader",
-    worry: "above the election timeout",
+    alert: "above the election timeout",
     value: ({ status }) => status.leaderContactAgeMs / 1000,
   }),
   gauge("raft_term", {
     help: "The current Raft term",
-    worry: "it increases while no leader is elected",
+    alert: "it increases while no leader is elected",
     value: ({ status }) => status.term,
   }),
   {
     type: "gauge",
     name: "raft_role",
     help: "1 for the current role of this node, 0 for the other roles",
-    worry: "`candidate` for more than a few seconds",
+    alert: "`candidate` for more than a few seconds",
     labels: ["role"],
     read: ({ status }) =>
       ["leader", "follower", "candidate", "learner"].map((role) => ({
@@ -374,211 +374,211 @@ export const metricCatalogue: readonly Metric[] = [
   // Log.
   gauge("raft_commit_index", {
     help: "Index of the last log entry that is known to be committed",
-    worry: "it stops increasing while `raft_proposals_pending` is above 0",
+    alert: "it stops increasing while `raft_proposals_pending` is above 0",
     value: ({ status }) => status.commitIndex,
   }),
   gauge("raft_applied_index", {
     help: "Index of the last log entry that was applied to the state machine",
-    worry: "its gap to `raft_commit_index` keeps growing",
-    value: ({ status }) => isOfWitness(status) ? null : status.appliedIndex,
+    alert: "its gap to `raft_commit_index` keeps growing",
+    value: ({ status }) => isFromWitness(status) ? null : status.appliedIndex,
   }),
   raftGauge("raft_durable_index", {
     help: "Index of the last log entry that is synced to this node's disk",
-    worry: "it falls behind `raft_log_last_index` for longer than a sync takes",
+    alert: "it falls behind `raft_log_last_index` for longer than a sync takes",
     value: ({ durableIndex }) => durableIndex,
   }),
   gauge("raft_log_first_index", {
     help: "Index of the first entry in the log",
-    worry: "it stops increasing while the log grows: snapshots are failing",
+    alert: "it stops increasing while the log grows: snapshots are failing",
     value: ({ status }) => status.firstIndex,
   }),
   gauge("raft_log_last_index", {
     help: "Index of the last entry in the log",
-    worry: "it stops increasing on a follower while it increases on the leader",
+    alert: "it stops increasing on a follower while it increases on the leader",
     value: ({ status }) => status.lastIndex,
   }),
   gauge("raft_log_segments", {
     help: "Number of log segment files",
-    worry: "it keeps growing: snapshots are failing, or a follower is far behind",
+    alert: "it keeps growing: snapshots are failing, or a follower is far behind",
     value: ({ log }) => log?.segments ?? null,
   }),
   gauge("raft_log_bytes", {
     help: "Total size of the log segment files, including preallocated files",
-    worry: "it approaches the size of the disk",
+    alert: "it approaches the size of the disk",
     value: ({ log }) => log?.bytes ?? null,
   }),
   {
     type: "histogram",
     name: "raft_log_sync_duration_seconds",
     help: "Time to write and sync one batch of log entries",
-    worry: "the 99th percentile is above 100 ms: the disk is too slow or shared",
+    alert: "the 99th percentile is above 100 ms: the disk is too slow or shared",
     labels: [],
     read: ({ raft }) => raft === null ? [] : [{ labels: {}, value: raft.syncs }],
   },
   raftGauge("raft_state_age_seconds", {
     help: "Seconds since this node's state was last known to include all committed entries",
-    worry: "above a few heartbeat intervals: stale reads can be this old",
+    alert: "above a few heartbeat intervals: stale reads can be this old",
     value: ({ stateAgeMs }) => stateAgeMs === null ? null : stateAgeMs / 1000,
   }),
 
   // Client commands.
   raftCounter("raft_proposals_total", {
     help: "Commands appended to the log while this node was the leader",
-    worry: "it stops increasing while clients write",
+    alert: "it stops increasing while clients write",
     value: ({ proposals }) => proposals.logged,
   }),
   raftGauge("raft_proposals_pending", {
     help: "Commands that are waiting to be appended to the log or to be applied",
-    worry: "it stays in the thousands: the write load exceeds the disk or network capacity",
+    alert: "it stays in the thousands: the write load exceeds the disk or network capacity",
     value: ({ proposals }) => proposals.pending,
   }),
   raftCounter("raft_proposals_refused_total", {
     help: "Commands rejected because this node was not the leader, had no space, or was overloaded",
-    worry: "it increases on the leader",
+    alert: "it increases on the leader",
     value: ({ proposals }) => proposals.refused,
   }),
   raftCounter("raft_proposals_unknown_total", {
     help: "Commands with an unknown outcome because this node lost leadership",
-    worry: "it increases",
+    alert: "it increases",
     value: ({ proposals }) => proposals.unknown,
   }),
 
   // Membership.
   gauge("raft_voters", {
     help: "Number of voting members",
-    worry: "an even number, or fewer than expected",
+    alert: "an even number, or fewer than expected",
     value: ({ status }) => status.members.filter(({ voter }) => voter).length,
   }),
   gauge("raft_learners", {
     help: "Number of members without a vote",
-    worry: "a learner that should be promoted does not become a voter",
+    alert: "a learner that should be promoted does not become a voter",
     value: ({ status }) => status.members.filter(({ voter }) => !voter).length,
   }),
   gauge("raft_configuration_index", {
     help: "Log index of the current membership configuration",
-    worry: "nodes keep reporting different values",
+    alert: "nodes keep reporting different values",
     value: ({ status }) => status.configurationIndex,
   }),
   ofPeers("raft_peer_connected", {
     help: "1 if this node is connected to the peer, otherwise 0",
-    worry: "0 for longer than a restart takes",
+    alert: "0 for longer than a restart takes",
     value: ({ reachable }) => reachable,
   }),
   ofPeers("raft_peer_match_index", {
     help: "Index of the last log entry that the peer is known to have; leader only",
-    worry: "it stops increasing while it increases for other peers",
+    alert: "it stops increasing while it increases for other peers",
     value: ({ matchIndex }, readings) => leads(readings) ? matchIndex : null,
   }),
   ofPeers("raft_peer_lag_entries", {
     help: "Number of log entries by which the peer is behind; leader only",
-    worry: "above 100,000, or continuously growing",
+    alert: "above 100,000, or continuously growing",
     value: (peer, readings) => leads(readings) ? lagOf(readings.status, peer) : null,
   }),
   gauge("raft_witness_stands_in", {
     help: "Number of servers that the witness currently covers for; leader only",
-    worry: "above 0 for longer than a restart takes",
+    alert: "above 0 for longer than a restart takes",
     value: (readings) =>
       leads(readings) ? readings.status.witness?.standsInFor.length ?? null : null,
   }),
   gauge("raft_witness_stored_bytes", {
     help: "Size of the log entries that the witness stores; witness only",
-    worry: "it approaches `raft_witness_room_bytes`",
-    value: ({ status }) => isOfWitness(status) ? status.witness!.storedBytes : null,
+    alert: "it approaches `raft_witness_room_bytes`",
+    value: ({ status }) => isFromWitness(status) ? status.witness!.storedBytes : null,
   }),
   gauge("raft_witness_room_bytes", {
     help: "Capacity of the witness store, set with `--witness-store`; witness only",
-    worry: "smaller than the data written during the repair of a server",
-    value: ({ status }) => isOfWitness(status) ? status.witness!.storeBytesMax : null,
+    alert: "smaller than the data written during the repair of a server",
+    value: ({ status }) => isFromWitness(status) ? status.witness!.storeBytesMax : null,
   }),
 
   // Snapshots.
   gauge("raft_snapshot_index", {
     help: "Index of the last log entry in the newest snapshot; 0 if there is no snapshot",
-    worry: "it stops increasing while entries are applied",
+    alert: "it stops increasing while entries are applied",
     value: ({ status }) => status.snapshotIndex,
   }),
   gauge("raft_snapshot_bytes", {
     help: "The size of the newest snapshot",
-    worry: "it reaches a third of the memory or of the disk",
+    alert: "it reaches a third of the memory or of the disk",
     value: ({ snapshotBytes }) => snapshotBytes,
   }),
   raftCounter("raft_snapshots_taken_total", {
     help: "Number of snapshots taken by this node",
-    worry: "it stops increasing while the log grows",
+    alert: "it stops increasing while the log grows",
     value: ({ snapshots }) => snapshots.taken,
   }),
   raftCounter("raft_snapshots_taken_seconds_total", {
     help: "Total time spent taking snapshots",
-    worry: "the average time per snapshot reaches minutes",
+    alert: "the average time per snapshot reaches minutes",
     value: ({ snapshots }) => snapshots.takenSeconds,
   }),
   raftCounter("raft_snapshots_failed_total", {
     help: "Number of failed attempts to take a snapshot",
-    worry: "it increases: the log cannot be compacted",
+    alert: "it increases: the log cannot be compacted",
     value: ({ snapshots }) => snapshots.failed,
   }),
   raftCounter("raft_snapshots_received_total", {
     help: "Number of snapshots received from a leader",
-    worry: "it increases often on one node: the node is slow, or `--trailing-entries` or " +
+    alert: "it increases often on one node: the node is slow, or `--trailing-entries` or " +
       "`--trailing-bytes` is too small",
     value: ({ snapshots }) => snapshots.received,
   }),
   raftCounter("raft_snapshots_unusable_total", {
     help: "Number of unreadable or corrupt snapshots that were replaced",
-    worry: "above 0: check the disk",
+    alert: "above 0: check the disk",
     value: ({ snapshots }) => snapshots.unusable,
   }),
   raftGauge("raft_restoring", {
     help: "1 while this node restores its state from the leader's snapshot, otherwise 0",
-    worry: "1 for several minutes",
+    alert: "1 for several minutes",
     value: ({ isRestoring }) => isRestoring,
   }),
 
   // State machine and clients.
   gauge("raft_keys", {
     help: "Number of keys in the key-value store",
-    worry: "the keys approach the memory size of the machine",
+    alert: "the keys approach the memory size of the machine",
     value: ({ keys }) => keys,
   }),
   gauge("raft_store_bytes", {
     help: "Current size of the key-value store, excluding its history",
-    worry: "near the quota, or a third of the memory",
+    alert: "near the quota, or a third of the memory",
     value: ({ quota }) => quota && quota.usedBytes,
   }),
   gauge("raft_store_quota_bytes", {
     help: "Storage quota of the key-value store, set with `raft quota set`",
-    worry: "no quota is set",
+    alert: "no quota is set",
     value: ({ quota }) => quota === null || quota.quotaBytes === 0 ? null : quota.quotaBytes,
   }),
   gauge("raft_leases", {
     help: "Number of leases in the key-value store",
-    worry: "near the limit of 262,144",
+    alert: "near the limit of 262,144",
     value: ({ leases }) => leases,
   }),
   gauge("raft_watches", {
     help: "Number of open watches on this node",
-    worry: "near the limit of 262,144",
+    alert: "near the limit of 262,144",
     value: ({ watches }) => watches && watches.count,
   }),
   counter("raft_watch_changes_total", {
     help: "Number of changes delivered to watches, counted once per watch",
-    worry: "it increases much faster than writes: many clients watch the same keys",
+    alert: "it increases much faster than writes: many clients watch the same keys",
     value: ({ watches }) => watches && watches.toldCount,
   }),
   raftGauge("raft_sessions", {
     help: "Number of client sessions",
-    worry: "near the limit of 4,096",
+    alert: "near the limit of 4,096",
     value: ({ sessions }) => sessions,
   }),
   raftGauge("raft_remembered_answers", {
     help: "Number of results in the deduplication cache, which prevents a retry from being " +
       "applied twice",
-    worry: "near the limit of 262,144: results are then evicted in less than 15 minutes",
+    alert: "near the limit of 262,144: results are then evicted in less than 15 minutes",
     value: ({ rememberedAnswers }) => rememberedAnswers,
   }),
   gauge("raft_client_connections", {
     help: "Number of client connections",
-    worry: "near 4,096, or near the open file limit",
+    alert: "near 4,096, or near the open file limit",
     value: ({ clientConnections }) => clientConnections,
   }),
   {
@@ -586,14 +586,14 @@ export const metricCatalogue: readonly Metric[] = [
     name: "raft_limit_refusals_total",
     help: "Number of requests and connections rejected by a limit; the node's log identifies " +
       "the client",
-    worry: "it increases",
+    alert: "it increases",
     labels: ["limit"],
     read: ({ limitRefusals }) =>
       Object.entries(limitRefusals).map(([limit, value]) => ({ labels: { limit }, value })),
   },
   counter("raft_denied_requests_total", {
     help: "Number of requests denied by the client's role or by the access rules",
-    worry: "it increases",
+    alert: "it increases",
     value: ({ deniedRequests }) => deniedRequests,
   }),
 
@@ -602,7 +602,7 @@ export const metricCatalogue: readonly Metric[] = [
     type: "counter",
     name: "grpc_server_started_total",
     help: "Number of etcd API calls started; requires `--etcd`",
-    worry: "its gap to the handled calls keeps growing: streams are left open",
+    alert: "its gap to the handled calls keeps growing: streams are left open",
     labels: CALL_LABELS,
     read: ({ etcdCalls }) =>
       etcdCalls.map((call) => ({ labels: labelsOf(call), value: call.begun })),
@@ -611,7 +611,7 @@ export const metricCatalogue: readonly Metric[] = [
     type: "counter",
     name: "grpc_server_handled_total",
     help: "Number of etcd API calls completed, by status code",
-    worry: "the count for `Unavailable` or `Internal` increases",
+    alert: "the count for `Unavailable` or `Internal` increases",
     labels: [...CALL_LABELS, "grpc_code"],
     read: ({ etcdCalls }) =>
       etcdCalls.flatMap((call) =>
@@ -625,12 +625,12 @@ export const metricCatalogue: readonly Metric[] = [
   // Process.
   gauge("process_resident_memory_bytes", {
     help: "Resident memory of the process",
-    worry: "near the memory size of the machine",
+    alert: "near the memory size of the machine",
     value: (readings) => readings.process?.residentBytes ?? null,
   }),
   counter("process_cpu_seconds_total", {
     help: "User and system CPU time of all threads",
-    worry: "the process keeps using a full CPU core",
+    alert: "the process keeps using a full CPU core",
     value: (readings) => readings.process?.cpuSeconds ?? null,
   }),
 ];

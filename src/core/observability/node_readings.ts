@@ -9,7 +9,7 @@
  */
 import type { Index, NodeId } from "../../base/types.ts";
 import type { LimitName } from "./limit_reports.ts";
-import type { StatusAnswer } from "../wire/messages/client_messages.ts";
+import type { StatusResponse } from "../wire/messages/client_messages.ts";
 
 export interface ProposalReadings {
   readonly logged: number;
@@ -115,7 +115,7 @@ export interface BackupReadings {
 }
 
 export interface NodeReadings {
-  readonly status: Omit<StatusAnswer, "type" | "requestId">;
+  readonly status: Omit<StatusResponse, "type" | "requestId">;
   /** Null until the node has become part of a cluster. */
   readonly raft: RaftReadings | null;
   /** Set while the node is joining an existing cluster and has not copied the data yet. */

@@ -10,40 +10,40 @@ import { InvalidRequestError } from "../../base/errors.ts";
 import { FIRST_STATE_BYTES_MAX } from "../../base/limits.ts";
 import { FORMAT_MIN } from "../../base/types.ts";
 import type { HookedStateMachine } from "./hooked_state_machine.ts";
-import { beginSnapshot, type ToldVersion } from "./machine_snapshot.ts";
+import { beginSnapshot, type VersionArgs } from "./machine_snapshot.ts";
 import { versionsOf } from "./versioned_state_machine.ts";
 
-interface Service {
-  isUnderWay: boolean;
+interface Usage {
+  isInUse: boolean;
   /** Null if the state is too large or the snapshot failed. */
-  readonly firstState: readonly Uint8Array[] | null;
+  readonly initialState: readonly Uint8Array[] | null;
 }
 
-const services = new WeakMap<HookedStateMachine, Service>();
+const usages = new WeakMap<HookedStateMachine, Usage>();
 
 /**
  * Resets the state machine if it was used before. Returns a function that releases it.
  *
  * @throws {InvalidRequestError} If another node is using the state machine, or the reset fails.
  */
-export async function beginService(machine: HookedStateMachine): Promise<() => void> {
-  const earlier = services.get(machine);
-  if (earlier?.isUnderWay === true) {
+export async function acquireMachine(machine: HookedStateMachine): Promise<() => void> {
+  const earlier = usages.get(machine);
+  if (earlier?.isInUse === true) {
     throw new InvalidRequestError(
       "Cannot use stateMachine: another node in this program already uses it, so each command " +
         "would be applied twice. Create one state machine per node",
     );
   }
-  const service = earlier ?? { isUnderWay: true, firstState: stateOf(machine) };
-  service.isUnderWay = true;
-  services.set(machine, service);
+  const usage = earlier ?? { isInUse: true, initialState: stateOf(machine) };
+  usage.isInUse = true;
+  usages.set(machine, usage);
   const end = (): void => {
-    service.isUnderWay = false;
+    usage.isInUse = false;
   };
-  if (!earlier?.firstState) return end;
+  if (!earlier?.initialState) return end;
   try {
     machine.useFormat?.(FORMAT_MIN);
-    await machine.restoreSnapshot(each(earlier.firstState), ...firstVersion(machine));
+    await machine.restoreSnapshot(each(earlier.initialState), ...firstVersion(machine));
     return end;
   } catch (cause) {
     end();
@@ -79,7 +79,7 @@ function stateOf(machine: HookedStateMachine): Uint8Array[] | null {
   }
 }
 
-function firstVersion(machine: HookedStateMachine): ToldVersion {
+function firstVersion(machine: HookedStateMachine): VersionArgs {
   const versions = versionsOf(machine);
   return versions === null ? [] : [{ version: versions.oldest }];
 }

@@ -41,7 +41,7 @@ export async function joinChunks(
 }
 
 /** The trailing argument of a state machine call. It is empty unless versions are declared. */
-export type ToldVersion = readonly [] | readonly [VersionContext];
+export type VersionArgs = readonly [] | readonly [VersionContext];
 
 /** A state machine as the node calls it, with the optional version argument. */
 export interface ToldMachine extends StateMachine {
@@ -60,9 +60,9 @@ export interface ToldMachine extends StateMachine {
  */
 export function beginSnapshot(
   machine: ToldMachine,
-  ...told: ToldVersion
+  ...version: VersionArgs
 ): Iterator<Uint8Array, void> {
-  const chunks = machine.takeSnapshot(...told);
+  const chunks = machine.takeSnapshot(...version);
   if (typeof chunks?.next !== "function") {
     const found = describeValue(chunks);
     throw new TypeError(
@@ -70,13 +70,13 @@ export function beginSnapshot(
         "such as a generator",
     );
   }
-  let rest: Uint8Array | null = draw(chunks)?.slice() ?? null;
-  let isOver = rest === null;
+  let rest: Uint8Array | null = nextChunk(chunks)?.slice() ?? null;
+  let isDone = rest === null;
   return {
     next: () => {
-      if (rest === null && !isOver) rest = draw(chunks);
+      if (rest === null && !isDone) rest = nextChunk(chunks);
       if (rest === null) {
-        isOver = true;
+        isDone = true;
         return { done: true, value: undefined };
       }
       const value = rest.subarray(0, SNAPSHOT_FRAME_BYTES_MAX);
@@ -84,7 +84,7 @@ export function beginSnapshot(
       return { done: false, value };
     },
     return: () => {
-      isOver = true;
+      isDone = true;
       rest = null;
       chunks.return?.();
       return { done: true, value: undefined };
@@ -92,7 +92,7 @@ export function beginSnapshot(
   };
 }
 
-function draw(chunks: Iterator<Uint8Array, void>): Uint8Array | null {
+function nextChunk(chunks: Iterator<Uint8Array, void>): Uint8Array | null {
   const next = chunks.next();
   if (next.done === true) return null;
   if (isBytes(next.value)) return plainBytes(next.value);

@@ -68,14 +68,14 @@ export interface SnapshotChunks extends IterableIterator<Uint8Array, void> {
  * Calls `ended` exactly once, after the last chunk or on `return`. A `finally` block would not run
  * in a generator that was never started.
  */
-export function withEnd(
+export function withCleanup(
   chunks: Generator<Uint8Array, void>,
   ended: () => void,
 ): SnapshotChunks {
-  let isOver = false;
+  let isDone = false;
   const end = (result: IteratorResult<Uint8Array, void>) => {
-    if (!isOver) ended();
-    isOver = true;
+    if (!isDone) ended();
+    isDone = true;
     return result;
   };
   return {
@@ -156,12 +156,12 @@ export class SnapshotFrameWriter {
 
   putPart(bytes: Uint8Array, start: number, end: number): void {
     for (let at = start; at < end;) {
-      if (this.#end === this.#frame.length) this.#makeRoom();
+      if (this.#end === this.#frame.length) this.#makeSpace();
       const stop = Math.min(end, at + this.#frame.length - this.#end);
       if (stop - at <= SHORT_BYTES) this.#copyShort(bytes, at, stop);
       else {
-        const isWhole = stop - at === bytes.length;
-        this.#frame.set(isWhole ? bytes : bytes.subarray(at, stop), this.#end);
+        const isAll = stop - at === bytes.length;
+        this.#frame.set(isAll ? bytes : bytes.subarray(at, stop), this.#end);
       }
       this.#end += stop - at;
       at = stop;
@@ -188,13 +188,13 @@ export class SnapshotFrameWriter {
   }
 
   #putByte(byte: number): void {
-    if (this.#end === this.#frame.length) this.#makeRoom();
+    if (this.#end === this.#frame.length) this.#makeSpace();
     this.#frame[this.#end] = byte;
     this.#end += 1;
   }
 
   /** Starts the next frame, or grows the first frame's small buffer to the maximum size. */
-  #makeRoom(): void {
+  #makeSpace(): void {
     if (this.#end === SNAPSHOT_FRAME_BYTES_MAX) return this.#seal(false);
     const larger = this.#memory.take();
     larger.set(this.#frame);

@@ -13,7 +13,7 @@ import {
   type MachineVersions,
   ONE_MACHINE_VERSION,
 } from "../../base/types.ts";
-import type { ToldVersion } from "./machine_snapshot.ts";
+import type { VersionArgs } from "./machine_snapshot.ts";
 import type { ApplyContext, QueryContext, StateMachine } from "./state_machine.ts";
 import {
   describeVersions,
@@ -22,8 +22,8 @@ import {
   versionsOf,
 } from "./versioned_state_machine.ts";
 
-export class VersionInForce {
-  readonly isTold: boolean;
+export class ActiveVersion {
+  readonly isVersioned: boolean;
   readonly versions: MachineVersions;
   readonly #machine: Partial<VersionedStateMachine>;
   #version: MachineVersion = MACHINE_VERSION_MIN;
@@ -31,9 +31,9 @@ export class VersionInForce {
 
   constructor(machine: StateMachine) {
     const versions = versionsOf(machine);
-    this.isTold = versions !== null;
+    this.isVersioned = versions !== null;
     this.versions = versions ?? ONE_MACHINE_VERSION;
-    this.#machine = this.isTold ? machine : {};
+    this.#machine = this.isVersioned ? machine : {};
   }
 
   /** The active version as of the last applied entry. */
@@ -55,12 +55,12 @@ export class VersionInForce {
   }
 
   /** The version argument for state machine calls such as `refusal` and `stateHash`. */
-  get told(): ToldVersion {
-    return this.isTold ? [{ version: Math.max(this.#version, this.versions.oldest) }] : [];
+  get args(): VersionArgs {
+    return this.isVersioned ? [{ version: Math.max(this.#version, this.versions.oldest) }] : [];
   }
 
   ofQuery(context: QueryContext): QueryContext {
-    return this.isTold ? { ...context, ...this.told[0] } : context;
+    return this.isVersioned ? { ...context, ...this.args[0] } : context;
   }
 
   ofEntry({ index, term, logTimeMs }: ApplyContext): Versioned<ApplyContext> {
@@ -69,9 +69,9 @@ export class VersionInForce {
     return { index, term, logTimeMs, version };
   }
 
-  ofSnapshot(): ToldVersion {
+  ofSnapshot(): VersionArgs {
     this.#check("take a snapshot", this.#version);
-    return this.told;
+    return this.args;
   }
 
   /** If `versionOf` throws, returns the lowest version and leaves the rejection to `refusal`. */

@@ -27,16 +27,16 @@ export function versionsNeededBy(
   { configurations, firstForMachine: first }: LogOutline,
   snapshot: SnapshotMeta | null,
 ): MachineVersions | null {
-  const raised = configurations.map(({ configuration }) => configuration)
+  const upgraded = configurations.map(({ configuration }) => configuration)
     .filter((configuration) => machineVersionOf(configuration) > MACHINE_VERSION_MIN);
-  const last = raised.at(-1)?.machineVersion ?? MACHINE_VERSION_MIN;
+  const last = upgraded.at(-1)?.machineVersion ?? MACHINE_VERSION_MIN;
   if (snapshot !== null) {
     const oldest = machineVersionOf(snapshot.configuration);
     return { oldest, newest: Math.max(oldest, last) };
   }
   // Until the first upgrade, command or tick, any version works.
-  if (first === null && raised.length === 0) return null;
-  return { oldest: raised[0]?.firstMachineVersion ?? MACHINE_VERSION_MIN, newest: last };
+  if (first === null && upgraded.length === 0) return null;
+  return { oldest: upgraded[0]?.firstMachineVersion ?? MACHINE_VERSION_MIN, newest: last };
 }
 
 /**

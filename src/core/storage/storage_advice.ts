@@ -1,8 +1,8 @@
 /** Advice texts for data directory errors: damage, recovery and file ownership. */
-import { byCommand, shellText, START_ONCE, type Words } from "../../base/advice.ts";
+import { byCommand, shellQuote, START_ONCE, type Words } from "../../base/advice.ts";
 import type { ClusterId, NodeId } from "../../base/types.ts";
 
-const PUT_RIGHT = "if the data directory was moved, is not mounted or is not readable, fix that " +
+const MOUNT_FIX = "if the data directory was moved, is not mounted or is not readable, fix that " +
   "and start the node again";
 
 export const REPAIR_FIX = "if the other members are a majority, the cluster stays available and " +
@@ -16,7 +16,7 @@ export const REPAIR_OR_REPLACE_FIX: Words = {
 };
 
 export const DAMAGED_DIRECTORY_FIX: readonly Words[] = [
-  PUT_RIGHT,
+  MOUNT_FIX,
   {
     program: "otherwise list all damaged files, with the command line: raft log verify DIR",
     command: "otherwise list all damaged files: raft log verify DIR",
@@ -28,7 +28,7 @@ export const DAMAGED_DIRECTORY_FIX: readonly Words[] = [
 
 /** A rejoin is impossible without the identity file, because no other file names the member. */
 export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
-  PUT_RIGHT,
+  MOUNT_FIX,
   {
     program: "keep this node stopped, and keep its data directory: the other members cannot " +
       "repair it, because only the identity file records which member it is",
@@ -54,7 +54,7 @@ export const DAMAGED_IDENTITY_FIX: readonly Words[] = [
 export const NO_DIRECTORY_FIX = "use the directory that was passed to raft start with --data";
 
 /** Advice for a data directory whose node has no id yet. */
-export const NEWCOMER_FIX = "the log of raft start --find shows what the node is waiting for";
+export const UNINITIALIZED_FIX = "the log of raft start --find shows what the node is waiting for";
 
 export const SECOND_START_FIX: readonly string[] = [
   "another node in this process uses the directory: await its stop(), or use another data " +
@@ -62,9 +62,9 @@ export const SECOND_START_FIX: readonly string[] = [
   START_ONCE,
 ];
 
-type CutShort = [message: string, fix: Words[]];
+type Interruption = [message: string, fix: Words[]];
 
-function cutShort(path: string, command: string, args: string): CutShort {
+function interruption(path: string, command: string, args: string): Interruption {
   const state = command === "recover apply"
     ? "the directory may be partly converted"
     : "the directory is incomplete";
@@ -74,16 +74,16 @@ function cutShort(path: string, command: string, args: string): CutShort {
   ];
 }
 
-export function recoveryCutShort(path: string, id: NodeId, clusterId: ClusterId): CutShort {
-  return cutShort(path, "recover apply", `--data ${path} --id ${id} --confirm ${clusterId}`);
+export function recoveryInterrupted(path: string, id: NodeId, clusterId: ClusterId): Interruption {
+  return interruption(path, "recover apply", `--data ${path} --id ${id} --confirm ${clusterId}`);
 }
 
-export function rejoinCutShort(path: string): CutShort {
-  return cutShort(path, "recover rejoin", `--data ${path}`);
+export function rejoinInterrupted(path: string): Interruption {
+  return interruption(path, "recover rejoin", `--data ${path}`);
 }
 
-export function restoreCutShort(path: string): CutShort {
-  const [message, fix] = cutShort(path, "snapshot restore", `FILE --data ${path} --id N`);
+export function restoreInterrupted(path: string): Interruption {
+  const [message, fix] = interruption(path, "snapshot restore", `FILE --data ${path} --id N`);
   const fromBackups = `raft backup restore DIR|URL [--file NAME] --data ${path} --id N`;
   return [message, [...fix, byCommand("or, for a backup destination", fromBackups)]];
 }
@@ -92,7 +92,7 @@ export function restoreCutShort(path: string): CutShort {
 export const OTHER_SOURCE_FIX = "recover from another member: raft recover plan DIR…";
 
 /** Advice for a node that is a quorum by itself. A recovery would create a second cluster. */
-export function startAsItIsFix(path: string, id: NodeId): string {
+export function justStartFix(path: string, id: NodeId): string {
   return `start it: raft start --id ${id} --data ${path}`;
 }
 
@@ -111,7 +111,7 @@ export function confirmRecoveryFix(path: string, id: NodeId, clusterId: ClusterI
     "do not recover if the other voters are running, or can be restarted with their data",
     "otherwise compare the remaining data directories first: raft recover plan DIR…",
     "only if the other voters are permanently lost: raft recover apply --data " +
-    `${shellText(path)} --id ${id} --confirm ${clusterId}`,
+    `${shellQuote(path)} --id ${id} --confirm ${clusterId}`,
   ];
 }
 
@@ -126,7 +126,7 @@ export const REJOIN_UNNEEDED_FIX = "start the node without a repair, or add --fo
   "--keep-nothing to fetch all data from them again";
 
 /** Advice for a rejoin that lacks the disk space to copy the intact data. */
-export const REJOIN_ROOM_FIX: readonly string[] = [
+export const REJOIN_SPACE_FIX: readonly string[] = [
   "free some disk space",
   "or fetch all data from the other members again: --keep-nothing",
 ];
@@ -172,11 +172,11 @@ export function foreignFilesFix(
     readonly hasHardLinks: boolean;
   },
 ): string[] {
-  const give = (paths: readonly string[]): string =>
-    `chown -R ${user.userId}:${user.groupId} ${paths.map(shellText).join(" ")}`;
-  const letIn = closedAbove.length === 0
+  const chown = (paths: readonly string[]): string =>
+    `chown -R ${user.userId}:${user.groupId} ${paths.map(shellQuote).join(" ")}`;
+  const chmod = closedAbove.length === 0
     ? ""
-    : ` && chmod a+x ${closedAbove.map(shellText).join(" ")}`;
+    : ` && chmod a+x ${closedAbove.map(shellQuote).join(" ")}`;
   return [
     ...(hasHardLinks
       ? [
@@ -186,14 +186,14 @@ export function foreignFilesFix(
       : []),
     // Suggest running as the owner first. That user's node may be running, and a chown would take
     // away its access.
-    ...(owner === null ? [`restore their ownership, as root: ${give([path])}`] : [
+    ...(owner === null ? [`restore their ownership, as root: ${chown([path])}`] : [
       `if the node runs as ${owner}, run this command as that user`,
       `if the node should run as user ${user.userId}, change the owner (as root): ` +
-      `${give([path])}${letIn}`,
+      `${chown([path])}${chmod}`,
     ]),
     ...(linked.length === 0 ? [] : [
       "symbolic links point outside the directory; only if all their targets belong to the " +
-      `node, change their owner (as root): ${give(linked)}`,
+      `node, change their owner (as root): ${chown(linked)}`,
     ]),
   ];
 }

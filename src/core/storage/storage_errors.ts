@@ -25,7 +25,7 @@ export class LostDirectoryError extends FileError {
  * Thrown if an operation lacks a resource, such as disk space or file descriptors. Any partial work
  * was undone, so the operation can be retried.
  */
-export class NoRoomError extends StorageError {
+export class NoSpaceError extends StorageError {
   /** The disk space that the operation needs. */
   readonly neededBytes: number;
   /** True if the cause is a full disk or an exceeded disk quota. */

@@ -67,7 +67,7 @@ export async function discardStaleLog(log: Log, snapshot: SnapshotMeta): Promise
   if (log.firstIndex === lastIncludedIndex + 1) return false;
   const term = log.lastIndex < lastIncludedIndex ? null : termAt(log, lastIncludedIndex);
   if (term === lastIncludedTerm) return false;
-  await restartLogBehind(log, snapshot);
+  await restartLogAfter(log, snapshot);
   return true;
 }
 
@@ -88,7 +88,7 @@ export async function restartLog(log: Log, lastIncludedIndex: Index): Promise<vo
  * Like {@linkcode restartLog}, after a snapshot from the leader. If a witness's log ends before the
  * snapshot, one truncation is enough, which saves syncs.
  */
-export function restartLogBehind(log: Log, snapshot: SnapshotMeta): Promise<void> {
+export function restartLogAfter(log: Log, snapshot: SnapshotMeta): Promise<void> {
   const { lastIncludedIndex, isBase = false } = snapshot;
   if (isBase && log.lastIndex < lastIncludedIndex) return log.truncatePrefix(lastIncludedIndex + 1);
   return restartLog(log, lastIncludedIndex);

@@ -48,7 +48,7 @@ export async function zeroFile(
   }
 }
 
-export async function openIfThere(runtime: Runtime, path: string): Promise<File | null> {
+export async function openIfExists(runtime: Runtime, path: string): Promise<File | null> {
   try {
     return await runtime.files.open(path, "read");
   } catch (error) {

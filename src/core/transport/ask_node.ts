@@ -11,13 +11,13 @@ import { ByteBuilder } from "../wire/format/byte_builder.ts";
 import { decodeClientMessage, writeClientMessage } from "../wire/messages/client_codec.ts";
 import type { ClientMessage } from "../wire/messages/client_messages.ts";
 import type { Hello, HelloReply } from "../wire/messages/hello.ts";
-import { type AnsweredConnection, Dial } from "./dial.ts";
+import { Dial, type DialedConnection } from "./dial.ts";
 
-export interface Question {
+export interface NodeCall {
   readonly address: Address;
   readonly hello: Hello;
   /** Builds the request from the node's handshake response. Returning null sends no request. */
-  readonly ask: (reply: HelloReply) => ClientMessage | null;
+  readonly request: (reply: HelloReply) => ClientMessage | null;
   readonly connectTimeoutMs: number;
   /** The total timeout for the handshake and the response, counted after connecting. */
   readonly timeoutMs: number;
@@ -33,9 +33,9 @@ export interface Question {
  * @throws {NetworkError} If the node is unreachable.
  * @throws {ProtocolError} If the response times out, or the other side is not a Raft node.
  */
-export async function askNode(
+export async function callNode(
   runtime: DialingRuntime,
-  { address, hello, ask, connectTimeoutMs, timeoutMs, signal }: Question,
+  { address, hello, request, connectTimeoutMs, timeoutMs, signal }: NodeCall,
 ): Promise<{ readonly reply: HelloReply; readonly answer: ClientMessage | null }> {
   let expire = (): void => {};
   const expired = new Promise<never>((_, reject) => {
@@ -45,24 +45,24 @@ export async function askNode(
   const dial = new Dial(runtime, {
     address,
     timeoutMs: connectTimeoutMs,
-    greeting: () => {
+    handshake: () => {
       timer = runtime.clock.setTimer(expire, timeoutMs);
       return bytesOf({ type: "hello", hello });
     },
   });
-  const answered = dial.answered.then(async (connection) => {
+  const pending = dial.result.then(async (connection) => {
     const { reply } = connection;
-    const question = ask(reply);
-    return { reply, answer: question === null ? null : await exchange(connection, question) };
+    const message = request(reply);
+    return { reply, answer: message === null ? null : await exchange(connection, message) };
   });
   signal?.addEventListener("abort", expire);
   // Destroy the socket on failure. An unresponsive node may never close its side, and a graceful
   // close would then delay the exit of this process.
   let ending: "close" | "destroy" = "destroy";
   try {
-    const answers = await Promise.race([answered, expired]);
+    const result = await Promise.race([pending, expired]);
     ending = "close";
-    return answers;
+    return result;
   } finally {
     signal?.removeEventListener("abort", expire);
     if (timer !== null) runtime.clock.clearTimer(timer);
@@ -72,8 +72,8 @@ export async function askNode(
 
 /** Sends a message and returns the next message received. */
 function exchange(
-  { stream, decoder, handOver }: AnsweredConnection,
-  question: ClientMessage,
+  { stream, decoder, handOver }: DialedConnection,
+  message: ClientMessage,
 ): Promise<ClientMessage> {
   decoder.frameBytesMax = FRAME_BYTES_MAX;
   return new Promise((resolve, reject) => {
@@ -89,7 +89,7 @@ function exchange(
       },
       closed: (error) => reject(error ?? new ProtocolError("the connection was closed")),
     });
-    stream.write(bytesOf(question));
+    stream.write(bytesOf(message));
   });
 }
 

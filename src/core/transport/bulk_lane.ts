@@ -29,23 +29,23 @@ import type { PeerAddress, PeerCounts, TransportHandler } from "./transport.ts";
 export type OrderedMessage = AppendEntriesRequest | InstallSnapshotRequest;
 
 /** The maximum queueing delay is `livenessMs` divided by this: a quarter of an election timeout. */
-const DELAYS_PER_SILENCE = 12;
+const DELAYS_PER_TIMEOUT = 12;
 
 /** The number of heartbeats per `livenessMs` that are sent ahead of the entries in flight. */
-const AHEAD_PER_SILENCE = 30;
+const AHEAD_PER_TIMEOUT = 30;
 
 /** The bulk connection is closed after being idle for this many times `livenessMs`. */
-const UNUSED_SILENCES = 5;
+const IDLE_TIMEOUTS = 5;
 
 export interface BulkLaneOptions {
   readonly runtime: Runtime;
   readonly peer: PeerAddress;
   readonly counts: PeerCounts;
   /** A connection is closed after this long without a keepalive. */
-  readonly silenceMs: number;
+  readonly livenessMs: number;
   /** Entries use the bulk lane if the main connection would have more bytes than this in flight. */
   readonly unreceivedBytesMax: number;
-  readonly handler: Pick<TransportHandler, "hello" | "wentAhead">;
+  readonly handler: Pick<TransportHandler, "hello" | "sentAhead">;
   /** Called if an established bulk connection ends. Messages sent on it may be lost. */
   readonly broken: (error: Error) => void;
 }
@@ -56,8 +56,8 @@ export class BulkLane implements PeerConnectionOwner {
   /** Messages that are waiting for the bulk connection to be established. */
   #held: { readonly message: OrderedMessage; readonly records: readonly Uint8Array[] }[] = [];
   /** Held messages are sent here if the bulk connection cannot be established. */
-  #first: PeerConnection | null = null;
-  #refusedUntilMs = -Infinity;
+  #main: PeerConnection | null = null;
+  #retryAtMs = -Infinity;
   #usedAtMs = 0;
   #failure: Error | null = null;
   /**
@@ -74,28 +74,28 @@ export class BulkLane implements PeerConnectionOwner {
   }
 
   /** True if the message should use the bulk lane. `bytes` is the size of its entries. */
-  takes(first: PeerConnection, message: OrderedMessage, bytes: number): boolean {
-    if (this.#start !== null && this.#isThrough) this.#start = null;
-    const { silenceMs, unreceivedBytesMax } = this.#options;
+  accepts(main: PeerConnection, message: OrderedMessage, bytes: number): boolean {
+    if (this.#start !== null && this.#isDrained) this.#start = null;
+    const { livenessMs, unreceivedBytesMax } = this.#options;
     // Raise the limit on a fast network, which delivers more in-flight bytes within the same delay.
-    const quickBytes = first.bytesPerMs * silenceMs / DELAYS_PER_SILENCE;
-    const isLarge = (message.type === "installSnapshotRequest" && !isOneSmallPiece(message)) ||
-      (bytes > 0 && first.unreceivedBytes + bytes > Math.max(unreceivedBytesMax, quickBytes));
+    const quickBytes = main.bytesPerMs * livenessMs / DELAYS_PER_TIMEOUT;
+    const isLarge = (message.type === "installSnapshotRequest" && !isSmallSnapshot(message)) ||
+      (bytes > 0 && main.unreceivedBytes + bytes > Math.max(unreceivedBytesMax, quickBytes));
     if (this.#start === null && !isLarge) return false;
     if (this.#connection !== null) return true;
-    return first.givesSigns && this.#nowMs >= this.#refusedUntilMs;
+    return main.hasKeepalives && this.#nowMs >= this.#retryAtMs;
   }
 
-  send(first: PeerConnection, message: OrderedMessage, records: readonly Uint8Array[]): void {
-    this.#first = first;
+  send(main: PeerConnection, message: OrderedMessage, records: readonly Uint8Array[]): void {
+    this.#main = main;
     const nowMs = this.#nowMs;
-    if (this.#isThrough && nowMs - this.#usedAtMs > this.#options.silenceMs / 3) {
-      this.#connection?.rested();
+    if (this.#isDrained && nowMs - this.#usedAtMs > this.#options.livenessMs / 3) {
+      this.#connection?.resetWindow();
     }
     this.#usedAtMs = nowMs;
-    if (message.type === "appendEntriesRequest") this.#sendAhead(first, message);
+    if (message.type === "appendEntriesRequest") this.#sendAhead(main, message);
     this.#connection ??= this.#dial();
-    const isOpen = this.#connection.isStanding && this.#held.length === 0;
+    const isOpen = this.#connection.isOpen && this.#held.length === 0;
     if (isOpen) this.#connection.send(message, records);
     else this.#held.push({ message, records });
   }
@@ -105,41 +105,41 @@ export class BulkLane implements PeerConnectionOwner {
   }
 
   /** Closes the bulk connection if it is unresponsive, too slow to connect, or idle. */
-  checkSilence(): void {
-    const { silenceMs } = this.#options;
+  checkLiveness(): void {
+    const { livenessMs } = this.#options;
     const connection = this.#connection;
-    if (connection !== null && !connection.isStanding && connection.ageMs > silenceMs / 3) {
+    if (connection !== null && !connection.isOpen && connection.ageMs > livenessMs / 3) {
       connection.abandon();
       this.#fallBack();
     }
-    connection?.checkSilence(silenceMs);
-    if (!this.#isThrough || this.#nowMs - this.#usedAtMs < UNUSED_SILENCES * silenceMs) return;
+    connection?.checkLiveness(livenessMs);
+    if (!this.#isDrained || this.#nowMs - this.#usedAtMs < IDLE_TIMEOUTS * livenessMs) return;
     this.#connection?.close();
-    this.#forget();
+    this.#clear();
   }
 
   /** Drops the bulk connection and all held messages, after the main connection has ended. */
   reset(): void {
     this.#connection?.abandon();
-    this.#forget();
-    this.#refusedUntilMs = -Infinity;
+    this.#clear();
+    this.#retryAtMs = -Infinity;
   }
 
   /** Closes the lane permanently, after sending the data that was already flushed. */
   close(): void {
     this.#connection?.close();
-    this.#forget();
+    this.#clear();
   }
 
-  connectionReached(): Hello {
+  socketConnected(): Hello {
     const { handler, peer } = this.#options;
     return { ...handler.hello(peer.id), role: "bulk" };
   }
 
-  connectionAnswered(connection: PeerConnection): void {
+  replyReceived(connection: PeerConnection): void {
     // The connection counts as established only after this callback returns.
     this.#options.runtime.clock.defer(() => {
-      if (connection === this.#connection && connection.isStanding) this.#release(connection);
+      if (connection === this.#connection && connection.isOpen) this.#release(connection);
     });
   }
 
@@ -150,7 +150,7 @@ export class BulkLane implements PeerConnectionOwner {
   connectionEnded(connection: PeerConnection): void {
     const failure = this.#failure ?? new Error("The connection for large messages was closed");
     if (connection.wasAccepted) {
-      this.#forget();
+      this.#clear();
       this.#options.broken(failure);
       return;
     }
@@ -162,42 +162,42 @@ export class BulkLane implements PeerConnectionOwner {
   }
 
   /** True if the peer has acknowledged all bytes sent on the bulk connection. */
-  get #isThrough(): boolean {
+  get #isDrained(): boolean {
     const connection = this.#connection;
-    return connection !== null && connection.isStanding && this.#held.length === 0 &&
+    return connection !== null && connection.isOpen && this.#held.length === 0 &&
       connection.unreceivedBytes <= 0;
   }
 
   #dial(): PeerConnection {
-    const { runtime, peer, counts, silenceMs } = this.#options;
-    const delayMsMax = silenceMs / DELAYS_PER_SILENCE;
+    const { runtime, peer, counts, livenessMs } = this.#options;
+    const delayMsMax = livenessMs / DELAYS_PER_TIMEOUT;
     return new PeerConnection({ runtime, peer, counts, owner: this, delayMsMax });
   }
 
   /** If a heartbeat is due, sends it on the main connection, where it overtakes the entries. */
-  #sendAhead(first: PeerConnection, message: AppendEntriesRequest): void {
+  #sendAhead(main: PeerConnection, message: AppendEntriesRequest): void {
     // The saved position is valid only within one term, because the log may change between terms.
     if (this.#start?.leaderTerm !== message.term) {
       const { term: leaderTerm, prevLogIndex: index, prevLogTerm: term } = message;
       this.#start = { leaderTerm, index, term };
     }
-    const { silenceMs, handler, peer } = this.#options;
+    const { livenessMs, handler, peer } = this.#options;
     const isDue = message.entries === null || message.readSequence !== this.#aheadRound ||
-      this.#nowMs - this.#aheadAtMs >= silenceMs / AHEAD_PER_SILENCE;
+      this.#nowMs - this.#aheadAtMs >= livenessMs / AHEAD_PER_TIMEOUT;
     if (!isDue) return;
     this.#aheadRound = message.readSequence;
     this.#aheadAtMs = this.#nowMs;
     const { index: prevLogIndex, term: prevLogTerm } = this.#start;
     const heartbeat = { ...message, prevLogIndex, prevLogTerm, entries: null };
-    handler.wentAhead?.(peer.id, heartbeat);
-    first.send(heartbeat, []);
+    handler.sentAhead?.(peer.id, heartbeat);
+    main.send(heartbeat, []);
   }
 
   /** Sends the held messages on the main connection, after the bulk dial has failed. */
   #fallBack(): void {
-    this.#refusedUntilMs = this.#nowMs + this.#options.silenceMs;
-    this.#release(this.#first);
-    this.#forget();
+    this.#retryAtMs = this.#nowMs + this.#options.livenessMs;
+    this.#release(this.#main);
+    this.#clear();
   }
 
   #release(connection: PeerConnection | null): void {
@@ -207,7 +207,7 @@ export class BulkLane implements PeerConnectionOwner {
     connection?.flush();
   }
 
-  #forget(): void {
+  #clear(): void {
     this.#connection = null;
     this.#held = [];
     this.#start = null;
@@ -215,9 +215,9 @@ export class BulkLane implements PeerConnectionOwner {
   }
 }
 
-const SMALL_PIECE_BYTES_MAX = 16 * 1024;
+const SMALL_SNAPSHOT_BYTES_MAX = 16 * 1024;
 
 /** True if the request contains a complete, small snapshot, such as that of a witness. */
-function isOneSmallPiece({ data, totalBytes }: InstallSnapshotRequest): boolean {
-  return data.length === totalBytes && totalBytes <= SMALL_PIECE_BYTES_MAX;
+function isSmallSnapshot({ data, totalBytes }: InstallSnapshotRequest): boolean {
+  return data.length === totalBytes && totalBytes <= SMALL_SNAPSHOT_BYTES_MAX;
 }

@@ -26,7 +26,7 @@ export function isRenewalDue(
   return expiresAtMs - nowMs < Math.min(warnMsMax, (expiresAtMs - startsAtMs) * WARN_SHARE);
 }
 
-export interface DateObjection {
+export interface DateProblem {
   readonly reason: string;
   /** True if the certificate has expired. False if it is not valid yet. */
   readonly hasExpired: boolean;
@@ -35,21 +35,21 @@ export interface DateObjection {
 }
 
 /** Returns null if the local certificate and its CA chain are all valid at `nowMs`. */
-export function dateObjection(facts: TlsFacts, nowMs: number): DateObjection | null {
+export function dateProblem(facts: TlsFacts, nowMs: number): DateProblem | null {
   const { own, signers = [] } = facts;
   // The last item covers CA certificates that are in the chain file but not on the path to the
   // trusted CA.
   for (const one of [own, ...signers, { ...own, expiresAtMs: facts.expiresAtMs }]) {
     const hasExpired = one.expiresAtMs <= nowMs;
     if (!hasExpired && one.startsAtMs <= nowMs) continue;
-    const who = one === own
+    const subject = one === own
       ? "it"
       : signers.includes(one)
       ? `its CA certificate "${one.commonName}"`
       : "a CA certificate in its chain file";
     const reason = hasExpired
-      ? `${who} expired on ${dayOf(one.expiresAtMs)}`
-      : `${who} is not valid before ${new Date(one.startsAtMs).toISOString()}`;
+      ? `${subject} expired on ${dayOf(one.expiresAtMs)}`
+      : `${subject} is not valid before ${new Date(one.startsAtMs).toISOString()}`;
     return { reason, hasExpired, isOfAuthority: one !== own };
   }
   return null;

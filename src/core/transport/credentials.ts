@@ -53,8 +53,8 @@ const PAIRS = { node: ["node", "tls", "client"], client: ["client", "tls", "node
 const FILE_BYTES_MAX = 1024 * 1024;
 
 /** The number of attempts to read a consistent set of files, and the delay between attempts. */
-const READ_AGAIN_TIMES = 3;
-const READ_AGAIN_MS = 50;
+const READ_ATTEMPTS = 3;
+const READ_RETRY_MS = 50;
 
 export interface CredentialsOptions {
   readonly holder: "node" | "client";
@@ -71,7 +71,7 @@ export class Credentials {
   facts: TlsFacts | null = null;
   readonly #source: TlsSource;
   readonly #options: CredentialsOptions;
-  readonly #followers = new Set<(current: TlsOptions) => void>();
+  readonly #listeners = new Set<(current: TlsOptions) => void>();
   #current: TlsOptions | null = null;
   #reading: Promise<boolean> | null = null;
 
@@ -93,7 +93,7 @@ export class Credentials {
   }
 
   /** Like `read`, but never shares a read in progress, which may have missed a recent change. */
-  async readAfresh(): Promise<boolean> {
+  async reload(): Promise<boolean> {
     const wasNew = await this.#reading?.catch(() => false) ?? false;
     return await this.read() || wasNew;
   }
@@ -108,28 +108,28 @@ export class Credentials {
     return this.#current!;
   }
 
-  follow(follower: (current: TlsOptions) => void): () => void {
-    this.#followers.add(follower);
-    return () => void this.#followers.delete(follower);
+  subscribe(listener: (current: TlsOptions) => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
   }
 
   async #read(): Promise<boolean> {
     const { clock, check } = this.#options;
-    for (let time = 1;; time += 1) {
-      const read = isTexts(this.#source) ? this.#source : await this.#readFiles(this.#source);
+    for (let attempt = 1;; attempt += 1) {
+      const read = isPem(this.#source) ? this.#source : await this.#readFiles(this.#source);
       if (this.#current !== null && isSame(this.#current, read)) return false;
       try {
         const facts = await this.#examine(read);
         if (facts !== null) check?.(facts);
         this.facts = facts;
         this.#current = read;
-        for (const follower of this.#followers) follower(read);
+        for (const listener of this.#listeners) listener(read);
         return true;
       } catch (error) {
         // Retry, because a rotation may have replaced only some of the files so far.
-        if (isTexts(this.#source) || time === READ_AGAIN_TIMES) throw error;
+        if (isPem(this.#source) || attempt === READ_ATTEMPTS) throw error;
       }
-      await sleep(clock, READ_AGAIN_MS);
+      await sleep(clock, READ_RETRY_MS);
     }
   }
 
@@ -145,7 +145,7 @@ export class Credentials {
 
   async #readFiles(source: TlsFiles): Promise<TlsOptions> {
     const { files: from } = this.#options;
-    const files = typeof from === "function" ? await from() : readingFiles(from);
+    const files = typeof from === "function" ? await from() : readableFiles(from);
     const { directory } = source;
     const inDirectory = (name: string, what: string): string => {
       if (directory !== undefined) return `${directory}/${name}`;
@@ -178,7 +178,7 @@ export function checkTlsSource(source: TlsSource): void {
   const wanted = "{ directory }, or { ca, certificate, key } as PEM texts";
   checkObject("tls", source, wanted);
   const fields: Readonly<Record<string, unknown>> = { ...source };
-  const names = isTexts(source)
+  const names = isPem(source)
     ? ["ca", "certificate", "key"]
     : ["directory", "caFile", "certificateFile", "keyFile"].filter((one) => one in fields);
   if (names.length === 0) throw invalid("tls", source, wanted);
@@ -188,7 +188,7 @@ export function checkTlsSource(source: TlsSource): void {
 const FILES_FIX = "give a directory with ca.crt, node.crt and node.key (for a client: client.crt " +
   "and client.key), or all three files";
 
-function isTexts(source: TlsSource): source is TlsOptions {
+function isPem(source: TlsSource): source is TlsOptions {
   return "ca" in source;
 }
 
@@ -196,7 +196,7 @@ function isSame(one: TlsOptions, other: TlsOptions): boolean {
   return one.ca === other.ca && one.certificate === other.certificate && one.key === other.key;
 }
 
-function readingFiles(files: FileSystem): ReadableFiles {
+function readableFiles(files: FileSystem): ReadableFiles {
   return {
     readDirectory: (path) => files.readDirectory(path),
     read: async (path) => {

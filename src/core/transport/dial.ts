@@ -22,7 +22,7 @@ import {
   PROTOCOL_VERSION_MIN,
 } from "../wire/messages/hello.ts";
 import { decodeHelloReplyFrame } from "../wire/messages/hello_codec.ts";
-import { nameObjection } from "./node_identity.ts";
+import { nameProblem } from "./node_identity.ts";
 import { isTlsRefusal, writeTlsRefusal } from "./tls_refusal.ts";
 
 export interface DialOptions {
@@ -30,16 +30,16 @@ export interface DialOptions {
   /** The timeout for establishing the connection. */
   readonly timeoutMs: number;
   /** If omitted, the caller must enforce its own timeout with `abandon`. */
-  readonly answerTimeoutMs?: number;
+  readonly replyTimeoutMs?: number;
   /**
    * Called after connecting. Returns the hello, and any messages that need not wait for its reply.
    * Returning null closes the connection, and `result` never settles.
    */
-  readonly greeting: () => Uint8Array | null;
+  readonly handshake: () => Uint8Array | null;
 }
 
 /** A connection whose handshake response has arrived. The response may be a refusal. */
-export interface AnsweredConnection {
+export interface DialedConnection {
   readonly stream: ByteStream;
   readonly reply: HelloReply;
   /** Holds any bytes that arrived after the handshake response. */
@@ -75,24 +75,24 @@ export function helloOfClient(
  * id in the reply. With TLS 1.3, the peer checks our certificate only after our side of the TLS
  * handshake has completed, so its rejection arrives in the reply.
  */
-function checkAnswerer({ certificate = null }: ByteStream, reply: HelloReply): void {
+function checkPeer({ certificate = null }: ByteStream, reply: HelloReply): void {
   if (isTlsRefusal(reply)) {
     throw new NetworkError("ETLSCERTIFICATE", reply.reason, { reasonCode: reply.reasonCode });
   }
   const { nodeId } = reply;
   if (certificate === null || nodeId === 0) return;
-  const objection = nameObjection(certificate, nodeId);
-  if (objection === null) return;
+  const problem = nameProblem(certificate, nodeId);
+  if (problem === null) return;
   throw new NetworkError(
     "ETLSCERTIFICATE",
-    `Cannot verify the peer that claims to be node ${nodeId}: ${objection}`,
+    `Cannot verify the peer that claims to be node ${nodeId}: ${problem}`,
   );
 }
 
 /** One attempt to connect to a node and complete the handshake. It starts on construction. */
 export class Dial {
   /** Rejects with a NetworkError or a RaftError. Never settles if the dial is abandoned first. */
-  readonly answered: Promise<AnsweredConnection>;
+  readonly result: Promise<DialedConnection>;
   /** The time at which the hello was sent. Null until then. */
   reachedAtMs: number | null = null;
   readonly #runtime: DialingRuntime;
@@ -103,8 +103,8 @@ export class Dial {
   readonly #decoder = new FrameDecoder();
   #stream: ByteStream | null = null;
   #timer: TimerHandle | null = null;
-  #isAnswered = false;
-  #answer: (connection: AnsweredConnection) => void = () => {};
+  #hasReply = false;
+  #resolve: (connection: DialedConnection) => void = () => {};
   /** The error for which this side is closing the connection. */
   #failure: unknown = null;
   #handler: ByteStreamHandler | null = null;
@@ -113,15 +113,15 @@ export class Dial {
     this.#runtime = runtime;
     this.#options = options;
     this.#decoder.frameBytesMax = HELLO_FRAME_BYTES_MAX;
-    this.answered = new Promise((resolve, reject) => {
-      this.#answer = resolve;
+    this.result = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
       const fail = (error: unknown): void => {
         if (!this.#isAbandoned) reject(error);
       };
       this.#connect().then((stream) => {
-        const greeting = this.#isAbandoned ? null : options.greeting();
-        if (greeting === null) stream.destroy();
-        else this.#greet(stream, greeting, fail);
+        const handshake = this.#isAbandoned ? null : options.handshake();
+        if (handshake === null) stream.destroy();
+        else this.#sendHello(stream, handshake, fail);
       }).catch(fail);
     });
   }
@@ -146,15 +146,15 @@ export class Dial {
     }
   }
 
-  #greet(stream: ByteStream, greeting: Uint8Array, fail: (error: unknown) => void): void {
+  #sendHello(stream: ByteStream, handshake: Uint8Array, fail: (error: unknown) => void): void {
     const { clock } = this.#runtime;
-    const { answerTimeoutMs } = this.#options;
+    const { replyTimeoutMs } = this.#options;
     this.#stream = stream;
     this.reachedAtMs = clock.nowMs();
     stream.start({
       data: (chunk) => {
         if (this.#handler !== null) this.#handler.data(chunk);
-        else this.#listen(stream, chunk);
+        else this.#readReply(stream, chunk);
       },
       closed: (error) => {
         this.#stopTimer();
@@ -162,28 +162,28 @@ export class Dial {
         else fail(this.#failure ?? error ?? new NetworkError("EPIPE", "the connection was closed"));
       },
     });
-    stream.write(greeting);
-    if (answerTimeoutMs === undefined) return;
+    stream.write(handshake);
+    if (replyTimeoutMs === undefined) return;
     this.#timer = clock.setTimer(() => {
-      const reason = `no handshake response within ${answerTimeoutMs} ms`;
+      const reason = `no handshake response within ${replyTimeoutMs} ms`;
       this.#failure = new NetworkError("ETIMEDOUT", reason);
       stream.destroy();
-    }, answerTimeoutMs);
+    }, replyTimeoutMs);
   }
 
   /** Bytes after the handshake response stay in the decoder until the handover. */
-  #listen(stream: ByteStream, chunk: Uint8Array): void {
+  #readReply(stream: ByteStream, chunk: Uint8Array): void {
     const decoder = this.#decoder;
     try {
       decoder.push(chunk);
-      const frame = this.#isAnswered ? null : decoder.next();
+      const frame = this.#hasReply ? null : decoder.next();
       if (frame === null) return;
       const reply = decodeHelloReplyFrame(frame);
-      checkAnswerer(stream, reply);
-      this.#isAnswered = true;
+      checkPeer(stream, reply);
+      this.#hasReply = true;
       this.#stopTimer();
       const handOver = (next: ByteStreamHandler): void => void (this.#handler = next);
-      this.#answer({ stream, reply, decoder, handOver });
+      this.#resolve({ stream, reply, decoder, handOver });
     } catch (error) {
       this.#failure = error;
       stream.destroy();

@@ -27,7 +27,7 @@ export function hostNamedBy(
 }
 
 /** Returns why the certificate's common name or key usage rules out node `id`, or else null. */
-export function nameObjection(certificate: PeerCertificate, id: NodeId): string | null {
+export function nameProblem(certificate: PeerCertificate, id: NodeId): string | null {
   const named = nodeNamedBy(certificate);
   const what = `the certificate of "${certificate.commonName}"`;
   if (named !== null && id === ANY_ID) {
@@ -38,19 +38,19 @@ export function nameObjection(certificate: PeerCertificate, id: NodeId): string 
 }
 
 /** Like {@linkcode nameProblem}, for an incoming connection from the node at `address`. */
-export function dialerObjection(
+export function dialerProblem(
   certificate: PeerCertificate,
   { id, address }: { readonly id: NodeId; readonly address: Address | "" },
 ): string | null {
-  const objection = nameObjection(certificate, id);
-  if (objection !== null || nodeNamedBy(certificate) !== null) return objection;
-  const host = hostObjection(certificate, address);
+  const problem = nameProblem(certificate, id);
+  if (problem !== null || nodeNamedBy(certificate) !== null) return problem;
+  const host = hostProblem(certificate, address);
   return host === null
     ? null
     : `${host} (the host of node ${id}), and its common name is not node-${id}`;
 }
 
-export function hostObjection(
+export function hostProblem(
   { commonName, hosts }: PeerCertificate,
   address: Address | "",
 ): string | null {
@@ -61,7 +61,7 @@ export function hostObjection(
 }
 
 /** Returns an error message if two `node-N` certificates name different clusters. */
-export function clusterObjection(own: PeerCertificate, other: PeerCertificate): string | null {
+export function clusterProblem(own: PeerCertificate, other: PeerCertificate): string | null {
   const areNodes = nodeNamedBy(own) !== null && nodeNamedBy(other) !== null;
   const [here, there] = [own.organization, other.organization];
   if (!areNodes || here === "" || there === "" || here === there) return null;

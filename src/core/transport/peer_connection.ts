@@ -16,7 +16,7 @@
  */
 import { assert } from "../../base/assert.ts";
 import { DeniedError, ProtocolError } from "../../base/errors.ts";
-import { HELLO_TIMEOUT_MS, WRITE_BUFFER_BYTES_MAX } from "../../base/limits.ts";
+import { HANDSHAKE_TIMEOUT_MS, WRITE_BUFFER_BYTES_MAX } from "../../base/limits.ts";
 import type { ByteStream, Runtime } from "../../base/runtime/runtime.ts";
 import { ByteBuilder } from "../wire/format/byte_builder.ts";
 import type { FrameDecoder } from "../wire/format/frame.ts";
@@ -24,16 +24,16 @@ import {
   type Hello,
   type HelloRefusal,
   type HelloReply,
-  SIGN_OF_LIFE_PROTOCOL,
+  KEEPALIVE_PROTOCOL,
 } from "../wire/messages/hello.ts";
 import {
   decodePeerFrame,
   encodePeerMessage,
-  type PeerWord,
+  type PeerPayload,
   writePeerMessage,
 } from "../wire/messages/peer_codec.ts";
-import { encodeAppendEntries, type SignOfLife } from "../wire/messages/peer_hot_codec.ts";
-import { type AnsweredConnection, Dial } from "./dial.ts";
+import { encodeAppendEntries, type Keepalive } from "../wire/messages/peer_hot_codec.ts";
+import { Dial, type DialedConnection } from "./dial.ts";
 import { SendWindow } from "./send_window.ts";
 import type { PeerAddress, PeerCounts } from "./transport.ts";
 
@@ -50,19 +50,19 @@ export class HelloRefusedError extends DeniedError {
 const LARGE_RECORDS_BYTES = 64 * 1024;
 
 /** The number of consecutive keepalives that may be missed before the connection is closed. */
-const SIGNS_MISSED_MAX = 4;
+const KEEPALIVES_MISSED_MAX = 4;
 
 /** The minimum interval over which throughput is measured. */
 const RATE_MS_MIN = 50;
 
 export interface PeerConnectionOwner {
   /** Returns the hello to send. */
-  connectionReached(connection: PeerConnection): Hello;
+  socketConnected(connection: PeerConnection): Hello;
   /**
    * Called with the peer's handshake response. If the response is a refusal, the connection is
    * closed afterwards. Throw to close the connection if the peer has the wrong identity.
    */
-  connectionAnswered(connection: PeerConnection, reply: HelloReply): void;
+  replyReceived(connection: PeerConnection, reply: HelloReply): void;
   /** Reports an error for logging. The connection has ended or is about to end. */
   connectionFailed(connection: PeerConnection, error: Error): void;
   /**
@@ -107,15 +107,15 @@ export class PeerConnection {
   #ratedAtMs = 0;
   #bytesPerMs = 0;
   #window: SendWindow | null = null;
-  #givesSigns = false;
-  #signIntervalMs = 0;
+  #hasKeepalives = false;
+  #keepaliveMs = 0;
   /** True if a message that expects a response was queued since the last flush. */
-  #isAnswerDue = false;
+  #expectsReply = false;
   /**
    * The start of the liveness timeout: the last keepalive that showed progress or, for a peer
    * without keepalives, the first unanswered request. Null if no timeout is running.
    */
-  #doubtedSinceMs: number | null = null;
+  #waitingSinceMs: number | null = null;
 
   constructor(options: PeerConnectionOptions) {
     this.#options = options;
@@ -123,23 +123,23 @@ export class PeerConnection {
     this.#dialedAtMs = runtime.clock.nowMs();
     this.#dial = new Dial(runtime, {
       address: peer.address,
-      timeoutMs: HELLO_TIMEOUT_MS,
-      answerTimeoutMs: HELLO_TIMEOUT_MS,
-      greeting: () => {
+      timeoutMs: HANDSHAKE_TIMEOUT_MS,
+      replyTimeoutMs: HANDSHAKE_TIMEOUT_MS,
+      handshake: () => {
         if (this.#isOver) return null;
-        return encodePeerMessage({ type: "hello", hello: owner.connectionReached(this) });
+        return encodePeerMessage({ type: "hello", hello: owner.socketConnected(this) });
       },
     });
-    const { answered } = this.#dial;
-    answered.then((connection) => this.#takeOver(connection), (error) => this.#closed(error));
+    const { result } = this.#dial;
+    result.then((connection) => this.#takeOver(connection), (error) => this.#closed(error));
   }
 
   /** True if the peer has accepted the handshake and the connection is still open. */
-  get isStanding(): boolean {
+  get isOpen(): boolean {
     return this.#acceptedAtMs !== null && !this.#isOver;
   }
 
-  get isReached(): boolean {
+  get isHelloSent(): boolean {
     return this.#dial.reachedAtMs !== null;
   }
 
@@ -152,14 +152,14 @@ export class PeerConnection {
     return this.#options.runtime.clock.nowMs() - this.#dialedAtMs;
   }
 
-  get standingMs(): number {
+  get openMs(): number {
     return this.#acceptedAtMs === null
       ? 0
       : this.#options.runtime.clock.nowMs() - this.#acceptedAtMs;
   }
 
-  get givesSigns(): boolean {
-    return this.#givesSigns;
+  get hasKeepalives(): boolean {
+    return this.#hasKeepalives;
   }
 
   get unreceivedBytes(): number {
@@ -172,15 +172,15 @@ export class PeerConnection {
   }
 
   /** Queues a message. Drops it if the connection is not established. */
-  send(message: PeerWord, records: readonly Uint8Array[]): void {
-    if (!this.isStanding) return;
+  send(message: PeerPayload, records: readonly Uint8Array[]): void {
+    if (!this.isOpen) return;
     // Messages that expect no response must not start the liveness timeout.
     const isNotice = message.type === "appendEntriesRequest" && message.isNotice;
     if (message.type !== "stateHash" && message.type !== "stuck" && !isNotice) {
-      this.#isAnswerDue = true;
+      this.#expectsReply = true;
     }
     let bytes = 0;
-    for (const piece of records) bytes += piece.length;
+    for (const chunk of records) bytes += chunk.length;
     if (message.type !== "appendEntriesRequest" || bytes < LARGE_RECORDS_BYTES) {
       writePeerMessage(this.#builder, message, records);
       return;
@@ -201,32 +201,32 @@ export class PeerConnection {
     this.#queuedBytes = 0;
     const stream = this.#stream;
     assert(stream !== null, "what is queued has a stream to go to");
-    if (this.#isAnswerDue && !this.#givesSigns) {
-      this.#doubtedSinceMs ??= this.#options.runtime.clock.nowMs();
+    if (this.#expectsReply && !this.#hasKeepalives) {
+      this.#waitingSinceMs ??= this.#options.runtime.clock.nowMs();
     }
-    this.#isAnswerDue = false;
-    for (const piece of queue) stream.write(piece);
+    this.#expectsReply = false;
+    for (const chunk of queue) stream.write(chunk);
     if (builder.length > 0) builder.sendTo(stream);
-    this.#checkWaiting(stream.writeBufferedBytes);
+    this.#checkBacklog(stream.writeBufferedBytes);
   }
 
   /** Records that data from the peer arrived on another connection. */
-  heardElsewhere(): void {
-    if (this.#givesSigns) return;
-    this.#doubtedSinceMs = null;
+  receivedElsewhere(): void {
+    if (this.#hasKeepalives) return;
+    this.#waitingSinceMs = null;
   }
 
   /** Fails the connection if the peer is unresponsive, because it may be half open. */
-  checkSilence(silenceMs: number): void {
-    const sinceMs = this.#doubtedSinceMs;
-    if (sinceMs === null || !this.isStanding) return;
-    const silentMs = this.#options.runtime.clock.nowMs() - sinceMs;
+  checkLiveness(livenessMs: number): void {
+    const sinceMs = this.#waitingSinceMs;
+    if (sinceMs === null || !this.isOpen) return;
+    const waitedMs = this.#options.runtime.clock.nowMs() - sinceMs;
     // The peer may use longer timeouts than this node, so allow for its keepalive interval.
-    if (silentMs < Math.max(silenceMs, SIGNS_MISSED_MAX * this.#signIntervalMs)) return;
+    if (waitedMs < Math.max(livenessMs, KEEPALIVES_MISSED_MAX * this.#keepaliveMs)) return;
     const { id } = this.#options.peer;
     this.fail(
       new Error(
-        `Peer ${id} unresponsive for ${Math.round(silentMs)} ms, reconnecting`,
+        `Peer ${id} unresponsive for ${Math.round(waitedMs)} ms, reconnecting`,
       ),
     );
   }
@@ -238,7 +238,7 @@ export class PeerConnection {
   }
 
   /** Called after the connection has been idle. */
-  rested(): void {
+  resetWindow(): void {
     this.#window?.reset();
   }
 
@@ -254,7 +254,7 @@ export class PeerConnection {
     this.#dial.abandon();
   }
 
-  #takeOver({ stream, reply, decoder, handOver }: AnsweredConnection): void {
+  #takeOver({ stream, reply, decoder, handOver }: DialedConnection): void {
     this.#stream = stream;
     handOver({
       data: (chunk) => {
@@ -264,7 +264,7 @@ export class PeerConnection {
       closed: (error) => this.#closed(error),
     });
     try {
-      this.#takeReply(reply);
+      this.#handleReply(reply);
     } catch (error) {
       this.fail(error as Error);
       return;
@@ -273,11 +273,11 @@ export class PeerConnection {
   }
 
   #receive(decoder: FrameDecoder): void {
-    if (!this.isStanding) return;
+    if (!this.isOpen) return;
     try {
       for (let frame = decoder.next(); frame !== null; frame = decoder.next()) {
         const message = decodePeerFrame(frame);
-        if (message.type === "signOfLife" && this.#givesSigns) this.#takeSign(message);
+        if (message.type === "signOfLife" && this.#hasKeepalives) this.#handleKeepalive(message);
         else throw new ProtocolError(`Peer sent a ${message.type} instead of a keepalive`);
       }
     } catch (error) {
@@ -285,32 +285,32 @@ export class PeerConnection {
     }
   }
 
-  #takeReply(reply: HelloReply): void {
+  #handleReply(reply: HelloReply): void {
     const { owner, runtime } = this.#options;
     if (reply.refusal !== "none") {
       owner.connectionFailed(this, new HelloRefusedError(reply));
-      owner.connectionAnswered(this, reply);
+      owner.replyReceived(this, reply);
       this.#stream?.destroy();
       return;
     }
-    owner.connectionAnswered(this, reply);
+    owner.replyReceived(this, reply);
     this.#acceptedAtMs = runtime.clock.nowMs();
     this.#ratedAtMs = this.#acceptedAtMs;
-    this.#givesSigns = reply.protocol >= SIGN_OF_LIFE_PROTOCOL;
-    if (!this.#givesSigns) return;
-    this.#doubtedSinceMs = this.#acceptedAtMs;
+    this.#hasKeepalives = reply.protocol >= KEEPALIVE_PROTOCOL;
+    if (!this.#hasKeepalives) return;
+    this.#waitingSinceMs = this.#acceptedAtMs;
     const { delayMsMax } = this.#options;
     // Connecting and the handshake took two round trips.
-    const wayMs = (this.#acceptedAtMs - this.#dialedAtMs) / 2;
+    const rttMs = (this.#acceptedAtMs - this.#dialedAtMs) / 2;
     if (delayMsMax === undefined) return;
-    this.#window = new SendWindow(runtime.clock, { wayMs, delayMsMax });
+    this.#window = new SendWindow(runtime.clock, { rttMs, delayMsMax });
   }
 
-  #takeSign({ receivedBytes, intervalMs }: SignOfLife): void {
-    this.#signIntervalMs = intervalMs;
-    const isNews = receivedBytes > this.#receivedBytes || receivedBytes >= this.#sentBytes;
+  #handleKeepalive({ receivedBytes, intervalMs }: Keepalive): void {
+    this.#keepaliveMs = intervalMs;
+    const isProgress = receivedBytes > this.#receivedBytes || receivedBytes >= this.#sentBytes;
     // Count a keepalive only if sent data is arriving, because a link can fail in one direction.
-    if (isNews) this.#doubtedSinceMs = this.#options.runtime.clock.nowMs();
+    if (isProgress) this.#waitingSinceMs = this.#options.runtime.clock.nowMs();
     this.#receivedBytes = receivedBytes;
     this.#measureRate();
     if (this.#window === null) return;
@@ -329,7 +329,7 @@ export class PeerConnection {
     this.#ratedAtMs = nowMs;
   }
 
-  #checkWaiting(bytes: number): void {
+  #checkBacklog(bytes: number): void {
     if (bytes <= WRITE_BUFFER_BYTES_MAX) return;
     const { id } = this.#options.peer;
     this.fail(new Error(`Peer ${id} reads too slowly: closing the connection`));
@@ -341,17 +341,17 @@ export class PeerConnection {
     const sentBytes = this.#sentBytes;
     let taken = 0;
     for (; taken < queue.length; taken += 1) {
-      const room = window.bytes - (this.#sentBytes - this.#receivedBytes);
-      const piece = queue[taken]!;
+      const free = window.bytes - (this.#sentBytes - this.#receivedBytes);
+      const chunk = queue[taken]!;
       // Split a buffer only if it is larger than the whole window. Otherwise wait until it fits.
-      const wanted = piece.length <= window.bytes ? piece.length : window.bytes / 2;
-      if (room < wanted) break;
-      const part = piece.length <= room ? piece : piece.subarray(0, room);
+      const wanted = chunk.length <= window.bytes ? chunk.length : window.bytes / 2;
+      if (free < wanted) break;
+      const part = chunk.length <= free ? chunk : chunk.subarray(0, free);
       this.#stream?.write(part);
       this.#sentBytes += part.length;
       this.#queuedBytes -= part.length;
-      if (part === piece) continue;
-      queue[taken] = piece.subarray(room);
+      if (part === chunk) continue;
+      queue[taken] = chunk.subarray(free);
       break;
     }
     queue.splice(0, taken);
@@ -359,12 +359,12 @@ export class PeerConnection {
       this.#options.counts.sentBytes += this.#sentBytes - sentBytes;
       window.sent(this.#sentBytes, this.#sentBytes - this.#receivedBytes);
     }
-    this.#checkWaiting(this.#queuedBytes);
+    this.#checkBacklog(this.#queuedBytes);
   }
 
-  #enqueue(piece: Uint8Array): void {
-    this.#queue.push(piece);
-    this.#queuedBytes += piece.length;
+  #enqueue(chunk: Uint8Array): void {
+    this.#queue.push(chunk);
+    this.#queuedBytes += chunk.length;
   }
 
   #closed(error: Error | null): void {

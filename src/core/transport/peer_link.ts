@@ -13,7 +13,7 @@ import { assert } from "../../base/assert.ts";
 import type { AppendEntriesRequest, AppendEntriesResponse } from "../consensus/messages.ts";
 import type { TimerHandle } from "../../base/runtime/runtime.ts";
 import type { Hello, HelloReply } from "../wire/messages/hello.ts";
-import type { PeerWord } from "../wire/messages/peer_codec.ts";
+import type { PeerPayload } from "../wire/messages/peer_codec.ts";
 import { Backoff } from "./backoff.ts";
 import { BulkLane, type BulkLaneOptions } from "./bulk_lane.ts";
 import { PeerConnection, type PeerConnectionOwner } from "./peer_connection.ts";
@@ -34,7 +34,7 @@ export class PeerLink implements PeerConnectionOwner {
   /** The established connection or the latest dial. Null while waiting to redial. */
   #connection: PeerConnection | null = null;
   /** An earlier dial that is still pending. It races with `#connection`. */
-  #hanging: PeerConnection | null = null;
+  #earlierDial: PeerConnection | null = null;
   readonly #bulk: BulkLane;
   #closed = false;
   #redialTimer: TimerHandle | null = null;
@@ -64,20 +64,20 @@ export class PeerLink implements PeerConnectionOwner {
   }
 
   get isConnected(): boolean {
-    return this.#connection !== null && this.#connection.isStanding;
+    return this.#connection !== null && this.#connection.isOpen;
   }
 
-  send(message: PeerWord, records: readonly Uint8Array[]): void {
+  send(message: PeerPayload, records: readonly Uint8Array[]): void {
     const connection = this.#connection;
-    if (connection === null || !connection.isStanding) {
+    if (connection === null || !connection.isOpen) {
       this.#options.counts.droppedCount += 1;
       return;
     }
     if (message.type === "appendEntriesRequest") this.#timeRound(message);
     if (message.type === "appendEntriesRequest" || message.type === "installSnapshotRequest") {
       let bytes = 0;
-      for (const piece of records) bytes += piece.length;
-      if (this.#bulk.takes(connection, message, bytes)) {
+      for (const chunk of records) bytes += chunk.length;
+      if (this.#bulk.accepts(connection, message, bytes)) {
         this.#bulk.send(connection, message, records);
         return;
       }
@@ -91,13 +91,13 @@ export class PeerLink implements PeerConnectionOwner {
   }
 
   /** Records that `bytes` bytes arrived on a connection that the peer dialed. */
-  heard(bytes: number): void {
+  received(bytes: number): void {
     this.#options.counts.receivedBytes += bytes;
-    this.#connection?.heardElsewhere();
+    this.#connection?.receivedElsewhere();
   }
 
   /** Records the round-trip time if this response acknowledges the heartbeat being timed. */
-  answered({ term, readSequence }: AppendEntriesResponse): void {
+  responded({ term, readSequence }: AppendEntriesResponse): void {
     if (this.#timedRound === 0 || term !== this.#roundTerm) return;
     if (readSequence < this.#timedRound) return;
     this.#timedRound = 0;
@@ -110,22 +110,22 @@ export class PeerLink implements PeerConnectionOwner {
    * replaces a dial or handshake that seems stuck, because it may have started while the peer's
    * host was down.
    */
-  hurry(): void {
+  redialNow(): void {
     const connection = this.#connection;
     if (connection === null) {
-      this.#endPause();
+      this.#cancelRedial();
       this.#backoff.reset();
       this.#dial();
       return;
     }
-    if (connection.isStanding) return;
-    if (connection.isReached) {
-      if (connection.ageMs < this.#options.silenceMs / 3) return;
+    if (connection.isOpen) return;
+    if (connection.isHelloSent) {
+      if (connection.ageMs < this.#options.livenessMs / 3) return;
       connection.abandon();
     } else {
       if (connection.ageMs < REDIAL_FIRST_MS) return;
-      this.#hanging?.abandon();
-      this.#hanging = connection;
+      this.#earlierDial?.abandon();
+      this.#earlierDial = connection;
     }
     this.#backoff.reset();
     this.#dial();
@@ -141,31 +141,31 @@ export class PeerLink implements PeerConnectionOwner {
     }
   }
 
-  checkSilence(): void {
-    this.#connection?.checkSilence(this.#options.silenceMs);
-    this.#bulk.checkSilence();
+  checkLiveness(): void {
+    this.#connection?.checkLiveness(this.#options.livenessMs);
+    this.#bulk.checkLiveness();
   }
 
   close(): void {
     this.#closed = true;
-    this.#endPause();
-    this.#hanging?.abandon();
+    this.#cancelRedial();
+    this.#earlierDial?.abandon();
     this.#bulk.close();
     this.#connection?.close();
   }
 
-  connectionReached(connection: PeerConnection): Hello {
-    if (connection === this.#hanging) {
+  socketConnected(connection: PeerConnection): Hello {
+    if (connection === this.#earlierDial) {
       // The earlier dial connected first, so abandon the later one.
       this.#connection?.abandon();
-      this.#endPause();
+      this.#cancelRedial();
       this.#connection = connection;
-    } else this.#hanging?.abandon();
-    this.#hanging = null;
+    } else this.#earlierDial?.abandon();
+    this.#earlierDial = null;
     return this.#options.handler.hello(this.#options.peer.id);
   }
 
-  connectionAnswered(_connection: PeerConnection, reply: HelloReply): void {
+  replyReceived(_connection: PeerConnection, reply: HelloReply): void {
     const { handler, peer } = this.#options;
     this.reply = reply;
     if (reply.refusal !== "none") return handler.refused(peer.id, reply);
@@ -178,8 +178,8 @@ export class PeerLink implements PeerConnectionOwner {
   }
 
   connectionEnded(connection: PeerConnection): void {
-    if (connection === this.#hanging) {
-      this.#hanging = null;
+    if (connection === this.#earlierDial) {
+      this.#earlierDial = null;
       return;
     }
     assert(connection === this.#connection, "a connection that was given up is not heard of");
@@ -189,7 +189,7 @@ export class PeerLink implements PeerConnectionOwner {
     if (connection.wasAccepted) this.#options.handler.lost(this.#options.peer.id);
     // Redial immediately after a long-lived connection ends, to find out quickly whether the peer
     // is down or only the connection broke.
-    this.#redial(connection.standingMs > REDIAL_MAX_MS ? 0 : this.#backoff.nextMs());
+    this.#redial(connection.openMs > REDIAL_MAX_MS ? 0 : this.#backoff.nextMs());
   }
 
   /**
@@ -221,7 +221,7 @@ export class PeerLink implements PeerConnectionOwner {
     }, delayMs);
   }
 
-  #endPause(): void {
+  #cancelRedial(): void {
     if (this.#redialTimer !== null) this.#options.runtime.clock.clearTimer(this.#redialTimer);
     this.#redialTimer = null;
   }

@@ -37,7 +37,7 @@ const DER_FORMS: readonly (readonly [RegExp, string])[] = [
 ];
 
 /** Common wrong file types: label pattern, reason and advice. The file's path replaces PATH. */
-const OTHERS: readonly (readonly [RegExp, string, string])[] = [
+const WRONG_TYPES: readonly (readonly [RegExp, string, string])[] = [
   [/^OPENSSH/, "it is an SSH key", "use the key that belongs to the certificate"],
   [
     /^CERTIFICATE$/,
@@ -99,7 +99,7 @@ export function readPem(
     );
   }
   const labels = parts.map(({ label }) => label);
-  const other = OTHERS.find(([form]) => labels.some((label) => form.test(label)));
+  const other = WRONG_TYPES.find(([form]) => labels.some((label) => form.test(label)));
   if (other !== undefined) throw refuse(other[1], other[2]);
   if (text.trim() === "") throw refuse("it is empty", "copy the file again");
   if (text.includes("-----BEGIN ")) {

@@ -77,7 +77,7 @@ async function listenSecured(
   options: ListenOptions,
 ): Promise<Listener> {
   const listener = await network.listen({ ...options, tls: await credentials.latest() });
-  const release = credentials.follow((tls) => listener.setTls?.(tls));
+  const release = credentials.subscribe((tls) => listener.setTls?.(tls));
   return {
     port: listener.port,
     openFilesMax: listener.openFilesMax,

@@ -17,21 +17,21 @@ interface Mark {
   readonly endBytes: number;
   readonly sentAtMs: number;
   /** The bytes in flight at that time, including this write. */
-  readonly underWayBytes: number;
+  readonly inFlightBytes: number;
 }
 
 export class SendWindow {
   readonly #clock: Clock;
-  readonly #wayMs: number;
+  readonly #rttMs: number;
   readonly #delayMsMax: number;
   /** The writes that the peer has not acknowledged yet, oldest first. */
   #marks: Mark[] = [];
   #bytes = SEND_WINDOW_BYTES_FIRST;
 
   /** `rttMs` is the round-trip time without queueing. Queueing may add `delayMsMax`. */
-  constructor(clock: Clock, options: { readonly wayMs: number; readonly delayMsMax: number }) {
+  constructor(clock: Clock, options: { readonly rttMs: number; readonly delayMsMax: number }) {
     this.#clock = clock;
-    this.#wayMs = options.wayMs;
+    this.#rttMs = options.rttMs;
     this.#delayMsMax = options.delayMsMax;
   }
 
@@ -40,26 +40,26 @@ export class SendWindow {
     return this.#bytes;
   }
 
-  sent(endBytes: number, underWayBytes: number): void {
-    this.#marks.push({ endBytes, sentAtMs: this.#clock.nowMs(), underWayBytes });
+  sent(endBytes: number, inFlightBytes: number): void {
+    this.#marks.push({ endBytes, sentAtMs: this.#clock.nowMs(), inFlightBytes });
   }
 
   /**
    * The peer has acknowledged the stream up to `endBytes`. `isBlocked` is true if more data is
    * waiting for space in the window.
    */
-  received(endBytes: number, isHolding: boolean): void {
+  received(endBytes: number, isBlocked: boolean): void {
     let last: Mark | null = null;
     while (this.#marks.length > 0 && this.#marks[0]!.endBytes <= endBytes) {
       last = this.#marks.shift()!;
     }
     if (last === null) return;
     const takenMs = this.#clock.nowMs() - last.sentAtMs;
-    const takenMsMax = this.#wayMs + this.#delayMsMax;
+    const takenMsMax = this.#rttMs + this.#delayMsMax;
     if (takenMs > takenMsMax) {
-      const wanted = Math.floor(last.underWayBytes * takenMsMax / takenMs);
+      const wanted = Math.floor(last.inFlightBytes * takenMsMax / takenMs);
       this.#bytes = Math.max(SEND_WINDOW_BYTES_MIN, Math.min(this.#bytes, wanted));
-    } else if (isHolding && takenMs <= this.#wayMs + this.#delayMsMax / 2) this.#bytes *= 2;
+    } else if (isBlocked && takenMs <= this.#rttMs + this.#delayMsMax / 2) this.#bytes *= 2;
   }
 
   /** Shrinks the window after an idle period, because network conditions may have changed. */

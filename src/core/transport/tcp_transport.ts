@@ -19,11 +19,15 @@ import {
 } from "../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { FrameDecoder } from "../wire/format/frame.ts";
-import { type HelloReply, SIGN_OF_LIFE_PROTOCOL } from "../wire/messages/hello.ts";
-import { decodePeerFrame, encodePeerMessage, type PeerWord } from "../wire/messages/peer_codec.ts";
+import { type HelloReply, KEEPALIVE_PROTOCOL } from "../wire/messages/hello.ts";
+import {
+  decodePeerFrame,
+  encodePeerMessage,
+  type PeerPayload,
+} from "../wire/messages/peer_codec.ts";
 import { PeerLink } from "./peer_link.ts";
 import type {
-  GreetedConnection,
+  InboundConnection,
   PeerAddress,
   PeerCounts,
   SendWatcher,
@@ -35,16 +39,16 @@ import type {
  * Fractions of the liveness timeout. After the first, keepalives are sent with the next heartbeat,
  * which wakes both sides anyway. After the second, a timer sends them.
  */
-const SIGN_DUE_SHARE = 1 / 8;
-const SIGN_LATEST_SHARE = 1 / 6;
+const KEEPALIVE_DUE_SHARE = 1 / 8;
+const KEEPALIVE_LATEST_SHARE = 1 / 6;
 
 interface Inbound {
   readonly stream: ByteStream;
-  readonly isToldSigns: boolean;
+  readonly hasKeepalives: boolean;
   /** The bytes received since the hello. */
   receivedBytes: number;
-  toldBytes: number;
-  isSignDue: boolean;
+  ackedBytes: number;
+  isAckDue: boolean;
   /** True if this node has replaced or closed the connection. Further messages are ignored. */
   isReplaced: boolean;
 }
@@ -53,15 +57,15 @@ interface Inbound {
  * A keepalive is sent as soon as this many bytes are unacknowledged, because the peer may be
  * waiting for space in its send window.
  */
-const TOLD_BYTES = SEND_WINDOW_BYTES_FIRST;
+const ACK_BYTES = SEND_WINDOW_BYTES_FIRST;
 /** The maximum delay before received bytes are acknowledged on a bulk connection. */
-const TOLD_MS_MAX = 5;
+const ACK_MS_MAX = 5;
 
 export interface TcpTransportOptions {
   readonly runtime: Runtime;
   readonly nodeId: NodeId;
   /** A connection is closed after this long without a keepalive. */
-  readonly silenceMs: number;
+  readonly livenessMs: number;
   /** Entries use a second connection (bulk_lane.ts) if more bytes than this are in flight. */
   readonly unreceivedBytesMax?: number | undefined;
   readonly handler: TransportHandler;
@@ -75,20 +79,20 @@ export class TcpTransport implements Transport {
   /** The latest connection that each peer dialed. */
   readonly #inbound = new Map<NodeId, Inbound>();
   readonly #inboundBulk = new Map<NodeId, Inbound>();
-  #signTimer: TimerHandle | null = null;
+  #keepaliveTimer: TimerHandle | null = null;
   /** The time at which keepalives were last sent. */
-  #signsAtMs: number;
+  #sentAtMs: number;
   /** The earliest and the latest time for the next keepalives, relative to `#sentAtMs`. */
-  readonly #signsDueMs: number;
-  readonly #signsLatestMs: number;
+  readonly #dueMs: number;
+  readonly #latestMs: number;
   #closed = false;
 
   constructor(options: TcpTransportOptions) {
     this.#options = options;
-    this.#signsAtMs = options.runtime.clock.nowMs();
-    this.#signsDueMs = options.silenceMs * SIGN_DUE_SHARE;
-    this.#signsLatestMs = options.silenceMs * SIGN_LATEST_SHARE;
-    this.#armSignTimer();
+    this.#sentAtMs = options.runtime.clock.nowMs();
+    this.#dueMs = options.livenessMs * KEEPALIVE_DUE_SHARE;
+    this.#latestMs = options.livenessMs * KEEPALIVE_LATEST_SHARE;
+    this.#armTimer();
   }
 
   /**
@@ -111,7 +115,7 @@ export class TcpTransport implements Transport {
     }
   }
 
-  send(to: NodeId, message: PeerWord, records: readonly Uint8Array[]): void {
+  send(to: NodeId, message: PeerPayload, records: readonly Uint8Array[]): void {
     if (message.type === "appendEntriesRequest" && message.entries === null) this.#heartbeat();
     if (this.watcher !== null && this.isConnected(to)) this.watcher.sent(to, message);
     this.#links.get(to)?.send(message, records);
@@ -145,15 +149,15 @@ export class TcpTransport implements Transport {
   }
 
   /** Accepts an incoming peer connection: sends `reply`, then starts receiving messages. */
-  accept(connection: GreetedConnection, reply: HelloReply): void {
+  accept(connection: InboundConnection, reply: HelloReply): void {
     const { stream, hello, decoder } = connection;
     const from = hello.nodeId;
     const inbound: Inbound = {
       stream,
-      isToldSigns: reply.protocol >= SIGN_OF_LIFE_PROTOCOL,
+      hasKeepalives: reply.protocol >= KEEPALIVE_PROTOCOL,
       receivedBytes: decoder.bufferedBytes,
-      toldBytes: 0,
-      isSignDue: false,
+      ackedBytes: 0,
+      isAckDue: false,
       isReplaced: false,
     };
     const isBulk = hello.role === "bulk";
@@ -165,29 +169,29 @@ export class TcpTransport implements Transport {
     kind.set(from, inbound);
     stream.write(encodePeerMessage({ type: "helloReply", reply }));
     // Send a keepalive now to announce our interval, because the peer may use shorter timeouts.
-    this.#giveSign(inbound);
+    this.#keepAlive(inbound);
     decoder.frameBytesMax = FRAME_BYTES_MAX;
     connection.handOver({
       data: (chunk) => {
         inbound.receivedBytes += chunk.length;
         decoder.push(chunk);
-        if (!inbound.isReplaced) this.#links.get(from)?.heard(chunk.length);
+        if (!inbound.isReplaced) this.#links.get(from)?.received(chunk.length);
         this.#receive(from, inbound, decoder);
-        if (inbound.receivedBytes - inbound.toldBytes >= TOLD_BYTES) this.#giveSign(inbound);
-        else if (isBulk) this.#giveSignSoon(inbound);
+        if (inbound.receivedBytes - inbound.ackedBytes >= ACK_BYTES) this.#keepAlive(inbound);
+        else if (isBulk) this.#scheduleAck(inbound);
       },
       closed: () => {
         if (kind.get(from) === inbound) kind.delete(from);
       },
     });
-    if (!isBulk) this.#links.get(from)?.hurry();
-    this.#links.get(from)?.heard(inbound.receivedBytes);
+    if (!isBulk) this.#links.get(from)?.redialNow();
+    this.#links.get(from)?.received(inbound.receivedBytes);
     this.#receive(from, inbound, decoder);
   }
 
   close(): void {
     this.#closed = true;
-    if (this.#signTimer !== null) this.#options.runtime.clock.clearTimer(this.#signTimer);
+    if (this.#keepaliveTimer !== null) this.#options.runtime.clock.clearTimer(this.#keepaliveTimer);
     for (const link of this.#links.values()) link.close();
     this.#links.clear();
     for (const kind of [this.#inbound, this.#inboundBulk]) {
@@ -224,7 +228,7 @@ export class TcpTransport implements Transport {
           );
         }
         if (message.type === "appendEntriesRequest" && message.entryCount === 0) this.#heartbeat();
-        if (message.type === "appendEntriesResponse") this.#links.get(from)?.answered(message);
+        if (message.type === "appendEntriesResponse") this.#links.get(from)?.responded(message);
         this.#options.handler.message(from, message);
       }
     } catch (error) {
@@ -236,45 +240,45 @@ export class TcpTransport implements Transport {
 
   /** Sends keepalives if they are due. Called whenever a heartbeat is sent or received. */
   #heartbeat(): void {
-    const sinceMs = this.#options.runtime.clock.nowMs() - this.#signsAtMs;
-    if (sinceMs >= this.#signsDueMs && !this.#closed) this.#giveSigns(sinceMs);
+    const sinceMs = this.#options.runtime.clock.nowMs() - this.#sentAtMs;
+    if (sinceMs >= this.#dueMs && !this.#closed) this.#keepAliveAll(sinceMs);
   }
 
-  #armSignTimer(): void {
+  #armTimer(): void {
     const { clock } = this.#options.runtime;
-    if (this.#signTimer !== null) clock.clearTimer(this.#signTimer);
-    this.#signTimer = clock.setTimer(
-      () => this.#giveSigns(clock.nowMs() - this.#signsAtMs),
-      this.#signsLatestMs,
+    if (this.#keepaliveTimer !== null) clock.clearTimer(this.#keepaliveTimer);
+    this.#keepaliveTimer = clock.setTimer(
+      () => this.#keepAliveAll(clock.nowMs() - this.#sentAtMs),
+      this.#latestMs,
     );
   }
 
   /** Also checks the liveness of the outgoing connections. */
-  #giveSigns(sinceMs: number): void {
-    this.#signsAtMs += sinceMs;
-    this.#armSignTimer();
-    for (const inbound of this.#inbound.values()) this.#giveSign(inbound);
-    for (const inbound of this.#inboundBulk.values()) this.#giveSign(inbound);
+  #keepAliveAll(sinceMs: number): void {
+    this.#sentAtMs += sinceMs;
+    this.#armTimer();
+    for (const inbound of this.#inbound.values()) this.#keepAlive(inbound);
+    for (const inbound of this.#inboundBulk.values()) this.#keepAlive(inbound);
     // Skip the check if this process was paused, because the peers' keepalives may still be unread.
-    if (sinceMs > 2 * this.#signsLatestMs) return;
-    for (const link of this.#links.values()) link.checkSilence();
+    if (sinceMs > 2 * this.#latestMs) return;
+    for (const link of this.#links.values()) link.checkLiveness();
   }
 
   /** Sends an early keepalive, so that a peer with a full send window need not wait long. */
-  #giveSignSoon(inbound: Inbound): void {
-    if (inbound.isSignDue) return;
-    inbound.isSignDue = true;
+  #scheduleAck(inbound: Inbound): void {
+    if (inbound.isAckDue) return;
+    inbound.isAckDue = true;
     this.#options.runtime.clock.setTimer(() => {
-      inbound.isSignDue = false;
-      if (inbound.receivedBytes > inbound.toldBytes) this.#giveSign(inbound);
-    }, TOLD_MS_MAX);
+      inbound.isAckDue = false;
+      if (inbound.receivedBytes > inbound.ackedBytes) this.#keepAlive(inbound);
+    }, ACK_MS_MAX);
   }
 
-  #giveSign(inbound: Inbound): void {
-    if (!inbound.isToldSigns) return;
+  #keepAlive(inbound: Inbound): void {
+    if (!inbound.hasKeepalives) return;
     const { receivedBytes } = inbound;
-    inbound.toldBytes = receivedBytes;
-    const intervalMs = Math.ceil(this.#signsLatestMs);
+    inbound.ackedBytes = receivedBytes;
+    const intervalMs = Math.ceil(this.#latestMs);
     inbound.stream.write(encodePeerMessage({ type: "signOfLife", receivedBytes, intervalMs }));
   }
 }

@@ -6,12 +6,12 @@
  */
 import type { ReasonCode } from "../../base/reason_codes.ts";
 import { type HelloReply, refuseHello } from "../wire/messages/hello.ts";
-import { encodeGreeting } from "../wire/messages/hello_codec.ts";
+import { encodeHandshake } from "../wire/messages/hello_codec.ts";
 
 /** Reveals only the reason, because the other side is not authenticated. */
 export function writeTlsRefusal(reason: string, reasonCode?: ReasonCode): Uint8Array {
   const reply: HelloReply = { ...refuseHello("noCommonVersion", reason), reasonCode };
-  return encodeGreeting({ type: "helloReply", reply });
+  return encodeHandshake({ type: "helloReply", reply });
 }
 
 /** A real protocol version mismatch has a non-zero node id. */

@@ -15,7 +15,7 @@ import type { ByteStream, ByteStreamHandler } from "../../base/runtime/runtime.t
 import type { Address, NodeId } from "../../base/types.ts";
 import type { FrameDecoder } from "../wire/format/frame.ts";
 import type { Hello, HelloReply } from "../wire/messages/hello.ts";
-import type { PeerFrame, PeerWord } from "../wire/messages/peer_codec.ts";
+import type { PeerFrame, PeerPayload } from "../wire/messages/peer_codec.ts";
 
 export interface PeerAddress {
   readonly id: NodeId;
@@ -34,7 +34,7 @@ export interface PeerCounts {
 }
 
 /** An incoming connection whose hello (handshake request) has been read. */
-export interface GreetedConnection {
+export interface InboundConnection {
   readonly stream: ByteStream;
   readonly hello: Hello;
   /** Holds any bytes that arrived after the hello. */
@@ -65,7 +65,7 @@ export interface TransportHandler {
    */
   gone(peer: NodeId): void;
   /** Called when an extra heartbeat is sent ahead of entries in flight (bulk_lane.ts). */
-  wentAhead?(peer: NodeId, message: AppendEntriesRequest): void;
+  sentAhead?(peer: NodeId, message: AppendEntriesRequest): void;
   /** Called if `peer` rejects the handshake. The transport keeps redialing. */
   refused(peer: NodeId, reply: HelloReply): void;
   /** Reports a failed connection or dial, for logging. */
@@ -74,7 +74,7 @@ export interface TransportHandler {
 
 export interface SendWatcher {
   /** Called for each message that is queued on an established connection. */
-  sent(to: NodeId, message: PeerWord): void;
+  sent(to: NodeId, message: PeerPayload): void;
 }
 
 export interface Transport {
@@ -85,7 +85,7 @@ export interface Transport {
    * Queues a message, or drops it if there is no established connection. `records` are the entries
    * of an AppendEntries request.
    */
-  send(to: NodeId, message: PeerWord, records: readonly Uint8Array[]): void;
+  send(to: NodeId, message: PeerPayload, records: readonly Uint8Array[]): void;
   /** Sends the queued messages, batched into one socket write per connection. */
   flush(): void;
   isConnected(peer: NodeId): boolean;

@@ -20,7 +20,7 @@ import {
 } from "../../core/storage/directory/directory_steps.ts";
 import { identityPath, readIdentity } from "../../core/storage/directory/identity_file.ts";
 import { NEWCOMER_FILE } from "../../core/storage/directory/newcomer_file.ts";
-import { makeNewcomer } from "../../core/storage/repair/old_files.ts";
+import { resetToJoiner } from "../../core/storage/repair/old_files.ts";
 import { hasAutomaticRestoreMark } from "../../core/storage/repair/restore_directory.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
@@ -31,7 +31,7 @@ import { StartupLoop, type StartupOutcome } from "./startup_loop.ts";
  * Initializes the directory of a node that uses discovery. Writes no identity if the process is
  * stopped first.
  */
-export async function arrive(options: AutopilotOptions): Promise<void> {
+export async function provision(options: AutopilotOptions): Promise<void> {
   const { clusterName, logger } = options;
   await withOutcome(options, null, async (outcome) => {
     if (outcome.action === "enroll") return await create(options, outcome);
@@ -51,7 +51,7 @@ export async function arrive(options: AutopilotOptions): Promise<void> {
  *
  * @returns How the node must form or join its cluster, or null if the process is stopped first.
  */
-export async function arriveNamed(
+export async function provisionNamed(
   options: AutopilotOptions,
   { nodeId, formation }: NamedStart,
 ): Promise<ClusterFormation | null> {
@@ -70,7 +70,7 @@ export async function arriveNamed(
       ? ["", outcome.clusterId].includes(begun?.clusterId ?? "")
       : outcome.action === "bootstrap" && begun?.joinIndex === 0;
     if (begun !== null && !keepsIdentity) {
-      const aside = await makeNewcomer(runtime, dataPath, { clusterId: "", reason: "removed" });
+      const aside = await resetToJoiner(runtime, dataPath, { clusterId: "", reason: "removed" });
       logger.info("Moved aside the files of an earlier start that never joined a cluster", {
         aside,
       });
@@ -105,11 +105,11 @@ async function withOutcome<Result>(
   forming: Identity | null,
   act: (outcome: StartupOutcome) => Promise<Result>,
 ): Promise<Result | null> {
-  const { runtime: { files }, dataPath: path, finding, backups } = options;
+  const { runtime: { files }, dataPath: path, find, backups } = options;
   await files.makeDirectory(path);
   const names = await files.readDirectory(path);
   // Skip the directory check after an interrupted automatic restore, which will run again.
-  const mayRedo = finding === null ? backups?.wantsLatest : names.includes(NEWCOMER_FILE);
+  const mayRedo = find === null ? backups?.wantsLatest : names.includes(NEWCOMER_FILE);
   if (!mayRedo || !await hasAutomaticRestoreMark(files, path)) await inspectDirectory(files, path);
   const lock = await takeLock(files, path);
   const loop = new StartupLoop(options, forming?.clusterId ?? null);
@@ -132,9 +132,9 @@ async function create(
   options: AutopilotOptions,
   { nodeId, first }: { readonly nodeId: NodeId; readonly first: Partial<Identity> },
 ): Promise<void> {
-  const { runtime, dataPath: path, clusterName, segmentBytes, finding } = options;
+  const { runtime, dataPath: path, clusterName, segmentBytes, find } = options;
   await abandonRestore(options);
-  const isWitness = finding?.joinsAs === "addWitness";
+  const isWitness = find?.joinsAs === "addWitness";
   const segments = segmentBytes === undefined ? {} : { segmentBytes };
   const made = { path, nodeId, clusterName, isWitness, first, ...segments };
   await (await openDataDirectory(runtime, made)).close();

@@ -17,20 +17,25 @@ import { reasonOf } from "../backup/backup_keeper.ts";
 import { BackupSchedule } from "../backup/node_backups.ts";
 import { claimRevision } from "../backup/restore_backup.ts";
 import { DeniedError, InvalidRequestError } from "../../base/errors.ts";
-import { NEWCOMER_LOOK_MS } from "../../base/limits.ts";
+import { JOINER_PROBE_MS } from "../../base/limits.ts";
 import { RemovedError, removedError } from "../node/cluster/removed_error.ts";
 import type { ClusterFormation } from "../node/options/node_options.ts";
 import type { LogFields } from "../../core/observability/logger.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { identityPath, readIdentity } from "../../core/storage/directory/identity_file.ts";
-import { makeNewcomer } from "../../core/storage/repair/old_files.ts";
+import { resetToJoiner } from "../../core/storage/repair/old_files.ts";
 import type { Address } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
-import { arrive, arriveNamed } from "./arrival.ts";
-import type { AutopilotOptions, BackupOptions, Finding, Place } from "./autopilot_options.ts";
-import { Lookout } from "./lookout.ts";
-import { repairItself } from "./self_repair.ts";
-import { Waiting } from "./waiting.ts";
+import { provision, provisionNamed } from "./arrival.ts";
+import type {
+  AutopilotOptions,
+  BackupOptions,
+  FindOptions,
+  NodeOverrides,
+} from "./autopilot_options.ts";
+import { DiscoveryLoop } from "./lookout.ts";
+import { selfRepair } from "./self_repair.ts";
+import { WaitReporter } from "./waiting.ts";
 
 /**
  * Runs the node, and restarts it after each repair or replacement, until the node is stopped.
@@ -43,22 +48,22 @@ export function runAutopilot(options: AutopilotOptions): Promise<void> {
 class Autopilot {
   readonly #options: AutopilotOptions;
   /** Events that occurred while no node was running. The next node to start reports them. */
-  readonly #events: NonNullable<Place["earlierEvents"]>[number][] = [];
+  readonly #events: NonNullable<NodeOverrides["earlierEvents"]>[number][] = [];
 
   constructor(options: AutopilotOptions) {
     this.#options = options;
   }
 
   async run(): Promise<void> {
-    const { finding, repairs, signal } = this.#options;
+    const { find, repairs, signal } = this.#options;
     while (!signal.aborted) {
       try {
-        if (finding === null) return await this.#runNamed();
-        if (await this.#step(finding) === "stopped") return;
+        if (find === null) return await this.#runNamed();
+        if (await this.#step(find) === "stopped") return;
       } catch (error) {
-        const repair = repairs && !signal.aborted ? await repairItself(this.#options, error) : null;
+        const repair = repairs && !signal.aborted ? await selfRepair(this.#options, error) : null;
         if (repair === null) throw error;
-        this.#tell("self_repair", "Repaired the data directory", { ...repair });
+        this.#report("self_repair", "Repaired the data directory", { ...repair });
       }
     }
   }
@@ -66,22 +71,22 @@ class Autopilot {
   async #runNamed(): Promise<void> {
     const { named, backups } = this.#options;
     if (named === undefined) return await this.#runNode({}, () => {});
-    const formation = backups ? await arriveNamed(this.#options, named) : named.formation;
+    const formation = backups ? await provisionNamed(this.#options, named) : named.formation;
     if (formation !== null) await this.#runNode({ nodeId: named.nodeId, formation }, () => {});
   }
 
   /** Initializes the directory, runs its node, or quarantines the data of a removed member. */
-  async #step(finding: Finding): Promise<"stopped" | "again"> {
+  async #step(find: FindOptions): Promise<"stopped" | "again"> {
     const { runtime, dataPath } = this.#options;
     if (await runtime.files.size(identityPath(dataPath)) === null) {
-      await arrive(this.#options);
+      await provision(this.#options);
       return "again";
     }
     const identity = await readIdentity(runtime, dataPath);
     // Never quarantine a directory that belongs to another cluster, or to a cluster that was
     // bootstrapped by mistake. Start the node instead, which rejects such a directory.
     const isOwn = identity.clusterName === this.#options.clusterName && !identity.earlierCluster;
-    if (!(identity.removed && isOwn) && !await this.#serve(identity, finding)) return "stopped";
+    if (!(identity.removed && isOwn) && !await this.#serve(identity, find)) return "stopped";
     const { nodeId, clusterId, deviatesSince } = await readIdentity(runtime, dataPath);
     if (deviatesSince > 0) {
       throw new DeniedError(
@@ -96,9 +101,9 @@ class Autopilot {
         },
       );
     }
-    const aside = await makeNewcomer(runtime, dataPath, { clusterId, reason: "removed" });
+    const aside = await resetToJoiner(runtime, dataPath, { clusterId, reason: "removed" });
     const reason = `node ${nodeId} is no longer a member`;
-    this.#tell("came_back", "Moved the old data aside, requesting a new node id", {
+    this.#report("came_back", "Moved the old data aside, requesting a new node id", {
       reason,
       aside,
     });
@@ -106,43 +111,46 @@ class Autopilot {
   }
 
   /** Runs the node until it stops. Returns true if the cluster has replaced the node. */
-  async #serve(identity: Identity, finding: Finding): Promise<boolean> {
-    const { voters, replaceAfterMs } = finding;
+  async #serve(identity: Identity, find: FindOptions): Promise<boolean> {
+    const { voters, replaceAfterMs } = find;
     const { nodeId, members } = identity;
     const stored = members.find(({ id }) => id === nodeId)?.address || null;
-    const address = await this.#awaitAddress(finding, stored);
+    const address = await this.#awaitAddress(find, stored);
     if (address === null) return false;
-    const lookout = new Lookout(this.#options, { finding, identity, address });
+    const loop = new DiscoveryLoop(this.#options, { find, identity, address });
     try {
       await this.#runNode({
         nodeId,
         advertise: address,
         formation: this.#formationOf(identity),
         ...(stored !== null && stored !== address && { knownAs: stored }),
-        found: { voters, replaceAfterMs, members: () => lookout.members },
-      }, (node) => void lookout.watch(node).catch(() => {}));
-      if (!lookout.isRemoved || this.#options.signal.aborted) return false;
-      if (!lookout.wasHeard) return true;
+        found: { voters, replaceAfterMs, members: () => loop.members },
+      }, (node) => void loop.watch(node).catch(() => {}));
+      if (!loop.isRemoved || this.#options.signal.aborted) return false;
+      if (!loop.hadContact) return true;
       throw removedError({ identity, path: this.#options.dataPath });
     } catch (error) {
       if (!(error instanceof RemovedError)) throw error;
       if (this.#options.signal.aborted) return false;
-      if (lookout.wasHeard) throw error;
+      if (loop.hadContact) throw error;
       return true;
     } finally {
-      lookout.close();
+      loop.close();
     }
   }
 
   /** Returns null if the autopilot stops first. */
-  async #awaitAddress({ discovery }: Finding, stored: Address | null): Promise<Address | null> {
+  async #awaitAddress({ discovery }: FindOptions, stored: Address | null): Promise<Address | null> {
     const { runtime: { clock }, signal } = this.#options;
-    let waiting: Waiting | null = null;
-    for (; !signal.aborted; await pause(NEWCOMER_LOOK_MS, { clock, signal })) {
+    let waiting: WaitReporter | null = null;
+    for (; !signal.aborted; await pause(JOINER_PROBE_MS, { clock, signal })) {
       const address = await discovery.ownAddress(stored);
       if (address !== null) return address;
-      waiting ??= new Waiting(this.#options, "Waiting for discovery to return this node's address");
-      waiting.say(`${discovery.source} does not resolve to this machine yet`);
+      waiting ??= new WaitReporter(
+        this.#options,
+        "Waiting for discovery to return this node's address",
+      );
+      waiting.report(`${discovery.source} does not resolve to this machine yet`);
     }
     return null;
   }
@@ -167,7 +175,10 @@ class Autopilot {
     );
   }
 
-  async #runNode(place: Place, started: Parameters<AutopilotOptions["run"]>[1]): Promise<void> {
+  async #runNode(
+    place: NodeOverrides,
+    started: Parameters<AutopilotOptions["run"]>[1],
+  ): Promise<void> {
     const { runtime, backups, waits, run, signal } = this.#options;
     if (backups !== undefined) await this.#claimRevisions(backups);
     if (signal.aborted) return;
@@ -184,7 +195,7 @@ class Autopilot {
         ...(schedule && { backups: (node) => schedule.keep(node) }),
       }, started);
     } finally {
-      await schedule?.cleared();
+      await schedule?.cleanedUp();
     }
   }
 
@@ -196,7 +207,7 @@ class Autopilot {
     if (identity === null || identity.renumberTo === 0) return;
     const { renumberTo: revision, clusterName, clusterId, formerClusterIds } = identity;
     // A read-only destination must not prevent the cluster from starting.
-    await claimRevision(place.visit(signal), { clusterName, revision }).catch((error) =>
+    await claimRevision(place.open(signal), { clusterName, revision }).catch((error) =>
       logger.warn(
         "Cannot record this cluster's first revision at the backup destination: until it has a " +
           "backup there, another restore may assign the same revisions",
@@ -213,7 +224,7 @@ class Autopilot {
     this.#events.push({ name: "restored", message, fields });
   }
 
-  #tell(name: string, message: string, fields: LogFields): void {
+  #report(name: string, message: string, fields: LogFields): void {
     this.#options.logger.warn(message, fields);
     this.#events.push({ name, message, fields });
   }

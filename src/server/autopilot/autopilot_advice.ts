@@ -5,17 +5,17 @@ export const NO_QUORUM_FIX: string = "start a majority of the voters with their 
   "raft recover plan DIR on them";
 
 /** Advice for a node that has lost its id and cannot determine which unreachable member it was. */
-export const FORGOTTEN_ID_FIX =
+export const LOST_ID_FIX =
   "start the members that are down, and remove those that are permanently lost: raft member " +
   "remove ID";
 
 /**
  * Advice for a node that has lost its id, if `--witness` does not match the member at its address.
  */
-export function forgottenPartFix(isWitness: boolean): string {
+export function lostRoleFix(isWitness: boolean): string {
   return `if this node is that member, start it ${isWitness ? "with" : "without"} --witness`;
 }
 
-export function forgottenNameFix(clusterName: string): string {
+export function lostNameFix(clusterName: string): string {
   return `if this node belongs to that cluster, start it with --cluster ${clusterName}`;
 }

@@ -11,11 +11,11 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { StartupReason } from "../startup/startup_decision.ts";
 import type { BackupFacts } from "../startup/startup_facts.ts";
 import type { Address } from "../../base/types.ts";
-import type { Hello, MachineWord } from "../../core/wire/messages/hello.ts";
+import type { Hello, MachineFields } from "../../core/wire/messages/hello.ts";
 import type { Discovery } from "./discovery.ts";
 
 /** The node options that the autopilot determines before it starts a node. */
-export type Place = Partial<
+export type NodeOverrides = Partial<
   Pick<
     NodeOptions,
     "nodeId" | "formation" | "advertise" | "knownAs" | "found" | "earlierEvents" | "backups"
@@ -39,14 +39,14 @@ export interface BackupOptions
 /** Why the autopilot has not started a node. */
 export interface WaitDetails {
   /** True if the node waits for a bootstrap or a restore, and has not found an existing cluster. */
-  readonly isNewcomer?: boolean;
+  readonly isUninitialized?: boolean;
   readonly code?: StartupReason["code"];
   /** A command that an operator can run to end the wait. */
   readonly command?: string | undefined;
 }
 
 /** The settings of a node that uses discovery (`--find`) and has no configured id. */
-export interface Finding {
+export interface FindOptions {
   readonly discovery: Discovery;
   /** The number of initial members needed to bootstrap a cluster. */
   readonly expect: number;
@@ -63,9 +63,9 @@ export interface AutopilotOptions
   readonly logger: Logger;
   readonly clusterName: string;
   /** The formats and state machine versions that this binary supports. Sent in handshakes. */
-  readonly program: Pick<Hello, "formatMax" | "holdsFormat"> & MachineWord;
+  readonly program: Pick<Hello, "formatMax" | "holdsFormat"> & MachineFields;
   /** Null if the node's id and cluster formation are configured explicitly. */
-  readonly finding: Finding | null;
+  readonly find: FindOptions | null;
   /** Required if `backups` is set and the node does not use discovery. */
   readonly named?: NamedStart | undefined;
   readonly backups?: BackupOptions | undefined;
@@ -78,5 +78,5 @@ export interface AutopilotOptions
   /** Called with the reason why no node is running, or with null just before a node starts. */
   readonly waits?: (reason: string | null, details?: WaitDetails) => void;
   /** Runs one node until it stops. Rejects with the error that stopped the node. */
-  readonly run: (place: Place, started: (node: PilotedNode) => void) => Promise<void>;
+  readonly run: (place: NodeOverrides, started: (node: PilotedNode) => void) => Promise<void>;
 }

@@ -119,7 +119,7 @@ function parseEntry(
   if (isWildcard(address) || address.endsWith(":0")) {
     throw refusal("other nodes cannot connect to a wildcard address or to port 0");
   }
-  return { address, isAbsolute: /\.(?::\d+)?$/.test(entry) && !isNumeric(hostOf(address)) };
+  return { address, isAbsolute: /\.(?::\d+)?$/.test(entry) && !isIpAddress(hostOf(address)) };
 }
 
 export function discoverBy(source: string, options: DiscoveryOptions): Discovery {
@@ -153,7 +153,7 @@ export function discoverBy(source: string, options: DiscoveryOptions): Discovery
     const areOwn = await Promise.all(found.map((address) => isOwn(address, options)));
     const own = found.filter((_, at) => areOwn[at]);
     if (own.length > 0) return own.find((address) => address === stored) ?? own[0]!;
-    const isNamed = stored !== null && !isNumeric(hostOf(stored));
+    const isNamed = stored !== null && !isIpAddress(hostOf(stored));
     if (isNamed) return stored;
     if (!isWildcard(joinAddress(listen))) return joinAddress(listen);
     if (stored === null) return null;
@@ -178,6 +178,6 @@ async function isOwn(address: Address, { listen, routes }: DiscoveryOptions): Pr
   return false;
 }
 
-export function isNumeric(host: string): boolean {
+export function isIpAddress(host: string): boolean {
   return host.includes(":") || /^[\d.]+$/.test(host);
 }

@@ -6,19 +6,26 @@
  * @module
  */
 import { DeniedError, NotFoundError } from "../../base/errors.ts";
-import { ADDRESS_CHECK_TIMEOUT_MS, HELLO_TIMEOUT_MS } from "../../base/limits.ts";
+import { ADDRESS_CHECK_TIMEOUT_MS, HANDSHAKE_TIMEOUT_MS } from "../../base/limits.ts";
 import { NodeCertificate } from "../node/port/node_certificate.ts";
 import { silentLogger } from "../../core/observability/logger.ts";
 import { NetworkError, type Runtime } from "../../base/runtime/runtime.ts";
-import { askNode, type Question } from "../../core/transport/ask_node.ts";
+import { callNode, type NodeCall } from "../../core/transport/ask_node.ts";
 import { helloOfClient } from "../../core/transport/dial.ts";
 import type { Address, ClusterId, MemberChange, NodeId } from "../../base/types.ts";
-import type { MembershipAnswer, StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import type {
+  MembershipResponse,
+  StatusResponse,
+} from "../../core/wire/messages/client_messages.ts";
 import { type HelloReply, SPARE_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 
-export type Sighting =
-  | { readonly address: Address; readonly reply: HelloReply; readonly status: StatusAnswer | null }
+export type ProbeOutcome =
+  | {
+    readonly address: Address;
+    readonly reply: HelloReply;
+    readonly status: StatusResponse | null;
+  }
   | {
     readonly address: Address;
     readonly reply: null;
@@ -27,17 +34,17 @@ export type Sighting =
     readonly isUntrusted?: boolean;
   };
 
-export type LeaderSighting = Sighting & {
+export type LeaderProbe = ProbeOutcome & {
   readonly reply: HelloReply;
-  readonly status: StatusAnswer;
+  readonly status: StatusResponse;
 };
 
 /** The response to a membership change, or the reason for a failure that can be retried. */
 type ChangeAttempt =
-  | { readonly answer: MembershipAnswer; readonly clusterId: ClusterId }
+  | { readonly answer: MembershipResponse; readonly clusterId: ClusterId }
   | { readonly answer: null; readonly reason: string };
 
-type EnvoyOptions =
+type AdminOptions =
   & Pick<AutopilotOptions, "runtime" | "tls" | "tlsOptional" | "signal" | "clusterName">
   & Partial<Pick<AutopilotOptions, "program">>;
 
@@ -51,10 +58,10 @@ interface Principal {
 
 export class NoMemberError extends NotFoundError {}
 
-export class Envoy {
+export class AdminClient {
   /** This node's address, announced in handshakes. */
   address: Address | "" = "";
-  readonly #options: EnvoyOptions;
+  readonly #options: AdminOptions;
   readonly #clusterId: ClusterId | "";
   readonly #certificate: NodeCertificate | null;
   readonly #runtime: Runtime;
@@ -62,7 +69,7 @@ export class Envoy {
   readonly #close = (): void => this.close();
 
   /** The client closes itself when `options.signal` is aborted. */
-  constructor(options: EnvoyOptions, { nodeId, clusterId }: Principal) {
+  constructor(options: AdminOptions, { nodeId, clusterId }: Principal) {
     const { runtime, tls, tlsOptional = false, signal } = options;
     this.#options = options;
     this.#clusterId = clusterId;
@@ -90,11 +97,11 @@ export class Envoy {
   }
 
   /** Sends handshakes in parallel, and requests the status of the nodes of this cluster. */
-  look(addresses: Iterable<Address>): Promise<Sighting[]> {
-    return Promise.all([...new Set(addresses)].map(async (address): Promise<Sighting> => {
+  probe(addresses: Iterable<Address>): Promise<ProbeOutcome[]> {
+    return Promise.all([...new Set(addresses)].map(async (address): Promise<ProbeOutcome> => {
       try {
-        const { reply, answer } = await this.#ask(address, {
-          ask: (reply) => this.#isOwn(reply) ? { type: "status", requestId: 1 } : null,
+        const { reply, answer } = await this.#request(address, {
+          request: (reply) => this.#isOwn(reply) ? { type: "status", requestId: 1 } : null,
           timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
         });
         return { address, reply, status: answer?.type === "statusAnswer" ? answer : null };
@@ -107,13 +114,13 @@ export class Envoy {
 
   /** If no probed node is the leader, probes the leader addresses that they report. */
   async findLeader(
-    sightings: readonly Sighting[],
-  ): Promise<LeaderSighting | null> {
-    const leads = (one: Sighting): one is LeaderSighting =>
+    outcomes: readonly ProbeOutcome[],
+  ): Promise<LeaderProbe | null> {
+    const leads = (one: ProbeOutcome): one is LeaderProbe =>
       one.reply !== null && one.status?.role === "leader";
-    const hints = sightings.map((one) => one.reply && one.status?.leaderAddress || "");
-    return sightings.find(leads) ??
-      (await this.look(hints.filter((hint) => hint !== ""))).find(leads) ?? null;
+    const hints = outcomes.map((one) => one.reply && one.status?.leaderAddress || "");
+    return outcomes.find(leads) ??
+      (await this.probe(hints.filter((hint) => hint !== ""))).find(leads) ?? null;
   }
 
   /**
@@ -130,13 +137,13 @@ export class Envoy {
     const request = { type: "changeMembership", requestId: 1, force: false } as const;
     const isOwn = (reply: HelloReply): boolean =>
       this.#isOwn(reply) && reply.clusterId === (clusterId ?? reply.clusterId);
-    const said = await this.#ask(address, {
-      ask: (reply) =>
+    const result = await this.#request(address, {
+      request: (reply) =>
         isOwn(reply) && reply.protocol >= SPARE_PROTOCOL ? { ...request, changes: [change] } : null,
-      timeoutMs: HELLO_TIMEOUT_MS,
+      timeoutMs: HANDSHAKE_TIMEOUT_MS,
     }).catch((error: Error) => error);
-    if (said instanceof Error) return { answer: null, reason: `${address}: ${said.message}` };
-    const { reply, answer } = said;
+    if (result instanceof Error) return { answer: null, reason: `${address}: ${result.message}` };
+    const { reply, answer } = result;
     if (answer?.type === "membershipAnswer") return { answer, clusterId: reply.clusterId };
     if (answer?.type !== "errorAnswer") {
       const older =
@@ -154,14 +161,14 @@ export class Envoy {
       (this.#clusterId !== "" || clusterName === this.#options.clusterName);
   }
 
-  async #ask(
+  async #request(
     address: Address,
-    question: Pick<Question, "ask" | "timeoutMs">,
-  ): ReturnType<typeof askNode> {
+    question: Pick<NodeCall, "request" | "timeoutMs">,
+  ): ReturnType<typeof callNode> {
     const { clusterName, program } = this.#options;
     await this.open();
     const hello = helloOfClient({ clusterId: this.#clusterId, clusterName });
-    return await askNode(this.#runtime, {
+    return await callNode(this.#runtime, {
       ...question,
       address,
       // Include this node's address, so that an uninitialized node learns of peers that its own

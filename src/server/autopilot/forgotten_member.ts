@@ -11,24 +11,24 @@
  *
  * @module
  */
-import { FORGOTTEN_ID_FIX, forgottenPartFix } from "./autopilot_advice.ts";
+import { LOST_ID_FIX, lostRoleFix } from "./autopilot_advice.ts";
 import { namedNodes } from "../../base/counted.ts";
 import type { Address, Member } from "../../base/types.ts";
-import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
 import type { StatusMember } from "../../core/wire/messages/node_status.ts";
-import type { Finding } from "./autopilot_options.ts";
-import type { Sighting } from "./envoy.ts";
+import type { FindOptions } from "./autopilot_options.ts";
+import type { ProbeOutcome } from "./envoy.ts";
 
-export interface ForgottenFacts extends Pick<Finding, "joinsAs" | "replaceAfterMs"> {
+export interface LostIdFacts extends Pick<FindOptions, "joinsAs" | "replaceAfterMs"> {
   /** This node's address, or null if it is unknown. */
   readonly address: Address | null;
-  readonly leader: StatusAnswer;
+  readonly leader: StatusResponse;
   /** The results of probing the addresses of all members. */
-  readonly sightings: readonly Sighting[];
+  readonly outcomes: readonly ProbeOutcome[];
 }
 
 /** The members that the damaged directory may have belonged to. */
-export interface Forgotten {
+export interface Candidates {
   /** The unreachable members. At most one of them is a voter. */
   readonly silent: readonly StatusMember[];
   /** The member whose id this node takes again. Null if the node must request a new id. */
@@ -37,11 +37,11 @@ export interface Forgotten {
 }
 
 /** Returns the reason to wait if the member cannot be determined yet. */
-export function findForgotten(facts: ForgottenFacts): Forgotten | string {
-  const { address, leader, sightings, joinsAs, replaceAfterMs } = facts;
+export function findCandidates(facts: LostIdFacts): Candidates | string {
+  const { address, leader, outcomes, joinsAs, replaceAfterMs } = facts;
   const { clusterId, members, configurationIndex, witness } = leader;
   const { promotions, drained, spares = [] } = leader;
-  const met = sightings.flatMap((one) => one.reply?.clusterId === clusterId ? [one] : []);
+  const met = outcomes.flatMap((one) => one.reply?.clusterId === clusterId ? [one] : []);
   const isOld = met.some((one) => one.reply && (one.status?.term ?? 0) > leader.term);
   if (isOld || leader.joint || configurationIndex > leader.commitIndex) {
     return "a membership change or a leader change is in progress";
@@ -59,11 +59,11 @@ export function findForgotten(facts: ForgottenFacts): Forgotten | string {
     const wasWitness = only.id === witness?.id;
     if (wasWitness !== (joinsAs === "addWitness")) {
       return `this node lost its id, and node ${only.id}, registered at the same address, is ` +
-        `${wasWitness ? "the" : "not a"} witness: ${forgottenPartFix(wasWitness)}`;
+        `${wasWitness ? "the" : "not a"} witness: ${lostRoleFix(wasWitness)}`;
     }
-    const isPlaced = drained.includes(only.id) ||
+    const hasFixedRole = drained.includes(only.id) ||
       (!only.voter && ![...spares, ...promotions].includes(only.id));
-    if (isNobodyReplaced || isPlaced) return { silent, own: only, others };
+    if (isNobodyReplaced || hasFixedRole) return { silent, own: only, others };
   }
   // An unreachable member at this node's address is probably this node, so count it even if it has
   // no vote. An unreachable voter must not lose its vote by mistake in that case.
@@ -71,5 +71,5 @@ export function findForgotten(facts: ForgottenFacts): Forgotten | string {
   if (!isNobodyReplaced && doubtful.length <= 1) return { silent, own: null, others };
   const ids = doubtful.map(({ id }) => id);
   return "this node lost its id when its data directory was damaged, and cannot determine " +
-    `whether it is an unreachable member (${namedNodes(ids)}): ${FORGOTTEN_ID_FIX}`;
+    `whether it is an unreachable member (${namedNodes(ids)}): ${LOST_ID_FIX}`;
 }

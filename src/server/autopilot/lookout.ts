@@ -11,16 +11,16 @@
  */
 import { NO_QUORUM_FIX } from "./autopilot_advice.ts";
 import type { RaftStatus } from "../../core/driver/requests/requests.ts";
-import { LOOK_AROUND_MS } from "../../base/limits.ts";
+import { DISCOVERY_MS } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Address, Index, NodeId } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
-import type { AutopilotOptions, Finding, PilotedNode } from "./autopilot_options.ts";
+import type { AutopilotOptions, FindOptions, PilotedNode } from "./autopilot_options.ts";
 import type { Discovery } from "./discovery.ts";
-import { Envoy } from "./envoy.ts";
+import { AdminClient } from "./envoy.ts";
 
 /** How long the cluster may be without a leader before a warning is logged. */
-const PEACE_MS = 15_000;
+const WARN_AFTER_MS = 15_000;
 
 /**
  * How long the node must follow a leader before the contact counts as stable. The leader can
@@ -29,14 +29,14 @@ const PEACE_MS = 15_000;
 const SETTLE_MS = 2_000;
 
 /** The status polling interval until the contact is stable. */
-const QUICK_PULSE_MS = 100;
+const FAST_POLL_MS = 100;
 
 /**
  * Polling this often per replacement timeout detects every outage that could get the node replaced.
  */
-const PULSES_PER_SILENCE = 4;
+const POLLS_PER_TIMEOUT = 4;
 
-export class Lookout {
+export class DiscoveryLoop {
   /** The members that responded to the last probes, which normally skip connected members. */
   readonly members = new Map<NodeId, Address>();
   /** True if a peer has reported a committed configuration from which this node was removed. */
@@ -44,22 +44,22 @@ export class Lookout {
   readonly #options: AutopilotOptions;
   readonly #discovery: Discovery;
   readonly #identity: Identity;
-  readonly #envoy: Envoy;
+  readonly #admin: AdminClient;
   /** The index of a configuration that is known to include this node, or 0. */
   #memberIndex: Index;
-  readonly #pulseMs: number;
-  #feltMs = -Infinity;
+  readonly #pollMs: number;
+  #polledMs = -Infinity;
   /** Since when the node has been a member in contact with a leader, or null. */
   #ledSinceMs: number | null = null;
   /** The value of `#ledSinceMs` for which the leader last confirmed that it can reach this node. */
   #confirmedMs: number | null = null;
-  #isAsking = false;
+  #isConfirming = false;
   #warnAtMs: number | null = null;
 
   constructor(
     options: AutopilotOptions,
-    { finding: { discovery, replaceAfterMs }, identity, address }: {
-      readonly finding: Finding;
+    { find: { discovery, replaceAfterMs }, identity, address }: {
+      readonly find: FindOptions;
       readonly identity: Identity;
       readonly address: Address;
     },
@@ -69,74 +69,74 @@ export class Lookout {
     this.#identity = identity;
     // An initial member belongs to the first configuration, at index 1.
     this.#memberIndex = identity.joinIndex || (identity.isAgreed ? 1 : 0);
-    this.#pulseMs = Math.min(LOOK_AROUND_MS, (replaceAfterMs ?? Infinity) / PULSES_PER_SILENCE);
-    this.#envoy = new Envoy(options, identity);
-    this.#envoy.address = address;
+    this.#pollMs = Math.min(DISCOVERY_MS, (replaceAfterMs ?? Infinity) / POLLS_PER_TIMEOUT);
+    this.#admin = new AdminClient(options, identity);
+    this.#admin.address = address;
   }
 
   /**
    * True if the node was in stable contact with a leader until just now. If such a node is removed,
    * the removal was not an automatic replacement of an unreachable node.
    */
-  get wasHeard(): boolean {
-    return this.#isSettled && this.#options.runtime.clock.nowMs() - this.#feltMs < this.#gapMs;
+  get hadContact(): boolean {
+    return this.#isSettled && this.#options.runtime.clock.nowMs() - this.#polledMs < this.#gapMs;
   }
 
   /** Runs until the loop is closed. Stops the node if it was removed from the cluster. */
   async watch(node: PilotedNode): Promise<void> {
-    await Promise.all([this.#feelPulse(node), this.#lookAround(node)]);
+    await Promise.all([this.#checkLiveness(node), this.#discover(node)]);
   }
 
   close(): void {
-    this.#envoy.close();
+    this.#admin.close();
   }
 
-  async #lookAround(node: PilotedNode): Promise<void> {
-    const { signal } = this.#envoy;
+  async #discover(node: PilotedNode): Promise<void> {
+    const { signal } = this.#admin;
     const { clock } = this.#options.runtime;
     while (!signal.aborted) {
       // Measure the interval from the start of the round. Nodes that are about to bootstrap rely on
       // being probed this often, even if other addresses time out.
-      const nextMs = clock.nowMs() + LOOK_AROUND_MS;
-      await this.#look(node.status());
+      const nextMs = clock.nowMs() + DISCOVERY_MS;
+      await this.#probe(node.status());
       if (this.isRemoved && !signal.aborted) return await node.stop({ handOver: false });
       await pause(Math.max(0, nextMs - clock.nowMs()), { clock, signal });
     }
   }
 
-  async #look(status: RaftStatus): Promise<void> {
+  async #probe(status: RaftStatus): Promise<void> {
     const { nodeId, clusterId } = this.#identity;
     const reached = status.members.filter(({ reachable }) => reachable);
     // Without a leader, probe the reachable members too. They may have been removed together with
     // this node.
     const skipped = status.leaderId !== 0 ? reached.map(({ address }) => address) : [];
     const found = await this.#discovery.addresses().catch((): Address[] => []);
-    const asked = found.filter((one) => one !== this.#envoy.address && !skipped.includes(one));
-    const sightings = await this.#envoy.look(asked);
+    const asked = found.filter((one) => one !== this.#admin.address && !skipped.includes(one));
+    const outcomes = await this.#admin.probe(asked);
     this.members.clear();
-    for (const sighting of sightings) {
-      if (sighting.reply === null) continue;
-      const { address, reply, status: told } = sighting;
+    for (const outcome of outcomes) {
+      if (outcome.reply === null) continue;
+      const { address, reply, status: remote } = outcome;
       if (reply.clusterId !== clusterId || reply.nodeId === nodeId) continue;
       this.members.set(reply.nodeId, address);
-      if (told === null || told.configurationIndex > told.commitIndex) continue;
-      const isNewer = this.#memberIndex > 0 && told.configurationIndex > this.#memberIndex;
-      if (isNewer && !told.members.some(({ id }) => id === nodeId)) this.isRemoved = true;
+      if (remote === null || remote.configurationIndex > remote.commitIndex) continue;
+      const isNewer = this.#memberIndex > 0 && remote.configurationIndex > this.#memberIndex;
+      if (isNewer && !remote.members.some(({ id }) => id === nodeId)) this.isRemoved = true;
     }
   }
 
   /**
    * Tracks the contact with the leader. This is a separate loop because probes may take seconds.
    */
-  async #feelPulse(node: PilotedNode): Promise<void> {
-    const { signal } = this.#envoy;
+  async #checkLiveness(node: PilotedNode): Promise<void> {
+    const { signal } = this.#admin;
     const { clock } = this.#options.runtime;
     while (!signal.aborted) {
       const status = node.status();
-      this.#count(status);
+      this.#track(status);
       if (this.#ledSinceMs !== null && !this.#isSettled) void this.#confirm(status);
-      const pulseMs = Math.min(this.#pulseMs, this.#isSettled ? Infinity : QUICK_PULSE_MS);
-      await pause(pulseMs, { clock, signal });
+      const pollMs = Math.min(this.#pollMs, this.#isSettled ? Infinity : FAST_POLL_MS);
+      await pause(pollMs, { clock, signal });
     }
   }
 
@@ -145,15 +145,17 @@ export class Lookout {
    * progress, it is not replacing this node.
    */
   async #confirm({ nodeId, leaderAddress }: RaftStatus): Promise<void> {
-    if (this.#isAsking) return;
+    if (this.#isConfirming) return;
     const sinceMs = this.#ledSinceMs;
-    this.#isAsking = true;
-    const [sighting] = await this.#envoy.look([leaderAddress]);
-    this.#isAsking = false;
-    const told = sighting?.reply && sighting.status;
-    if (told?.role !== "leader" || told.joint || told.configurationIndex > told.commitIndex) return;
-    const own = told.members.find(({ id }) => id === nodeId);
-    if (own?.reachable && own.matchIndex >= told.configurationIndex) this.#confirmedMs = sinceMs;
+    this.#isConfirming = true;
+    const [outcome] = await this.#admin.probe([leaderAddress]);
+    this.#isConfirming = false;
+    const remote = outcome?.reply && outcome.status;
+    if (
+      remote?.role !== "leader" || remote.joint || remote.configurationIndex > remote.commitIndex
+    ) return;
+    const own = remote.members.find(({ id }) => id === nodeId);
+    if (own?.reachable && own.matchIndex >= remote.configurationIndex) this.#confirmedMs = sinceMs;
   }
 
   get #isSettled(): boolean {
@@ -163,7 +165,7 @@ export class Lookout {
       this.#options.runtime.clock.nowMs() - sinceMs >= SETTLE_MS;
   }
 
-  #count(status: RaftStatus): void {
+  #track(status: RaftStatus): void {
     const { nodeId, leaderId, leaderContactAgeMs, members, configurationIndex, joint } = status;
     const { logger, runtime } = this.#options;
     const isMember = members.some(({ id }) => id === nodeId);
@@ -171,13 +173,13 @@ export class Lookout {
     const nowMs = runtime.clock.nowMs();
     // A learner keeps its `leaderId` even without messages, so check the contact's age too.
     const isLed = leaderId !== 0 && leaderContactAgeMs < this.#gapMs;
-    const isAnswered = members.some(({ id, reachable }) => id === leaderId && reachable);
+    const isReachable = members.some(({ id, reachable }) => id === leaderId && reachable);
     // A long gap between polls means that the process was paused, which counts as lost contact.
-    if (!isLed || !isAnswered || nowMs - this.#feltMs >= this.#gapMs) this.#ledSinceMs = null;
+    if (!isLed || !isReachable || nowMs - this.#polledMs >= this.#gapMs) this.#ledSinceMs = null;
     else if (isMember && !joint) this.#ledSinceMs ??= nowMs;
-    this.#feltMs = nowMs;
+    this.#polledMs = nowMs;
     if (isLed) this.#warnAtMs = null;
-    else if (nowMs >= (this.#warnAtMs ??= nowMs + PEACE_MS)) {
+    else if (nowMs >= (this.#warnAtMs ??= nowMs + WARN_AFTER_MS)) {
       this.#warnAtMs = Infinity;
       const missing = members.filter(({ voter, reachable }) => voter && !reachable);
       logger.warn("The cluster has no leader, so failed nodes cannot be replaced automatically", {
@@ -191,6 +193,6 @@ export class Lookout {
    * The shortest loss of contact that could be the start of an outage that gets the node replaced.
    */
   get #gapMs(): number {
-    return 2 * this.#pulseMs;
+    return 2 * this.#pollMs;
   }
 }

@@ -11,9 +11,9 @@
  *
  * @module
  */
-import { forgottenNameFix } from "./autopilot_advice.ts";
+import { lostNameFix } from "./autopilot_advice.ts";
 import { BadDataError, DeniedError } from "../../base/errors.ts";
-import { LOOK_AROUND_MS, SELF_REPAIR_PAUSE_MS } from "../../base/limits.ts";
+import { DISCOVERY_MS, SELF_REPAIR_PAUSE_MS } from "../../base/limits.ts";
 import { ClonedNodeError } from "../node/peers/clone_mark.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { randomHexId } from "../../base/runtime/runtime.ts";
@@ -24,15 +24,15 @@ import {
   verifyDirectory,
 } from "../../core/storage/inspection/verify_directory.ts";
 import {
-  beginAside,
-  completeAsides,
-  findAsides,
-  makeNewcomer,
-  makeSuccessor,
+  beginQuarantine,
+  completeQuarantines,
+  findQuarantines,
+  resetForRejoin,
+  resetToJoiner,
 } from "../../core/storage/repair/old_files.ts";
 import {
-  asideName,
   NoRoomToKeepError,
+  quarantineName,
   rejoinDirectory,
 } from "../../core/storage/repair/rejoin_directory.ts";
 import { NewerFormatError } from "../../core/storage/storage_errors.ts";
@@ -47,9 +47,9 @@ import {
 } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
-import { Envoy, type LeaderSighting, NoMemberError, type Sighting } from "./envoy.ts";
-import { findForgotten } from "./forgotten_member.ts";
-import { Waiting } from "./waiting.ts";
+import { AdminClient, type LeaderProbe, NoMemberError, type ProbeOutcome } from "./envoy.ts";
+import { findCandidates } from "./forgotten_member.ts";
+import { WaitReporter } from "./waiting.ts";
 
 /** The kinds of problem that can only be caused by corrupted bytes. */
 const PROVEN: ReadonlySet<ProblemKind> = new Set(
@@ -60,7 +60,7 @@ const PROVEN: ReadonlySet<ProblemKind> = new Set(
 );
 
 /** Any of these problems prevents an automatic repair. */
-const FOR_A_PERSON: ReadonlySet<ProblemKind> = new Set(
+const NEEDS_OPERATOR: ReadonlySet<ProblemKind> = new Set(
   ["newer_format", "unreadable", "foreign_segment", "foreign_snapshot", "foreign_log"] as const,
 );
 
@@ -74,7 +74,7 @@ export interface SelfRepair {
  * Repairs the directory if corrupt data caused `error`, which stopped the node. Returns null if no
  * repair was made.
  */
-export async function repairItself(
+export async function selfRepair(
   options: AutopilotOptions,
   error: unknown,
 ): Promise<SelfRepair | null> {
@@ -83,9 +83,9 @@ export async function repairItself(
   const report = await verifyDirectory(runtime, path, { isThorough: true }).catch(() => null);
   if (report === null || report.holder !== null) return null;
   const { identity, problems } = report;
-  const isCutShort = (await runtime.files.readDirectory(path)).includes(REJOINING_MARK);
-  if (isCutShort && identity !== null) {
-    await completeAsides(runtime.files, path);
+  const wasInterrupted = (await runtime.files.readDirectory(path)).includes(REJOINING_MARK);
+  if (wasInterrupted && identity !== null) {
+    await completeQuarantines(runtime.files, path);
     return { reason: "an earlier repair was interrupted", aside: await rejoin(options) };
   }
   const damage = problems.find(({ kind, isHarmless }) => PROVEN.has(kind) && isHarmless !== true);
@@ -105,21 +105,21 @@ function isBadData(error: unknown): boolean {
 
 /** Returns the reason why the corruption must be left to an operator, or null. */
 async function objectionTo(
-  { runtime, dataPath, finding }: AutopilotOptions,
+  { runtime, dataPath, find }: AutopilotOptions,
   { identity, problems }: DirectoryReport,
 ): Promise<string | null> {
-  const other = problems.find(({ kind }) => FOR_A_PERSON.has(kind));
+  const other = problems.find(({ kind }) => NEEDS_OPERATOR.has(kind));
   if (other !== undefined) return `this problem needs an operator: ${describe(other)}`;
   if ((identity?.deviatesSince ?? 0) > 0) {
     return "this node's state has diverged, and the other nodes may be the incorrect ones";
   }
-  if (!canRejoin(identity) && finding === null) {
+  if (!canRejoin(identity) && find === null) {
     return "this node cannot rejoin under its id, and cannot get a new id without discovery";
   }
   if (identity?.born && identity.members.length === 1) {
     return "the directory may contain the only copy of the data";
   }
-  const asides = await findAsides(runtime.files, dataPath);
+  const asides = await findQuarantines(runtime.files, dataPath);
   // Any unrelated file named "identity" fails the checksum, so require more evidence that this is a
   // data directory: a "hard_state" file, or an unfinished repair that may have moved that file.
   const isOwn = identity !== null || asides.some(({ hasIdentity }) => !hasIdentity) ||
@@ -128,7 +128,7 @@ async function objectionTo(
     return 'there is no readable "identity" file and no "hard_state" file, so this ' +
       "may not be a data directory";
   }
-  const present = asideName(identity?.instanceId ?? "");
+  const present = quarantineName(identity?.instanceId ?? "");
   const nowMs = runtime.clock.wallMs();
   const last = asides.find((aside) =>
     aside.reason === "damaged" && aside.hasIdentity && aside.name !== present &&
@@ -148,7 +148,7 @@ async function repair(
   options: AutopilotOptions,
   { identity, damage }: { readonly identity: Identity | null; readonly damage: Problem },
 ): Promise<SelfRepair | string> {
-  const { runtime, dataPath: path, logger, finding } = options;
+  const { runtime, dataPath: path, logger, find } = options;
   const reason = describe(damage);
   logger.warn("Data directory is damaged, repairing it from the other members", { reason });
   try {
@@ -156,20 +156,26 @@ async function repair(
     if (given === null) return "the node was stopped before the repair began";
     const { clusterId, successor } = given;
     if (successor !== undefined) {
-      const aside = await makeSuccessor(runtime, path, successor);
+      const aside = await resetForRejoin(runtime, path, successor);
       await rejoin(options);
       return { reason, aside };
     }
     if (!canRejoin(identity)) {
-      return { reason, aside: await makeNewcomer(runtime, path, { clusterId, reason: "damaged" }) };
+      return {
+        reason,
+        aside: await resetToJoiner(runtime, path, { clusterId, reason: "damaged" }),
+      };
     }
-    await beginAside(runtime, path, { name: asideName(identity.instanceId), reason: "damaged" });
+    await beginQuarantine(runtime, path, {
+      name: quarantineName(identity.instanceId),
+      reason: "damaged",
+    });
     return { reason, aside: await rejoin(options) };
   } catch (error) {
     if (!(error instanceof NoMemberError)) throw error;
-    if (finding === null) return error.message;
+    if (find === null) return error.message;
     const gone = { clusterId: identity!.clusterId, reason: "damaged" } as const;
-    return { reason, aside: await makeNewcomer(runtime, path, gone) };
+    return { reason, aside: await resetToJoiner(runtime, path, gone) };
   }
 }
 
@@ -184,39 +190,39 @@ async function giveUpVote(
   options: AutopilotOptions,
   identity: Identity | null,
 ): Promise<WithoutVote | null> {
-  const { runtime: { clock }, finding, signal } = options;
-  const envoy = new Envoy(options, identity ?? { nodeId: ANY_ID, clusterId: "" });
-  const waiting = new Waiting(options, "Waiting to repair the data directory");
+  const { runtime: { clock }, find, signal } = options;
+  const admin = new AdminClient(options, identity ?? { nodeId: ANY_ID, clusterId: "" });
+  const waiting = new WaitReporter(options, "Waiting to repair the data directory");
   const known = identity?.members.map(({ address }) => address).filter(Boolean) ?? [];
   const attempt = async (): Promise<WithoutVote | string> => {
-    const found = await finding?.discovery.addresses().catch((): Address[] => []) ?? [];
-    const sightings = await envoy.look([...known, ...found]);
-    refuseClone(options, { identity, sightings });
-    const leader = await envoy.findLeader(sightings);
+    const found = await find?.discovery.addresses().catch((): Address[] => []) ?? [];
+    const outcomes = await admin.probe([...known, ...found]);
+    refuseClone(options, { identity, outcomes });
+    const leader = await admin.findLeader(outcomes);
     if (leader === null) {
-      return (identity === null ? otherName(options, sightings) : null) ??
+      return (identity === null ? otherName(options, outcomes) : null) ??
         "the other members have no leader, and this directory may contain data that they lack";
     }
-    if (identity === null) return await suspendForgotten(options, { envoy, leader });
+    if (identity === null) return await suspendCandidates(options, { admin, leader });
     const { clusterId } = leader.reply;
     // The original node's address may have changed since this directory was copied.
     const current = leader.status.members.filter(({ id }) => id === identity.nodeId);
-    const there = await envoy.look(current.map(({ address }) => address));
-    refuseClone(options, { identity, sightings: there });
+    const there = await admin.probe(current.map(({ address }) => address));
+    refuseClone(options, { identity, outcomes: there });
     // A node that has not yet rejoined after its previous repair has no vote to give up.
     if (!identity.born) return { clusterId };
     const own = { id: identity.nodeId, address: "", instanceId: identity.instanceId };
-    return await suspend(envoy, { leader, member: own }) ?? { clusterId };
+    return await suspend(admin, { leader, member: own }) ?? { clusterId };
   };
   try {
-    for (; !signal.aborted; await pause(LOOK_AROUND_MS, { clock, signal })) {
+    for (; !signal.aborted; await pause(DISCOVERY_MS, { clock, signal })) {
       const outcome = await attempt();
       if (typeof outcome !== "string") return outcome;
-      waiting.say(outcome);
+      waiting.report(outcome);
     }
     return null;
   } finally {
-    envoy.close();
+    admin.close();
   }
 }
 
@@ -227,13 +233,13 @@ async function giveUpVote(
  */
 function refuseClone(
   { dataPath: path }: AutopilotOptions,
-  { identity, sightings }: {
+  { identity, outcomes }: {
     readonly identity: Identity | null;
-    readonly sightings: readonly Sighting[];
+    readonly outcomes: readonly ProbeOutcome[];
   },
 ): void {
   if (identity === null) return;
-  const original = sightings.find(({ reply }) => reply?.instanceId === identity.instanceId);
+  const original = outcomes.find(({ reply }) => reply?.instanceId === identity.instanceId);
   if (original !== undefined) throw new ClonedNodeError({ identity, path }, original.address);
 }
 
@@ -243,35 +249,35 @@ function refuseClone(
  */
 function otherName(
   { clusterName }: AutopilotOptions,
-  sightings: readonly Sighting[],
+  outcomes: readonly ProbeOutcome[],
 ): string | null {
-  const members = sightings.flatMap(({ reply }) => reply?.clusterId ? [reply] : []);
+  const members = outcomes.flatMap(({ reply }) => reply?.clusterId ? [reply] : []);
   const [other] = members;
   if (other === undefined || members.some((one) => one.clusterName === clusterName)) return null;
   return "this node lost its identity file, which records its id and its cluster. It is " +
     `looking for cluster "${clusterName}", but ` +
-    `found cluster "${other.clusterName}": ${forgottenNameFix(other.clusterName)}`;
+    `found cluster "${other.clusterName}": ${lostNameFix(other.clusterName)}`;
 }
 
 /**
  * Removes the vote of each member that the directory may have belonged to, or returns the reason to
  * wait.
  */
-async function suspendForgotten(
-  { runtime, finding }: AutopilotOptions,
-  { envoy, leader }: { readonly envoy: Envoy; readonly leader: LeaderSighting },
+async function suspendCandidates(
+  { runtime, find }: AutopilotOptions,
+  { admin, leader }: { readonly admin: AdminClient; readonly leader: LeaderProbe },
 ): Promise<WithoutVote | string> {
   const { status, reply: { clusterId, clusterName } } = leader;
-  const forgotten = findForgotten({
-    ...finding!,
+  const candidates = findCandidates({
+    ...find!,
     leader: status,
-    address: await finding!.discovery.ownAddress(null),
-    sightings: await envoy.look(status.members.map(({ address }) => address)),
+    address: await find!.discovery.ownAddress(null),
+    outcomes: await admin.probe(status.members.map(({ address }) => address)),
   });
-  if (typeof forgotten === "string") return forgotten;
-  const { silent, own, others } = forgotten;
+  if (typeof candidates === "string") return candidates;
+  const { silent, own, others } = candidates;
   for (const { id, address } of silent) {
-    const waits = await suspend(envoy, { leader, member: { id, address, instanceId: "" } })
+    const waits = await suspend(admin, { leader, member: { id, address, instanceId: "" } })
       .catch((error) => error instanceof NoMemberError ? error.message : Promise.reject(error));
     if (waits !== null) return waits;
   }
@@ -295,11 +301,11 @@ async function suspendForgotten(
 
 /** Removes the member's vote. Returns null after the commit, or the reason for the failure. */
 async function suspend(
-  envoy: Envoy,
-  { leader, member }: { readonly leader: LeaderSighting; readonly member: Member },
+  admin: AdminClient,
+  { leader, member }: { readonly leader: LeaderProbe; readonly member: Member },
 ): Promise<string | null> {
   try {
-    const attempt = await envoy.change(leader.address, { action: "suspend", ...member });
+    const attempt = await admin.change(leader.address, { action: "suspend", ...member });
     return attempt.answer === null ? attempt.reason : null;
   } catch (error) {
     // The leader rejects the change while another voter is down, so the caller retries.

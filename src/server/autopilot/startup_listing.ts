@@ -7,7 +7,7 @@
  */
 import type { Backup } from "../backup/backup_names.ts";
 import { SurveyCache, surveyDestination } from "../backup/destination_survey.ts";
-import { ADDRESS_CHECK_TIMEOUT_MS, LOOK_AROUND_MS } from "../../base/limits.ts";
+import { ADDRESS_CHECK_TIMEOUT_MS, DISCOVERY_MS } from "../../base/limits.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { BackupFacts, BackupListing } from "../startup/startup_facts.ts";
 import type { AutopilotOptions, BackupOptions } from "./autopilot_options.ts";
@@ -43,7 +43,7 @@ export class StartupListing {
     void this.#survey().catch((error: Error) => this.#listedAs({ kind: "unreadable" }, { error }))
       .then((listed) => {
         this.#listed = listed;
-        this.#nextMs = clock.nowMs() + LOOK_AROUND_MS;
+        this.#nextMs = clock.nowMs() + DISCOVERY_MS;
         done.abort();
       });
     await pause(ADDRESS_CHECK_TIMEOUT_MS, { clock, signal: done.signal });
@@ -56,7 +56,7 @@ export class StartupListing {
 
   async #survey(): Promise<Listed> {
     const { runtime, clusterName } = this.#options;
-    const visit = this.#backups.place.visit(this.#closing.signal);
+    const visit = this.#backups.place.open(this.#closing.signal);
     const { backups, latest, clusters } = await surveyDestination(visit, {
       runtime,
       clusterName,

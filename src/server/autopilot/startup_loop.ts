@@ -14,7 +14,7 @@ import { NO_QUORUM_FIX } from "./autopilot_advice.ts";
 import type { Backup } from "../backup/backup_names.ts";
 import { isSameMembers } from "../../core/consensus/quorum.ts";
 import { DeniedError, NotFoundError, RefusedError } from "../../base/errors.ts";
-import { FOUNDING_PATIENCE_MS, NEWCOMER_LOOK_MS } from "../../base/limits.ts";
+import { BOOTSTRAP_DELAY_MS, JOINER_PROBE_MS } from "../../base/limits.ts";
 import { type ForeignConnection, Port } from "../node/port/port.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { randomHexId } from "../../base/runtime/runtime.ts";
@@ -31,18 +31,18 @@ import {
 } from "../startup/startup_facts.ts";
 import { syncAncestors } from "../../core/storage/directory/directory_steps.ts";
 import { readNewcomer, writeNewcomer } from "../../core/storage/directory/newcomer_file.ts";
-import type { GreetedConnection } from "../../core/transport/transport.ts";
+import type { InboundConnection } from "../../core/transport/transport.ts";
 import { type Address, ANY_ID, type ClusterId, type NodeId } from "../../base/types.ts";
 import { type HelloReply, refuseHello } from "../../core/wire/messages/hello.ts";
-import { encodeGreeting } from "../../core/wire/messages/hello_codec.ts";
+import { encodeHandshake } from "../../core/wire/messages/hello_codec.ts";
 import { withUninitializedPrefix } from "../../core/wire/messages/legacy_text.ts";
-import type { Newcomer } from "../../core/wire/messages/newcomer.ts";
+import type { BootstrapState } from "../../core/wire/messages/newcomer.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
-import type { Sighting } from "./envoy.ts";
+import type { ProbeOutcome } from "./envoy.ts";
 import { type Listed, StartupListing } from "./startup_listing.ts";
 import { StartupProbes } from "./startup_probes.ts";
-import { Waiting } from "./waiting.ts";
+import { WaitReporter } from "./waiting.ts";
 
 /** The handshake reply must also have space for the list of initial members. */
 const REASON_LENGTH_MAX = 500;
@@ -53,8 +53,8 @@ const CLUSTER_EXISTS: ReadonlySet<StartupReason["code"]> = new Set(
 );
 
 export type StartupOutcome =
-  | { readonly action: "restore"; readonly backup: Backup; readonly own: Newcomer }
-  | (StartupDecision & { readonly action: "bootstrap"; readonly own: Newcomer })
+  | { readonly action: "restore"; readonly backup: Backup; readonly own: BootstrapState }
+  | (StartupDecision & { readonly action: "bootstrap"; readonly own: BootstrapState })
   /** A node with a configured id sends its join request to these endpoints. */
   | { readonly action: "join"; readonly clusterId: ClusterId; readonly endpoints: Address[] }
   /** The cluster has assigned an id to a node that uses discovery. */
@@ -66,8 +66,8 @@ export class StartupLoop {
   readonly #port: Port;
   readonly #probes: StartupProbes;
   readonly #listing: StartupListing | null;
-  readonly #waiting: Waiting;
-  #own!: Newcomer;
+  readonly #waiting: WaitReporter;
+  #own!: BootstrapState;
   #address: Address | null;
   /**
    * True after the node has decided between restoring a backup and starting empty. Until then, a
@@ -87,16 +87,16 @@ export class StartupLoop {
     this.#port = new Port(runtime, { ...options, nodeId: named?.nodeId ?? ANY_ID, insecure: true });
     this.#probes = new StartupProbes(options);
     this.#listing = backups === undefined ? null : new StartupListing(options, backups);
-    this.#waiting = new Waiting(options, "Waiting to join or create a cluster");
+    this.#waiting = new WaitReporter(options, "Waiting to join or create a cluster");
   }
 
   /**
    * Resolves with null if the process is stopped first. The caller must hold the directory lock.
    */
   async run(): Promise<StartupOutcome | null> {
-    const { runtime, dataPath, signal, finding } = this.#options;
+    const { runtime, dataPath, signal, find } = this.#options;
     await this.#port.certificate?.open();
-    const stored = finding && await readNewcomer(runtime, dataPath);
+    const stored = find && await readNewcomer(runtime, dataPath);
     // Fsync first, because files left by a killed process may be visible but not yet durable.
     await syncAncestors(runtime.files, dataPath);
     await this.#store(stored ?? blankState(randomHexId(runtime.random)));
@@ -107,7 +107,7 @@ export class StartupLoop {
       if (signal.aborted) break;
       if (outcome === "again") continue;
       if (outcome !== null) return outcome;
-      await pause(NEWCOMER_LOOK_MS, { clock: runtime.clock, signal });
+      await pause(JOINER_PROBE_MS, { clock: runtime.clock, signal });
     }
     return null;
   }
@@ -132,7 +132,7 @@ export class StartupLoop {
     const origin = chooseOrigin({ options, backups });
     this.#knowsOrigin = typeof origin === "string";
     if (!this.#own.isWritten) this.#own = { ...this.#own, restores: origin === "backup" };
-    const { probes, sightings } = await this.#probes.run(
+    const { probes, outcomes } = await this.#probes.run(
       { ...options, instanceId: this.#own.instanceId },
       { configured, recorded: recordedClusters(backups).flatMap(({ addresses }) => addresses) },
     );
@@ -156,7 +156,7 @@ export class StartupLoop {
         return null;
       case "join":
         this.#stopProposing();
-        return await this.#join(decision.clusterId!, { sightings, configured });
+        return await this.#join(decision.clusterId!, { outcomes, configured });
       case "wait":
         this.#stopProposing();
         return this.#report(decision.reason, listed);
@@ -168,24 +168,24 @@ export class StartupLoop {
   }
 
   get #formation(): StartupFormation {
-    const { finding, named } = this.#options;
-    if (finding === null) return named!.formation;
-    return { kind: "find", expect: finding.joinsAs === "addSpare" ? finding.expect : null };
+    const { find, named } = this.#options;
+    if (find === null) return named!.formation;
+    return { kind: "find", expect: find.joinsAs === "addSpare" ? find.expect : null };
   }
 
   async #discover(): Promise<{ configured: Address[]; discoveryFailure: string | null }> {
-    const { finding, named } = this.#options;
-    if (finding === null) {
+    const { find, named } = this.#options;
+    if (find === null) {
       const { formation, nodeId } = named!;
       const peers = formation.kind === "peers" ? formation.peers : [];
       const configured = peers.filter(({ id }) => id !== nodeId).map(({ address }) => address);
       return { configured, discoveryFailure: null };
     }
-    this.#address = await finding.discovery.ownAddress(null);
+    this.#address = await find.discovery.ownAddress(null);
     if (this.#address !== null) this.#port.certificate?.reachedAt(this.#address);
     const committed = this.#own.isWritten ? this.#own.founders.map(({ address }) => address) : [];
     try {
-      const found = await finding.discovery.addresses();
+      const found = await find.discovery.addresses();
       return { configured: [...found, ...committed], discoveryFailure: null };
     } catch (error) {
       return { configured: committed, discoveryFailure: (error as Error).message };
@@ -195,7 +195,7 @@ export class StartupLoop {
   async #propose(
     { members: founders, lacking, restores }: StartupDecision & { readonly action: "propose" },
   ): Promise<"again" | null> {
-    if (this.#options.finding === null) {
+    if (this.#options.find === null) {
       this.#own = { ...this.#own, founders, restores, isWritten: true };
       return "again";
     }
@@ -203,17 +203,17 @@ export class StartupLoop {
     const isNew = !isSameMembers(founders, this.#own.founders);
     this.#own = { ...this.#own, founders, restores };
     if (isNew || lacking.length > 0) this.#agreedSinceMs = null;
-    else if (nowMs - (this.#agreedSinceMs ??= nowMs) >= FOUNDING_PATIENCE_MS) {
+    else if (nowMs - (this.#agreedSinceMs ??= nowMs) >= BOOTSTRAP_DELAY_MS) {
       await this.#store({ ...this.#own, isWritten: true });
     }
     const addresses = (lacking.length > 0 ? lacking : founders).map((one) => one.address).join(
       ", ",
     );
-    this.#waiting.say(
+    this.#waiting.report(
       lacking.length > 0
         ? `${addresses} does not propose the same initial members and backup yet`
         : `this node is about to create the cluster with ${addresses}`,
-      { isNewcomer: true },
+      { isUninitialized: true },
     );
     return null;
   }
@@ -221,18 +221,18 @@ export class StartupLoop {
   /** Withdraws the proposed initial members, unless the node has already written them to disk. */
   #stopProposing(): void {
     this.#agreedSinceMs = null;
-    if (this.#own.isWritten && this.#options.finding !== null) return;
+    if (this.#own.isWritten && this.#options.find !== null) return;
     this.#own = { ...this.#own, founders: [], isWritten: false };
   }
 
   async #join(
     clusterId: ClusterId,
-    seen: { readonly sightings: readonly Sighting[]; readonly configured: readonly Address[] },
+    seen: { readonly outcomes: readonly ProbeOutcome[]; readonly configured: readonly Address[] },
   ): Promise<StartupOutcome | null> {
-    const { finding, logger } = this.#options;
-    const sightings = seen.sightings.filter(({ reply }) => reply?.clusterId === clusterId);
-    if (finding === null) {
-      const endpoints = new Set([...sightings.map(({ address }) => address), ...seen.configured]);
+    const { find, logger } = this.#options;
+    const outcomes = seen.outcomes.filter(({ reply }) => reply?.clusterId === clusterId);
+    if (find === null) {
+      const endpoints = new Set([...outcomes.map(({ address }) => address), ...seen.configured]);
       return { action: "join", clusterId, endpoints: [...endpoints] };
     }
     // Persist that a cluster exists, so that this directory never bootstraps an empty cluster
@@ -241,19 +241,19 @@ export class StartupLoop {
       await this.#store({ ...this.#own, knownClusterId: clusterId });
     }
     const address = this.#address;
-    if (address === null) return this.#say(this.#text({ code: "no_address" }));
-    const { envoy } = this.#probes;
-    const leader = await envoy.findLeader(sightings);
+    if (address === null) return this.#wait(this.#text({ code: "no_address" }));
+    const { admin } = this.#probes;
+    const leader = await admin.findLeader(outcomes);
     // A node of another cluster may have taken over the leader's address.
     if (leader?.reply.clusterId !== clusterId) {
-      return this.#say(`the cluster has no leader; if this persists, ${NO_QUORUM_FIX}`);
+      return this.#wait(`the cluster has no leader; if this persists, ${NO_QUORUM_FIX}`);
     }
     const { instanceId } = this.#own;
-    const change = { action: finding.joinsAs, id: ANY_ID, address, instanceId };
-    const attempt = await envoy.change(leader.address, change, clusterId);
-    if (attempt.answer === null) return this.#say(attempt.reason);
+    const change = { action: find.joinsAs, id: ANY_ID, address, instanceId };
+    const attempt = await admin.change(leader.address, change, clusterId);
+    if (attempt.answer === null) return this.#wait(attempt.reason);
     const { givenId: nodeId, configurationIndex: joinIndex } = attempt.answer;
-    if (nodeId === undefined) return this.#say("the leader has assigned no id");
+    if (nodeId === undefined) return this.#wait("the leader has assigned no id");
     logger.info("Node id assigned by the cluster", { code: "id_assigned", nodeId, clusterId });
     // Store the leader's address, because discovery may not return any member.
     const { nodeId: id, instanceId: ofLeader } = leader.reply;
@@ -264,15 +264,15 @@ export class StartupLoop {
   #report(reason: StartupReason, listed: Listed | null): null {
     const { code } = reason;
     const { startCommand } = this.#options;
-    const isNewcomer = !CLUSTER_EXISTS.has(code) && this.#own.knownClusterId === "";
+    const isUninitialized = !CLUSTER_EXISTS.has(code) && this.#own.knownClusterId === "";
     const text = code === "destination_unreadable" ? listed!.error!.message : this.#text(reason);
     const command = code === "may_be_alive" ? startCommand?.concat(" ", SKIP_WAIT_FLAG) : undefined;
-    this.#waiting.say(text, { isNewcomer, code, command });
+    this.#waiting.report(text, { isUninitialized, code, command });
     return null;
   }
 
-  #say(reason: string): null {
-    this.#waiting.say(reason);
+  #wait(reason: string): null {
+    this.#waiting.report(reason);
     return null;
   }
 
@@ -282,35 +282,35 @@ export class StartupLoop {
   }
 
   #advise(reason: StartupReason): StartupAdvice {
-    const { clusterName, finding, backups } = this.#options;
+    const { clusterName, find, backups } = this.#options;
     return adviseOn(reason, {
       clusterName,
-      discovery: finding?.discovery.source ?? "",
+      discovery: find?.discovery.source ?? "",
       destination: backups?.place.name ?? "",
       restoreAfterMs: backups?.restoreAfterMs ?? 0,
     });
   }
 
-  async #store(own: Newcomer): Promise<void> {
-    const { runtime, dataPath, finding } = this.#options;
-    if (finding !== null) await writeNewcomer(runtime.files, dataPath, own);
+  async #store(own: BootstrapState): Promise<void> {
+    const { runtime, dataPath, find } = this.#options;
+    if (find !== null) await writeNewcomer(runtime.files, dataPath, own);
     this.#own = own;
   }
 
   get #reply(): HelloReply {
-    const { clusterName, program, finding, named } = this.#options;
+    const { clusterName, program, find, named } = this.#options;
     const own = this.#own;
     // A learner or witness never bootstraps, so other nodes need its state only if it knows of an
     // existing cluster.
-    const showsState = finding === null
+    const showsState = find === null
       ? this.#knowsOrigin
-      : finding.joinsAs === "addSpare" || own.knownClusterId !== "";
-    const reason = finding === null
+      : find.joinsAs === "addSpare" || own.knownClusterId !== "";
+    const reason = find === null
       ? this.#waiting.reason
       : withUninitializedPrefix(this.#waiting.reason);
     return {
       ...refuseHello("notReady", reason.slice(0, REASON_LENGTH_MAX)),
-      ...(finding !== null && { reasonCode: "uninitialized" }),
+      ...(find !== null && { reasonCode: "uninitialized" }),
       ...program,
       clusterName,
       nodeId: named?.nodeId ?? ANY_ID,
@@ -320,10 +320,10 @@ export class StartupLoop {
     };
   }
 
-  #take({ hello, stream }: GreetedConnection | ForeignConnection): boolean {
+  #take({ hello, stream }: InboundConnection | ForeignConnection): boolean {
     if (hello === null) return false;
     if (hello.clusterName === this.#options.clusterName) this.#probes.noteDial(hello);
-    stream.write(encodeGreeting({ type: "helloReply", reply: this.#reply }));
+    stream.write(encodeHandshake({ type: "helloReply", reply: this.#reply }));
     stream.close();
     return true;
   }

@@ -5,33 +5,33 @@
  * @module
  */
 import { hostOf, splitAddress } from "../../base/address.ts";
-import { GREETER_MEMORY_MS, MEMBERS_MAX } from "../../base/limits.ts";
+import { INBOUND_PEER_TTL_MS, MEMBERS_MAX } from "../../base/limits.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import { classifyReply, type Prober } from "../startup/probe_result.ts";
 import type { Probe, ProbeResult, ProbeSource } from "../startup/startup_facts.ts";
 import { type Address, ANY_ID } from "../../base/types.ts";
 import type { Hello } from "../../core/wire/messages/hello.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
-import { isNumeric } from "./discovery.ts";
-import { Envoy, type Sighting } from "./envoy.ts";
+import { isIpAddress } from "./discovery.ts";
+import { AdminClient, type ProbeOutcome } from "./envoy.ts";
 
 /** How long peer connections from an existing cluster can delay a bootstrap. See `noteDial`. */
 const MEMBER_DIAL_MS = 15_000;
 
 export interface ProbeRound {
   readonly probes: readonly Probe[];
-  readonly sightings: readonly Sighting[];
+  readonly outcomes: readonly ProbeOutcome[];
 }
 
 export class StartupProbes {
   /** This client does not announce the node's address. */
-  readonly envoy: Envoy;
+  readonly admin: AdminClient;
   /**
    * This client announces the node's address, so that the probed node probes back. It is used only
    * for configured addresses. Otherwise two nodes would probe each other forever after discovery
    * stopped listing them.
    */
-  readonly #announcer: Envoy;
+  readonly #announcer: AdminClient;
   readonly #clock: Clock;
   readonly #inboundAtMs = new Map<Address, number>();
   #configured: readonly Address[] = [];
@@ -41,8 +41,8 @@ export class StartupProbes {
   constructor(options: AutopilotOptions) {
     // Use the configured node id, because the certificate may be valid only for that id.
     const principal = { nodeId: options.named?.nodeId ?? ANY_ID, clusterId: "" };
-    this.envoy = new Envoy(options, principal);
-    this.#announcer = new Envoy(options, principal);
+    this.admin = new AdminClient(options, principal);
+    this.#announcer = new AdminClient(options, principal);
     this.#clock = options.runtime.clock;
   }
 
@@ -66,7 +66,7 @@ export class StartupProbes {
   #isForAnotherHost(dialed: Address): boolean {
     const own = this.#announcer.address;
     if (own === "" || splitAddress(dialed) === null) return false;
-    if (isNumeric(hostOf(own)) || isNumeric(hostOf(dialed))) return false;
+    if (isIpAddress(hostOf(own)) || isIpAddress(hostOf(dialed))) return false;
     return dialed !== own && !this.#configured.includes(dialed);
   }
 
@@ -81,7 +81,7 @@ export class StartupProbes {
     targets: { readonly configured: readonly Address[]; readonly recorded: readonly Address[] },
   ): Promise<ProbeRound> {
     // Let a bad local certificate throw here. Otherwise every address would appear unreachable.
-    await Promise.all([this.envoy.open(), this.#announcer.open()]);
+    await Promise.all([this.admin.open(), this.#announcer.open()]);
     const isOther = (address: Address): boolean => address !== prober.address;
     const configured = targets.configured.filter(isOther);
     // Probe even this node's own address if the backup destination records it. The host name may
@@ -91,20 +91,23 @@ export class StartupProbes {
     this.#configured = configured;
     this.#announcer.address = prober.address ?? "";
     const startMs = this.#clock.nowMs();
-    const sightings =
-      (await Promise.all([this.#announcer.look(configured), this.envoy.look(others)])).flat();
-    const leaders = leadersBehind(sightings, { prober, via: [...configured, ...targets.recorded] });
-    sightings.push(...await this.envoy.look(leaders));
+    const outcomes =
+      (await Promise.all([this.#announcer.probe(configured), this.admin.probe(others)])).flat();
+    const leaders = reportedLeaders(outcomes, {
+      prober,
+      via: [...configured, ...targets.recorded],
+    });
+    outcomes.push(...await this.admin.probe(leaders));
     const before = this.#inconclusiveSinceMs;
     this.#inconclusiveSinceMs = new Map();
-    const probes = sightings.map((sighting): Probe => {
-      const { address } = sighting;
+    const probes = outcomes.map((outcome): Probe => {
+      const { address } = outcome;
       const source: ProbeSource = configured.includes(address) || leaders.includes(address)
         ? "configured"
         : targets.recorded.includes(address)
         ? "recorded"
         : "inbound";
-      const result = resultOf(sighting, prober);
+      const result = resultOf(outcome, prober);
       if (result.kind === "empty" && source === "configured") {
         for (const member of result.state.founders) this.#noteInbound(member.address);
       }
@@ -113,16 +116,16 @@ export class StartupProbes {
       if (isInconclusive) this.#inconclusiveSinceMs.set(address, sinceMs);
       return { address, source, result, inconclusiveMs: startMs - sinceMs };
     });
-    return { probes, sightings };
+    return { probes, outcomes };
   }
 
   close(): void {
-    this.envoy.close();
+    this.admin.close();
     this.#announcer.close();
   }
 
   #inbound(): Address[] {
-    const oldestMs = this.#clock.nowMs() - GREETER_MEMORY_MS;
+    const oldestMs = this.#clock.nowMs() - INBOUND_PEER_TTL_MS;
     for (const [address, atMs] of this.#inboundAtMs) {
       if (atMs < oldestMs) this.#inboundAtMs.delete(address);
     }
@@ -135,22 +138,22 @@ export class StartupProbes {
  * yet. Such a member may report a dead leader, so only a response from the leader proves that the
  * cluster is alive.
  */
-function leadersBehind(
-  sightings: readonly Sighting[],
+function reportedLeaders(
+  outcomes: readonly ProbeOutcome[],
   { prober, via }: { readonly prober: Prober; readonly via: readonly Address[] },
 ): Address[] {
-  const probed = ["", prober.address, ...sightings.map(({ address }) => address)];
-  return sightings.flatMap((sighting) => {
-    if (sighting.reply === null || !via.includes(sighting.address)) return [];
-    const isStateless = classifyReply(sighting, prober).kind === "stateless";
-    const leader = isStateless ? sighting.status!.leaderAddress : "";
+  const probed = ["", prober.address, ...outcomes.map(({ address }) => address)];
+  return outcomes.flatMap((outcome) => {
+    if (outcome.reply === null || !via.includes(outcome.address)) return [];
+    const isStateless = classifyReply(outcome, prober).kind === "stateless";
+    const leader = isStateless ? outcome.status!.leaderAddress : "";
     return probed.includes(leader) ? [] : [leader];
   });
 }
 
-function resultOf(sighting: Sighting, prober: Prober): ProbeResult {
-  if (sighting.reply !== null) return classifyReply(sighting, prober);
+function resultOf(outcome: ProbeOutcome, prober: Prober): ProbeResult {
+  if (outcome.reply !== null) return classifyReply(outcome, prober);
   // A host cannot always reach itself at its advertised address, for example behind NAT.
-  if (sighting.address === prober.address) return { kind: "self" };
-  return { kind: sighting.isUntrusted ? "untrusted" : "unreachable", detail: sighting.reason };
+  if (outcome.address === prober.address) return { kind: "self" };
+  return { kind: outcome.isUntrusted ? "untrusted" : "unreachable", detail: outcome.reason };
 }

@@ -7,29 +7,29 @@
 import type { AutopilotOptions, WaitDetails } from "./autopilot_options.ts";
 
 /** After this time, different start times of the nodes no longer explain the wait. */
-const PEACE_MS = 15_000;
+const WARN_AFTER_MS = 15_000;
 
 const REMIND_MS = 60_000;
 
-export class Waiting {
+export class WaitReporter {
   reason = "discovering the other nodes";
   readonly #options: AutopilotOptions;
   readonly #what: string;
   #warnAtMs: number;
-  #isNewcomer = false;
+  #isUninitialized = false;
 
   /** `what` is the log message, such as "Waiting to join or create a cluster". */
   constructor(options: AutopilotOptions, what: string) {
     this.#options = options;
     this.#what = what;
-    this.#warnAtMs = options.runtime.clock.nowMs() + PEACE_MS;
+    this.#warnAtMs = options.runtime.clock.nowMs() + WARN_AFTER_MS;
     options.waits?.(this.reason);
   }
 
-  say(reason: string, details: WaitDetails = {}): void {
+  report(reason: string, details: WaitDetails = {}): void {
     const { logger, runtime, waits, signal } = this.#options;
     if (signal.aborted) return;
-    const { isNewcomer = false, code, command } = details;
+    const { isUninitialized = false, code, command } = details;
     const fields = { reason, ...(code && { code }), ...(command && { command }) };
     const nowMs = runtime.clock.nowMs();
     const isNew = reason !== this.reason;
@@ -37,8 +37,8 @@ export class Waiting {
       this.#warnAtMs = nowMs + REMIND_MS;
       logger.warn(this.#what, fields);
     } else if (isNew) logger.info(this.#what, fields);
-    if (isNew || isNewcomer !== this.#isNewcomer) waits?.(reason, details);
-    this.#isNewcomer = isNewcomer;
+    if (isNew || isUninitialized !== this.#isUninitialized) waits?.(reason, details);
+    this.#isUninitialized = isUninitialized;
     this.reason = reason;
   }
 }

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { shellText } from "../../base/advice.ts";
+import { shellQuote } from "../../base/advice.ts";
 import { formatDuration } from "../../core/config/units.ts";
 import type { ClusterId } from "../../base/types.ts";
 import type { Backup } from "./backup_names.ts";
@@ -53,9 +53,9 @@ export function ambiguityAdvice(place: string, clusterIds: readonly ClusterId[])
   return `clusters ${clusterIds.join(" and ")} have written competing backups to ${place}, so ` +
     "--restore latest restores none of them. Retire each cluster that you do not want, so that " +
     "its backups are ignored: " +
-    `raft backup retire ${shellText(place)} CLUSTER_ID`;
+    `raft backup retire ${shellQuote(place)} CLUSTER_ID`;
 }
 
 function retireCommands(place: string, clusterIds: readonly ClusterId[]): string {
-  return clusterIds.map((id) => `raft backup retire ${shellText(place)} ${id}`).join(" && ");
+  return clusterIds.map((id) => `raft backup retire ${shellQuote(place)} ${id}`).join(" && ");
 }

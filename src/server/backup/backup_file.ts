@@ -8,16 +8,16 @@ import { BACKUP_READ_BYTES } from "../../base/limits.ts";
 import type { File, Runtime } from "../../base/runtime/runtime.ts";
 import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { Backup } from "./backup_names.ts";
-import type { PlaceVisit } from "./backup_place.ts";
+import type { DestinationIo } from "./backup_place.ts";
 
 type ReadFile = Pick<File, "path" | "size" | "read" | "close">;
 
 /** Returns a runtime in which `path` opens the backup for reading. */
 export function withBackupFile(
   runtime: Runtime,
-  { visit, backup, path }: { visit: PlaceVisit; backup: Backup; path: string },
+  { io, backup, path }: { io: DestinationIo; backup: Backup; path: string },
 ): Runtime {
-  return withFile(runtime, placedFile(visit, backup, path));
+  return withFile(runtime, bufferedFile(io, backup, path));
 }
 
 export function matchesName(meta: SnapshotMeta, backup: Backup): boolean {
@@ -25,14 +25,14 @@ export function matchesName(meta: SnapshotMeta, backup: Backup): boolean {
 }
 
 /** Reads ahead into a buffer, because each read may be a request to a remote server. */
-function placedFile(visit: PlaceVisit, backup: Backup, path: string): ReadFile {
+function bufferedFile(io: DestinationIo, backup: Backup, path: string): ReadFile {
   let held = { offset: 0, bytes: new Uint8Array() as Uint8Array };
   const read = async (target: Uint8Array, position: number): Promise<number> => {
     const wanted = Math.min(target.length, backup.bytes - position);
     if (wanted <= 0) return 0;
     if (position < held.offset || position + wanted > held.offset + held.bytes.length) {
-      const stretch = { offset: position, bytes: Math.max(wanted, BACKUP_READ_BYTES) };
-      held = { offset: position, bytes: await visit.read(backup.file, stretch) };
+      const range = { offset: position, bytes: Math.max(wanted, BACKUP_READ_BYTES) };
+      held = { offset: position, bytes: await io.read(backup.file, range) };
     }
     const found = held.bytes.subarray(position - held.offset, position - held.offset + wanted);
     target.set(found);

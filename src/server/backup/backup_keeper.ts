@@ -10,11 +10,11 @@
  *
  * @module
  */
-import { commandWords } from "../../base/advice.ts";
-import type { KeepRule } from "../../core/config/keep_rule.ts";
+import { cliText } from "../../base/advice.ts";
+import type { RetentionPolicy } from "../../core/config/keep_rule.ts";
 import { formatDuration } from "../../core/config/units.ts";
-import { saidOf } from "../../base/errors.ts";
-import { BACKUP_LOOK_MS, BACKUP_RETRY_MS_MAX, BACKUP_TICK_MS } from "../../base/limits.ts";
+import { errorText } from "../../base/errors.ts";
+import { BACKUP_POLL_MS, BACKUP_RETRY_MS_MAX, BACKUP_TICK_MS } from "../../base/limits.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import type { BackupReadings } from "../../core/observability/node_readings.ts";
 import { pause } from "../../base/runtime/pause.ts";
@@ -22,7 +22,7 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import type { Backup } from "./backup_names.ts";
-import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
+import type { Destination, DestinationIo } from "./backup_place.ts";
 import { longestSpanMs } from "./retention.ts";
 import {
   type BackupSource,
@@ -34,10 +34,10 @@ import {
 
 export interface KeeperOptions {
   readonly runtime: Pick<Runtime, "clock" | "random">;
-  readonly place: BackupPlace;
+  readonly place: Destination;
   readonly everyMs: number;
   /** Null keeps all backups. */
-  readonly keep: KeepRule | null;
+  readonly keep: RetentionPolicy | null;
   readonly logger: Logger;
   /** Returns false if this process should currently only monitor the destination. */
   readonly writes: () => boolean;
@@ -46,7 +46,7 @@ export interface KeeperOptions {
   readonly taken?: (backup: TakenBackup) => void;
 }
 
-type Taking = Omit<Parameters<typeof takeBackup>[1], "runtime" | "prune" | "pruneSkipped">;
+type Attempt = Omit<Parameters<typeof takeBackup>[1], "runtime" | "prune" | "pruneSkipped">;
 
 /** The minimum time before a due backup counts as late. This leaves time for an election. */
 const GRACE_MS_MIN = 5_000;
@@ -122,23 +122,23 @@ export class BackupKeeper {
       this.#nextAttemptMs = nowMs + this.#tickMs;
     }
     this.#dueSinceMs = this.#isDue ? this.#dueSinceMs ?? nowMs : null;
-    this.#judge();
+    this.#updateAlarm();
     if (this.#dueSinceMs === null || this.#attempt !== null || nowMs < this.#nextAttemptMs) return;
     const ending = new AbortController();
     this.#attempt = { ending, ended: this.#try(ending.signal).finally(() => this.#attempt = null) };
   }
 
   /** If the next backup is already due, it gets its own grace period. */
-  #arrived(): void {
+  #onNewBackup(): void {
     this.#dueSinceMs = null;
-    this.#judge();
+    this.#updateAlarm();
   }
 
-  #judge(): void {
+  #updateAlarm(): void {
     const { everyMs, runtime: { clock }, logger, place } = this.#options;
-    const patienceMs = Math.min(everyMs / 2, this.#failure === null ? Infinity : FAILING_GRACE_MS);
+    const graceMs = Math.min(everyMs / 2, this.#failure === null ? Infinity : FAILING_GRACE_MS);
     const isOverdue = this.#dueSinceMs !== null &&
-      (this.#isLate || clock.nowMs() - this.#dueSinceMs > Math.max(GRACE_MS_MIN, patienceMs));
+      (this.#isLate || clock.nowMs() - this.#dueSinceMs > Math.max(GRACE_MS_MIN, graceMs));
     if (isOverdue === this.#isLate) return;
     this.#isLate = isOverdue;
     if (isOverdue) {
@@ -166,16 +166,16 @@ export class BackupKeeper {
   /** Never rejects. */
   async #try(signal: AbortSignal): Promise<void> {
     const { runtime: { clock }, place, everyMs, logger } = this.#options;
-    let pauseMs = Math.min(BACKUP_LOOK_MS, everyMs / 10);
+    let pauseMs = Math.min(BACKUP_POLL_MS, everyMs / 10);
     try {
       const source = await this.#options.source();
-      const visit = place.visit(signal);
-      const earlier = await listBackups(visit, source.clusterName);
+      const io = place.open(signal);
+      const earlier = await listBackups(io, source.clusterName);
       const isOwn = (one: Backup): boolean => one.isVerified && one.clusterId === source.clusterId;
       const known = this.#last;
       this.#last = earlier.findLast(isOwn) ?? null;
-      if (known !== null && (this.#last?.number ?? 0) > known.number) this.#arrived();
-      if (this.#writes && this.#isDue) await this.#write(visit, { source, earlier, signal });
+      if (known !== null && (this.#last?.number ?? 0) > known.number) this.#onNewBackup();
+      if (this.#writes && this.#isDue) await this.#write(io, { source, earlier, signal });
       this.#failure = null;
       this.#failuresInRow = 0;
     } catch (error) {
@@ -190,31 +190,31 @@ export class BackupKeeper {
       this.#failure = reason;
       this.#failedCount += 1;
       // The writer may back off for longer, because each of its attempts may create a snapshot.
-      const longestMs = Math.min(everyMs, this.#writes ? BACKUP_RETRY_MS_MAX : BACKUP_LOOK_MS);
+      const longestMs = Math.min(everyMs, this.#writes ? BACKUP_RETRY_MS_MAX : BACKUP_POLL_MS);
       pauseMs = Math.min(longestMs, pauseMs * 2 ** this.#failuresInRow++);
     }
     this.#nextAttemptMs = clock.nowMs() + pauseMs;
   }
 
-  async #write(visit: PlaceVisit, taking: Taking): Promise<void> {
+  async #write(io: DestinationIo, attempt: Attempt): Promise<void> {
     const { runtime, place, logger, everyMs, taken } = this.#options;
     const reason = this.#last === null
       ? "first backup of this cluster at the destination"
       : `scheduled every ${formatDuration(everyMs)}`;
     const startMs = runtime.clock.nowMs();
-    await takeBackup(visit, {
-      ...taking,
+    await takeBackup(io, {
+      ...attempt,
       runtime,
       verified: (backup) => {
         this.#last = backup;
-        this.#arrived();
+        this.#onNewBackup();
         const { file, index, bytes } = backup;
         const tookMs = Math.round(runtime.clock.nowMs() - startMs);
         const fields = { place: place.name, file, index, bytes, tookMs, reason };
         logger.info("Backup completed and verified", { event: "backup", ...fields });
         taken?.(backup);
       },
-      prune: () => this.#prune(visit, taking),
+      prune: () => this.#prune(io, attempt),
       pruneSkipped: (error) => {
         const fields = { event: "backup_not_removed", place: place.name, reason: reasonOf(error) };
         logger.warn(
@@ -225,11 +225,11 @@ export class BackupKeeper {
     });
   }
 
-  async #prune(visit: PlaceVisit, taking: Taking): Promise<void> {
+  async #prune(io: DestinationIo, attempt: Attempt): Promise<void> {
     const { runtime, place, keep, logger, everyMs } = this.#options;
-    const { clusterName, clusterId } = taking.source;
+    const { clusterName, clusterId } = attempt.source;
     const gone = new Map<string, string[]>();
-    await pruneBackups(visit, {
+    await pruneBackups(io, {
       clusterName,
       clusterId,
       keep,
@@ -238,7 +238,7 @@ export class BackupKeeper {
       refused: (reason) => logger.warn(RETENTION_IGNORED, { reason }),
       removed: (file, reason) => gone.get(reason)?.push(file) ?? gone.set(reason, [file]),
     }).catch((error) => {
-      if (taking.signal.aborted) return;
+      if (attempt.signal.aborted) return;
       const fields = { event: "backup_not_removed", place: place.name, reason: reasonOf(error) };
       logger.warn("Cannot delete old backups", fields);
     });
@@ -252,6 +252,6 @@ export class BackupKeeper {
 /** Formats an error as one line: its message, followed by the first suggested fix. */
 export function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  const { message, fix } = saidOf(error);
-  return [message, ...fix.slice(0, 1)].map(commandWords).join("; ");
+  const { message, fix } = errorText(error);
+  return [message, ...fix.slice(0, 1)].map(cliText).join("; ");
 }

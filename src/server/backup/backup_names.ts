@@ -16,7 +16,7 @@
  * @module
  */
 import type { ClusterId, Index } from "../../base/types.ts";
-import type { PlacedFile } from "./backup_place.ts";
+import type { StoredFile } from "./backup_place.ts";
 
 export interface BackupName {
   readonly clusterName: string;
@@ -85,7 +85,7 @@ function byAge(a: Backup, b: Backup): number {
 }
 
 /** Returns the backups in a listing, oldest first. */
-export function backupsOf(files: readonly PlacedFile[]): Backup[] {
+export function backupsOf(files: readonly StoredFile[]): Backup[] {
   const names = new Set(files.map(({ name }) => name));
   return files.flatMap(({ name: file, bytes }) => {
     const name = file.endsWith(".snapshot") ? parseBackupName(file) : null;
@@ -109,7 +109,7 @@ export function restoredFileOf(clusterName: string, revision: Index): string {
 }
 
 /** Returns the highest revision or log index that appears in the file names. */
-export function highestRevisionOf(files: readonly PlacedFile[]): Index {
+export function highestRevisionOf(files: readonly StoredFile[]): Index {
   return files.reduce((highest, { name }) => {
     const restored = Number(/^[\w=-]*\.(\d{1,16})\.restored$/.exec(name)?.[1] ?? 0);
     return Math.max(highest, restored, parseBackupName(name)?.index ?? 0);

@@ -6,7 +6,7 @@
  */
 import { AbortedError } from "../../base/errors.ts";
 
-export interface PlacedFile {
+export interface StoredFile {
   readonly name: string;
   readonly bytes: number;
 }
@@ -23,7 +23,7 @@ export interface FileContent {
   readonly chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 }
 
-export interface Stretch {
+export interface ByteRange {
   readonly offset: number;
   readonly bytes: number;
 }
@@ -32,24 +32,24 @@ export interface Stretch {
  * File operations that are bound to an abort signal. After an abort, calls fail and clean up their
  * partial writes.
  */
-export interface PlaceVisit {
+export interface DestinationIo {
   /** Lists only complete files. */
-  list(prefix: string): Promise<PlacedFile[]>;
+  list(prefix: string): Promise<StoredFile[]>;
   listUnfinished(prefix: string): Promise<UnfinishedFile[]>;
   /** The file is durable when the promise resolves. The caller must choose a unique name. */
   write(name: string, content: FileContent): Promise<void>;
   /** Returns fewer bytes only at the end of the file. */
-  read(name: string, stretch: Stretch): Promise<Uint8Array>;
+  read(name: string, range: ByteRange): Promise<Uint8Array>;
   /** Succeeds if the file does not exist. */
   remove(name: string): Promise<void>;
 }
 
-export interface BackupPlace {
+export interface Destination {
   /** The path or URL to show in messages. It never contains credentials. */
   readonly name: string;
-  visit(signal: AbortSignal): PlaceVisit;
+  open(signal: AbortSignal): DestinationIo;
 }
 
-export function checkWanted(signal: AbortSignal): void {
+export function throwIfAborted(signal: AbortSignal): void {
   if (signal.aborted) throw new AbortedError(signal, "no");
 }

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { shellText } from "../../base/advice.ts";
+import { shellQuote } from "../../base/advice.ts";
 import { NotFoundError, RefusedError } from "../../base/errors.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import { ambiguityAdvice } from "./backup_advice.ts";
 import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
-import type { BackupPlace } from "./backup_place.ts";
+import type { Destination } from "./backup_place.ts";
 import { surveyDestination } from "./destination_survey.ts";
 
 export interface BackupSelection {
@@ -25,19 +25,19 @@ export interface BackupSelection {
  * @throws {NotFoundError} If no backup matches.
  */
 export async function selectBackups(
-  place: BackupPlace,
+  place: Destination,
   { signal, clusterName, file }: BackupSelection,
 ): Promise<Backup[]> {
   const prefix = clusterName === undefined ? "" : prefixOf(clusterName);
   const name = file?.slice(file.lastIndexOf("/") + 1);
-  const backups = backupsOf(await place.visit(signal).list(prefix))
+  const backups = backupsOf(await place.open(signal).list(prefix))
     .filter((backup) => name === undefined || backup.file === name);
   if (backups.length > 0) return backups;
   const named = file === undefined ? "" : ` "${file}"`;
   const ofCluster = clusterName === undefined ? "" : ` of cluster "${clusterName}"`;
   throw new NotFoundError(`${place.name} has no backup${named}${ofCluster}`, {
     fix: [
-      `list the backups: raft backup ls ${shellText(place.name)}`,
+      `list the backups: raft backup ls ${shellQuote(place.name)}`,
       "for a file written by raft snapshot save, use raft snapshot restore or raft snapshot " +
       "verify",
     ],
@@ -51,7 +51,7 @@ export async function selectBackups(
  * @throws {RefusedError} If the destination has several cluster names or competing histories.
  */
 export async function chooseBackup(
-  place: BackupPlace,
+  place: Destination,
   selection: BackupSelection & { readonly runtime: Pick<Runtime, "clock"> },
 ): Promise<Backup> {
   const backups = await selectBackups(place, selection);
@@ -67,10 +67,10 @@ export async function chooseBackup(
   }
   const { runtime, signal } = selection;
   const clusterName = names[0]!;
-  const { latest } = await surveyDestination(place.visit(signal), { clusterName, runtime });
+  const { latest } = await surveyDestination(place.open(signal), { clusterName, runtime });
   if (latest.kind === "backup") return latest.backup;
   const fix = [
-    `choose a backup with --file NAME; to list the names: raft backup ls ${shellText(place.name)}`,
+    `choose a backup with --file NAME; to list the names: raft backup ls ${shellQuote(place.name)}`,
   ];
   if (latest.kind === "ambiguous") {
     const why = [ambiguityAdvice(place.name, latest.clusterIds)];

@@ -8,7 +8,7 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { ClusterId } from "../../base/types.ts";
 import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
-import type { PlacedFile, PlaceVisit } from "./backup_place.ts";
+import type { DestinationIo, StoredFile } from "./backup_place.ts";
 import { isMissing, readHead, readHeader } from "./file_head.ts";
 import { type History, type LatestBackup, resolveHistories } from "./histories.ts";
 import {
@@ -53,7 +53,7 @@ export class SurveyCache {
    */
   readonly verdicts: Map<string, { bytes: number; isIntact: boolean }> = new Map();
 
-  retain(files: readonly PlacedFile[]): void {
+  retain(files: readonly StoredFile[]): void {
     const names = new Set(files.map(({ name }) => name));
     for (const map of [this.members, this.headers, this.records, this.verdicts]) {
       for (const name of map.keys()) if (!names.has(name)) map.delete(name);
@@ -72,16 +72,16 @@ export interface SurveyOptions {
  * new files.
  */
 export async function surveyDestination(
-  visit: PlaceVisit,
+  io: DestinationIo,
   { clusterName, runtime, cache = new SurveyCache() }: SurveyOptions,
 ): Promise<DestinationSurvey> {
-  const listed = await readHistories(visit, clusterName, cache);
-  const histories = await verifyUnmarked(visit, listed, { runtime, cache });
+  const listed = await readHistories(io, clusterName, cache);
+  const histories = await verifyUnmarked(io, listed, { runtime, cache });
   const { latest, currentIds } = resolveHistories(histories);
   const clusters: SurveyedCluster[] = [];
   for (const history of histories.filter(({ isRetired }) => !isRetired)) {
     const { clusterId } = history;
-    const members = await membersOf(visit, history, cache);
+    const members = await membersOf(io, history, cache);
     clusters.push({ clusterId, isCurrent: currentIds.includes(clusterId), members });
   }
   const backups = histories.flatMap((one) => one.backups).sort((a, b) => a.number - b.number);
@@ -89,15 +89,15 @@ export async function surveyDestination(
 }
 
 export async function readHistories(
-  visit: PlaceVisit,
+  io: DestinationIo,
   clusterName: string,
   cache: SurveyCache = new SurveyCache(),
 ): Promise<History[]> {
   for (let relistings = 0;; relistings += 1) {
-    const files = await visit.list(prefixOf(clusterName));
+    const files = await io.list(prefixOf(clusterName));
     cache.retain(files);
     try {
-      return await historiesIn(visit, files, cache);
+      return await historiesIn(io, files, cache);
     } catch (error) {
       // A leader may have replaced its membership record after the listing.
       if (!isMissing(error) || relistings === RELISTINGS_MAX) throw error;
@@ -107,13 +107,13 @@ export async function readHistories(
 
 /** Also checks the snapshot headers, because older releases write no membership records. */
 export async function membersOf(
-  visit: PlaceVisit,
+  io: DestinationIo,
   { record, backups }: History,
   cache: SurveyCache,
 ): Promise<readonly RecordedMember[]> {
   const newer = backups.filter(({ index }) => index > (record?.index ?? -1));
   for (const backup of newer.sort((a, b) => b.index - a.index)) {
-    const members = cache.members.get(backup.file) ?? await membersIn(visit, backup);
+    const members = cache.members.get(backup.file) ?? await membersIn(io, backup);
     if (members.length === 0) continue;
     cache.members.set(backup.file, members);
     return members;
@@ -126,7 +126,7 @@ export async function membersOf(
  * latest backup but has no verified one, its newest intact snapshot counts as verified.
  */
 async function verifyUnmarked(
-  visit: PlaceVisit,
+  io: DestinationIo,
   histories: readonly History[],
   { runtime, cache }: Pick<Required<SurveyOptions>, "runtime" | "cache">,
 ): Promise<History[]> {
@@ -140,7 +140,7 @@ async function verifyUnmarked(
     for (const backup of backups.toReversed().sort((a, b) => b.index - a.index)) {
       const { file, bytes } = backup;
       if (cache.verdicts.get(file)?.bytes !== bytes) {
-        cache.verdicts.set(file, { bytes, isIntact: await isIntact(visit, backup, runtime.clock) });
+        cache.verdicts.set(file, { bytes, isIntact: await isIntact(io, backup, runtime.clock) });
       }
       if (!cache.verdicts.get(file)?.isIntact) continue;
       const verified = { ...backup, isVerified: true };
@@ -154,8 +154,8 @@ async function verifyUnmarked(
 }
 
 async function historiesIn(
-  visit: PlaceVisit,
-  files: readonly PlacedFile[],
+  io: DestinationIo,
+  files: readonly StoredFile[],
   cache: SurveyCache,
 ): Promise<History[]> {
   const backups = backupsOf(files);
@@ -171,7 +171,7 @@ async function historiesIn(
     const newest = recordFiles.at(-1);
     let record = null;
     if (newest !== undefined) {
-      record = cache.records.get(newest.file) ?? decodeRecord(await readHead(visit, newest));
+      record = cache.records.get(newest.file) ?? decodeRecord(await readHead(io, newest));
       if (record !== null) cache.records.set(newest.file, record);
     }
     histories.push({
@@ -185,8 +185,8 @@ async function historiesIn(
   return histories;
 }
 
-async function membersIn(visit: PlaceVisit, backup: Backup): Promise<RecordedMember[]> {
-  const header = await readHeader(visit, backup);
+async function membersIn(io: DestinationIo, backup: Backup): Promise<RecordedMember[]> {
+  const header = await readHeader(io, backup);
   if (header === null) return [];
   const { voters, votersOld, learners, witness } = header.configuration;
   const members = new Map([...votersOld, ...voters, ...learners].map((one) => [one.id, one]));

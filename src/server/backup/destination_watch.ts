@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { BACKUP_LOOK_MS } from "../../base/limits.ts";
+import { BACKUP_POLL_MS } from "../../base/limits.ts";
 import type { BackedUpNode, ClusterAtDestination } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
@@ -22,7 +22,7 @@ import {
 } from "./backup_advice.ts";
 import { reasonOf } from "./backup_keeper.ts";
 import { type Backup, prefixOf } from "./backup_names.ts";
-import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
+import type { Destination, DestinationIo } from "./backup_place.ts";
 import { membersOf, readHistories, SurveyCache } from "./destination_survey.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import {
@@ -46,17 +46,17 @@ import {
 const TICK_MS = 250;
 
 /** The listing interval after a failure, or while another cluster is writing. */
-const BUSY_LOOK_MS = 2_000;
+const BUSY_POLL_MS = 2_000;
 
 /**
  * How long a cluster counts as running after a new file from it appears. The other cluster may list
  * the destination only every 10 s.
  */
-const EVIDENCE_MS = BACKUP_LOOK_MS + 3 * BUSY_LOOK_MS;
+const EVIDENCE_MS = BACKUP_POLL_MS + 3 * BUSY_POLL_MS;
 
 export interface WatchOptions {
   readonly runtime: Pick<Runtime, "clock" | "random">;
-  readonly place: BackupPlace;
+  readonly place: Destination;
   readonly everyMs: number;
   readonly startsNewHistory: boolean;
 }
@@ -64,7 +64,7 @@ export interface WatchOptions {
 export class DestinationWatch {
   readonly #node: BackedUpNode;
   readonly #options: WatchOptions;
-  readonly #visit: PlaceVisit;
+  readonly #io: DestinationIo;
   readonly #cache = new SurveyCache();
   /** The result of the last listing, plus any record that this node has written since. */
   #histories: readonly History[] = [];
@@ -77,7 +77,7 @@ export class DestinationWatch {
   readonly #evidenceMs = new Map<ClusterId, number>();
   #others: readonly Omit<ClusterAtDestination, "isWriting">[] = [];
   /** True if a new record must be written even if its content is unchanged. */
-  #owesRecord = true;
+  #needsRecord = true;
   /** True if any listing so far has contained no backups of other clusters. */
   #sawNoBackups = false;
   #foreign: Backup | null = null;
@@ -89,7 +89,7 @@ export class DestinationWatch {
   constructor(node: BackedUpNode, options: WatchOptions) {
     this.#node = node;
     this.#options = options;
-    this.#visit = options.place.visit(node.stopping);
+    this.#io = options.place.open(node.stopping);
   }
 
   /** Any note marks the cluster as unhealthy. */
@@ -114,7 +114,7 @@ export class DestinationWatch {
       if (clock.nowMs() < nextMs && (ledIndex === null || ledIndex === before)) continue;
       await this.#enqueue().catch(() => {});
       const isBusy = this.#isFailing || this.otherClusters.some(({ isWriting }) => isWriting);
-      nextMs = clock.nowMs() + Math.min(everyMs, isBusy ? BUSY_LOOK_MS : BACKUP_LOOK_MS);
+      nextMs = clock.nowMs() + Math.min(everyMs, isBusy ? BUSY_POLL_MS : BACKUP_POLL_MS);
     }
   }
 
@@ -141,8 +141,8 @@ export class DestinationWatch {
   }
 
   #enqueue(): Promise<void> {
-    const looked = this.#queue.then(() => this.#look());
-    this.#queue = looked.then(() => this.#isFailing = false, (error) => {
+    const polled = this.#queue.then(() => this.#poll());
+    this.#queue = polled.then(() => this.#isFailing = false, (error) => {
       if (this.#isFailing || this.#node.stopping.aborted) return;
       this.#isFailing = true;
       const fields = { place: this.#options.place.name, reason: reasonOf(error) };
@@ -151,11 +151,11 @@ export class DestinationWatch {
         fields,
       );
     });
-    return looked;
+    return polled;
   }
 
-  async #look(): Promise<void> {
-    const histories = await readHistories(this.#visit, this.#node.cluster.clusterName, this.#cache);
+  async #poll(): Promise<void> {
+    const histories = await readHistories(this.#io, this.#node.cluster.clusterName, this.#cache);
     this.#noteEvidence(histories);
     this.#histories = histories;
     this.#sawNoBackups ||= histories.every((one) => one === this.#own || one.backups.length === 0);
@@ -169,7 +169,7 @@ export class DestinationWatch {
     const others = [];
     for (const history of this.#histories) {
       if (history === this.#own || history.isRetired) continue;
-      const members = await membersOf(this.#visit, history, this.#cache);
+      const members = await membersOf(this.#io, history, this.#cache);
       const last = history.backups.findLast(({ isVerified }) => isVerified);
       others.push({
         clusterId: history.clusterId,
@@ -186,7 +186,7 @@ export class DestinationWatch {
     const known = this.#node.confirmedMembership();
     if (known === null) return;
     const { headers } = this.#cache;
-    this.#foreign = await findForeignBackup(this.#visit, { backups, known, headers });
+    this.#foreign = await findForeignBackup(this.#io, { backups, known, headers });
   }
 
   /** Detects the other clusters that have written since the previous listing. */
@@ -206,7 +206,7 @@ export class DestinationWatch {
         (backupNumber > before.backupNumber && backupNumber >= floor.backupNumber);
       if (!hasWritten) continue;
       this.#evidenceMs.set(clusterId, this.#options.runtime.clock.nowMs());
-      this.#owesRecord = true;
+      this.#needsRecord = true;
     }
   }
 
@@ -224,7 +224,7 @@ export class DestinationWatch {
     if (!leads() && !lacksSource) return;
     const record = { ...membership(), lineage };
     if (record.members.length === 0) return;
-    if (!this.#owesRecord && JSON.stringify(record) === JSON.stringify(stored)) return;
+    if (!this.#needsRecord && JSON.stringify(record) === JSON.stringify(stored)) return;
     await this.#write(record);
   }
 
@@ -265,8 +265,8 @@ export class DestinationWatch {
     const file = recordFileOf(clusterName, name);
     const bytes = encodeRecord(record);
     this.#lineage = record.lineage;
-    await this.#visit.write(file, { totalBytes: bytes.length, chunks: [bytes] });
-    this.#owesRecord = false;
+    await this.#io.write(file, { totalBytes: bytes.length, chunks: [bytes] });
+    this.#needsRecord = false;
     const { backups = [], isRetired = false, recordFiles: outdated = [] } = own ?? {};
     this.#histories = [
       ...this.#histories.filter((one) => one !== own),
@@ -274,8 +274,8 @@ export class DestinationWatch {
     ];
     // The credentials may lack delete permission, and an outdated record is harmless.
     try {
-      for (const one of outdated) await this.#visit.remove(one.file);
-      const unfinished = await this.#visit.listUnfinished(prefixOf(clusterName));
+      for (const one of outdated) await this.#io.remove(one.file);
+      const unfinished = await this.#io.listUnfinished(prefixOf(clusterName));
       for (const { name: left, discard } of unfinished) {
         const other = parseRecordName(left);
         if (other?.clusterId === clusterId && other.sequence < name.sequence) await discard();

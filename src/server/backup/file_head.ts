@@ -9,19 +9,19 @@ import { FileError } from "../../base/runtime/runtime.ts";
 import { SnapshotScanner } from "../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { Backup } from "./backup_names.ts";
-import type { PlaceVisit } from "./backup_place.ts";
+import type { DestinationIo } from "./backup_place.ts";
 
 /** The maximum size of a membership record or a snapshot header. */
 const HEAD_BYTES_MAX = 1_048_576;
 
 /** Returns an empty array if only this file is unreadable. Rejects on any other error. */
 export async function readHead(
-  visit: PlaceVisit,
+  io: DestinationIo,
   { file, bytes }: Pick<Backup, "file" | "bytes">,
 ): Promise<Uint8Array> {
   if (bytes === 0) return new Uint8Array();
   try {
-    return await visit.read(file, { offset: 0, bytes: Math.min(bytes, HEAD_BYTES_MAX) });
+    return await io.read(file, { offset: 0, bytes: Math.min(bytes, HEAD_BYTES_MAX) });
   } catch (error) {
     if (!isUnreadable(error)) throw error;
     return new Uint8Array();
@@ -40,10 +40,10 @@ export function isMissing(error: unknown): boolean {
 }
 
 /** Returns null if the file is damaged, unreadable or missing. */
-export async function readHeader(visit: PlaceVisit, backup: Backup): Promise<SnapshotMeta | null> {
+export async function readHeader(io: DestinationIo, backup: Backup): Promise<SnapshotMeta | null> {
   const scanner = new SnapshotScanner();
   try {
-    scanner.push(await readHead(visit, backup));
+    scanner.push(await readHead(io, backup));
   } catch (error) {
     if (!(error instanceof SnapshotFault) && !isMissing(error)) throw error;
   }

@@ -13,19 +13,19 @@ import { NotFoundError } from "../../base/errors.ts";
 import { BACKUP_FOLDER_TIMEOUT_MS } from "../../base/limits.ts";
 import { FileError, type Runtime } from "../../base/runtime/runtime.ts";
 import {
-  type BackupPlace,
-  checkWanted,
+  type ByteRange,
+  type Destination,
+  type DestinationIo,
   type FileContent,
-  type PlacedFile,
-  type PlaceVisit,
-  type Stretch,
+  type StoredFile,
+  throwIfAborted,
 } from "./backup_place.ts";
 import { SavedFile } from "./saved_file.ts";
 
 /** Matches the suffix that saved_file.ts gives to a file while it is being written. */
 const PARTIAL = /\.[0-9a-f]{8}\.partial$/;
 
-export class FolderPlace implements BackupPlace {
+export class FolderDestination implements Destination {
   readonly name: string;
   readonly #runtime: Runtime;
   /** Resolves when the call that timed out finally returns. */
@@ -36,7 +36,7 @@ export class FolderPlace implements BackupPlace {
     this.name = path.replace(/(?<=.)\/+$/, "");
   }
 
-  visit(signal: AbortSignal): PlaceVisit {
+  open(signal: AbortSignal): DestinationIo {
     const remove = (name: string): Promise<void> =>
       this.#call(signal, () => this.#runtime.files.remove(this.#pathOf(name))).catch((error) => {
         if (!isMissing(error)) throw error;
@@ -47,7 +47,7 @@ export class FolderPlace implements BackupPlace {
         (await this.#names(prefix, signal)).filter((name) => PARTIAL.test(name))
           .map((name) => ({ name: name.replace(PARTIAL, ""), discard: () => remove(name) })),
       write: (name, content) => this.#write(name, content, signal),
-      read: (name, stretch) => this.#call(signal, () => this.#read(name, stretch)),
+      read: (name, range) => this.#call(signal, () => this.#read(name, range)),
       remove,
     };
   }
@@ -72,8 +72,8 @@ export class FolderPlace implements BackupPlace {
     }
   }
 
-  async #list(prefix: string, signal: AbortSignal): Promise<PlacedFile[]> {
-    const found: PlacedFile[] = [];
+  async #list(prefix: string, signal: AbortSignal): Promise<StoredFile[]> {
+    const found: StoredFile[] = [];
     for (const name of await this.#names(prefix, signal)) {
       if (!/\.(?:snapshot|verified|restored|members|retired)$/.test(name)) continue;
       const bytes = await this.#call(signal, () => this.#runtime.files.size(this.#pathOf(name)));
@@ -100,7 +100,7 @@ export class FolderPlace implements BackupPlace {
     }
   }
 
-  async #read(name: string, { offset, bytes }: Stretch): Promise<Uint8Array> {
+  async #read(name: string, { offset, bytes }: ByteRange): Promise<Uint8Array> {
     const file = await this.#runtime.files.open(this.#pathOf(name), "read");
     try {
       // Evict the range from the page cache, so that verification reads the data from disk.
@@ -113,21 +113,21 @@ export class FolderPlace implements BackupPlace {
   }
 
   async #call<Result>(signal: AbortSignal | null, call: () => Promise<Result>): Promise<Result> {
-    if (signal !== null) checkWanted(signal);
-    if (this.#hanging !== null) throw this.#silence();
+    if (signal !== null) throwIfAborted(signal);
+    if (this.#hanging !== null) throw this.#timeoutError();
     const { clock } = this.#runtime;
     const called = call();
     return await new Promise((resolve, reject) => {
       const timer = clock.setTimer(() => {
         const returned = (): void => void (this.#hanging = null);
         this.#hanging = called.then(returned, returned);
-        reject(this.#silence());
+        reject(this.#timeoutError());
       }, BACKUP_FOLDER_TIMEOUT_MS);
       called.then(resolve, reject).finally(() => clock.clearTimer(timer));
     });
   }
 
-  #silence(): FileError {
+  #timeoutError(): FileError {
     const waited = formatDuration(BACKUP_FOLDER_TIMEOUT_MS);
     return new FileError(
       "ETIMEDOUT",

@@ -20,7 +20,7 @@ import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.
 import type { Configuration, Index, LogTimeMs } from "../../base/types.ts";
 import { foreignBackupFix } from "./backup_advice.ts";
 import { type Backup, latestOf } from "./backup_names.ts";
-import type { PlaceVisit } from "./backup_place.ts";
+import type { DestinationIo } from "./backup_place.ts";
 import { readHeader } from "./file_head.ts";
 
 /**
@@ -54,7 +54,7 @@ interface Search {
 }
 
 export async function findForeignBackup(
-  visit: PlaceVisit,
+  io: DestinationIo,
   { backups, known, headers = new Map() }: Search,
 ): Promise<Backup | null> {
   const latest = latestOf(backups);
@@ -63,7 +63,7 @@ export async function findForeignBackup(
     one === latest || newest.includes(one) || headers.has(one.file)
   );
   for (const backup of checked) {
-    const header = headers.get(backup.file) ?? await readHeader(visit, backup);
+    const header = headers.get(backup.file) ?? await readHeader(io, backup);
     if (header === null) continue;
     headers.set(backup.file, header);
     if (isForeign(header, known)) return backup;

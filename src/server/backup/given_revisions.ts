@@ -25,7 +25,7 @@ import { readContents } from "./read_contents.ts";
  * Returns a revision so far above the old revisions that the key-value store treats the gap as
  * rolled back, and uses the new log index as its current revision.
  */
-export async function givenRevisions(
+export async function issuedRevisions(
   runtime: Runtime,
   { snapshotFile, log }: KeptState,
 ): Promise<Index> {

@@ -41,7 +41,7 @@ export interface Resolution {
   readonly currentIds: readonly ClusterId[];
 }
 
-export interface Beginning {
+export interface ClusterStart {
   readonly clusterId: ClusterId;
   readonly origin: Lineage["origin"];
   readonly sinceMs: number;
@@ -70,8 +70,8 @@ export function resolveHistories(all: readonly History[]): Resolution {
   // other would make the destination look empty.
   const hasBackups = free.some(({ backups }) => backups.length > 0);
   const candidates = hasBackups ? free : counted;
-  const standing = candidates.filter((one) => !isSuperseded(one, candidates));
-  const heads = standing.length > 0 ? standing : candidates;
+  const remaining = candidates.filter((one) => !isSuperseded(one, candidates));
+  const heads = remaining.length > 0 ? remaining : candidates;
   const currentIds = heads.map(({ clusterId }) => clusterId);
   const newest = latestIn(candidates);
   if (newest === null) {
@@ -97,8 +97,8 @@ export function resolveHistories(all: readonly History[]): Resolution {
 }
 
 /** Computes the lineage for a cluster's first membership record. */
-export function firstLineage(beginning: Beginning, all: readonly History[]): Lineage {
-  const { clusterId, origin, sinceMs, sources } = beginning;
+export function firstLineage(start: ClusterStart, all: readonly History[]): Lineage {
+  const { clusterId, origin, sinceMs, sources } = start;
   const own = all.find((one) => one.clusterId === clusterId);
   const others = unrelatedTo(clusterId, all);
   const { currentIds } = resolveHistories(all.filter((one) => one !== own));
@@ -134,11 +134,11 @@ export function firstLineage(beginning: Beginning, all: readonly History[]): Lin
 
 /** Returns the clusters with backups that a restored cluster will not supersede. */
 export function rivalsOfRestore(
-  beginning: Omit<Beginning, "origin">,
+  start: Omit<ClusterStart, "origin">,
   all: readonly History[],
 ): ClusterId[] {
-  const { supersedes } = firstLineage({ ...beginning, origin: "restored" }, all);
-  return unrelatedTo(beginning.clusterId, all)
+  const { supersedes } = firstLineage({ ...start, origin: "restored" }, all);
+  return unrelatedTo(start.clusterId, all)
     .filter(({ backups }) => backups.length > 0)
     .map(({ clusterId }) => clusterId)
     .filter((id) => !supersedes.some(({ clusterId }) => clusterId === id));

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { shellText } from "../../base/advice.ts";
+import { shellQuote } from "../../base/advice.ts";
 import { StorageError } from "../../base/errors.ts";
 import { INDEX_LEAP } from "../../base/limits.ts";
 import type { RestoredDirectory } from "../../core/storage/repair/restore_directory.ts";
@@ -18,9 +18,9 @@ import { membersOf, readHistories, SurveyCache } from "./destination_survey.ts";
 import { isMissing, isUnreadable } from "./file_head.ts";
 import { type History, resolveHistories, rivalsOfRestore } from "./histories.ts";
 import { readContents, type SnapshotContents } from "./read_contents.ts";
-import { type RestoreChoice, restoreFromPlace, type RestoreSite } from "./restore_backup.ts";
+import { type RestoreChoice, type RestoreContext, restoreFrom } from "./restore_backup.ts";
 
-interface ManualRestoreOptions extends Pick<RestoreChoice, "above" | "progressed"> {
+interface ManualRestoreOptions extends Pick<RestoreChoice, "above" | "onProgress"> {
   readonly backup: Backup;
   readonly nodeId: NodeId;
 }
@@ -35,27 +35,27 @@ export interface ManualRestore extends RestoredDirectory {
 
 /** Creates the data directory of a new single-node cluster, with the backup's cluster name. */
 export async function restoreManually(
-  site: RestoreSite,
+  site: RestoreContext,
   options: ManualRestoreOptions,
 ): Promise<ManualRestore> {
   const { backup, above = 0 } = options;
-  const visit = site.place.visit(site.signal);
+  const io = site.place.open(site.signal);
   const cache = new SurveyCache();
-  const histories = await readHistories(visit, backup.clusterName, cache);
+  const histories = await readHistories(io, backup.clusterName, cache);
   const { currentIds } = resolveHistories(histories);
   const oldAddresses = new Set<Address>();
   for (const history of histories.filter(({ clusterId }) => currentIds.includes(clusterId))) {
-    for (const { address } of await membersOf(visit, history, cache)) oldAddresses.add(address);
+    for (const { address } of await membersOf(io, history, cache)) oldAddresses.add(address);
   }
   const contents = await contentsOf(site, backup);
-  const restored = await restoreFromPlace(site, {
+  const restored = await restoreFrom(site, {
     ...options,
     isAutomatic: false,
     above: Math.max(above, await highestStoredRevision(site, histories) + INDEX_LEAP / 2),
-    damageFix: `find an intact backup with raft backup verify ${shellText(site.place.name)}, ` +
+    damageFix: `find an intact backup with raft backup verify ${shellQuote(site.place.name)}, ` +
       "and choose it with --file NAME",
   });
-  const beginning = {
+  const start = {
     clusterId: restored.clusterId,
     sinceMs: site.runtime.clock.wallMs(),
     sources: [backup.clusterId],
@@ -64,7 +64,7 @@ export async function restoreManually(
     ...restored,
     hasCustomMachine: contents?.keyValue === null,
     oldAddresses: [...oldAddresses].filter((address) => address !== ""),
-    rivalIds: rivalsOfRestore(beginning, histories),
+    rivalIds: rivalsOfRestore(start, histories),
   };
 }
 
@@ -73,7 +73,7 @@ export async function restoreManually(
  * import may have raised the revisions far above those.
  */
 async function highestStoredRevision(
-  site: RestoreSite,
+  site: RestoreContext,
   histories: readonly History[],
 ): Promise<Index> {
   let highest = 0;
@@ -90,11 +90,11 @@ async function highestStoredRevision(
 
 /** Returns null if the backup is damaged, unreadable or deleted. */
 async function contentsOf(
-  { runtime, place, signal }: RestoreSite,
+  { runtime, place, signal }: RestoreContext,
   backup: Backup,
 ): Promise<SnapshotContents | null> {
   const path = `${place.name}/${backup.file}`;
-  const reading = withBackupFile(runtime, { visit: place.visit(signal), backup, path });
+  const reading = withBackupFile(runtime, { io: place.open(signal), backup, path });
   try {
     return await readContents(reading, path, backup.bytes);
   } catch (error) {

@@ -17,7 +17,7 @@
 import { Sha256 } from "../../base/runtime/sha256.ts";
 import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
 import { prefixOf } from "./backup_names.ts";
-import type { PlaceVisit } from "./backup_place.ts";
+import type { DestinationIo } from "./backup_place.ts";
 
 export interface RecordedMember {
   readonly id: NodeId;
@@ -93,15 +93,15 @@ export function retiredFileOf(clusterName: string, clusterId: ClusterId): string
  * Makes `--restore latest` ignore the cluster's backups. This is idempotent and deletes no files.
  */
 export async function retireCluster(
-  visit: PlaceVisit,
+  io: DestinationIo,
   { clusterName, clusterId }: { readonly clusterName: string; readonly clusterId: ClusterId },
 ): Promise<void> {
   const file = retiredFileOf(clusterName, clusterId);
-  if ((await visit.list(file)).some(({ name }) => name === file)) return;
+  if ((await io.list(file)).some(({ name }) => name === file)) return;
   const text = "This cluster is retired: its backups are never the latest. " +
     "Delete this file to undo that.\n";
   const bytes = new TextEncoder().encode(text);
-  await visit.write(file, { totalBytes: bytes.length, chunks: [bytes] });
+  await io.write(file, { totalBytes: bytes.length, chunks: [bytes] });
 }
 
 export function encodeRecord(record: MembershipRecord): Uint8Array {

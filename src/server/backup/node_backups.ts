@@ -4,26 +4,26 @@
  *
  * @module
  */
-import type { KeepRule } from "../../core/config/keep_rule.ts";
+import type { RetentionPolicy } from "../../core/config/keep_rule.ts";
 import { SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
 import type { BackedUpNode, NodeBackups } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import { BackupKeeper } from "./backup_keeper.ts";
-import type { BackupPlace } from "./backup_place.ts";
+import type { Destination } from "./backup_place.ts";
 import { DestinationWatch } from "./destination_watch.ts";
 import { retireCluster } from "./membership_record.ts";
 import type { OpenedSnapshot } from "./take_backup.ts";
 
 /** How long to wait for the cleanup of an aborted upload after the node stops. */
-const CLEARING_MS = 1_000;
+const CLEANUP_MS = 1_000;
 
 export interface ScheduleOptions {
   readonly runtime: Runtime;
-  readonly place: BackupPlace;
+  readonly place: Destination;
   readonly everyMs: number;
   /** Null keeps all backups. */
-  readonly keep: KeepRule | null;
+  readonly keep: RetentionPolicy | null;
   /** True if the node was started with `--new` and without `--restore`. */
   readonly startsNewHistory: boolean;
 }
@@ -31,7 +31,7 @@ export interface ScheduleOptions {
 export class BackupSchedule {
   readonly #options: ScheduleOptions;
   /** Resolves when the backup tasks of the most recently started node have finished. */
-  #kept: Promise<unknown> = Promise.resolve();
+  #tasks: Promise<unknown> = Promise.resolve();
 
   constructor(options: ScheduleOptions) {
     this.#options = options;
@@ -51,7 +51,7 @@ export class BackupSchedule {
       writes: node.leads,
       source: () => Promise.resolve({ ...node.cluster, openSnapshot }),
     });
-    this.#kept = Promise.all([keeper.run(node.stopping), watch.run()]);
+    this.#tasks = Promise.all([keeper.run(node.stopping), watch.run()]);
     return {
       everyMs,
       get notes() {
@@ -63,15 +63,15 @@ export class BackupSchedule {
       get otherClusters() {
         return watch.otherClusters;
       },
-      retire: () => retireCluster(place.visit(new AbortController().signal), node.cluster),
+      retire: () => retireCluster(place.open(new AbortController().signal), node.cluster),
     };
   }
 
   /** Resolves when unfinished writes are cleaned up, or after a short timeout. */
-  async cleared(): Promise<void> {
+  async cleanedUp(): Promise<void> {
     const done = new AbortController();
-    void this.#kept.finally(() => done.abort());
-    await pause(CLEARING_MS, { clock: this.#options.runtime.clock, signal: done.signal });
+    void this.#tasks.finally(() => done.abort());
+    await pause(CLEANUP_MS, { clock: this.#options.runtime.clock, signal: done.signal });
   }
 }
 

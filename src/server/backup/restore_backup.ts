@@ -30,25 +30,25 @@ import {
   prefixOf,
   restoredFileOf,
 } from "./backup_names.ts";
-import type { BackupPlace, PlaceVisit } from "./backup_place.ts";
-import { givenRevisions } from "./given_revisions.ts";
+import type { Destination, DestinationIo } from "./backup_place.ts";
+import { issuedRevisions } from "./given_revisions.ts";
 
-export interface RestoreSite {
+export interface RestoreContext {
   readonly runtime: Runtime;
-  readonly place: BackupPlace;
+  readonly place: Destination;
   readonly dataPath: string;
   readonly segmentBytes?: number;
   readonly signal: AbortSignal;
 }
 
-export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above" | "progressed"> {
+export interface RestoreChoice extends Pick<RestoreOptions, "nodeId" | "above" | "onProgress"> {
   readonly backup: Backup;
   readonly isAutomatic: boolean;
   readonly damageFix: string;
 }
 
 export async function restoreBackup(
-  site: RestoreSite & { readonly logger: Logger },
+  site: RestoreContext & { readonly logger: Logger },
   { backup, nodeId }: { readonly backup: Backup; readonly nodeId: NodeId },
 ): Promise<void> {
   const { place, logger } = site;
@@ -57,20 +57,20 @@ export async function restoreBackup(
   logger.info("Restoring the latest backup", { file, time, size: formatSize(backup.bytes) });
   const mark = `${place.name}/${fileOf(backup, "verified")}`;
   const damageFix = `to restore the previous backup instead, delete ${mark}`;
-  await restoreFromPlace(site, { backup, nodeId, isAutomatic: true, damageFix });
+  await restoreFrom(site, { backup, nodeId, isAutomatic: true, damageFix });
 }
 
 /** Creates the data directory of a new single-node cluster with the state from the backup. */
-export async function restoreFromPlace(
-  site: RestoreSite,
+export async function restoreFrom(
+  site: RestoreContext,
   { backup, damageFix, above = 0, ...options }: RestoreChoice,
 ): Promise<RestoredDirectory> {
   const { place, dataPath, segmentBytes = SEGMENT_BYTES_DEFAULT } = site;
   const { clusterName } = backup;
-  const visit = place.visit(site.signal);
-  const files = await visit.list(prefixOf(clusterName));
+  const io = place.open(site.signal);
+  const files = await io.list(prefixOf(clusterName));
   const file = `${place.name}/${backup.file}`;
-  const runtime = withBackupFile(site.runtime, { visit, backup, path: file });
+  const runtime = withBackupFile(site.runtime, { io, backup, path: file });
   const damaged = (message: string, cause?: unknown): BadDataError =>
     new BadDataError(message, [damageFix], { cause });
   const explained = (error: unknown): never => {
@@ -89,17 +89,17 @@ export async function restoreFromPlace(
     segmentBytes,
     // Leave a large gap, because the old cluster may have accepted writes after its last backup.
     above: Math.max(above, highestRevisionOf(files) + INDEX_LEAP / 2),
-    aboveOf: (kept) => givenRevisions(runtime, kept),
+    aboveOf: (kept) => issuedRevisions(runtime, kept),
   }).catch(explained);
 }
 
 /** Records a restored cluster's first revision, so that a later restore starts above it. */
 export async function claimRevision(
-  visit: PlaceVisit,
+  io: DestinationIo,
   { clusterName, revision }: { readonly clusterName: string; readonly revision: Index },
 ): Promise<void> {
   const text = `A restored cluster began at revision ${revision}: the next one begins above.\n`;
   const bytes = new TextEncoder().encode(text);
   const file = restoredFileOf(clusterName, revision);
-  await visit.write(file, { totalBytes: bytes.length, chunks: [bytes] });
+  await io.write(file, { totalBytes: bytes.length, chunks: [bytes] });
 }

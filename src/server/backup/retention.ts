@@ -15,7 +15,7 @@
  *
  * @module
  */
-import type { KeepRule, KeepTerm } from "../../core/config/keep_rule.ts";
+import type { RetentionPeriod, RetentionPolicy } from "../../core/config/keep_rule.ts";
 import type { ClusterId } from "../../base/types.ts";
 import { type Backup, latestOf } from "./backup_names.ts";
 
@@ -28,7 +28,7 @@ const MONDAY_MS = 4 * 86_400_000;
 /** `backups` must be sorted oldest first, and may include backups of other clusters. */
 export function expiredBackups(
   backups: readonly Backup[],
-  { clusterId, keep }: { readonly clusterId: ClusterId; readonly keep: KeepRule },
+  { clusterId, keep }: { readonly clusterId: ClusterId; readonly keep: RetentionPolicy },
 ): Backup[] {
   const own = backups.filter((backup) => backup.isVerified && backup.clusterId === clusterId);
   const newestFirst = own.toReversed();
@@ -39,12 +39,12 @@ export function expiredBackups(
   return own.filter((backup) => !kept.has(backup));
 }
 
-export function longestSpanMs(keep: KeepRule): number {
+export function longestSpanMs(keep: RetentionPolicy): number {
   return Math.max(...keep.map(({ count, unitMs }) => count * unitMs));
 }
 
 /** Returns 0 if the cluster has fewer than two verified backups. */
-export function usualIntervalMs(backups: readonly Backup[], clusterId: ClusterId): number {
+export function medianIntervalMs(backups: readonly Backup[], clusterId: ClusterId): number {
   const own = backups.filter((backup) => backup.isVerified && backup.clusterId === clusterId);
   const gaps = own.slice(1).map(({ timeMs }, at) => timeMs - own[at]!.timeMs);
   return gaps.sort((a, b) => a - b)[Math.floor(gaps.length / 2)] ?? 0;
@@ -56,7 +56,7 @@ export function usualIntervalMs(backups: readonly Backup[], clusterId: ClusterId
  */
 export function expiredUnmarked(
   backups: readonly Backup[],
-  rule: { readonly clusterId: ClusterId; readonly keep: KeepRule },
+  rule: { readonly clusterId: ClusterId; readonly keep: RetentionPolicy },
 ): Backup[] {
   const latest = latestOf(backups.filter(({ clusterId }) => clusterId === rule.clusterId));
   if (latest === null) return [];
@@ -68,7 +68,7 @@ export function expiredUnmarked(
 }
 
 /** Implements rule 2. */
-function allWithin(newestFirst: readonly Backup[], { count, unitMs }: KeepTerm): Backup[] {
+function allWithin(newestFirst: readonly Backup[], { count, unitMs }: RetentionPeriod): Backup[] {
   const spanMs = count * unitMs;
   const pauseBefore = (at: number): number => {
     const older = newestFirst[at + 1];
@@ -82,7 +82,7 @@ function allWithin(newestFirst: readonly Backup[], { count, unitMs }: KeepTerm):
 }
 
 /** Implements rule 3. The newest period is kept in addition to `count` earlier periods. */
-function oneOfEach(newestFirst: readonly Backup[], { count, unitMs }: KeepTerm): Backup[] {
+function oneOfEach(newestFirst: readonly Backup[], { count, unitMs }: RetentionPeriod): Backup[] {
   const lastOf = new Map<number, Backup>();
   for (const backup of newestFirst) {
     const period = Math.floor((backup.timeMs - MONDAY_MS) / unitMs);

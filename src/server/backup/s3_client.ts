@@ -5,16 +5,16 @@
  * @module
  */
 import {
-  S3_ANSWER_BYTES_MAX,
   S3_ATTEMPTS_MAX,
   S3_BACKOFF_MS_MAX,
+  S3_RESPONSE_BYTES_MAX,
   S3_THROTTLED_MS_MAX,
 } from "../../base/limits.ts";
 import type { EnvironmentProxy } from "../../base/runtime/fetch_behavior.ts";
 import { md5Base64 } from "../../base/runtime/md5.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { NetworkError, type Random } from "../../base/runtime/runtime.ts";
-import { checkWanted, type Stretch } from "./backup_place.ts";
+import { type ByteRange, throwIfAborted } from "./backup_place.ts";
 import type { S3Credentials } from "./s3_credentials.ts";
 import { isThrottled, rejectionError, unreachableError } from "./s3_errors.ts";
 import { exchange, type ExchangeOptions, type S3Response } from "./s3_exchange.ts";
@@ -36,7 +36,7 @@ export interface S3Call {
   readonly key: string;
   readonly query?: Readonly<Record<string, string>>;
   readonly body?: Uint8Array;
-  readonly stretch?: Stretch;
+  readonly range?: ByteRange;
   /** Null for a cleanup request, which is sent even after an abort and is not retried. */
   readonly signal: AbortSignal | null;
 }
@@ -52,7 +52,7 @@ type HeaderValues = Readonly<Record<string, string>>;
 /** The maximum backoff before the first retry. It doubles with each attempt. */
 const RETRY_MS = 250;
 
-const SAID_LENGTH_MAX = 200;
+const ERROR_LENGTH_MAX = 200;
 
 export class S3Client {
   readonly #options: S3Options;
@@ -75,7 +75,7 @@ export class S3Client {
       if (!("error" in result)) return result;
       const { error, retryAfterMs } = result;
       if (signal === null) throw error;
-      checkWanted(signal);
+      throwIfAborted(signal);
       if (!(error instanceof NetworkError)) throw error;
       // Jitter prevents the nodes of a cluster from retrying at the same time.
       const jitter = 1 - random.uint32() / 2 ** 33;
@@ -94,11 +94,11 @@ export class S3Client {
 
   async #attempt(call: S3Call, unsigned: HeaderValues): Promise<S3Response | Failure> {
     const { clock, proxy } = this.#options;
-    const { method, body = null, stretch, signal } = call;
+    const { method, body = null, range, signal } = call;
     const credentials = await this.#options.credentials();
     const { url, headers } = await this.#sign(call, { headers: unsigned, credentials });
-    if (signal !== null) checkWanted(signal);
-    const responseBytesMax = Math.max(S3_ANSWER_BYTES_MAX, stretch?.bytes ?? 0);
+    if (signal !== null) throwIfAborted(signal);
+    const responseBytesMax = Math.max(S3_RESPONSE_BYTES_MAX, range?.bytes ?? 0);
     const failed = { host: this.#host, proxy, bodyBytes: body?.length ?? 0 };
     let response: S3Response;
     try {
@@ -113,9 +113,12 @@ export class S3Client {
     // Completing a multipart upload can fail with status 200 and an error in the body.
     const hasFailed = method === "POST" && elementsOf(textOf(response), "Error").length > 0;
     if (status < 300 && !hasFailed) return response;
-    const [code = "", words = ""] = ["Code", "Message"]
+    const [code = "", detail = ""] = ["Code", "Message"]
       .map((name) => valueOf(textOf(response), name));
-    const summary = withoutSecrets(`${status} ${code}${words && `: ${words}`}`.trim(), credentials);
+    const summary = withoutSecrets(
+      `${status} ${code}${detail && `: ${detail}`}`.trim(),
+      credentials,
+    );
     const rejection = { status, code, summary };
     return {
       error: rejectionError(rejection, failed),
@@ -124,7 +127,7 @@ export class S3Client {
   }
 
   /** Returns the headers that are the same in every attempt. */
-  async #headersOf({ method, body = new Uint8Array(), stretch }: S3Call): Promise<HeaderValues> {
+  async #headersOf({ method, body = new Uint8Array(), range }: S3Call): Promise<HeaderValues> {
     const [sum, md5] = await Promise.all([
       crypto.subtle.digest("SHA-256", body as BufferSource),
       // S3 Object Lock requires Content-MD5 or an x-amz-checksum-* header. More servers support
@@ -135,7 +138,7 @@ export class S3Client {
     return {
       "x-amz-content-sha256": digits.join(""),
       ...(md5 !== null && { "content-md5": md5 }),
-      ...(stretch && { range: `bytes=${stretch.offset}-${stretch.offset + stretch.bytes - 1}` }),
+      ...(range && { range: `bytes=${range.offset}-${range.offset + range.bytes - 1}` }),
     };
   }
 
@@ -181,7 +184,7 @@ function escaped(text: string): string {
 function withoutSecrets(text: string, credentials: S3Credentials): string {
   const secrets = Object.values(credentials).sort((a, b) => b.length - a.length);
   const hidden = secrets.reduce((rest, secret) => rest.replaceAll(secret, "***"), text);
-  return hidden.replace(/\p{Cc}+/gu, " ").slice(0, SAID_LENGTH_MAX);
+  return hidden.replace(/\p{Cc}+/gu, " ").slice(0, ERROR_LENGTH_MAX);
 }
 
 export function textOf({ body }: S3Response): string {

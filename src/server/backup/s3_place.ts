@@ -8,18 +8,18 @@ import { joinBytes } from "../../base/bytes.ts";
 import { NotFoundError, RefusedError } from "../../base/errors.ts";
 import { S3_PAGES_MAX, S3_PART_BYTES, S3_PARTS_MAX } from "../../base/limits.ts";
 import type {
-  BackupPlace,
+  ByteRange,
+  Destination,
+  DestinationIo,
   FileContent,
-  PlacedFile,
-  PlaceVisit,
-  Stretch,
+  StoredFile,
   UnfinishedFile,
 } from "./backup_place.ts";
 import { elementsOf, type S3Call, S3Client, type S3Options, textOf, valueOf } from "./s3_client.ts";
 import { proxyFix, RANGE_FIX } from "./s3_errors.ts";
 import type { S3Response } from "./s3_exchange.ts";
 
-export interface S3PlaceOptions extends S3Options {
+export interface S3IoOptions extends S3Options {
   /** The `s3://` URL. */
   readonly name: string;
   /** Either empty or ends with a slash. */
@@ -27,9 +27,9 @@ export interface S3PlaceOptions extends S3Options {
 }
 
 /** Sends no request until the first file operation. */
-export function s3Place(options: S3PlaceOptions): BackupPlace {
+export function s3Destination(options: S3IoOptions): Destination {
   const client = new S3Client(options);
-  return { name: options.name, visit: (signal) => new S3Visit(client, options, signal) };
+  return { name: options.name, open: (signal) => new S3Io(client, options, signal) };
 }
 
 interface Listing {
@@ -41,18 +41,18 @@ interface Listing {
   readonly next: Readonly<Record<string, string>>;
 }
 
-class S3Visit implements PlaceVisit {
+class S3Io implements DestinationIo {
   readonly #client: S3Client;
-  readonly #options: S3PlaceOptions;
+  readonly #options: S3IoOptions;
   readonly #signal: AbortSignal;
 
-  constructor(client: S3Client, options: S3PlaceOptions, signal: AbortSignal) {
+  constructor(client: S3Client, options: S3IoOptions, signal: AbortSignal) {
     this.#client = client;
     this.#options = options;
     this.#signal = signal;
   }
 
-  async list(prefix: string): Promise<PlacedFile[]> {
+  async list(prefix: string): Promise<StoredFile[]> {
     const items = await this.#items({
       query: { "list-type": "2", prefix: this.#options.prefix + prefix, delimiter: "/" },
       root: "ListBucketResult",
@@ -84,7 +84,7 @@ class S3Visit implements PlaceVisit {
     }
     const begun = await this.#call(name, { method: "POST", query: { uploads: "" } });
     const uploadId = valueOf(textOf(begun), "UploadId");
-    if (uploadId === "") throw this.#strange("multipart upload response");
+    if (uploadId === "") throw this.#invalidResponse("multipart upload response");
     try {
       const listed: string[] = [];
       for await (const body of parts) {
@@ -114,13 +114,13 @@ class S3Visit implements PlaceVisit {
     }
   }
 
-  async read(name: string, { offset, bytes }: Stretch): Promise<Uint8Array> {
+  async read(name: string, { offset, bytes }: ByteRange): Promise<Uint8Array> {
     const chunks: Uint8Array[] = [];
     const end = offset + bytes;
     // The server may return less than the requested range.
     for (let at = offset; at < end;) {
-      const stretch = { offset: at, bytes: end - at };
-      const response = await this.#call(name, { method: "GET", stretch });
+      const range = { offset: at, bytes: end - at };
+      const response = await this.#call(name, { method: "GET", range });
       const { start, fileBytes } = rangeOf(response, at);
       const chunk = response.body.subarray(at - start, end - start);
       const hasMore = fileBytes !== null && at + chunk.length < fileBytes;
@@ -162,20 +162,20 @@ class S3Visit implements PlaceVisit {
     let from: Record<string, string> = {};
     for (let page = 0; page < S3_PAGES_MAX; page += 1) {
       const call = { method: "GET", key: "", query: { ...query, ...from } } as const;
-      const answer = await this.#client.call({ ...call, signal: this.#signal });
+      const response = await this.#client.call({ ...call, signal: this.#signal });
       // A response from a non-S3 server must not count as an empty listing, because a node would
       // then bootstrap an empty cluster.
-      const [xml] = elementsOf(textOf(answer), root);
+      const [xml] = elementsOf(textOf(response), root);
       if (xml === undefined) break;
       items.push(...elementsOf(xml, item));
       if (valueOf(xml, "IsTruncated") !== "true") return items;
       from = Object.fromEntries(Object.entries(next).map(([key, tag]) => [key, valueOf(xml, tag)]));
       if (Object.values(from).every((value) => value === "")) break;
     }
-    throw this.#strange("listing");
+    throw this.#invalidResponse("listing");
   }
 
-  #strange(what: string): RefusedError {
+  #invalidResponse(what: string): RefusedError {
     return new RefusedError(
       `Cannot use ${this.#options.name}: the server did not return a valid S3 ${what}`,
       [],

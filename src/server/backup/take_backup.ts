@@ -5,7 +5,7 @@
  * @module
  */
 import { assert } from "../../base/assert.ts";
-import type { KeepRule } from "../../core/config/keep_rule.ts";
+import type { RetentionPolicy } from "../../core/config/keep_rule.ts";
 import { BadDataError } from "../../base/errors.ts";
 import {
   BACKUP_LEFTOVER_MS,
@@ -21,9 +21,9 @@ import type { ClusterId, Index } from "../../base/types.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import { matchesName } from "./backup_file.ts";
 import { type Backup, backupsOf, fileOf, parseBackupName, prefixOf } from "./backup_names.ts";
-import type { PlaceVisit } from "./backup_place.ts";
+import type { DestinationIo } from "./backup_place.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
-import { expiredBackups, expiredUnmarked, longestSpanMs, usualIntervalMs } from "./retention.ts";
+import { expiredBackups, expiredUnmarked, longestSpanMs, medianIntervalMs } from "./retention.ts";
 import { checkComplete, verifySnapshot } from "./verified_state.ts";
 
 export interface BackedUpCluster {
@@ -51,7 +51,7 @@ export interface TakenBackup extends Backup {
   readonly checksum: string;
 }
 
-interface Taking {
+interface TakeOptions {
   readonly runtime: Pick<Runtime, "clock" | "random">;
   readonly source: BackupSource;
   /** The existing backups with this cluster name, oldest first. */
@@ -65,8 +65,8 @@ interface Taking {
   readonly pruneSkipped: (error: unknown) => void;
 }
 
-export async function listBackups(place: PlaceVisit, clusterName: string): Promise<Backup[]> {
-  return backupsOf(await place.list(prefixOf(clusterName)));
+export async function listBackups(io: DestinationIo, clusterName: string): Promise<Backup[]> {
+  return backupsOf(await io.list(prefixOf(clusterName)));
 }
 
 interface SnapshotStream extends Pick<OpenedSnapshot, "index" | "totalBytes"> {
@@ -79,7 +79,7 @@ interface SnapshotStream extends Pick<OpenedSnapshot, "index" | "totalBytes"> {
  * Expired backups are deleted even if the write fails, because that may free space. They are never
  * deleted without a check for foreign backups, which needs the header of the new snapshot.
  */
-export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<TakenBackup> {
+export async function takeBackup(io: DestinationIo, taking: TakeOptions): Promise<TakenBackup> {
   const { runtime, source, signal, prune } = taking;
   const timeMs = Math.floor(runtime.clock.wallMs());
   const snapshot = await source.openSnapshot(signal);
@@ -87,7 +87,7 @@ export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<Tak
   let stream: SnapshotStream;
   try {
     stream = await readToHeader(snapshot);
-    check = foreignBackupCheck(place, source.clusterName, stream.meta);
+    check = foreignBackupCheck(io, source.clusterName, stream.meta);
     await check();
   } catch (error) {
     await snapshot.close();
@@ -95,7 +95,7 @@ export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<Tak
   }
   try {
     const close = (): void | Promise<void> => snapshot.close();
-    const backup = await writeBackup(place, stream, { taking, timeMs, close });
+    const backup = await writeBackup(io, stream, { taking, timeMs, close });
     taking.verified?.(backup);
     return backup;
   } finally {
@@ -107,14 +107,14 @@ export async function takeBackup(place: PlaceVisit, taking: Taking): Promise<Tak
 }
 
 async function readToHeader(snapshot: OpenedSnapshot): Promise<SnapshotStream> {
-  const pieces = verifySnapshot(snapshot.chunks(), snapshot.origin);
+  const verified = verifySnapshot(snapshot.chunks(), snapshot.origin);
   const head: Uint8Array[] = [];
   async function* chunks(): AsyncGenerator<Uint8Array, void> {
     yield* head;
-    for await (const { bytes } of pieces) yield bytes;
+    for await (const { bytes } of verified) yield bytes;
   }
   while (true) {
-    const next = await pieces.next();
+    const next = await verified.next();
     assert(!next.done, "a verified snapshot has a header");
     const { bytes, meta } = next.value;
     head.push(bytes.slice());
@@ -124,9 +124,13 @@ async function readToHeader(snapshot: OpenedSnapshot): Promise<SnapshotStream> {
 }
 
 async function writeBackup(
-  place: PlaceVisit,
+  io: DestinationIo,
   stream: SnapshotStream,
-  { taking, timeMs, close }: { taking: Taking; timeMs: number; close: OpenedSnapshot["close"] },
+  { taking, timeMs, close }: {
+    taking: TakeOptions;
+    timeMs: number;
+    close: OpenedSnapshot["close"];
+  },
 ): Promise<TakenBackup> {
   const { runtime: { clock, random }, source: { clusterName, clusterId }, earlier } = taking;
   const number = (earlier.at(-1)?.number ?? 0) + 1;
@@ -142,7 +146,7 @@ async function writeBackup(
     }
   }
   try {
-    await place.write(file, { totalBytes, chunks: chunks() });
+    await io.write(file, { totalBytes, chunks: chunks() });
   } finally {
     await close();
   }
@@ -151,11 +155,11 @@ async function writeBackup(
   const mark = new TextEncoder().encode(`${backup.checksum}  ${file}\n`);
   const markFile = fileOf(name, "verified");
   try {
-    await readBack(place, backup, clock);
-    await place.write(markFile, { totalBytes: mark.length, chunks: [mark] });
+    await readBack(io, backup, clock);
+    await io.write(markFile, { totalBytes: mark.length, chunks: [mark] });
   } catch (error) {
     // Remove the files, or every retry would leave another snapshot.
-    await place.remove(markFile).then(() => place.remove(file)).catch(() => {});
+    await io.remove(markFile).then(() => io.remove(file)).catch(() => {});
     throw error;
   }
   return backup;
@@ -165,14 +169,14 @@ async function writeBackup(
  * Each call of the returned function lists the destination, and rejects if it has a foreign backup.
  */
 function foreignBackupCheck(
-  place: PlaceVisit,
+  io: DestinationIo,
   clusterName: string,
   { clusterId, configuration, configurationIndex: sinceIndex, logTimeMs }: SnapshotMeta,
 ): () => Promise<void> {
   const headers = new Map<string, SnapshotMeta>();
   return async () => {
-    const backups = await listBackups(place, clusterName);
-    const foreign = await findForeignBackup(place, {
+    const backups = await listBackups(io, clusterName);
+    const foreign = await findForeignBackup(io, {
       backups: backups.filter((one) => one.clusterId === clusterId),
       known: { configuration, sinceIndex, logTimeMs },
       headers,
@@ -182,9 +186,9 @@ function foreignBackupCheck(
 }
 
 /** Reads the whole backup. Returns false if it is damaged or does not match its file name. */
-export async function isIntact(place: PlaceVisit, backup: Backup, clock: Clock): Promise<boolean> {
+export async function isIntact(io: DestinationIo, backup: Backup, clock: Clock): Promise<boolean> {
   try {
-    const { meta } = await readBack(place, backup, clock);
+    const { meta } = await readBack(io, backup, clock);
     return matchesName(meta, backup);
   } catch (error) {
     if (error instanceof BadDataError) return false;
@@ -196,7 +200,7 @@ export async function isIntact(place: PlaceVisit, backup: Backup, clock: Clock):
  * Verifies every byte, as `raft snapshot verify` does, and the SHA-256 if `backup.checksum` is set.
  */
 export async function readBack(
-  place: PlaceVisit,
+  io: DestinationIo,
   backup: Backup & { readonly checksum?: string },
   clock: Clock,
 ): Promise<{ meta: SnapshotMeta; checksum: string }> {
@@ -208,9 +212,9 @@ export async function readBack(
       // The last read requests one extra byte, to detect a file that is longer than expected.
       const leftBytes = totalBytes - offset;
       const bytes = leftBytes > BACKUP_READ_BYTES ? BACKUP_READ_BYTES : leftBytes + 1;
-      const piece = await place.read(file, { offset, bytes });
-      for (let at = 0; at < piece.length; at += SNAPSHOT_SEND_BYTES_MAX) {
-        const slice = piece.subarray(at, at + SNAPSHOT_SEND_BYTES_MAX);
+      const chunk = await io.read(file, { offset, bytes });
+      for (let at = 0; at < chunk.length; at += SNAPSHOT_SEND_BYTES_MAX) {
+        const slice = chunk.subarray(at, at + SNAPSHOT_SEND_BYTES_MAX);
         scanner.push(slice);
         sum.update(slice);
         await nextTurn(clock);
@@ -233,9 +237,9 @@ export async function readBack(
   }
 }
 
-interface Pruning extends BackedUpCluster {
+interface PruneOptions extends BackedUpCluster {
   /** Null keeps all verified backups. */
-  readonly keep: KeepRule | null;
+  readonly keep: RetentionPolicy | null;
   /** Null estimates the interval from the existing backups. */
   readonly everyMs: number | null;
   /** Called with the reason if the retention rule is ignored. */
@@ -248,25 +252,25 @@ interface Pruning extends BackedUpCluster {
 const OVERTAKEN_BY = 2;
 
 /** Deletes a cluster's expired backups, and the files left by its failed backup attempts. */
-export async function pruneBackups(place: PlaceVisit, pruning: Pruning): Promise<void> {
-  const { clusterName, clusterId, keep, nowMs, removed } = pruning;
-  const files = await place.list(prefixOf(clusterName));
+export async function pruneBackups(io: DestinationIo, options: PruneOptions): Promise<void> {
+  const { clusterName, clusterId, keep, nowMs, removed } = options;
+  const files = await io.list(prefixOf(clusterName));
   const backups = backupsOf(files);
-  const everyMs = pruning.everyMs ?? usualIntervalMs(backups, clusterId);
+  const everyMs = options.everyMs ?? medianIntervalMs(backups, clusterId);
   const isTooShort = keep !== null && longestSpanMs(keep) < everyMs;
-  if (isTooShort) pruning.refused(shortRetentionAdvice(longestSpanMs(keep), everyMs));
+  if (isTooShort) options.refused(shortRetentionAdvice(longestSpanMs(keep), everyMs));
   const rule = keep === null || isTooShort ? null : { clusterId, keep };
   const expired = rule && [...expiredBackups(backups, rule), ...expiredUnmarked(backups, rule)];
   for (const backup of expired ?? []) {
     // Delete the `.verified` file first, so that a missing snapshot is never marked as verified.
-    await place.remove(fileOf(backup, "verified"));
-    await place.remove(backup.file);
+    await io.remove(fileOf(backup, "verified"));
+    await io.remove(backup.file);
     removed(backup.file, "expired under the retention rule");
   }
   // A snapshot without a `.verified` file may be intact. Only empty snapshots and orphaned
   // `.verified` files count as leftovers.
   const kept = backups.filter((one) => one.isVerified || one.bytes > 0 || expired?.includes(one));
-  const whole = new Set(kept.flatMap((one) => [one.file, fileOf(one, "verified")]));
+  const keptFiles = new Set(kept.flatMap((one) => [one.file, fileOf(one, "verified")]));
   // Count unverified backups too, because a destination may accept every snapshot but reject every
   // `.verified` file.
   const lastNumber = backups.findLast((one) => one.clusterId === clusterId)?.number ?? 0;
@@ -274,12 +278,12 @@ export async function pruneBackups(place: PlaceVisit, pruning: Pruning): Promise
   const isOvertaken = (file: string): boolean =>
     parseBackupName(file)!.number + OVERTAKEN_BY <= lastNumber;
   for (const { name } of files) {
-    if (!isOwn(name) || whole.has(name) || !isOvertaken(name)) continue;
-    await place.remove(name);
+    if (!isOwn(name) || keptFiles.has(name) || !isOvertaken(name)) continue;
+    await io.remove(name);
     removed(name, "left over from an incomplete backup, and newer backups exist");
   }
   // Ignore errors, because the credentials may not allow listing unfinished uploads.
-  const unfinished = await place.listUnfinished(prefixOf(clusterName)).catch(() => []);
+  const unfinished = await io.listUnfinished(prefixOf(clusterName)).catch(() => []);
   for (const { name, discard } of unfinished.filter(({ name }) => isOwn(name))) {
     // Unfinished files are useless as backups and may be filling the destination. Delete them after
     // a timeout, even if there is no newer backup.

@@ -7,7 +7,7 @@ import { BadDataError } from "../../base/errors.ts";
 import { SnapshotScanner } from "../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 
-interface VerifiedPiece {
+interface VerifiedChunk {
   readonly bytes: Uint8Array;
   readonly state: readonly Uint8Array[];
   /** Null until the whole header has been received. */
@@ -23,11 +23,11 @@ interface VerifiedPiece {
 export async function* verifySnapshot(
   bytes: AsyncIterable<Uint8Array>,
   origin: string,
-): AsyncGenerator<VerifiedPiece, void> {
+): AsyncGenerator<VerifiedChunk, void> {
   const scanner = new SnapshotScanner();
   try {
-    for await (const piece of bytes) {
-      yield { bytes: piece, state: scanner.push(piece), meta: scanner.meta };
+    for await (const chunk of bytes) {
+      yield { bytes: chunk, state: scanner.push(chunk), meta: scanner.meta };
     }
     checkComplete(scanner);
   } catch (error) {

@@ -10,7 +10,7 @@ import { checkFormatVersion, NewerFormatError } from "../../core/storage/storage
 import { FORMAT_MAX } from "../../base/types.ts";
 import { matchesName } from "./backup_file.ts";
 import { type Backup, fileOf } from "./backup_names.ts";
-import type { PlaceVisit } from "./backup_place.ts";
+import type { DestinationIo } from "./backup_place.ts";
 import { isMissing, isUnreadable } from "./file_head.ts";
 import { readBack } from "./take_backup.ts";
 
@@ -29,18 +29,18 @@ export interface BackupProblem {
  * @returns "removed" if the backup was deleted after it was listed, for example by retention.
  */
 export async function verifyStoredBackup(
-  visit: PlaceVisit,
+  io: DestinationIo,
   backup: Backup,
   clock: Clock,
 ): Promise<BackupProblem | "intact" | "removed"> {
   try {
-    const { meta, checksum } = await readBack(visit, backup, clock);
+    const { meta, checksum } = await readBack(io, backup, clock);
     if (!matchesName(meta, backup)) {
       return { kind: "bad_snapshot", message: "its content does not match its name" };
     }
     checkFormatVersion(backup.file, meta.configuration.format, FORMAT_MAX);
     if (!backup.isVerified) return "intact";
-    const mark = await visit.read(fileOf(backup, "verified"), { offset: 0, bytes: CHECKSUM_BYTES });
+    const mark = await io.read(fileOf(backup, "verified"), { offset: 0, bytes: CHECKSUM_BYTES });
     if (new TextDecoder().decode(mark) === checksum) return "intact";
     return { kind: "bad_checksum", message: "its SHA-256 differs from its .verified file" };
   } catch (error) {

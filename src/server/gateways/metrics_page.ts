@@ -11,7 +11,7 @@ import {
   type PrometheusMetrics,
 } from "../../core/observability/prometheus_metrics.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
-import type { HttpAnswer } from "./http/calls.ts";
+import type { HttpResponse } from "./http/calls.ts";
 
 export interface MetricsPageOptions {
   readonly usage: () => ProcessUsage | null;
@@ -29,7 +29,7 @@ export class MetricsPage {
   }
 
   /** Renders the readings in the Prometheus text format. */
-  async answer(readings: NodeReadings): Promise<HttpAnswer> {
+  async render(readings: NodeReadings): Promise<HttpResponse> {
     this.#metrics ??= loadPrometheusMetrics(() => ({
       ...this.#readings!,
       process: this.#options.usage(),

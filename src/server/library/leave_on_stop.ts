@@ -7,7 +7,7 @@
  * @module
  */
 import { leaveBeforeStop } from "../../client/leave/leave_before_stop.ts";
-import { STOP_PATIENCE_MS } from "../../base/limits.ts";
+import { STOP_TIMEOUT_MS } from "../../base/limits.ts";
 import { stoppedHolderAdvice } from "../node/cluster/hold_advice.ts";
 import { RemovedError } from "../node/cluster/removed_error.ts";
 import type { Logger } from "../../core/observability/logger.ts";
@@ -62,5 +62,5 @@ export async function leaveOnStop(
 
 function stopReserveMs(timeoutMs: number): number {
   const wantedMs = Math.max(STOP_RESERVE_MS_MIN, timeoutMs / 4);
-  return Math.min(wantedMs, timeoutMs / 2, 2 * STOP_PATIENCE_MS);
+  return Math.min(wantedMs, timeoutMs / 2, 2 * STOP_TIMEOUT_MS);
 }

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { checkObject, checkOptions, isBytes, takeBytes } from "../../base/checks.ts";
+import { checkObject, checkOptions, copyBytes, isBytes } from "../../base/checks.ts";
 import type { MembershipOutcome, TransferOutcome } from "../../client/administration/membership.ts";
-import { OPTIONS, tellOfOptions } from "../../client/known_options.ts";
+import { OPTIONS, warnOfOptions } from "../../client/known_options.ts";
 import {
   clusterClient,
   type ProposeOptions,
@@ -41,10 +41,10 @@ import type {
   QueryFreshness,
   QueryOutcome,
 } from "../../core/wire/messages/client_messages.ts";
-import type { ToldEvent } from "../../core/wire/messages/client_messages.ts";
+import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
 import type { Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import { type NodeStatus, nodeStatusOf } from "../../core/wire/messages/node_status.ts";
-import { awaitAnswer, awaitProposal } from "../node/awaited_requests.ts";
+import { awaitProposal, awaitQuery } from "../node/awaited_requests.ts";
 import type { WaitOptions } from "../node/patience.ts";
 import { Port } from "../node/port/port.ts";
 import { RaftNode, type StopOptions, type StopReason } from "../node/raft_node.ts";
@@ -54,7 +54,7 @@ import { openEtcdPort } from "./gateways.ts";
 import { type GroupOptions, sharedPortOf, withPort } from "./raft_port.ts";
 import {
   type ListenerOptions,
-  NodeNews,
+  NodeEmitter,
   type RaftEventName,
   type RaftEvents,
   type RaftListener,
@@ -85,13 +85,13 @@ import type { Readiness } from "../node/status/readiness.ts";
  */
 export class Raft extends EventTarget implements Proposer {
   readonly #node: RaftNode;
-  readonly #news: NodeNews;
+  readonly #events: NodeEmitter;
 
   private constructor(node: RaftNode, world: { readonly clock: Clock; readonly logger: Logger }) {
     super();
     this.#node = node;
-    this.#news = new NodeNews(node, world, (event) => this.dispatchEvent(event));
-    node.news = this.#news;
+    this.#events = new NodeEmitter(node, world, (event) => this.dispatchEvent(event));
+    node.emitter = this.#events;
   }
 
   /**
@@ -136,19 +136,19 @@ export class Raft extends EventTarget implements Proposer {
     first: StartOptions | GroupOptions | Runtime,
     second?: NodeOptions,
   ): Promise<Raft> {
-    const asked = second ?? first as StartOptions | GroupOptions;
-    checkStartNames(asked);
-    if ("port" in asked && asked.port !== undefined) return await Raft.#startGroup(asked);
-    const options = withListen(asked as StartOptions);
+    const input = second ?? first as StartOptions | GroupOptions;
+    checkStartNames(input);
+    if ("port" in input && input.port !== undefined) return await Raft.#startGroup(input);
+    const options = withListen(input as StartOptions);
     const given = second === undefined ? options.runtime : first as Runtime;
     // The caller may have passed `detectRuntime()` without `await`.
     const runtime = await (given ?? detectRuntime());
     return await Raft.#startOn(new Port(runtime, options), options);
   }
 
-  static async #startGroup(asked: GroupOptions): Promise<Raft> {
-    const options = withPort(asked);
-    const shared = sharedPortOf(asked.port);
+  static async #startGroup(input: GroupOptions): Promise<Raft> {
+    const options = withPort(input);
+    const shared = sharedPortOf(input.port);
     return await shared.start(options, (port) => Raft.#startOn(port, options));
   }
 
@@ -201,7 +201,7 @@ export class Raft extends EventTarget implements Proposer {
    *
    * @ignore
    */
-  eventsSince(after: number): Promise<readonly ToldEvent[]> {
+  eventsSince(after: number): Promise<readonly WireEvent[]> {
     return this.#node.eventsSince(after, 0);
   }
 
@@ -256,8 +256,8 @@ export class Raft extends EventTarget implements Proposer {
     listener: RaftListener<RaftEvents[Name]> | null,
     options?: ListenerOptions,
   ): void {
-    this.#news.watch(type);
-    super.addEventListener(type, listener && this.#news.guarded(listener), options);
+    this.#events.watch(type);
+    super.addEventListener(type, listener && this.#events.guarded(listener), options);
   }
 
   /** Removes a listener that was added with `addEventListener`. */
@@ -266,7 +266,7 @@ export class Raft extends EventTarget implements Proposer {
     listener: RaftListener<RaftEvents[Name]> | null,
     options?: ListenerOptions,
   ): void {
-    super.removeEventListener(type, listener && this.#news.guarded(listener), options);
+    super.removeEventListener(type, listener && this.#events.guarded(listener), options);
   }
 
   /**
@@ -281,7 +281,7 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   ready(readiness: Readiness = "leader", options: WaitOptions = {}): Promise<void> {
-    if (typeof options === "object") tellOfOptions(options, OPTIONS.request);
+    if (typeof options === "object") warnOfOptions(options, OPTIONS.request);
     return this.#node.ready(readiness, options);
   }
 
@@ -320,12 +320,12 @@ export class Raft extends EventTarget implements Proposer {
     const node = this.#node;
     const options: ProposeOptions = isBytes(given) ? { commandId: given } : given;
     checkOptions(options, OPTIONS.propose);
-    const taken = takeBytes("the command", command);
-    const commandId = takeBytes("the command id", options.commandId ?? node.newCommandId());
-    const outcome = node.patience.within(options, {
+    const taken = copyBytes("the command", command);
+    const commandId = copyBytes("the command id", options.commandId ?? node.newCommandId());
+    const outcome = node.limiter.within(options, {
       begin: () => awaitProposal(node, taken, commandId),
       applied: "unknown",
-      expired: (timeoutMs) => unanswered("The command", timeoutMs),
+      expired: (timeoutMs) => timeoutError("The command", timeoutMs),
       commandId,
     });
     if (!isBytes(options.commandId)) return await outcome;
@@ -352,9 +352,9 @@ export class Raft extends EventTarget implements Proposer {
   ): Promise<QueryOutcome> {
     checkOptions(options, OPTIONS.query);
     const { consistency = "linearizable", maxAgeMs = 0 } = options;
-    const taken = takeBytes("the query", query);
-    return await this.#node.patience.within(options, {
-      begin: () => awaitAnswer(this.#node, taken, { consistency, maxAgeMs }),
+    const taken = copyBytes("the query", query);
+    return await this.#node.limiter.within(options, {
+      begin: () => awaitQuery(this.#node, taken, { consistency, maxAgeMs }),
       applied: "no",
       expired: (timeoutMs) =>
         new NoQuorumError(`The query did not complete within ${timeoutMs} ms`),
@@ -385,17 +385,17 @@ export class Raft extends EventTarget implements Proposer {
    */
   changeMembership(request: MembershipRequest): Promise<MembershipOutcome>;
   async changeMembership(
-    asked: readonly MemberChangeRequest[] | MembershipRequest,
+    input: readonly MemberChangeRequest[] | MembershipRequest,
     options: ChangeMembershipOptions = {},
   ): Promise<MembershipOutcome> {
     checkOptions(options, OPTIONS.changeMembership);
-    checkObject("the changes", asked, "an array");
+    checkObject("the changes", input, "an array");
     const { force = false, isDrain = false } = options;
-    const request = "changes" in asked ? asked : { changes: asked, force, isDrain };
-    return await this.#node.patience.within(options, {
+    const request = "changes" in input ? input : { changes: input, force, isDrain };
+    return await this.#node.limiter.within(options, {
       begin: () => this.#node.changeMembership(request),
       applied: "unknown",
-      expired: (timeoutMs) => unanswered("The membership change", timeoutMs),
+      expired: (timeoutMs) => timeoutError("The membership change", timeoutMs),
     });
   }
 
@@ -421,14 +421,14 @@ export class Raft extends EventTarget implements Proposer {
   triggerSnapshot(
     options: WaitOptions = {},
   ): Promise<{ readonly index: Index } & StoredSnapshot> {
-    return this.#node.patience.within(options, {
+    return this.#node.limiter.within(options, {
       known: OPTIONS.request,
       begin: async () => {
         const stored = await this.#node.triggerSnapshot();
         return { ...stored, index: stored.meta.lastIncludedIndex };
       },
       applied: "unknown",
-      expired: (timeoutMs) => unanswered("The snapshot", timeoutMs),
+      expired: (timeoutMs) => timeoutError("The snapshot", timeoutMs),
     });
   }
 
@@ -455,13 +455,13 @@ export class Raft extends EventTarget implements Proposer {
    * @ignore
    */
   transferLeadership(target?: NodeId | null): Promise<TransferOutcome>;
-  transferLeadership(asked: TransferOptions | NodeId | null = {}): Promise<TransferOutcome> {
-    const options = typeof asked === "object" ? asked ?? {} : { target: asked };
-    return this.#node.patience.within(options, {
+  transferLeadership(input: TransferOptions | NodeId | null = {}): Promise<TransferOutcome> {
+    const options = typeof input === "object" ? input ?? {} : { target: input };
+    return this.#node.limiter.within(options, {
       known: OPTIONS.transferLeadership,
       begin: () => this.#node.transferLeadership(options.target ?? null),
       applied: "unknown",
-      expired: (timeoutMs) => unanswered("The leadership transfer", timeoutMs),
+      expired: (timeoutMs) => timeoutError("The leadership transfer", timeoutMs),
     });
   }
 
@@ -477,7 +477,7 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   status(options: Pick<StatusOptions, "activity"> = {}): NodeStatus {
-    tellOfOptions(options, OPTIONS.status);
+    warnOfOptions(options, OPTIONS.status);
     const { activity = false } = options;
     const status = this.#node.status();
     return nodeStatusOf(activity ? { ...status, activity: this.#node.activity() } : status);
@@ -514,7 +514,7 @@ export class Raft extends EventTarget implements Proposer {
    * ```
    */
   stop(options: StopOptions = {}): Promise<void> {
-    tellOfOptions(options, OPTIONS.stop);
+    warnOfOptions(options, OPTIONS.stop);
     return this.#node.stop(options);
   }
 
@@ -619,7 +619,7 @@ function reportFailure({ error }: StopReason): void {
   if (error !== null) console.error("The node has failed and stopped:", error);
 }
 
-function unanswered(what: string, timeoutMs: number): UnknownOutcomeError {
+function timeoutError(what: string, timeoutMs: number): UnknownOutcomeError {
   return new UnknownOutcomeError(
     `${what} did not complete within ${timeoutMs} ms: it may still take effect`,
   );

@@ -51,8 +51,8 @@ const SHARED = [
   ...["connectionsMax", "connectionsPerAddress"],
 ];
 
-function givenOption(options: object, isOne: (name: string) => boolean): string | undefined {
-  return Object.entries(options).find(([name, value]) => value !== undefined && isOne(name))?.[0];
+function givenOption(options: object, matches: (name: string) => boolean): string | undefined {
+  return Object.entries(options).find(([name, value]) => value !== undefined && matches(name))?.[0];
 }
 
 export let sharedPortOf: (port: RaftPort) => SharedPort;

@@ -27,7 +27,7 @@ export function awaitProposal(
   });
 }
 
-export function awaitAnswer(
+export function awaitQuery(
   node: Requests,
   query: Uint8Array,
   freshness: QueryFreshness,

@@ -10,13 +10,13 @@ import { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { DriverNode } from "../../core/driver/driver_options.ts";
 import type { AppliedPosition } from "../../core/driver/inbox.ts";
 import type { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
-import type { Birth } from "./cluster/birth.ts";
-import { heartbeatsPerAnswerOf, programWordOf } from "./options/derived_options.ts";
-import { isAloneFromBirth, owedMsOf, promiseMsOf } from "./storage/remembered_promises.ts";
+import type { Initialization } from "./cluster/birth.ts";
+import { declarationOf, heartbeatsPerAnswerOf } from "./options/derived_options.ts";
+import { owedMsOf, promiseMsOf, wasAlwaysAlone } from "./storage/remembered_promises.ts";
 import type { Running, ThisNode } from "./this_node.ts";
 
 interface RunningParts {
-  readonly birth: Birth;
+  readonly init: Initialization;
   readonly gate: CommandGate;
   readonly blackBox: BlackBox | null;
   readonly appliedPosition: AppliedPosition;
@@ -26,14 +26,14 @@ interface RunningParts {
 /** The caller starts the driver. */
 export function createRunning(
   node: ThisNode,
-  { birth, gate, blackBox, appliedPosition, callbacks }: RunningParts,
+  { init, gate, blackBox, appliedPosition, callbacks }: RunningParts,
 ): Running {
   const { clock, identity, logger, options, runtime, storage, timing, transport } = node;
   const { nodeId, version = "" } = options;
   const { clusterId, instanceId } = identity;
   const { heartbeatMs, electionTimeoutMs } = timing;
-  const contents = birth.contents();
-  const owesNothing = birth.hasFormed || isAloneFromBirth(nodeId, contents);
+  const contents = init.contents();
+  const owesNothing = init.hasFormed || wasAlwaysAlone(nodeId, contents);
   const owedMs = owesNothing ? 0 : owedMsOf(identity, timing);
   const coreOptions: ConsensusOptions = {
     nodeId,
@@ -47,7 +47,7 @@ export function createRunning(
     promiseMs: promiseMsOf(timing),
     mayHavePromised: owedMs > 0,
     heartbeatsPerAnswer: heartbeatsPerAnswerOf(timing),
-    ...programWordOf(options),
+    ...declarationOf(options),
   };
   const owner = { nodeId, clusterId, instanceId, version, heartbeatMs, electionTimeoutMs };
   const consensus = blackBox?.createCore(coreOptions, owner) ?? new Consensus(coreOptions);

@@ -10,7 +10,7 @@ import type { CallReadings, NodeReadings } from "../../core/observability/node_r
 import type { KeyValueStore } from "../../core/state_machine/key_value/key_value_store.ts";
 import type { Address, NodeId } from "../../base/types.ts";
 import type { AccessControl } from "./clients/access_control.ts";
-import type { Neighbours } from "./port/named_listener.ts";
+import type { NodeAddresses } from "./port/named_listener.ts";
 import type { Port, Service } from "./port/port.ts";
 import type { EtcdOptions } from "./options/node_options.ts";
 import type { ThisNode } from "./this_node.ts";
@@ -20,7 +20,7 @@ export interface AdministeredNode {
   transferLeadership(target: NodeId): Promise<unknown>;
 }
 
-export interface AnsweringNode {
+export interface ServingNode {
   readonly node: ThisNode;
   readonly requests: Requests & AdministeredNode;
   readonly store: KeyValueStore;
@@ -32,9 +32,9 @@ export interface Gateway extends Service {
   readonly address: Address;
   readonly connectionCount: number;
   readonly calls: readonly CallReadings[];
-  serve(node: AnsweringNode): void;
+  serve(node: ServingNode): void;
   /** Listens on the same additional addresses as the main port. See `NamedListener`. */
-  follow(neighbours: Neighbours): Promise<void>;
+  follow(neighbours: NodeAddresses): Promise<void>;
   /** Directs the clients to other nodes, and resolves after all their requests have finished. */
   leave(): Promise<void>;
   /** Stops listening. Connected clients still receive the responses that are ready. */

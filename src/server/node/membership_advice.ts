@@ -4,15 +4,15 @@
  */
 import {
   byCommand,
-  commandWords,
+  cliText,
   type Holder,
+  holderStatus,
   idInUseFix,
   type NewStart,
   setAddress,
-  shellText,
-  startAnew,
+  shellQuote,
+  startEmpty,
   startWithOptions,
-  whereItRuns,
   type Words,
 } from "../../base/advice.ts";
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
@@ -35,14 +35,14 @@ function startJoining(
 }
 
 /** Adds the witness option to the start commands in `fix` on a witness. */
-export function keepingKind(
+export function keepingRole(
   { isWitness }: { readonly isWitness?: boolean },
   fix: readonly Words[],
 ): readonly Words[] {
   if (isWitness !== true) return fix;
-  return fix.map((words) => ({
-    program: typeof words === "string" ? words : words.witnessProgram ?? words.program,
-    command: commandWords(words).replace(
+  return fix.map((step) => ({
+    program: typeof step === "string" ? step : step.witnessProgram ?? step.program,
+    command: cliText(step).replace(
       /raft start --id \S+(?!\S|.* --witness(?: |$))/,
       "$& --witness",
     ),
@@ -50,7 +50,7 @@ export function keepingKind(
 }
 
 /** For a failed voter that cannot be replaced because other voters are also unreachable. */
-export function silentVotersFix(id: NodeId): string {
+export function downVotersFix(id: NodeId): string {
   return `start one of the unreachable nodes, or run raft member remove ${id}`;
 }
 
@@ -99,7 +99,7 @@ export function findMembersFix(id: NodeId, whose: string): Words {
   };
 }
 
-export function joinAnewFix(id: NodeId, member: Address): Words[] {
+export function rejoinFix(id: NodeId, member: Address): Words[] {
   return [
     "keep the old data directory: it may contain data that no other node has",
     startJoining("to join again, with an empty directory", {
@@ -113,10 +113,10 @@ export function joinAnewFix(id: NodeId, member: Address): Words[] {
 /**
  * For a witness that is registered as a server, or the reverse. `isWitness` is the registered role.
  */
-export function otherKindFix(id: NodeId, member: Address, isWitness: boolean): readonly Words[] {
+export function wrongRoleFix(id: NodeId, member: Address, isWitness: boolean): readonly Words[] {
   const before = `to join as ${isWitness ? "the witness" : "a server"}, with an empty directory`;
   return [
-    ...keepingKind({ isWitness }, [startJoining(before, { id, data: "NEW_DIR", join: member })]),
+    ...keepingRole({ isWitness }, [startJoining(before, { id, data: "NEW_DIR", join: member })]),
     byCommand("if it was added with the wrong role, remove it first", `raft member remove ${id}`),
   ];
 }
@@ -138,11 +138,11 @@ export function removedFix(id: NodeId, member: Address, own: Address): Words {
   return startJoining("to add it again", { id, data: "NEW", join: member, listen: own });
 }
 
-function lookFirst(id: NodeId, member: Address): Words {
-  const look = `first check where node ${id} runs and whether it is reachable`;
+function checkFirst(id: NodeId, member: Address): Words {
+  const check = `first check where node ${id} runs and whether it is reachable`;
   return {
-    program: `${look}: statusOfAll() of a client of ${member}`,
-    command: `${look}: raft status -e ${shellText(member)}`,
+    program: `${check}: statusOfAll() of a client of ${member}`,
+    command: `${check}: raft status -e ${shellQuote(member)}`,
   };
 }
 
@@ -151,14 +151,14 @@ function replaceIfLost(id: NodeId, member: Address): Words[] {
   const lost = `only if node ${id} is permanently down and its data directory is lost`;
   return [{
     program: `${lost}: remove member ${id} with changeMembership`,
-    command: `${lost}: raft member replace ${id} NEW HOST:PORT -e ${shellText(member)}`,
+    command: `${lost}: raft member replace ${id} NEW HOST:PORT -e ${shellQuote(member)}`,
   }, startJoining("then, with an empty directory", { id: "NEW", data: "DIR", join: member })];
 }
 
 /** For a node whose id is registered with another data directory, if no details are available. */
 export function lostDirectoryFix(id: NodeId, member: Address): Words[] {
   return [
-    lookFirst(id, member),
+    checkFirst(id, member),
     startJoining("if it is running, this node needs its own id and an empty directory", {
       id: "NEW",
       data: "DIR",
@@ -171,7 +171,7 @@ export function lostDirectoryFix(id: NodeId, member: Address): Words[] {
 }
 
 /** For a member of another cluster that bootstrapped cluster `clusterId` in `path` by mistake. */
-export function mistakenFounderFix(
+export function wrongBootstrapFix(
   id: NodeId,
   { member, path, clusterId }: {
     readonly member: Address;
@@ -181,12 +181,12 @@ export function mistakenFounderFix(
 ): Words[] {
   return [
     `mount or find the original data directory of node ${id}, and start the node with it`,
-    lookFirst(id, member),
+    checkFirst(id, member),
     ...replaceIfLost(id, member),
     byCommand(
       "if you intended a new cluster, use an empty directory and an id or address that the " +
         "other cluster does not use; or, to keep the data that was written here",
-      `raft recover apply --data ${shellText(path)} --id ${id} --confirm ${clusterId}`,
+      `raft recover apply --data ${shellQuote(path)} --id ${id} --confirm ${clusterId}`,
     ),
   ];
 }
@@ -200,12 +200,12 @@ export function twoClusters(
   own: NamedCluster & { readonly nodeId: NodeId; readonly path: string },
   other: NamedCluster & { readonly addresses: readonly Address[] },
 ): Words {
-  const say = (by: string): string =>
+  const text = (by: string): string =>
     `Node ${own.nodeId} belongs to cluster "${own.clusterName}" (${own.clusterId}) according ` +
     `to its data directory "${own.path}", but ${by} points to ${other.addresses.join(", ")} ` +
     `in cluster "${other.clusterName}" (${other.clusterId}): the two clusters do not share ` +
     "data";
-  return { program: say("the formation option"), command: say("--join or --peers") };
+  return { program: text("the formation option"), command: text("--join or --peers") };
 }
 
 /** The fix for `twoClusters` if the node should stay in its current cluster. */
@@ -217,13 +217,13 @@ export const OWN_CLUSTER_FIX: Words = {
 
 /** The warning that the TLS error `reason` hides the cluster of a configured peer. */
 export function untrustedNamed(own: NamedCluster, reason: string): Words {
-  const say = (by: string, without: string): string =>
+  const text = (by: string, without: string): string =>
     `This node stays in cluster "${own.clusterName}" (${own.clusterId}); ${by} points to a ` +
     `node whose cluster cannot be checked (${reason}); fix that TLS error to allow the check; ` +
     `or, if this node is already in the right cluster, stop the check: start it ${without}`;
   return {
-    program: say("the formation option", 'with formation { kind: "existing" }'),
-    command: say("--join or --peers", "without --join and --peers (RAFT_JOIN, RAFT_PEERS)"),
+    program: text("the formation option", 'with formation { kind: "existing" }'),
+    command: text("--join or --peers", "without --join and --peers (RAFT_JOIN, RAFT_PEERS)"),
   };
 }
 
@@ -239,7 +239,7 @@ export const FORMER_CLUSTER_FIX = "this cluster was restored or recovered to rep
   "other cluster and keep their data directories";
 
 /** The settings with which a node could join the other cluster that its options point to. */
-export interface WayOver {
+export interface JoinAdvice {
   readonly start: NewStart;
   /** `join` with a member's address, or `peers` with the list if that cluster is bootstrapping. */
   readonly how: readonly ["join" | "peers", string];
@@ -251,8 +251,8 @@ export interface WayOver {
  * The fix for `twoClusters` if the node should move to the other cluster. `served` is the current
  * cluster if it may contain data. No step deletes or overwrites that data.
  */
-export function otherClusterMeantFix(
-  { start, how, holder }: WayOver,
+export function switchClusterFix(
+  { start, how, holder }: JoinAdvice,
   served: { readonly clusterId: ClusterId; readonly isAlone: boolean } | null,
 ): Words[] {
   const meant = "to move to the other cluster,";
@@ -260,8 +260,8 @@ export function otherClusterMeantFix(
   const before = served === null
     ? `${meant} join it with an empty directory`
     : `then stop ${stop}, keep the old data, and join with an empty directory`;
-  const join = holder === null ? startAnew(before, { ...start, how }) : [
-    `${before}; the other cluster reports: ${whereItRuns(holder)}`,
+  const join = holder === null ? startEmpty(before, { ...start, how }) : [
+    `${before}; the other cluster reports: ${holderStatus(holder)}`,
     ...idInUseFix(holder, { member: how[1], start }),
   ];
   if (served === null) return join;
@@ -269,7 +269,7 @@ export function otherClusterMeantFix(
   return [
     byCommand(
       `${meant} redirect the clients that write here, and save this cluster's data`,
-      `raft snapshot save ${file} -e ${shellText(start.address)}`,
+      `raft snapshot save ${file} -e ${shellQuote(start.address)}`,
     ),
     ...join,
     byCommand(

@@ -10,18 +10,18 @@ import type { AppliedPosition } from "../../core/driver/inbox.ts";
 import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { KeyValueStore } from "../../core/state_machine/key_value/key_value_store.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
-import type { GreetedConnection } from "../../core/transport/transport.ts";
+import type { InboundConnection } from "../../core/transport/transport.ts";
 import { BackupService } from "./backup_service.ts";
 import { AccessControl } from "./clients/access_control.ts";
 import { ClientService, type ServedNode } from "./clients/client_service.ts";
-import { Birth } from "./cluster/birth.ts";
+import { Initialization } from "./cluster/birth.ts";
 import { ForkWatch } from "./cluster/fork_watch.ts";
 import { Members } from "./cluster/members.ts";
 import { NamedNodes } from "./cluster/named_nodes.ts";
 import { checkAdvertised, OwnAddress } from "./cluster/own_address.ts";
 import { Replacement } from "./cluster/replacement.ts";
 import { retireNode } from "./cluster/retire_node.ts";
-import { warnOfIdleHolds } from "./cluster/upgrade_holds.ts";
+import { warnIgnoredHolds } from "./cluster/upgrade_holds.ts";
 import { createRunning } from "./create_running.ts";
 import type { Gateway } from "./gateway.ts";
 import type { NodeService } from "./node_service.ts";
@@ -29,15 +29,15 @@ import { PeerService } from "./peers/peer_service.ts";
 import { clientService, type Service } from "./port/port.ts";
 import { CatchUp } from "./status/catch_up.ts";
 import { MembershipEvents } from "./status/membership_events.ts";
-import type { NodeNews } from "./status/node_events.ts";
+import type { NodeEmitter } from "./status/node_events.ts";
 import { ReadinessWaiters } from "./status/readiness.ts";
-import { StoreRoom } from "./status/store_room.ts";
+import { QuotaWatch } from "./status/store_room.ts";
 import { WitnessWatch } from "./status/witness_watch.ts";
 import { storageService } from "./storage/storage_service.ts";
 import type { ThisNode } from "./this_node.ts";
 
 interface PartsOwner extends ServedNode {
-  readonly news: NodeNews | null;
+  readonly emitter: NodeEmitter | null;
 }
 
 export class NodeParts {
@@ -53,7 +53,7 @@ export class NodeParts {
   readonly ownAddress: OwnAddress;
   readonly witnessWatch: WitnessWatch;
   readonly replacement: Replacement;
-  readonly birth: Birth;
+  readonly init: Initialization;
   readonly catchUp: CatchUp;
   readonly peers: PeerService;
   readonly forks: ForkWatch;
@@ -77,7 +77,7 @@ export class NodeParts {
       Object.assign(new KeyValueStore(), { dropsState: true });
     this.store = this.stateMachine instanceof KeyValueStore ? this.stateMachine : null;
     this.gate = new CommandGate(this.stateMachine);
-    const storeRoom = this.store && new StoreRoom(node, this.store);
+    const storeQuota = this.store && new QuotaWatch(node, this.store);
     const members = new Members(node);
     this.members = members;
     this.access = new AccessControl({
@@ -106,17 +106,17 @@ export class NodeParts {
       peers: () => this.peers.readings,
     });
     this.replacement = new Replacement(node);
-    this.birth = new Birth(node, members, () => this.#startDriver());
-    this.catchUp = new CatchUp(node, this.birth);
+    this.init = new Initialization(node, members, () => this.#startDriver());
+    this.catchUp = new CatchUp(node, this.init);
     const named = new NamedNodes(node, { members, isBlank: () => this.#isBlank });
-    this.peers = new PeerService(node, members, this.birth);
+    this.peers = new PeerService(node, members, this.init);
     this.forks = new ForkWatch(node, {
       succeededBy: (clusterId) => members.succeededBy(clusterId),
       atDestination: () => this.backups.schedule?.otherClusters ?? [],
     });
-    this.peers.answered = (peer, reply) => {
-      named.memberAnswered(peer, reply);
-      this.forks.met(reply);
+    this.peers.onReply = (peer, reply) => {
+      named.memberReplied(peer, reply);
+      this.forks.onHandshake(reply);
     };
     this.backups = new BackupService(node, owner, this.forks);
     this.#membershipEvents = new MembershipEvents(node, members);
@@ -127,10 +127,10 @@ export class NodeParts {
       members,
       { onCoreCreated: () => this.#followConfiguration() },
       named,
-      storeRoom ?? {},
+      storeQuota ?? {},
       this.witnessWatch,
       this.replacement,
-      { onCoreCreated: (running) => warnOfIdleHolds(node, running) },
+      { onCoreCreated: (running) => warnIgnoredHolds(node, running) },
       this.catchUp,
       storageService(node, members),
       { onListening: () => void checkAdvertised(node) },
@@ -143,7 +143,7 @@ export class NodeParts {
   clientService(): Service {
     const { serveClient } = this.node.options;
     if (serveClient !== undefined) return clientService(serveClient);
-    const serve = ({ stream, hello, decoder, handOver }: GreetedConnection): void =>
+    const serve = ({ stream, hello, decoder, handOver }: InboundConnection): void =>
       handOver(this.clients.accept({ stream, hello, bufferedBytes: decoder.takeRest() }));
     return { ...clientService(serve), stop: () => this.clients.close() };
   }
@@ -152,9 +152,7 @@ export class NodeParts {
   nodeAddresses(): Address[] {
     const { formation, otherAddresses = [] } = this.node.options;
     const members = this.members.all;
-    const first = members.length === 0
-      ? [...this.birth.members, ...this.node.identity.members]
-      : [];
+    const first = members.length === 0 ? [...this.init.members, ...this.node.identity.members] : [];
     const known = [...members, ...first, ...otherAddresses];
     const asked = formation.kind === "join" && !this.members.isMember ? formation.endpoints : [];
     return [...known.map(({ address }) => address), ...asked].filter((address) => address !== "");
@@ -171,7 +169,7 @@ export class NodeParts {
   #startDriver(): void {
     const { node, members } = this;
     const running = createRunning(node, {
-      birth: this.birth,
+      init: this.init,
       gate: this.gate,
       blackBox: this.blackBox,
       appliedPosition: this.startPosition,
@@ -183,17 +181,17 @@ export class NodeParts {
         membersChanged: () => {
           this.#followConfiguration();
           this.#membershipEvents.configurationChanged();
-          this.#owner.news?.changed("members");
+          this.#owner.emitter?.changed("members");
           // The format or the state machine version may have been upgraded since the handshakes.
-          node.transport.recheck((id, reply) => members.checkProgram(id, reply));
+          node.transport.recheck((id, reply) => members.checkRelease(id, reply));
         },
         applied: () => {
           for (const listener of node.afterApplied) listener();
           this.#membershipEvents.logIfCommitted();
         },
         saveFormat: (format) => members.saveFormat(format),
-        deviates: (index) => members.deviates(index),
-        alarmed: () => this.#owner.news?.changed("alarm"),
+        diverged: (index) => members.markDiverged(index),
+        alarmed: () => this.#owner.emitter?.changed("alarm"),
         failed: (error) => node.owner.fail(error),
       },
     });
@@ -210,6 +208,6 @@ export class NodeParts {
 
   #notifyApplication(change: "leader" | "members"): void {
     this.waiters.check();
-    this.#owner.news?.changed(change);
+    this.#owner.emitter?.changed(change);
   }
 }

@@ -8,8 +8,8 @@ import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import type { NodeParts } from "./node_parts.ts";
 import { formingStatus, readRaft, runningStatus } from "./status/raft_status.ts";
 
-export function nodeStatus({ node, birth, peers, services, witnessWatch }: NodeParts): RaftStatus {
-  if (node.running === null) return formingStatus(node, birth);
+export function nodeStatus({ node, init, peers, services, witnessWatch }: NodeParts): RaftStatus {
+  if (node.running === null) return formingStatus(node, init);
   const status = runningStatus(node, node.running, {
     notes: services.flatMap(({ notes = [] }) => notes),
     warnings: peers.code.notes,

@@ -19,7 +19,7 @@ export interface WaitOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-interface Awaited<Result> {
+interface Operation<Result> {
   /** The accepted option names. Omitted if the caller has already checked them. */
   readonly known?: KnownOptions;
   /** Not called if the signal is already aborted. */
@@ -33,7 +33,7 @@ interface Awaited<Result> {
   readonly end?: () => void;
 }
 
-export class Patience {
+export class WaitLimiter {
   readonly #clock: Clock;
   readonly #aborts = new AbortWatch();
 
@@ -43,7 +43,7 @@ export class Patience {
 
   within<Result>(
     options: WaitOptions,
-    { known, begin, applied, expired, commandId, end = () => {} }: Awaited<Result>,
+    { known, begin, applied, expired, commandId, end = () => {} }: Operation<Result>,
   ): Promise<Result> {
     return new Promise((resolve, reject) => {
       checkOptions(options, known);

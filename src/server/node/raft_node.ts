@@ -13,7 +13,7 @@ import {
   checkTarget,
 } from "../../base/checks.ts";
 import { NoQuorumError, ShutdownError } from "../../base/errors.ts";
-import { STOP_PATIENCE_MS } from "../../base/limits.ts";
+import { STOP_TIMEOUT_MS } from "../../base/limits.ts";
 import type { PeerCertificate } from "../../base/runtime/runtime.ts";
 import {
   type Address,
@@ -45,7 +45,7 @@ import {
   makeRequestId,
   REQUEST_ID_RANDOM_BYTES,
 } from "../../core/state_machine/exactly_once/command_id.ts";
-import { beginService } from "../../core/state_machine/machine_service.ts";
+import { acquireMachine } from "../../core/state_machine/machine_service.ts";
 import type {
   SnapshotReader,
   StoredSnapshot,
@@ -54,11 +54,11 @@ import type { RaftStorage } from "../../core/storage/stores.ts";
 import type {
   Consistency,
   QueryFreshness,
-  ToldEvent,
+  WireEvent,
 } from "../../core/wire/messages/client_messages.ts";
 import type { Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import type { NodeActivity } from "../../core/wire/messages/node_activity.ts";
-import { awaitAnswer } from "./awaited_requests.ts";
+import { awaitQuery } from "./awaited_requests.ts";
 import type { ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
 import { checkJoiner } from "./cluster/machine_versions.ts";
@@ -72,9 +72,9 @@ import { NodeParts } from "./node_parts.ts";
 import { nodeReadings, nodeStatus } from "./node_report.ts";
 import { checkNodeOptions } from "./options/check_options.ts";
 import type { NodeOptions } from "./options/node_options.ts";
-import { Patience, type WaitOptions } from "./patience.ts";
+import { WaitLimiter, type WaitOptions } from "./patience.ts";
 import type { Port } from "./port/port.ts";
-import type { NodeNews } from "./status/node_events.ts";
+import type { NodeEmitter } from "./status/node_events.ts";
 import type { Readiness } from "./status/readiness.ts";
 import { openKeptRecording } from "./storage/kept_recording.ts";
 import { openBlackBox } from "./storage/open_black_box.ts";
@@ -103,9 +103,9 @@ export interface StopOptions {
 
 export class RaftNode implements ServedNode {
   readonly stopped: Promise<StopReason>;
-  readonly patience: Patience;
+  readonly limiter: WaitLimiter;
   /** Null if the application's event listeners are not set up. */
-  news: NodeNews | null = null;
+  emitter: NodeEmitter | null = null;
   readonly #node: ThisNode;
   readonly #parts: NodeParts;
   /** The graceful phase of a stop. Null until it begins. */
@@ -139,7 +139,7 @@ export class RaftNode implements ServedNode {
       },
     });
     this.#parts = new NodeParts(this.#node, this);
-    this.patience = new Patience(this.#node.clock);
+    this.limiter = new WaitLimiter(this.#node.clock);
     port.offer(this.#parts.peers);
   }
 
@@ -165,7 +165,7 @@ export class RaftNode implements ServedNode {
       node.etcdAddress = etcd.address;
     }
     try {
-      raft.#endService = await beginService(parts.stateMachine);
+      raft.#endService = await acquireMachine(parts.stateMachine);
       const { logger } = node;
       parts.startPosition = await restoreState(runtime, storage, { gate: parts.gate, logger });
       await parts.peers.code.begin();
@@ -187,7 +187,7 @@ export class RaftNode implements ServedNode {
   /** Accepts clients, and then bootstraps, joins or resumes the cluster. */
   #serve(etcd: Gateway | null): void {
     const { address, logger, options, port } = this.#node;
-    const { access, birth, services, store } = this.#parts;
+    const { access, init, services, store } = this.#parts;
     port.certificate?.reachedAt(address);
     port.offer(this.#parts.clientService());
     if (etcd !== null && store !== null) {
@@ -198,7 +198,7 @@ export class RaftNode implements ServedNode {
     const { version = "", earlierEvents = [] } = options;
     logger.note("started", "Started", { version, address });
     for (const { name, message, fields } of earlierEvents) logger.note(name, message, fields);
-    birth.begin();
+    init.begin();
     for (const service of services) service.onListening?.();
   }
 
@@ -236,13 +236,13 @@ export class RaftNode implements ServedNode {
     return this.#running?.driver.appliedIndex ?? 0;
   }
 
-  afterApplied(tell: () => void): void {
-    this.#node.afterApplied.add(tell);
+  afterApplied(listener: () => void): void {
+    this.#node.afterApplied.add(listener);
   }
 
   ready(readiness: Readiness, options: WaitOptions = {}): Promise<void> {
     const waiter = {};
-    return this.patience.within(options, {
+    return this.limiter.within(options, {
       begin: () => this.#parts.waiters.wait(readiness, waiter),
       applied: "no",
       expired: (timeoutMs) => {
@@ -262,7 +262,7 @@ export class RaftNode implements ServedNode {
     sink: ProposalSink,
     requestId: number,
   ): void {
-    if (this.#running === null) sink.proposalFailed(requestId, this.#parts.birth.notFormed());
+    if (this.#running === null) sink.proposalFailed(requestId, this.#parts.init.notFormed());
     else this.#running.driver.propose({ commandId, command, sink, requestId });
   }
 
@@ -273,7 +273,7 @@ export class RaftNode implements ServedNode {
     requestId: number,
   ): void {
     if (this.#running === null) {
-      sink.queryFailed(requestId, this.#parts.birth.notFormed());
+      sink.queryFailed(requestId, this.#parts.init.notFormed());
       return;
     }
     const askedAtMs = this.#node.clock.nowMs();
@@ -286,7 +286,7 @@ export class RaftNode implements ServedNode {
     sink: WatchSink,
     requestId: number,
   ): void {
-    if (this.#running === null) sink.watchFailed(requestId, this.#parts.birth.notFormed());
+    if (this.#running === null) sink.watchFailed(requestId, this.#parts.init.notFormed());
     else this.#running.driver.watch(watch, freshness, sink, requestId);
   }
 
@@ -307,18 +307,18 @@ export class RaftNode implements ServedNode {
   ): Promise<MembershipOutcome> {
     checkObject("the request", request, "an object with changes");
     const changes = checkMemberChanges(request.changes);
-    if (this.#running === null) throw this.#parts.birth.notFormed();
+    if (this.#running === null) throw this.#parts.init.notFormed();
     const { consensus, driver } = this.#running;
     if (!request.force && consensus.isLeader) {
-      this.#parts.replacement.checkHeir(this.#running, changes);
+      this.#parts.replacement.checkSpare(this.#running, changes);
       this.#parts.replacement.checkNewWitness(this.#running, changes);
       await this.#parts.ownAddress.checkNew(changes);
     }
     checkJoiner(this.#node, this.#running, { ...request, changes });
     const configurationIndex = await driver.changeMembership({ ...request, changes });
-    const asking = changes.find(({ id }) => id === ANY_ID);
+    const joiner = changes.find(({ id }) => id === ANY_ID);
     const given = this.#parts.members.all.find(({ instanceId }) =>
-      instanceId === asking?.instanceId
+      instanceId === joiner?.instanceId
     );
     return { configurationIndex, ...(given !== undefined && { givenId: given.id }) };
   }
@@ -335,8 +335,8 @@ export class RaftNode implements ServedNode {
   async openSnapshot(consistency: Consistency = "linearizable"): Promise<SnapshotReader> {
     checkFreshness({ consistency });
     const { driver } = this.#withState();
-    if (consistency !== "stale") await awaitAnswer(this, READ_POINT, LINEARIZABLE);
-    return await driver.trouble.openNewest();
+    if (consistency !== "stale") await awaitQuery(this, READ_POINT, LINEARIZABLE);
+    return await driver.faults.openNewest();
   }
 
   /** Opens the snapshot and log entries that this node retains for `raft rehearse`. */
@@ -346,12 +346,12 @@ export class RaftNode implements ServedNode {
   }
 
   /** Returns pages of the flight recorder. */
-  readBlackBox(fromStretch: number): PagesRead {
-    return this.#parts.blackBox?.read(fromStretch) ?? { bytes: new Uint8Array(0), nextStretch: 0 };
+  readBlackBox(fromRange: number): PagesRead {
+    return this.#parts.blackBox?.read(fromRange) ?? { bytes: new Uint8Array(0), nextStretch: 0 };
   }
 
   /** Returns the events after the cursor `after`, waiting up to `waitMs` for new ones. */
-  eventsSince(after: number, waitMs: number): Promise<readonly ToldEvent[]> {
+  eventsSince(after: number, waitMs: number): Promise<readonly WireEvent[]> {
     return this.#node.logger.since(after, waitMs);
   }
 
@@ -380,8 +380,10 @@ export class RaftNode implements ServedNode {
   get client(): RaftClient {
     if (this.#client?.isClosed === false) return this.#client;
     const { gate } = this.#parts;
-    const { patience } = this;
-    const versioned = gate.inForce.isTold ? { gate, node: this.#node, patience } : undefined;
+    const { limiter } = this;
+    const versioned = gate.inForce.isVersioned
+      ? { gate, node: this.#node, patience: limiter }
+      : undefined;
     this.#client = createEmbeddedClient(this.#node.runtime, this, { versioned });
     // A client that is created after the shutdown would otherwise never be closed.
     if (this.#ending !== null) this.#client.close(this.#endNote);
@@ -389,14 +391,14 @@ export class RaftNode implements ServedNode {
   }
 
   helloReply(hello: Hello): HelloReply {
-    this.#parts.forks.met(hello);
+    this.#parts.forks.onHandshake(hello);
     return this.#parts.peers.reply(hello);
   }
 
   /** With null, the target is the voter with the most up-to-date log. See `Raft`. */
   async transferLeadership(target: NodeId | null = null): Promise<TransferResult> {
     checkTarget(target);
-    if (this.#running === null) throw this.#parts.birth.notFormed();
+    if (this.#running === null) throw this.#parts.init.notFormed();
     return await this.#running.driver.transferLeadership(target);
   }
 
@@ -411,22 +413,22 @@ export class RaftNode implements ServedNode {
   }
 
   /** A second call can shorten the graceful phase with its own options. */
-  async stop({ handOver = true, timeoutMs = STOP_PATIENCE_MS }: StopOptions = {}): Promise<void> {
+  async stop({ handOver = true, timeoutMs = STOP_TIMEOUT_MS }: StopOptions = {}): Promise<void> {
     checkNumber("timeoutMs", timeoutMs, { min: 0 });
     // Record the event first, while subscribers are still connected.
     this.announceStop();
-    if (handOver && this.#ending === null) await this.#leaveOfficeWithin(timeoutMs);
+    if (handOver && this.#ending === null) await this.#drainWithin(timeoutMs);
     await this.#end(null);
   }
 
-  async #leaveOfficeWithin(timeoutMs: number): Promise<void> {
+  async #drainWithin(timeoutMs: number): Promise<void> {
     if (this.#running === null) return;
     const { clock } = this.#node;
     let expire: () => void = () => {};
-    const patience = new Promise<void>((resolve) => expire = resolve);
+    const limiter = new Promise<void>((resolve) => expire = resolve);
     const timer = clock.setTimer(expire, timeoutMs);
     this.#leaving ??= handOverAndDrain(this.#parts, this.#running, this.#client);
-    await Promise.race([this.#leaving, patience, this.stopped]);
+    await Promise.race([this.#leaving, limiter, this.stopped]);
     clock.clearTimer(timer);
   }
 
@@ -437,7 +439,7 @@ export class RaftNode implements ServedNode {
   /** Throws on a witness or an uninitialized node. */
   #withState(): Running {
     if (this.#node.identity.isWitness === true) throw witnessHasNoState(this.nodeId);
-    if (this.#running === null) throw this.#parts.birth.notFormed();
+    if (this.#running === null) throw this.#parts.init.notFormed();
     return this.#running;
   }
 
@@ -454,10 +456,10 @@ export class RaftNode implements ServedNode {
       });
     }
     this.#stopping.abort();
-    this.#parts.birth.close();
+    this.#parts.init.close();
     for (const service of this.#parts.services) service.close?.();
     this.#running?.driver.stop(error);
-    this.news?.changed("leader");
+    this.emitter?.changed("leader");
     const { options, port, storage, transport } = this.#node;
     options.stopping?.();
     port.stopServices();

@@ -58,7 +58,7 @@ export class BrowserPages {
   }
 
   /** Returns null if the path is not a browser page. */
-  async answer(path: string, request: PageRequest): Promise<Page | null> {
+  async respond(path: string, request: PageRequest): Promise<Page | null> {
     switch (path) {
       case "/":
         return html((await import("./generated/live_page.ts")).page);
@@ -89,7 +89,7 @@ export class BrowserPages {
       ? {}
       : { changes: null, refusal: KEYS_REFUSED, takesToken: guard.takesToken };
     const body = this.#textOf(view, withheld);
-    return { status: 200, contentType: JSON_TYPE, body, headers: HEADERS, isAskedOften: true };
+    return { status: 200, contentType: JSON_TYPE, body, headers: HEADERS, isPolled: true };
   }
 
   /** Serializes a view once for all clients that have the same access. */

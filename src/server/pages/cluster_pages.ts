@@ -57,7 +57,7 @@ export async function openClusterPages(
     network,
     clock,
     answer: async (path, request) =>
-      await pages.answer(path, request) ?? {
+      await pages.respond(path, request) ?? {
         status: 404,
         contentType: TEXT_TYPE,
         body: "Not found. Available paths: / (live cluster page), /learn, /live (JSON)\n",

@@ -18,7 +18,7 @@ import type { HostProcess } from "../../base/runtime/process.ts";
 import type { Clock, Network, PeerCertificate } from "../../base/runtime/runtime.ts";
 import type { Credentials } from "../../core/transport/credentials.ts";
 import type { Address, NodeId } from "../../base/types.ts";
-import type { ToldEvent } from "../../core/wire/messages/client_messages.ts";
+import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
 import { NamedListener } from "../node/port/named_listener.ts";
 import type { ClusterWatcher } from "./feeds/cluster_watcher.ts";
 import type { Page, PageRequest } from "./page_server.ts";
@@ -29,7 +29,7 @@ interface ShownNode {
   readonly stopped: Promise<unknown>;
   readonly client: RaftClient;
   readings(): NodeReadings;
-  eventsSince(after: number): Promise<readonly ToldEvent[]>;
+  eventsSince(after: number): Promise<readonly WireEvent[]>;
   mayReadEverything(certificate: PeerCertificate): boolean;
 }
 
@@ -40,8 +40,8 @@ export interface HttpPages {
    * Sets the reason why no node is running. Pass null when a node begins to start. With
    * `isUninitialized`, `/readyz` reports ready during the wait.
    */
-  waits(reason: string | null, options?: { readonly isNewcomer?: boolean }): void;
-  shows(node: ShownNode): void;
+  detach(reason: string | null, options?: { readonly isUninitialized?: boolean }): void;
+  attach(node: ShownNode): void;
   close(): Promise<void>;
 }
 
@@ -60,10 +60,10 @@ export interface HttpPagesOptions {
 /** How long `/live` caches the token file. A replaced token stays valid for up to this long. */
 const TOKEN_MS = 1_000;
 
-const nowhere: HttpPages = {
+const disabled: HttpPages = {
   address: null,
-  waits: () => {},
-  shows: () => {},
+  detach: () => {},
+  attach: () => {},
   close: () => Promise.resolve(),
 };
 
@@ -76,7 +76,7 @@ export async function openHttpPages(
   host: HostProcess,
   { listen, tokenPath, tls, insecure, network, clock, logger }: HttpPagesOptions,
 ): Promise<HttpPages> {
-  if (listen === undefined) return nowhere;
+  if (listen === undefined) return disabled;
   const isSecret = tls !== undefined || insecure || isLoopback(listen);
   if (tokenPath !== undefined && !isSecret) {
     logger.warn("The HTTP access token is sent over the network unencrypted", {
@@ -88,7 +88,7 @@ export async function openHttpPages(
   const { NodePages } = await import("./node_pages.ts");
   const { BrowserPages } = await import("./browser_pages.ts");
   const { ClusterWatcher } = await import("./feeds/cluster_watcher.ts");
-  const { PageGuard, rememberFor } = await import("./page_guard.ts");
+  const { PageGuard, cacheFor: rememberFor } = await import("./page_guard.ts");
   const { servePages } = await import("./page_server.ts");
   const readToken = tokenPath === undefined ? null : () => host.files.read(tokenPath);
   const guard = new PageGuard(readToken);
@@ -96,12 +96,12 @@ export async function openHttpPages(
   if (fault !== null) throw new InvalidRequestError(`Cannot use "${tokenPath}": ${fault}`);
   let node: ShownNode | null = null;
   let waiting: string | null = null;
-  let [hasStopped, isNewcomer, isFollowed] = [false, false, false];
+  let [hasStopped, isUninitialized, isFollowed] = [false, false, false];
   const pages = new NodePages({
     waiting: () => waiting,
     guard,
     hasStopped: () => hasStopped,
-    isNewcomer: () => isNewcomer,
+    isUninitialized: () => isUninitialized,
     events: async () => await node?.eventsSince(0) ?? [],
     readings: () => node?.readings() ?? null,
     usage: () => host.usage(),
@@ -115,26 +115,31 @@ export async function openHttpPages(
     view: async (isTrusted, seen) => await watcher?.view(isTrusted, seen) ?? null,
     mayReadEverything: (certificate) => node?.mayReadEverything(certificate) === true,
   });
-  const answer = async (path: string, request: PageRequest): Promise<Page> =>
-    await browserPages.answer(path, request) ?? await pages.answer(path, request);
+  const respond = async (path: string, request: PageRequest): Promise<Page> =>
+    await browserPages.respond(path, request) ?? await pages.respond(path, request);
   const server = await NamedListener.open(parseAddress(listen), {
     routes: network.routes,
     clock,
     logger,
-    open: (at) => servePages(at, { network, clock, answer, tls }),
+    open: (at) => servePages(at, { network, clock, answer: respond, tls }),
   });
   const { address } = server;
   const scheme = tls === undefined ? "http" : "https";
   logger.info("HTTP server listening", { [scheme]: address });
   return {
     address,
-    waits(reason, options) {
+    detach(reason, options) {
       // A new node may be started in place of the stopped one.
-      [waiting, node, hasStopped, isNewcomer] = [reason, null, false, options?.isNewcomer ?? false];
+      [waiting, node, hasStopped, isUninitialized] = [
+        reason,
+        null,
+        false,
+        options?.isUninitialized ?? false,
+      ];
       watcher?.close();
       watcher = null;
     },
-    shows(started) {
+    attach(started) {
       node = started;
       void started.stopped.then(() => hasStopped ||= node === started);
       const { client, nodeId } = started;

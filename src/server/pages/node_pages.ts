@@ -18,18 +18,18 @@
  * @module
  */
 import { viewWitness, witnessFields } from "../../client/administration/witness_view.ts";
-import { heardLeader } from "../../client/connections/heard_leader.ts";
+import { liveLeader } from "../../client/connections/heard_leader.ts";
 import type { Presence } from "../../client/health/survey.ts";
 import { assessFromNode, unknownVerdict } from "../../client/health/verdict.ts";
 import { type VerdictFields, verdictFields } from "../../client/health/verdict_text.ts";
-import { type HttpAnswer, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts";
+import { type HttpResponse, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts";
 import { MetricsPage } from "../gateways/metrics_page.ts";
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import type { ProcessUsage } from "../../base/runtime/process.ts";
 import type { Address, JsonObject, NodeId } from "../../base/types.ts";
-import type { ToldEvent } from "../../core/wire/messages/client_messages.ts";
+import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
 import {
-  isOfWitness,
+  isFromWitness,
   isStuckAlarm,
   knownMatchIndex,
   lagOf,
@@ -41,7 +41,7 @@ import type { PageRequest } from "./page_server.ts";
 export interface NodePagesOptions {
   /** Default: a guard without a token. */
   readonly guard?: PageGuard;
-  readonly events?: () => Promise<readonly ToldEvent[]>;
+  readonly events?: () => Promise<readonly WireEvent[]>;
   /** Returns null while the node is starting. */
   readonly readings: () => NodeReadings | null;
   /** Returns what the node is waiting for before it can start, or null. */
@@ -50,12 +50,12 @@ export interface NodePagesOptions {
    * Returns true while the node waits for the first bootstrap or a restore, and knows no existing
    * cluster.
    */
-  readonly isNewcomer?: () => boolean;
+  readonly isUninitialized?: () => boolean;
   readonly hasStopped?: () => boolean;
   readonly usage: () => ProcessUsage | null;
 }
 
-const NOBODY: PageRequest = { authorization: "" };
+const ANONYMOUS: PageRequest = { authorization: "" };
 
 export const STARTING = "the node is starting: it is loading its data from disk";
 
@@ -73,7 +73,7 @@ export class NodePages {
     this.#metrics = new MetricsPage(options);
   }
 
-  async answer(path: string, request: PageRequest = NOBODY): Promise<HttpAnswer> {
+  async respond(path: string, request: PageRequest = ANONYMOUS): Promise<HttpResponse> {
     switch (path) {
       case "/metrics":
         return await this.#metricsPage();
@@ -104,7 +104,7 @@ export class NodePages {
 
   get #unready(): string | null {
     const readings = this.#options.readings();
-    if (readings === null) return this.#options.isNewcomer?.() ? null : this.#starting;
+    if (readings === null) return this.#options.isUninitialized?.() ? null : this.#starting;
     if (readings.lacksData) return "the node has not caught up with its cluster yet";
     return readings.raft?.isStuck
       ? "the node is stuck at a log entry that it cannot apply: see " +
@@ -112,27 +112,27 @@ export class NodePages {
       : null;
   }
 
-  async #metricsPage(): Promise<HttpAnswer> {
+  async #metricsPage(): Promise<HttpResponse> {
     const readings = this.#options.readings();
     if (readings === null) {
       return { status: 503, contentType: TEXT_TYPE, body: `${this.#starting}\n` };
     }
-    return await this.#metrics.answer(readings);
+    return await this.#metrics.render(readings);
   }
 
-  #healthPage(): HttpAnswer {
+  #healthPage(): HttpResponse {
     const readings = this.#options.readings();
     if (readings === null) return json(503, verdictFields(unknownVerdict(this.#starting, [])));
     return json(isServing(readings) ? 200 : 503, healthDocument(readings));
   }
 
-  #probePage(objection: string | null): HttpAnswer {
+  #probePage(objection: string | null): HttpResponse {
     const reason = this.#options.hasStopped?.() === true ? "the node has stopped" : objection;
     const body = `${reason ?? "ok"}\n`;
     return { status: reason === null ? 200 : 503, contentType: TEXT_TYPE, body };
   }
 
-  async #eventsPage(): Promise<HttpAnswer> {
+  async #eventsPage(): Promise<HttpResponse> {
     const events = await this.#options.events?.() ?? [];
     return json(200, {
       events: events.map(({ number, ageMs, name, message, details }) => {
@@ -141,7 +141,7 @@ export class NodePages {
     });
   }
 
-  #statusPage(): HttpAnswer {
+  #statusPage(): HttpResponse {
     const readings = this.#options.readings();
     return readings === null
       ? json(503, { error: this.#starting })
@@ -149,19 +149,19 @@ export class NodePages {
   }
 }
 
-function json(status: number, document: unknown): HttpAnswer {
+function json(status: number, document: unknown): HttpResponse {
   return { status, contentType: JSON_TYPE, body: `${JSON.stringify(document)}\n` };
 }
 
 function isServing({ status, raft }: NodeReadings): boolean {
-  return raft !== null && heardLeader(status) !== 0 && !isOfWitness(status) && !raft.deviates &&
+  return raft !== null && liveLeader(status) !== 0 && !isFromWitness(status) && !raft.deviates &&
     !raft.isStuck && !raft.isRestoring;
 }
 
 /** Adds this node's own reasons for not serving clients to the cluster's health. */
 function healthDocument({ status, raft }: NodeReadings): VerdictFields {
   const fields = verdictFields(assessFromNode(status));
-  const own = [...raft?.isRestoring ? [RESTORING] : [], ...isOfWitness(status) ? [WITNESS] : []];
+  const own = [...raft?.isRestoring ? [RESTORING] : [], ...isFromWitness(status) ? [WITNESS] : []];
   const isDegraded = fields.status === "healthy" && raft?.isRestoring;
   return {
     ...fields,
@@ -208,7 +208,7 @@ function statusDocument(status: NodeReadings["status"]): Readonly<Record<string,
 /** Only the leader and the witness know whether the witness is idle. Others report "unknown". */
 function witnessDocument(status: NodeReadings["status"]): JsonObject | null {
   const view = viewWitness([status]);
-  const isKnown = view?.state !== "at_rest" || status.role === "leader" || isOfWitness(status);
+  const isKnown = view?.state !== "at_rest" || status.role === "leader" || isFromWitness(status);
   return view && witnessFields(isKnown ? view : { ...view, state: "unknown" });
 }
 

@@ -11,7 +11,7 @@
  */
 import { NO_TOKEN, operatorWanted, TOKEN_WANTED } from "./page_advice.ts";
 import { counted } from "../../base/counted.ts";
-import { type HttpAnswer, TEXT_TYPE } from "../gateways/http/calls.ts";
+import { type HttpResponse, TEXT_TYPE } from "../gateways/http/calls.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import { Sha256 } from "../../base/runtime/sha256.ts";
 import { callerOf } from "../node/clients/caller.ts";
@@ -42,7 +42,7 @@ export class PageGuard {
   }
 
   /** Returns the 401 or 403 response for an unauthorized request, or null. */
-  async refusal(request: PageRequest): Promise<HttpAnswer | null> {
+  async refusal(request: PageRequest): Promise<HttpResponse | null> {
     const { certificate } = request;
     const objection = certificate === undefined ? NO_TOKEN : objectionTo(certificate);
     if (objection === null || await this.hasToken(request)) return null;
@@ -59,7 +59,7 @@ export class PageGuard {
   }
 }
 
-export function rememberFor(
+export function cacheFor(
   durationMs: number,
   { read, clock }: {
     readonly read: () => Promise<Uint8Array>;

@@ -12,7 +12,7 @@
  * @module
  */
 import type { HostAndPort } from "../../base/address.ts";
-import { type HttpAnswer, TEXT_TYPE } from "../gateways/http/calls.ts";
+import { type HttpResponse, TEXT_TYPE } from "../gateways/http/calls.ts";
 import { Http1Connection } from "../gateways/http/http1/http1_connection.ts";
 import type { Http1Exchange } from "../gateways/http/http1/http1_exchange.ts";
 import {
@@ -46,10 +46,10 @@ export interface PageRequest {
   readonly certificate?: PeerCertificate | { readonly reason: string };
 }
 
-export interface Page extends HttpAnswer {
+export interface Page extends HttpResponse {
   readonly headers?: Readonly<Record<string, string>>;
   /** True if a TLS connection should be kept alive for this page. Plain connections always are. */
-  readonly isAskedOften?: boolean;
+  readonly isPolled?: boolean;
 }
 
 export interface PageServerOptions {
@@ -83,7 +83,7 @@ export async function servePages(at: HostAndPort, options: PageServerOptions): P
     hearsRefused: true,
     ...tls && { beforeHandshake: () => tls.latest() },
     onConnection(stream) {
-      if (connections.size >= HTTP_CONNECTIONS_MAX) firstToMakeRoom(connections)?.cut();
+      if (connections.size >= HTTP_CONNECTIONS_MAX) firstToEvict(connections)?.cut();
       const connection = new PageConnection(stream, { ...options, connections });
       if (connections.size > HTTP_CONNECTIONS_MAX) connection.cut();
     },
@@ -105,10 +105,10 @@ export async function servePages(at: HostAndPort, options: PageServerOptions): P
  * 3. The oldest connection that has not sent a request. Otherwise such connections could lock out
  *    all other clients.
  */
-function firstToMakeRoom(connections: ReadonlySet<PageConnection>): PageConnection | undefined {
+function firstToEvict(connections: ReadonlySet<PageConnection>): PageConnection | undefined {
   const all = [...connections];
-  return all.find(({ isAnswered, isWaiting }) => isAnswered && !isWaiting) ??
-    all.find(({ isAnswered }) => isAnswered) ??
+  return all.find(({ hasResponded, isWaiting }) => hasResponded && !isWaiting) ??
+    all.find(({ hasResponded }) => hasResponded) ??
     all.find(({ isWaiting }) => !isWaiting);
 }
 
@@ -118,7 +118,7 @@ interface PageConnectionOptions extends PageServerOptions {
 }
 
 class PageConnection implements ByteStreamHandler {
-  isAnswered = false;
+  hasResponded = false;
   /** True while a response is being prepared. */
   isWaiting = false;
   readonly #stream: ByteStream;
@@ -155,7 +155,7 @@ class PageConnection implements ByteStreamHandler {
     const { clock } = this.#options;
     const http = new Http1Connection(this.#stream, {
       clock,
-      handler: { http: (exchange) => void this.#answer(exchange) },
+      handler: { http: (exchange) => void this.#respond(exchange) },
       headBytesMax: HTTP_REQUEST_BYTES_MAX,
       // The connection counts towards the limit until its stream releases the file descriptor.
       closed: () => {},
@@ -168,7 +168,7 @@ class PageConnection implements ByteStreamHandler {
     return http;
   }
 
-  async #answer(exchange: Http1Exchange): Promise<void> {
+  async #respond(exchange: Http1Exchange): Promise<void> {
     const { connections } = this.#options;
     this.#stopTimer();
     exchange.dropBody();
@@ -178,12 +178,12 @@ class PageConnection implements ByteStreamHandler {
     // Re-insert the connection at the end of the set, so that it is evicted last.
     connections.add(this);
     this.isWaiting = false;
-    this.isAnswered = true;
+    this.hasResponded = true;
     // Start the idle timer first, because the response lets a pipelined request proceed at once.
     this.#awaitRequest();
     if (!this.#isKept(exchange, page)) this.#http!.dismissSoon();
     exchange.addHeaders(this.#headersOf(page));
-    exchange.answer(page.status, page.contentType, page.body);
+    exchange.respond(page.status, page.contentType, page.body);
   }
 
   async #pageFor(exchange: Http1Exchange): Promise<Page> {
@@ -215,7 +215,7 @@ class PageConnection implements ByteStreamHandler {
     // Request bodies are not read, so do not reuse a connection after a request with a body.
     const hasBody = exchange.header("content-length") ?? exchange.header("transfer-encoding");
     if (hasBody !== null || page === WRONG_METHOD || !exchange.isKeptAlive) return false;
-    return this.#options.tls === undefined || page.isAskedOften === true;
+    return this.#options.tls === undefined || page.isPolled === true;
   }
 
   #headersOf({ status, headers }: Page): Record<string, string> {
@@ -235,15 +235,15 @@ class PageConnection implements ByteStreamHandler {
     const { clock } = this.#options;
     let unsentBytes = Infinity;
     let movedMs = clock.nowMs();
-    const look = (): void => {
+    const check = (): void => {
       const { writeBufferedBytes } = this.#stream;
       if (writeBufferedBytes === 0) return this.#stream.close();
       if (writeBufferedBytes < unsentBytes) movedMs = clock.nowMs();
       unsentBytes = writeBufferedBytes;
       if (clock.nowMs() - movedMs >= HTTP_UNREAD_MS_MAX) return this.cut();
-      this.#timer = clock.setTimer(look, HTTP_REQUEST_MS_MAX);
+      this.#timer = clock.setTimer(check, HTTP_REQUEST_MS_MAX);
     };
-    this.#timer = clock.setTimer(look, HTTP_REQUEST_MS_MAX);
+    this.#timer = clock.setTimer(check, HTTP_REQUEST_MS_MAX);
   }
 
   #stopTimer(): void {

@@ -11,8 +11,8 @@ import { page } from "./generated/incident_page.ts";
  * that the data cannot close its script element. Non-ASCII characters are escaped so that the data
  * is independent of the charset that a web server declares.
  */
-export function storyPage(story: object, emptyPage: string = page): string {
-  const json = JSON.stringify(story).replace(
+export function incidentPage(timeline: object, emptyPage: string = page): string {
+  const json = JSON.stringify(timeline).replace(
     /[^ -;=-~]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );

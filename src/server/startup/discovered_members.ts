@@ -16,13 +16,13 @@
  */
 import { isSameMembers } from "../../core/consensus/quorum.ts";
 import { type Address, ANY_ID, type InstanceId, type Member } from "../../base/types.ts";
-import type { Newcomer } from "../../core/wire/messages/newcomer.ts";
+import type { BootstrapState } from "../../core/wire/messages/newcomer.ts";
 import type { Origin } from "./choose_origin.ts";
 import { type StartupDecision, type StartupReason, wait } from "./startup_decision.ts";
 import type { EmptyNodeFacts, Probe } from "./startup_facts.ts";
 
 /** Another node with an empty data directory. */
-interface Peer extends Newcomer {
+interface Peer extends BootstrapState {
   readonly address: Address;
   readonly isConfigured: boolean;
 }
@@ -74,7 +74,11 @@ export function completeAgreement(facts: EmptyNodeFacts): StartupDecision {
   return own.restores ? { action: "restore" } : { action: "bootstrap", members: "agreed" };
 }
 
-function obstacleAt({ address, result }: Probe, own: Newcomer, plan: Plan): StartupReason | null {
+function obstacleAt(
+  { address, result }: Probe,
+  own: BootstrapState,
+  plan: Plan,
+): StartupReason | null {
   if (result.kind === "other_name") {
     return { code: "other_name", address, clusterName: result.clusterName };
   }
@@ -169,7 +173,7 @@ function peersOf({ probes, directory: { own } }: EmptyNodeFacts): Peer[] {
 }
 
 /** Returns the members in this node's proposal that do not yet propose the same list and origin. */
-function lackingOf(own: Newcomer, peers: readonly Peer[]): Member[] {
+function lackingOf(own: BootstrapState, peers: readonly Peer[]): Member[] {
   const agrees = ({ instanceId }: Member): boolean =>
     instanceId === own.instanceId ||
     peers.some((peer) =>

@@ -4,7 +4,7 @@
  * @module
  */
 import { ANY_ID, type InstanceId } from "../../base/types.ts";
-import type { StatusAnswer } from "../../core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../core/wire/messages/client_messages.ts";
 import type { HelloReply } from "../../core/wire/messages/hello.ts";
 import type { ProbeResult, StartupOptions } from "./startup_facts.ts";
 
@@ -14,7 +14,7 @@ export interface Prober extends Pick<StartupOptions, "clusterName" | "address"> 
 }
 
 export function classifyReply(
-  { reply, status }: { readonly reply: HelloReply; readonly status: StatusAnswer | null },
+  { reply, status }: { readonly reply: HelloReply; readonly status: StatusResponse | null },
   prober: Prober,
 ): ProbeResult {
   const { refusal, clusterId, clusterName, nodeId, instanceId, address, newcomer } = reply;

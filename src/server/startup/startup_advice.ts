@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { shellText } from "../../base/advice.ts";
+import { shellQuote } from "../../base/advice.ts";
 import { formatDuration } from "../../core/config/units.ts";
 import { counted } from "../../base/counted.ts";
 import type { SeenCluster, StartupReason } from "./startup_decision.ts";
@@ -92,7 +92,7 @@ function adviseOnClusters(reason: StartupReason, context: AdviceContext): Startu
 
 function adviseOnBackups(reason: StartupReason, context: AdviceContext): StartupAdvice | null {
   const { clusterName, destination } = context;
-  const list = `raft backup ls ${shellText(destination)}`;
+  const list = `raft backup ls ${shellQuote(destination)}`;
   switch (reason.code) {
     case "destination_pending":
       return advice(`this node is reading the backups at ${destination}`);
@@ -108,7 +108,7 @@ function adviseOnBackups(reason: StartupReason, context: AdviceContext): Startup
       return advice(
         `${destination} has snapshots of cluster "${clusterName}", but none can be restored`,
         `see their state: ${list}`,
-        `check them: raft backup verify ${shellText(destination)}`,
+        `check them: raft backup verify ${shellQuote(destination)}`,
         "to start empty, use --new without --restore",
       );
     case "backups_ambiguous":
@@ -116,7 +116,7 @@ function adviseOnBackups(reason: StartupReason, context: AdviceContext): Startup
         `several clusters named "${clusterName}" wrote to ${destination} at the same time`,
         `compare their backups: ${list}`,
         "then retire all clusters but one, so that --restore latest ignores their backups: " +
-          `raft backup retire ${shellText(destination)} CLUSTER_ID`,
+          `raft backup retire ${shellQuote(destination)} CLUSTER_ID`,
       );
     case "backups_exist":
       return advice(

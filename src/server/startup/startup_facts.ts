@@ -4,7 +4,7 @@
  * @module
  */
 import type { Address, ClusterId, NodeId } from "../../base/types.ts";
-import type { Newcomer } from "../../core/wire/messages/newcomer.ts";
+import type { BootstrapState } from "../../core/wire/messages/newcomer.ts";
 
 /** How a node with an empty data directory creates or joins a cluster. */
 export type StartupFormation =
@@ -34,7 +34,7 @@ export type DirectoryState =
   | {
     readonly kind: "empty";
     /** The state that this node reports to other starting nodes. */
-    readonly own: Newcomer;
+    readonly own: BootstrapState;
     /** The cluster that an earlier run began to bootstrap from a list of peers. */
     readonly formingClusterId: ClusterId | null;
   };
@@ -67,7 +67,7 @@ export type ProbeResult =
     readonly kind: "empty";
     readonly nodeId: NodeId;
     readonly address: Address | "";
-    readonly state: Newcomer;
+    readonly state: BootstrapState;
   };
 
 export interface Probe {
@@ -123,7 +123,7 @@ export type EmptyNodeFacts = StartupFacts & {
   readonly directory: DirectoryState & { readonly kind: "empty" };
 };
 
-export function blankState(instanceId: Newcomer["instanceId"]): Newcomer {
+export function blankState(instanceId: BootstrapState["instanceId"]): BootstrapState {
   return { instanceId, knownClusterId: "", founders: [], isWritten: false, restores: false };
 }
 

@@ -18,7 +18,7 @@
 import type { Catalogue, Command } from "./command.ts";
 
 /** By default, the help overview lists only these commands. */
-const EVERY_DAY: ReadonlySet<string> = new Set([
+const COMMON: ReadonlySet<string> = new Set([
   ...["start", "demo", "shell", "get", "put", "del", "undelete", "ls", "incr", "txn", "watch"],
   ...["export", "import", "lock", "once", "elect", "wait healthy", "status", "health"],
   ...["member ls", "member add", "member remove", "snapshot save", "snapshot restore", "doctor"],
@@ -32,7 +32,7 @@ function entries(
   return names.map((name) => ({
     name,
     heading,
-    isRare: !EVERY_DAY.has(name),
+    isRare: !COMMON.has(name),
     load: async () => Object.values(await file()).find((command) => command.name === name)!,
   }));
 }

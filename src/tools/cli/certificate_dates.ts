@@ -7,15 +7,15 @@
  *
  * @module
  */
-import { commandWords } from "../../base/advice.ts";
+import { cliText } from "../../base/advice.ts";
 import { certificateDatesFix, clockFix } from "../../base/security_advice.ts";
-import { CERTIFICATE_WAIT_LOOK_MS, CERTIFICATE_WAIT_REMIND_MS } from "../../base/limits.ts";
+import { CERTIFICATE_WAIT_POLL_MS, CERTIFICATE_WAIT_REMIND_MS } from "../../base/limits.ts";
 import type { HttpPages } from "../../server/pages/http_pages.ts";
 import type { Logger } from "../../core/observability/logger.ts";
 import type { Runtime, TlsFacts } from "../../base/runtime/runtime.ts";
-import { dateObjection } from "../../core/transport/certificate_expiry.ts";
+import { dateProblem } from "../../core/transport/certificate_expiry.ts";
 import { Credentials, type TlsFiles } from "../../core/transport/credentials.ts";
-import { hostNamedBy, nameObjection } from "../../core/transport/node_identity.ts";
+import { hostNamedBy, nameProblem } from "../../core/transport/node_identity.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { CommandContext } from "./command.ts";
 import { pause } from "../../base/runtime/pause.ts";
@@ -27,10 +27,10 @@ export interface CertificateWaitOptions {
   readonly logger: Logger;
   /** Resolves when the parent process releases the node, which ends the wait. */
   readonly released?: Promise<void> | undefined;
-  readonly http: Pick<HttpPages, "waits">;
+  readonly http: Pick<HttpPages, "detach">;
 }
 
-interface Obstacle {
+interface Problem {
   readonly reason: string;
   readonly fix: readonly string[];
 }
@@ -47,11 +47,11 @@ export async function awaitValidCertificate(
   if (files === undefined) return true;
   const runtime = await context.runtime();
   const { clock } = runtime;
-  const look = (): Promise<Obstacle | null> => findObstacle(runtime, { files, nodeId });
-  let obstacle = await look().catch(() => null);
-  if (obstacle === null) return true;
+  const check = (): Promise<Problem | null> => findProblem(runtime, { files, nodeId });
+  let problem = await check().catch(() => null);
+  if (problem === null) return true;
   const waits = (why: string | null): void => {
-    http.waits(why);
+    http.detach(why);
     void context.host.notifyServiceManager(`STATUS=${why ?? "the node is starting"}`);
   };
   const stopping = new AbortController();
@@ -61,20 +61,20 @@ export async function awaitValidCertificate(
     stop();
   });
   released?.then(stop);
-  let said = { reason: "", atMs: 0 };
-  while (obstacle !== null && !stopping.signal.aborted) {
-    const { reason, fix } = obstacle;
-    if (reason !== said.reason || clock.nowMs() - said.atMs >= CERTIFICATE_WAIT_REMIND_MS) {
-      said = { reason, atMs: clock.nowMs() };
+  let logged = { reason: "", atMs: 0 };
+  while (problem !== null && !stopping.signal.aborted) {
+    const { reason, fix } = problem;
+    if (reason !== logged.reason || clock.nowMs() - logged.atMs >= CERTIFICATE_WAIT_REMIND_MS) {
+      logged = { reason, atMs: clock.nowMs() };
       logger.warn("Startup is delayed until the node's certificate is valid", {
         reason,
         fix: fix.join("; or "),
       });
       waits(`startup is delayed until the node's certificate is valid: ${reason}`);
     }
-    await pause(CERTIFICATE_WAIT_LOOK_MS, { clock, signal: stopping.signal });
+    await pause(CERTIFICATE_WAIT_POLL_MS, { clock, signal: stopping.signal });
     // Keep waiting on errors, because a renewal may replace the certificate before its key.
-    obstacle = await look().catch(({ message }: Error) => ({
+    problem = await check().catch(({ message }: Error) => ({
       reason: message,
       fix: ["install a certificate, key and CA file that match each other"],
     }));
@@ -87,10 +87,10 @@ export async function awaitValidCertificate(
 }
 
 /** Checks the dates of a client's certificate after the client failed to reach any node. */
-export async function doubtClock(runtime: Runtime, files: TlsFiles): Promise<Obstacle | null> {
+export async function checkClientDates(runtime: Runtime, files: TlsFiles): Promise<Problem | null> {
   const facts = await readFacts(runtime, { files, holder: "client" }).catch(() => null);
   const nowMs = runtime.clock.wallMs();
-  const objection = facts === null ? null : dateObjection(facts, nowMs);
+  const objection = facts === null ? null : dateProblem(facts, nowMs);
   if (objection === null) return null;
   return {
     reason: `the client certificate is not valid at the current time: ${objection.reason}`,
@@ -101,17 +101,17 @@ export async function doubtClock(runtime: Runtime, files: TlsFiles): Promise<Obs
   };
 }
 
-async function findObstacle(
+async function findProblem(
   runtime: Runtime,
   { files, nodeId }: { readonly files: TlsFiles; readonly nodeId: NodeId },
-): Promise<Obstacle | null> {
+): Promise<Problem | null> {
   const facts = await readFacts(runtime, { files, holder: "node" });
-  if (facts === null || nameObjection(facts.own, nodeId) !== null) return null;
+  if (facts === null || nameProblem(facts.own, nodeId) !== null) return null;
   const nowMs = runtime.clock.wallMs();
-  const objection = dateObjection(facts, nowMs);
+  const objection = dateProblem(facts, nowMs);
   if (objection === null) return null;
   const holder = hostNamedBy(facts.own) ?? nodeId;
-  const fix = certificateDatesFix(holder, { ...objection, nowMs }).map(commandWords);
+  const fix = certificateDatesFix(holder, { ...objection, nowMs }).map(cliText);
   return { reason: objection.reason, fix };
 }
 

@@ -35,7 +35,7 @@ export interface Cluster extends Pick<RaftClient, ClientOperation> {
   readonly keyValue: KeyValueAccess;
 }
 
-export interface Reach {
+export interface Connection {
   readonly endpoints: readonly Address[];
   /** Selects the cluster if nodes of several clusters share a port. */
   readonly clusterName?: string;
@@ -45,7 +45,7 @@ export interface Reach {
   readonly tls?: TlsFiles | undefined;
 }
 
-export interface ConnectOptions extends Reach {
+export interface ConnectOptions extends Connection {
   readonly runtime: Runtime;
 }
 

@@ -13,7 +13,7 @@ import {
 } from "../../core/config/settings.ts";
 import type { HostProcess } from "../../base/runtime/process.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
-import type { Cluster, Reach } from "./cluster_client.ts";
+import type { Cluster, Connection } from "./cluster_client.ts";
 import type { ConfigurationFile, ResolvedField } from "./settings/resolve_settings.ts";
 import type { ItemPrinter } from "./format/item_printer.ts";
 import type { JsonObject } from "./format/json.ts";
@@ -33,7 +33,7 @@ export interface CommandResult {
    */
   readonly text?: string | Uint8Array | readonly string[];
   /** With `--quiet`, a command that `confirms` prints only this text, which the user requested. */
-  readonly askedText?: string;
+  readonly quietText?: string;
   /** The output for `-o table`. Default: a list of the fields of `document`. */
   readonly table?: Table;
   /** A code from exit_codes.ts, or that of the external command after `--`. Default: 0. */
@@ -109,13 +109,13 @@ export interface CommandContext {
   readonly signal: AbortSignal;
   runtime(): Promise<Runtime>;
   /** For commands that open their own connections. */
-  readonly reach: Reach;
+  readonly reach: Connection;
   /** The client is opened on first use and closed after the command finishes. */
   cluster(): Promise<Cluster>;
   /** Returns 0 after the deadline. Time spent loading code does not count. */
   remainingMs(): number;
   /** Prints an informational line to stderr. Suppressed by `--quiet`. */
-  talk(line: string): void;
+  info(line: string): void;
   /** Prints to stderr, even with `--quiet`. Use it if missing the message could cause data loss. */
   warn(line: string): void;
   /**

@@ -15,7 +15,7 @@ import type { KvCondition, KvLifetime } from "../../core/wire/messages/kv_messag
 import { printable, toBytes } from "./bytes_text.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
-import { typedAgain } from "./line/typed_again.ts";
+import { commandHint } from "./line/typed_again.ts";
 
 /** Characters that commonly separate the segments of a key, as in `jobs/7`. */
 const SEPARATORS = "/:.";
@@ -79,17 +79,17 @@ export async function prefixHint(
 ): Promise<string[]> {
   if (context.globals.quiet) return [];
   const { keyValue } = await context.cluster();
-  const look = { ...readOptions(context), limit: 1, withValues: false };
-  const found = await keyValue.list(key, look).catch((error) => {
+  const options = { ...readOptions(context), limit: 1, withValues: false };
+  const found = await keyValue.list(key, options).catch((error) => {
     if (error instanceof RaftError) return null;
     throw error;
   });
   const first = found?.items[0]?.key;
   if (found === null || first?.length === key.length || (!first && !isAwaited)) return [];
-  const signs = [key.at(-1), first?.[key.length]].map((byte) => String.fromCharCode(byte ?? 0));
-  if (!signs.some((sign) => SEPARATORS.includes(sign))) return [];
+  const chars = [key.at(-1), first?.[key.length]].map((byte) => String.fromCharCode(byte ?? 0));
+  if (!chars.some((char) => SEPARATORS.includes(char))) return [];
   const others = first === undefined ? "" : `, but "${printable(first)}" exists`;
-  const command = typedAgain(context, words);
+  const command = commandHint(context, words);
   return [`key "${printable(key)}" not found${others}; to use it as a prefix: ${command}`];
 }
 
@@ -124,8 +124,8 @@ export function explainCondition(
     exit: ExitCode.condition,
     why: [`expected ${wanted(condition)}, but ${found}`],
     fix: revision === 0
-      ? [`create it: ${typedAgain(context, ["put", key, toBytes("VALUE"), "--if-absent"])}`]
-      : [`read it, then use --if-revision ${revision}: ${typedAgain(context, ["get", key])}`],
+      ? [`create it: ${commandHint(context, ["put", key, toBytes("VALUE"), "--if-absent"])}`]
+      : [`read it, then use --if-revision ${revision}: ${commandHint(context, ["get", key])}`],
     cause: error,
   });
 }

@@ -12,8 +12,8 @@ import { RaftError } from "../../base/errors.ts";
 import type { HostProcess, OutputStream } from "../../base/runtime/process.ts";
 import { FileError, type Runtime } from "../../base/runtime/runtime.ts";
 import type { TlsFiles } from "../../core/transport/credentials.ts";
-import type { doubtClock } from "./certificate_dates.ts";
-import type { Cluster, ConnectOptions, Reach } from "./cluster_client.ts";
+import type { checkClientDates } from "./certificate_dates.ts";
+import type { Cluster, Connection, ConnectOptions } from "./cluster_client.ts";
 import type {
   Catalogue,
   Command,
@@ -34,13 +34,14 @@ import { helpPage } from "./line/help.ts";
 import {
   expandArguments,
   findHomePaths,
+  type HomeContext,
   type HomePaths,
-  type Surroundings,
 } from "./settings/home_paths.ts";
 import { parseCommandLine, type ParsedLine, type RawFlags } from "./line/parser.ts";
 import {
   checkArguments,
   type ConfigurationFile,
+  crlfWarnings,
   describeDuplicate,
   readConfigurationFile,
   readVariable,
@@ -48,7 +49,6 @@ import {
   resolveSettings,
   type SettingSources,
   unknownVariables,
-  unseenEnds,
 } from "./settings/resolve_settings.ts";
 import { ItemPrinter } from "./format/item_printer.ts";
 import { formatJson, type Json, type JsonObject } from "./format/json.ts";
@@ -66,7 +66,7 @@ export interface LineSessionOptions {
   /** Creates a client, which connects on its first request. */
   readonly connect: (options: ConnectOptions) => Promise<Cluster>;
   /** Checks the validity period of the client certificate against this host's clock. */
-  readonly doubtClock: typeof doubtClock;
+  readonly checkClock: typeof checkClientDates;
 }
 
 export interface RunOptions {
@@ -170,8 +170,8 @@ export class LineSession {
       };
       this.#warnOnce(globals, { file: sources.file, command: parsed.command });
       const printed = options.print ? host.standardOutput : new CollectedOutput();
-      const place = { options, output, printed, startMs, isAbandoned: false, notice: null };
-      const line: Line = { parsed, globals, sources, catalogue, ...place };
+      const initial = { options, output, printed, startMs, isAbandoned: false, notice: null };
+      const line: Line = { parsed, globals, sources, catalogue, ...initial };
       const result = await this.#runCommand(line);
       const renderer = this.#renderer(color);
       if (options.print) await print(renderer, result, output);
@@ -181,7 +181,7 @@ export class LineSession {
         document: printed instanceof CollectedOutput ? printed.addTo(document) : document,
       };
     } catch (error) {
-      const report = await this.#doubtClock(reportError(error, failed), { ...failed, tls });
+      const report = await this.#addClockHint(reportError(error, failed), { ...failed, tls });
       const renderer = this.#renderer(color);
       // Set the exit code before printing, because the process may be terminated during the write
       // if the output pipe is closed.
@@ -203,23 +203,23 @@ export class LineSession {
     const hasConnected = this.#clusters.size > 0;
     await this.close();
     // Do not wait for background work of the client, such as a DNS lookup.
-    if (hasConnected) this.#options.host.endOnceWritten();
+    if (hasConnected) this.#options.host.exitAfterFlush();
   }
 
   /**
    * Adds a hint if no node responded and the client certificate is not valid now. If this host's
    * clock is wrong, a local node may also be waiting for its certificate to become valid.
    */
-  async #doubtClock(
+  async #addClockHint(
     report: ErrorReport,
     { name = "", tls }: FailedCommand & { readonly tls: TlsFiles | undefined },
   ): Promise<ErrorReport> {
     const isUnanswered = report.code === "unreachable" ||
       (report.code === "condition" && name.startsWith("wait"));
     if (tls === undefined || !isUnanswered) return report;
-    const doubt = await this.#options.doubtClock(await this.#detect(), tls);
-    if (doubt === null) return report;
-    return { ...report, why: [...report.why, doubt.reason], fix: [...doubt.fix, ...report.fix] };
+    const hint = await this.#options.checkClock(await this.#detect(), tls);
+    if (hint === null) return report;
+    return { ...report, why: [...report.why, hint.reason], fix: [...hint.fix, ...report.fix] };
   }
 
   #renderer(color: GlobalValues["color"]): Renderer {
@@ -239,7 +239,7 @@ export class LineSession {
       file: null,
     })
       .filter(({ field }) => field.key === "config");
-    const configPaths = await findHomePaths(configFields, this.#surroundings());
+    const configPaths = await findHomePaths(configFields, this.#homeContext());
     const path = configPaths.get("config") ?? given;
     const hasFile = typeof path === "string" && path !== "";
     const file = hasFile ? await readConfigurationFile(files, path) : null;
@@ -255,17 +255,17 @@ export class LineSession {
       ...resolveFields(globalSettings, sources).filter(({ field }) => field.key !== "config"),
       ...(own === undefined ? [] : resolveFields(own, { ...sources, flags })),
     ];
-    return findHomePaths(fields, this.#surroundings());
+    return findHomePaths(fields, this.#homeContext());
   }
 
-  #surroundings(): Surroundings {
+  #homeContext(): HomeContext {
     return {
       files: {
         size: async (path) => (await this.#detect()).files.size(path),
         readDirectory: async (path) => (await this.#detect()).files.readDirectory(path),
       },
       home: this.#options.host.environment["HOME"],
-      warn: (line) => this.#say(line),
+      warn: (line) => this.#log(line),
     };
   }
 
@@ -280,7 +280,7 @@ export class LineSession {
     this.#hasWarned = true;
     if (globals.quiet) return;
     const { environment, standardError } = this.#options.host;
-    for (const warning of unknownVariables(environment)) this.#say(warning);
+    for (const warning of unknownVariables(environment)) this.#log(warning);
     // Warn about duplicate keys and trailing carriage returns only on a terminal. Such values still
     // work, and some scripts treat any output on stderr as a failure. `raft config show` always
     // reports duplicate keys, and `raft start` logs its own warning about them.
@@ -288,14 +288,14 @@ export class LineSession {
       (standardError.isTerminal && command?.name !== "start");
     if (showsDuplicates && file !== null) {
       for (const duplicate of file.duplicates) {
-        this.#say(`warning: ${file.path}: ${describeDuplicate(duplicate)}; the last value is used`);
+        this.#log(`warning: ${file.path}: ${describeDuplicate(duplicate)}; the last value is used`);
       }
     }
     if (!standardError.isTerminal) return;
-    for (const warning of unseenEnds(environment)) this.#say(warning);
+    for (const warning of crlfWarnings(environment)) this.#log(warning);
   }
 
-  #say(line: string): void {
+  #log(line: string): void {
     // A closed standard error must not make the command fail.
     const { standardError } = this.#options.host;
     const width = standardError.isTerminal ? standardError.columns : Infinity;
@@ -326,7 +326,7 @@ export class LineSession {
     });
     const values = await expandArguments(parsed.argumentValues, {
       group: command.arguments,
-      around: this.#surroundings(),
+      context: this.#homeContext(),
     });
     const checked = checkArguments(command, values);
     const context = this.#createContext(line, command);
@@ -335,9 +335,9 @@ export class LineSession {
     const ended = signal ? this.#untilStopped(line, running, signal) : running;
     const result = await ended.finally(() => line.notice?.end());
     context.detail(`took ${Math.round(this.#options.host.nowMs() - line.startMs)}ms`);
-    const { exit = ExitCode.ok, askedText = exit === ExitCode.ok ? "" : undefined } = result;
-    const isSilenced = globals.quiet && command.confirms === true && askedText !== undefined;
-    return isSilenced ? { ...result, text: askedText } : result;
+    const { exit = ExitCode.ok, quietText = exit === ExitCode.ok ? "" : undefined } = result;
+    const isSilenced = globals.quiet && command.confirms === true && quietText !== undefined;
+    return isSilenced ? { ...result, text: quietText } : result;
   }
 
   /** If `signal` is aborted, gives the command a short time to finish and then abandons it. */
@@ -379,7 +379,7 @@ export class LineSession {
     // busy host.
     let { startMs } = line;
     let isLoaded = false;
-    const reach = reachOf(globals, sources);
+    const connection = connectionOf(globals, sources);
     const remainingMs = (): number => Math.max(0, startMs + globals.timeoutMs - host.nowMs());
     const connect = async (): Promise<Cluster> => {
       // Reject a zero timeout only here. It is allowed in the configuration file of a command that
@@ -387,19 +387,19 @@ export class LineSession {
       if (globals.timeoutMs === 0) {
         throw new UsageError('--timeout: Cannot use "0" as a duration: expected at least 1ms');
       }
-      const cluster = await this.#cluster(reach);
+      const cluster = await this.#cluster(connection);
       if (!isLoaded) startMs = host.nowMs();
       isLoaded = true;
       if (host.standardError.isTerminal && !globals.quiet) {
         const { clock } = await this.#detect();
-        line.notice ??= new WaitingNotice({ clock, cluster, remainingMs, talk });
+        line.notice ??= new WaitingNotice({ clock, cluster, remainingMs, info });
       }
       return cluster;
     };
     const isJson = line.output.format === "json";
     const { style } = this.#renderer(globals.color);
-    const talk = (text: string): void => {
-      if (!globals.quiet && !line.isAbandoned) this.#say(text);
+    const info = (text: string): void => {
+      if (!globals.quiet && !line.isAbandoned) this.#log(text);
     };
     return {
       host,
@@ -415,15 +415,15 @@ export class LineSession {
         return resolvedFields(line, command);
       },
       runtime: () => this.#detect(),
-      reach,
+      reach: connection,
       cluster: connect,
       remainingMs,
-      talk,
-      warn: (text) => this.#say(text),
+      info,
+      warn: (text) => this.#log(text),
       waitsFor: (what, why) => line.notice?.waitsFor(what, why),
-      detail: (text) => globals.verbose ? talk(text) : undefined,
+      detail: (text) => globals.verbose ? info(text) : undefined,
       show: (text) => {
-        if (isJson || line.isAbandoned) talk(text);
+        if (isJson || line.isAbandoned) info(text);
         else printed.write(`${text}\n`).catch(() => {});
       },
       items: () => new ItemPrinter(untilStopped(printed, options.signal), line.output),
@@ -447,18 +447,18 @@ export class LineSession {
     return this.#runtime;
   }
 
-  #cluster(reach: Reach): Promise<Cluster> {
-    const key = JSON.stringify(reach);
+  #cluster(connection: Connection): Promise<Cluster> {
+    const key = JSON.stringify(connection);
     let cluster = this.#clusters.get(key);
     if (cluster === undefined) {
-      cluster = this.#detect().then((runtime) => this.#options.connect({ runtime, ...reach }));
+      cluster = this.#detect().then((runtime) => this.#options.connect({ runtime, ...connection }));
       this.#clusters.set(key, cluster);
     }
     return cluster;
   }
 }
 
-function reachOf(globals: GlobalValues, { flags }: SettingSources): Reach {
+function connectionOf(globals: GlobalValues, { flags }: SettingSources): Connection {
   const { endpoints, cluster: clusterName = "" } = globals;
   // Require a matching cluster name only if it was given as a flag. A name from the environment or
   // the configuration file may be intended for `raft start`.

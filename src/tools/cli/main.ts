@@ -5,7 +5,7 @@
  */
 import type { HostProcess } from "../../base/runtime/process.ts";
 import { catalogue } from "./catalogue.ts";
-import { PARTNER_WORD } from "./child/partner_messages.ts";
+import { SUPERVISOR_FLAG } from "./child/partner_messages.ts";
 import type { ProgramVersion } from "./command.ts";
 import { LineSession } from "./line_session.ts";
 
@@ -14,8 +14,8 @@ import { LineSession } from "./line_session.ts";
  * reader receives all the output.
  */
 export async function main(host: HostProcess, program: ProgramVersion): Promise<void> {
-  if (host.arguments[0] === PARTNER_WORD) {
-    const { runGuardPartner } = await import("./child/guard_partner.ts");
+  if (host.arguments[0] === SUPERVISOR_FLAG) {
+    const { runSupervisor: runGuardPartner } = await import("./child/guard_partner.ts");
     return await runGuardPartner(host);
   }
   const session = new LineSession({
@@ -24,8 +24,8 @@ export async function main(host: HostProcess, program: ProgramVersion): Promise<
     program,
     detect: async () => (await import("../../base/runtime/detect.ts")).detectRuntime(),
     connect: async (options) => (await import("./cluster_client.ts")).connectCluster(options),
-    doubtClock: async (runtime, files) =>
-      (await import("./certificate_dates.ts")).doubtClock(runtime, files),
+    checkClock: async (runtime, files) =>
+      (await import("./certificate_dates.ts")).checkClientDates(runtime, files),
   });
   const { exit } = await session.run(host.arguments, { print: true });
   host.setExitCode(exit);

@@ -23,7 +23,7 @@ export const LINE_END = 10;
 export function onStopSignals(
   { host, signal: stopped }: Pick<CommandContext, "host" | "signal">,
   stop: (signal: SignalName) => void,
-  clearAway = () => {},
+  cleanUp = () => {},
 ): () => void {
   let isStopping = false;
   const react = (signal: SignalName): void => {
@@ -31,7 +31,7 @@ export function onStopSignals(
       isStopping = true;
       return stop(signal);
     }
-    clearAway();
+    cleanUp();
     host.exitNow(signalExitCode(signal));
   };
   const releases = (["SIGINT", "SIGTERM"] as const).map((signal) =>
@@ -50,7 +50,7 @@ export function signalExitCode(signal: SignalName): number {
   return signal === "SIGTERM" ? 143 : signal === "SIGHUP" ? 129 : 130;
 }
 
-export async function askPerson(
+export async function askYesNo(
   { standardInput, standardError }: HostProcess,
   question: string,
 ): Promise<boolean> {

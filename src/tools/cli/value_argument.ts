@@ -23,7 +23,7 @@ export interface ReadValueOptions {
   readonly bytesMax?: number;
 }
 
-const NO_FILE = "to use the text as the value and not as a file name, add --literal";
+const LITERAL_HINT = "to use the text as the value and not as a file name, add --literal";
 
 async function readInput(
   context: CommandContext,
@@ -35,7 +35,7 @@ async function readInput(
       fix: ["give the value as an argument, or as @FILE", 'to use "-" as the value, add --literal'],
     });
   }
-  if (host.standardInput.isTerminal) context.talk("Type the value, then press Ctrl-D:");
+  if (host.standardInput.isTerminal) context.info("Type the value, then press Ctrl-D:");
   const instead = [
     `give the value through a pipe or from a file: raft ${command} - < FILE`,
     `for an empty value: raft ${command} ''`,
@@ -46,12 +46,12 @@ async function readInput(
 async function readFile(context: CommandContext, path: string, command: string) {
   if (path === "") {
     throw new UsageError('Cannot use "@" as a value: the file name is missing', {
-      fix: ["write @FILE", NO_FILE],
+      fix: ["write @FILE", LITERAL_HINT],
     });
   }
   if (!path.isWellFormed()) {
     throw new UsageError("Cannot read the file: its name is not UTF-8", {
-      fix: [`pass the file on standard input: raft ${command} - < FILE`, NO_FILE],
+      fix: [`pass the file on standard input: raft ${command} - < FILE`, LITERAL_HINT],
     });
   }
   const { host, warn } = context;
@@ -62,7 +62,7 @@ async function readFile(context: CommandContext, path: string, command: string) 
   } catch (error) {
     if (!(error instanceof FileError)) throw error;
     const { exit, fix } = fileFailureOf(error) ?? { exit: ExitCode.failed, fix: [] };
-    throw new CommandFailure(error.message, { exit, fix: [...fix, NO_FILE], cause: error });
+    throw new CommandFailure(error.message, { exit, fix: [...fix, LITERAL_HINT], cause: error });
   }
 }
 

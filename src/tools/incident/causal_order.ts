@@ -18,13 +18,13 @@ import { clockOffsets } from "./clock_offsets.ts";
 import { type MessageEnd, type Run, timeOf } from "./runs.ts";
 
 /** The minimum latency that is assumed for a message. */
-const WAY_MS_MIN = 0.01;
+const LATENCY_MS_MIN = 0.01;
 
 /** An arrival may appear this long before its send, because clock alignment is imprecise. */
-const DOUBT_MS = 2;
+const SKEW_MS = 2;
 
-interface Alike {
-  readonly sendings: MessageEnd[];
+interface Group {
+  readonly sends: MessageEnd[];
   readonly arrivals: MessageEnd[];
 }
 
@@ -36,9 +36,9 @@ interface Alike {
  */
 export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
   const groups = groupsOf(tracks.flat());
-  for (const { sendings: [sending], arrivals: [arrival] } of groups) {
-    if (arrival!.isDated) arrival!.cause = sending!;
-    sending!.isRepeat = !isSurelyFirst(sending!);
+  for (const { sends: [send], arrivals: [arrival] } of groups) {
+    if (arrival!.isDated) arrival!.cause = send!;
+    send!.isRepeat = !isSurelyFirst(send!);
   }
   merge(tracks, clockOffsets(tracks));
   for (const group of groups) pair(group);
@@ -49,17 +49,17 @@ export function orderTurns(tracks: readonly (readonly Run[])[]): Run[] {
  * False if the send occurred just after a gap in the recording, because it may then repeat an
  * unrecorded message.
  */
-function isSurelyFirst(sending: MessageEnd): boolean {
-  const { timesMs, beginning: { options, heartbeatMs } } = sending.run;
-  return options !== undefined || timeOf(sending) - timesMs[0]! > 2 * heartbeatMs;
+function isSurelyFirst(send: MessageEnd): boolean {
+  const { timesMs, beginning: { options, heartbeatMs } } = send.run;
+  return options !== undefined || timeOf(send) - timesMs[0]! > 2 * heartbeatMs;
 }
 
-function groupsOf(runs: readonly Run[]): Alike[] {
-  const groups = new Map<string | null, Alike>();
-  for (const sending of runs.flatMap((run) => run.sendings)) {
-    const group = groups.get(sending.key);
-    if (group !== undefined) group.sendings.push(sending);
-    else if (sending.key !== null) groups.set(sending.key, { sendings: [sending], arrivals: [] });
+function groupsOf(runs: readonly Run[]): Group[] {
+  const groups = new Map<string | null, Group>();
+  for (const send of runs.flatMap((run) => run.sends)) {
+    const group = groups.get(send.key);
+    if (group !== undefined) group.sends.push(send);
+    else if (send.key !== null) groups.set(send.key, { sends: [send], arrivals: [] });
   }
   for (const arrival of runs.flatMap((run) => run.arrivals)) {
     groups.get(arrival.key)?.arrivals.push(arrival);
@@ -71,29 +71,29 @@ function groupsOf(runs: readonly Run[]): Alike[] {
  * Pairs each arrival, starting with the last, with the latest send that could have caused it.
  * Unpaired sends were lost, and unpaired arrivals are duplicates.
  */
-function pair({ sendings, arrivals: all }: Alike): void {
-  if (sendings.length === 1 && all.length === 1 && all[0]!.cause !== null) return;
-  for (const ends of [sendings, all]) ends.sort((a, b) => timeOf(a) - timeOf(b));
+function pair({ sends, arrivals: all }: Group): void {
+  if (sends.length === 1 && all.length === 1 && all[0]!.cause !== null) return;
+  for (const ends of [sends, all]) ends.sort((a, b) => timeOf(a) - timeOf(b));
   for (const arrival of all) arrival.cause = null;
-  for (const sending of sendings.slice(1)) sending.isRepeat = true;
-  const arrivals = all.filter((one) => mayBeOf(one, sendings[0]!));
-  let last = sendings.length - 1;
-  for (let place = arrivals.length - 1; place >= 0; place -= 1) {
-    const arrival = arrivals[place]!;
-    while (last > 0 && timeOf(sendings[last]!) > timeOf(arrival) + DOUBT_MS) last -= 1;
+  for (const send of sends.slice(1)) send.isRepeat = true;
+  const arrivals = all.filter((one) => mayMatch(one, sends[0]!));
+  let last = sends.length - 1;
+  for (let index = arrivals.length - 1; index >= 0; index -= 1) {
+    const arrival = arrivals[index]!;
+    while (last > 0 && timeOf(sends[last]!) > timeOf(arrival) + SKEW_MS) last -= 1;
     // Reserve the first send for the first arrival, regardless of the timestamps.
-    if (last > 0 || place === 0) arrival.cause = sendings[last--]!;
+    if (last > 0 || index === 0) arrival.cause = sends[last--]!;
   }
 }
 
 /**
- * True if `sending` may have caused `arrival`. If the sender was recording from well before the
+ * True if `send` may have caused `arrival`. If the sender was recording from well before the
  * arrival, the send must be in the recording, so the timestamps are ignored.
  */
-function mayBeOf(arrival: MessageEnd, sending: MessageEnd): boolean {
-  if (timeOf(sending) <= timeOf(arrival) + DOUBT_MS) return true;
+function mayMatch(arrival: MessageEnd, send: MessageEnd): boolean {
+  if (timeOf(send) <= timeOf(arrival) + SKEW_MS) return true;
   const atMs = timeOf(arrival);
-  return sending.run.track.some(({ timesMs, beginning: { options, electionTimeoutMs } }) =>
+  return send.run.track.some(({ timesMs, beginning: { options, electionTimeoutMs } }) =>
     timesMs[0]! < atMs - (options === undefined ? electionTimeoutMs : 0) && atMs <= timesMs.at(-1)!
   );
 }
@@ -136,7 +136,7 @@ class Cursor {
       const { cause } = arrivals[at]!;
       if (cause === null) continue;
       if (!this.#isDone(cause)) return Infinity;
-      atMs = Math.max(atMs, timeOf(cause) + WAY_MS_MIN);
+      atMs = Math.max(atMs, timeOf(cause) + LATENCY_MS_MIN);
     }
     return atMs;
   }
@@ -152,7 +152,7 @@ class Cursor {
   }
 
   /** The latency of the `awaited` message, according to the estimated offsets. */
-  get awaitedWayMs(): number {
+  get latencyMs(): number {
     const cause = this.awaited!.cause!;
     const sentMs = timeOf(cause) + (this.#offsets.get(cause.run) ?? 0);
     return timeOf(this.awaited!) + (this.#offsets.get(this.run!) ?? 0) - sentMs;
@@ -187,9 +187,9 @@ function merge(tracks: readonly (readonly Run[])[], offsets: ReadonlyMap<Run, nu
   for (let nowMs = -Infinity;;) {
     const first = leastOf(cursors, (one) => one.ownMs);
     if (first === null) return order;
-    const circle = circleBefore(first, cursors);
-    if (circle.length > 0) {
-      wrongPairOf(circle).awaited!.cause = null;
+    const cycle = findCycle(first, cursors);
+    if (cycle.length > 0) {
+      wrongPairOf(cycle).awaited!.cause = null;
       continue;
     }
     const next = leastOf(cursors, (one) => one.dueMs)!;
@@ -204,19 +204,19 @@ function merge(tracks: readonly (readonly Run[])[], offsets: ReadonlyMap<Run, nu
  * repeated message with the lowest latency. Next comes the pre-vote sent soonest after its
  * recording began, because the preceding gap may contain an identical one.
  */
-function wrongPairOf(circle: readonly Cursor[]): Cursor {
-  const repeated = circle.filter(({ awaited }) => awaited!.cause!.isRepeat);
-  const preVotes = circle.filter(({ awaited }) => awaited!.isPreVote);
-  return leastOf(repeated, (one) => one.awaitedWayMs) ??
+function wrongPairOf(cycle: readonly Cursor[]): Cursor {
+  const repeated = cycle.filter(({ awaited }) => awaited!.cause!.isRepeat);
+  const preVotes = cycle.filter(({ awaited }) => awaited!.isPreVote);
+  return leastOf(repeated, (one) => one.latencyMs) ??
     leastOf(preVotes, (one) => one.awaited!.cause!.recordedMs) ??
-    leastOf(circle, (one) => one.awaitedWayMs)!;
+    leastOf(cycle, (one) => one.latencyMs)!;
 }
 
 /**
  * Returns the cycle of cursors that wait for each other's sends, searching from `first`. Empty if
  * there is no cycle.
  */
-function circleBefore(first: Cursor, cursors: readonly Cursor[]): Cursor[] {
+function findCycle(first: Cursor, cursors: readonly Cursor[]): Cursor[] {
   const path: Cursor[] = [];
   for (let cursor = first; cursor.awaited !== undefined;) {
     if (path.includes(cursor)) return path.slice(path.indexOf(cursor));

@@ -16,7 +16,7 @@ import { type Run, timeOf } from "./runs.ts";
 const SAMPLES_MAX = 1_000;
 
 /** A larger difference between the wall clock and the monotonic clock counts as a clock jump. */
-const WALL_DOUBT_MS = 100;
+const WALL_SKEW_MS = 100;
 
 /** Wall clocks are recorded in whole milliseconds, and an estimate combines several readings. */
 const ROUNDING_MS = 5;
@@ -35,7 +35,7 @@ export function clockOffsets(tracks: readonly (readonly Run[])[]): Map<Run, numb
   const offsets = new Map<Run, number>();
   while (offsets.size < runs.length) {
     const lone = runs.find((run) => !offsets.has(run))!;
-    const placed = byMessages(delays, offsets) ?? besideOwnRuns(tracks, offsets);
+    const placed = byMessages(delays, offsets) ?? byAdjacentRun(tracks, offsets);
     offsets.set(...placed ?? [lone, lone.wallAheadMs.first]);
   }
   return offsets;
@@ -73,7 +73,7 @@ function betweenBounds(
   offsets: ReadonlyMap<Run, number>,
 ): number {
   const middleMs = (lowMs + highMs) / 2;
-  if (highMs - lowMs <= WALL_DOUBT_MS) return middleMs;
+  if (highMs - lowMs <= WALL_SKEW_MS) return middleMs;
   const agreeing = guessesOf([run.track], offsets).find((guess) =>
     guess.run === run && Math.abs(guess.offsetMs - middleMs) <= (highMs - lowMs) / 2 + ROUNDING_MS
   );
@@ -108,8 +108,8 @@ function byOneDirection(
 function delaysOf(runs: readonly Run[]): Delays {
   const delays: Delays = new Map(runs.map((run) => [run, new Map()]));
   const between = (from: Run, to: Run): number[] => {
-    const ways = delays.get(from)!;
-    return ways.get(to) ?? ways.set(to, []).get(to)!;
+    const links = delays.get(from)!;
+    return links.get(to) ?? links.set(to, []).get(to)!;
   };
   for (const run of runs) {
     for (const arrival of run.arrivals) {
@@ -124,7 +124,7 @@ function delaysOf(runs: readonly Run[]): Delays {
 }
 
 /** Returns an unaligned run next to an aligned run of the same track, and its offset. */
-function besideOwnRuns(
+function byAdjacentRun(
   tracks: readonly (readonly Run[])[],
   offsets: ReadonlyMap<Run, number>,
 ): [Run, number] | null {
@@ -142,16 +142,16 @@ function guessesOf(
   offsets: ReadonlyMap<Run, number>,
 ): { readonly run: Run; readonly offsetMs: number }[] {
   const guesses = tracks.flatMap((runs) =>
-    runs.slice(1).flatMap((after, place) => {
-      const before = runs[place]!;
+    runs.slice(1).flatMap((after, index) => {
+      const before = runs[index]!;
       if (offsets.has(before) === offsets.has(after)) return [];
-      const saidMs = after.wallAheadMs.first - before.wallAheadMs.last;
-      const doubt = saidMs < -WALL_DOUBT_MS ? Number.MAX_VALUE : saidMs;
-      const downMs = Math.max(0, saidMs);
+      const gapMs = after.wallAheadMs.first - before.wallAheadMs.last;
+      const doubt = gapMs < -WALL_SKEW_MS ? Number.MAX_VALUE : gapMs;
+      const downMs = Math.max(0, gapMs);
       if (offsets.has(after)) {
         return [{ doubt, run: before, offsetMs: offsets.get(after)! - downMs }];
       }
-      const later = runs.slice(place + 2).find((other) => offsets.has(other));
+      const later = runs.slice(index + 2).find((other) => offsets.has(other));
       const latestMs = later && offsets.get(later)! + later.timesMs[0]! - after.timesMs.at(-1)!;
       const offsetMs = Math.min(offsets.get(before)! + downMs, latestMs ?? Infinity);
       return [{ doubt, run: after, offsetMs }];

@@ -16,13 +16,13 @@
  * @module
  */
 import { NO_INCIDENT_FIX } from "./incident_advice.ts";
-import type { Happening, Output } from "../../core/black_box/happening.ts";
+import type { BoxRecord, Output } from "../../core/black_box/happening.ts";
 import type { Stored } from "../../core/black_box/packing.ts";
 import { ROW_FIELDS } from "../../core/black_box/rows.ts";
 import { BadDataError } from "../../base/errors.ts";
 import { INCIDENT_LINE_CHARACTERS_MAX } from "../../base/limits.ts";
 import type { Address, NodeId } from "../../base/types.ts";
-import { happeningIn } from "./runs.ts";
+import { decodeStored } from "./runs.ts";
 
 /** The format version that this release writes, and the newest that it reads. */
 export const INCIDENT_VERSION = 1;
@@ -55,11 +55,11 @@ export type IncidentLine = readonly [
 ];
 
 /** A decoded record. Sends are numbered from 1. */
-export type IncidentHappening =
-  | Exclude<Happening, { readonly type: "send" | "input" }>
+export type IncidentRecord =
+  | Exclude<BoxRecord, { readonly type: "send" | "input" }>
   | (Extract<Output, { readonly type: "send" }> & { readonly number: number })
   /** `cause` is the number of the matching send, or 0 if the file has none. */
-  | (Extract<Happening, { readonly type: "input" }> & { readonly cause: number })
+  | (Extract<BoxRecord, { readonly type: "input" }> & { readonly cause: number })
   | RunEnd;
 
 /** The records of one node at one point in time. */
@@ -68,7 +68,7 @@ export interface IncidentTurn {
   readonly nodeId: NodeId;
   /** Milliseconds since the start of the incident. Never decreases. */
   readonly atMs: number;
-  readonly happenings: readonly IncidentHappening[];
+  readonly records: readonly IncidentRecord[];
 }
 
 export interface Incident {
@@ -81,7 +81,7 @@ export interface Incident {
 }
 
 /** Approximate number of characters to pass to the compressor at a time. */
-const PART_CHARACTERS = 256 * 1024;
+const CHUNK_CHARACTERS = 256 * 1024;
 
 export async function packIncident(
   header: IncidentHeader,
@@ -92,7 +92,7 @@ export async function packIncident(
     start: (controller) => controller.enqueue(encoder.encode(`${JSON.stringify(header)}\n`)),
     pull(controller): void {
       let part = "";
-      while (part.length < PART_CHARACTERS) {
+      while (part.length < CHUNK_CHARACTERS) {
         const line = lines.next();
         if (line.done === true) break;
         part += `${JSON.stringify(line.value)}\n`;
@@ -148,14 +148,14 @@ async function* linesOf(bytes: Uint8Array): AsyncGenerator<string[], undefined> 
 /**
  * Limits memory use, because a runtime may return all the decompressed output of one chunk at once.
  */
-const PACKED_PART_BYTES = 16 * 1024;
+const GZIP_CHUNK_BYTES = 16 * 1024;
 
 async function* partsOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   let at = 0;
   const parts = new ReadableStream<BufferSource>({
     pull(controller): void {
       if (at >= bytes.length) controller.close();
-      else controller.enqueue(new Uint8Array(bytes.subarray(at, at += PACKED_PART_BYTES)));
+      else controller.enqueue(new Uint8Array(bytes.subarray(at, at += GZIP_CHUNK_BYTES)));
     },
   });
   const isPacked = bytes[0] === 0x1f && bytes[1] === 0x8b;
@@ -204,7 +204,7 @@ function isNumbers(values: unknown): boolean {
 class TurnReader {
   count = 0;
   readonly #header: IncidentHeader;
-  #sendingsCount = 0;
+  #sendsCount = 0;
   #lastMs = 0;
 
   constructor(header: IncidentHeader) {
@@ -221,14 +221,14 @@ class TurnReader {
     if (!isTurn) throw damaged(`line ${this.count + 1} is not a valid record`);
     this.#lastMs = atMs;
     const distances = (causes as number[]).values();
-    const happenings = stored.map(happeningIn).map((happening): IncidentHappening => {
-      if (happening.type === "send") return { ...happening, number: this.#sendingsCount += 1 };
-      if (happening.type !== "input") return happening;
-      const { input } = happening;
+    const records = stored.map(decodeStored).map((record): IncidentRecord => {
+      if (record.type === "send") return { ...record, number: this.#sendsCount += 1 };
+      if (record.type !== "input") return record;
+      const { input } = record;
       const distance = input.type === "message" ? distances.next().value ?? 0 : 0;
-      return { type: "input", input, cause: distance > 0 ? this.#sendingsCount + 1 - distance : 0 };
+      return { type: "input", input, cause: distance > 0 ? this.#sendsCount + 1 - distance : 0 };
     });
-    return { track: track as number, nodeId, atMs, happenings };
+    return { track: track as number, nodeId, atMs, records };
   }
 }
 

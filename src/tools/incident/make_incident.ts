@@ -4,9 +4,9 @@
  *
  * @module
  */
-import type { Happening } from "../../core/black_box/happening.ts";
+import type { BoxRecord } from "../../core/black_box/happening.ts";
 import type { Stored, StoredTurn } from "../../core/black_box/packing.ts";
-import { findStretches } from "../../core/black_box/pages.ts";
+import { findSections } from "../../core/black_box/pages.ts";
 import { ROW_FIELDS } from "../../core/black_box/rows.ts";
 import { allMembers } from "../../core/consensus/quorum.ts";
 import { BadDataError, InvalidRequestError } from "../../base/errors.ts";
@@ -20,16 +20,16 @@ import {
   type RunEnd,
 } from "./incident_file.ts";
 import { Pseudonyms } from "./pseudonyms.ts";
-import { happeningIn, type Run, stretchesOf, tracksOf } from "./runs.ts";
+import { decodeStored, type Run, sectionsOf, tracksOf } from "./runs.ts";
 
-export interface GivenBox {
+export interface RecorderData {
   /** The origin of the data, for error messages. */
   readonly source: string;
   /** The contents of the flight recorder file, or the concatenated chunks that the node sent. */
   readonly pages: Uint8Array;
 }
 
-export interface MadeIncident {
+export interface BuiltIncident {
   readonly header: IncidentHeader;
   readonly bytes: Uint8Array;
   /** The node id for each input, in the same order. Null for a flight recorder without data. */
@@ -43,12 +43,12 @@ export interface MadeIncident {
  * @throws {InvalidRequestError} If the flight recorders belong to different clusters.
  */
 export async function makeIncident(
-  boxes: readonly GivenBox[],
+  boxes: readonly RecorderData[],
   { hasNames = false }: { readonly hasNames?: boolean } = {},
-): Promise<MadeIncident> {
-  const stretches = boxes.map(({ pages }) => stretchesOf(pages));
-  checkBoxes(boxes, stretches);
-  const tracks = tracksOf(stretches.flat());
+): Promise<BuiltIncident> {
+  const sections = boxes.map(({ pages }) => sectionsOf(pages));
+  checkBoxes(boxes, sections);
+  const tracks = tracksOf(sections.flat());
   const lastWallsMs = tracks.map((runs) => runs.at(-1)!)
     .map(({ timesMs, wallAheadMs }) => timesMs.at(-1)! + wallAheadMs.last);
   const order = orderTurns(tracks);
@@ -66,14 +66,14 @@ export async function makeIncident(
     rows: ROW_FIELDS,
   };
   const bytes = await packIncident(header, linesOf(tracks, order));
-  return { header, bytes, nodeIds: stretches.map((own) => own.at(-1)?.beginning.nodeId ?? null) };
+  return { header, bytes, nodeIds: sections.map((own) => own.at(-1)?.beginning.nodeId ?? null) };
 }
 
 function checkBoxes(
-  boxes: readonly GivenBox[],
-  stretches: readonly ReturnType<typeof stretchesOf>[],
+  boxes: readonly RecorderData[],
+  sections: readonly ReturnType<typeof sectionsOf>[],
 ): void {
-  const newer = boxes.find(({ pages }) => findStretches(pages).hasNewerPages);
+  const newer = boxes.find(({ pages }) => findSections(pages).hasNewerPages);
   if (newer !== undefined) {
     throw new BadDataError(
       `Cannot read the flight recorder of ${newer.source}: a newer raft ` +
@@ -83,7 +83,7 @@ function checkBoxes(
       ],
     );
   }
-  const first = stretches.findIndex((own) => own.length > 0);
+  const first = sections.findIndex((own) => own.length > 0);
   if (first < 0) {
     const sources = boxes.map(({ source }) => source).join(", ");
     throw new BadDataError(`Cannot save an incident: no flight recorder data in ${sources}`, [
@@ -92,8 +92,8 @@ function checkBoxes(
     ]);
   }
   // One flight recorder can contain several cluster ids, because a recovery changes the id.
-  const known = new Set(stretches[first]!.map(({ beginning }) => beginning.clusterId));
-  const other = stretches.findIndex((own) =>
+  const known = new Set(sections[first]!.map(({ beginning }) => beginning.clusterId));
+  const other = sections.findIndex((own) =>
     own.length > 0 && !own.some(({ beginning }) => known.has(beginning.clusterId))
   );
   if (other < 0) return;
@@ -107,19 +107,19 @@ function checkBoxes(
 
 /** Returns the latest known address of each node. */
 function namesOf(runs: readonly Run[]): Record<NodeId, Address> {
-  const told = runs.flatMap((run) => {
+  const changes = runs.flatMap((run) => {
     const own = [];
     for (const { stored } of run.turns()) {
-      for (const one of stored as Happening[]) if (one.type === "members") own.push(one);
+      for (const one of stored as BoxRecord[]) if (one.type === "members") own.push(one);
     }
     return own;
   }).sort((a, b) => a.index - b.index);
-  const members = told.flatMap(({ configuration }) => allMembers(configuration));
+  const members = changes.flatMap(({ configuration }) => allMembers(configuration));
   return Object.fromEntries(members.map(({ id, address }) => [id, address]));
 }
 
 /** Tracks how much of a run has been written to the file. */
-interface Written {
+interface RunProgress {
   readonly track: number;
   readonly turns: Generator<StoredTurn>;
   turnsCount: number;
@@ -133,9 +133,9 @@ function* linesOf(
 ): Generator<IncidentLine> {
   const pseudonyms = new Pseudonyms();
   const hide = (one: Stored): Stored =>
-    Array.isArray(one) ? one : pseudonyms.hide(happeningIn(one));
+    Array.isArray(one) ? one : pseudonyms.hide(decodeStored(one));
   const counts = { turnsCount: 0, sendingsCount: 0, arrivalsCount: 0 };
-  const progress = new Map<Run, Written>(
+  const progress = new Map<Run, RunProgress>(
     tracks.flatMap((runs, track) =>
       runs.map((run) => [run, { track, turns: run.turns(), ...counts }] as const)
     ),
@@ -151,8 +151,8 @@ function* linesOf(
       const { cause } = run.arrivals[written.arrivalsCount++]!;
       causes.push(cause === null ? 0 : sendingsCount + 1 - cause.number);
     }
-    while (run.sendings[written.sendingsCount]?.turn === turn) {
-      run.sendings[written.sendingsCount++]!.number = sendingsCount += 1;
+    while (run.sends[written.sendingsCount]?.turn === turn) {
+      run.sends[written.sendingsCount++]!.number = sendingsCount += 1;
     }
     const stored: (Stored | RunEnd)[] = (written.turns.next().value as StoredTurn).stored.map(hide);
     if (written.turnsCount === run.timesMs.length) stored.push({ type: "end" });

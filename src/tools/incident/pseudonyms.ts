@@ -10,7 +10,7 @@
  * @module
  */
 import { splitAddress } from "../../base/address.ts";
-import type { Happening } from "../../core/black_box/happening.ts";
+import type { BoxRecord } from "../../core/black_box/happening.ts";
 import { ANY_INSTANCE } from "../../base/types.ts";
 
 /** These fields hold fixed identifiers from raft's source code, so they are safe to keep. */
@@ -30,8 +30,8 @@ export class Pseudonyms {
   readonly #numbers = new Map<string, number>();
 
   /** Returns an anonymized copy of the record. */
-  hide(happening: Happening): Happening {
-    return this.#hide("", happening) as Happening;
+  hide(record: BoxRecord): BoxRecord {
+    return this.#hide("", record) as BoxRecord;
   }
 
   #hide(name: string, value: unknown): unknown {

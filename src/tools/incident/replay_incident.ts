@@ -9,13 +9,13 @@
  *
  * @module
  */
-import type { Beginning, Happening } from "../../core/black_box/happening.ts";
-import { jsonOf, Notebook } from "../../core/black_box/notebook.ts";
-import { happeningOf, type Row } from "../../core/black_box/rows.ts";
+import type { BeginRecord, BoxRecord } from "../../core/black_box/happening.ts";
+import { jsonOf, RecordBuffer } from "../../core/black_box/notebook.ts";
+import { recordOf, type Row } from "../../core/black_box/rows.ts";
 import { Consensus } from "../../core/consensus/consensus.ts";
 import { INCIDENT_FINDINGS_MAX } from "../../base/limits.ts";
 import type { NodeId } from "../../base/types.ts";
-import { type IncidentHappening, openIncident } from "./incident_file.ts";
+import { type IncidentRecord, openIncident } from "./incident_file.ts";
 
 /**
  * A point at which the current Raft implementation differs from the recording, or throws an error.
@@ -66,9 +66,9 @@ export async function replayIncident(file: Uint8Array): Promise<Replay> {
   const findings: ReplayFinding[] = [];
   const counts = { differs: 0, breaks: 0, mended: 0 };
   for await (const some of turns) {
-    for (const { track, nodeId, atMs, happenings } of some) {
-      for (const happening of happenings) {
-        const found = cores[track]!.take(happening);
+    for (const { track, nodeId, atMs, records } of some) {
+      for (const record of records) {
+        const found = cores[track]!.take(record);
         if (found === null) continue;
         counts[found.kind] += 1;
         if (findings.length < INCIDENT_FINDINGS_MAX) findings.push({ ...found, nodeId, atMs });
@@ -86,32 +86,32 @@ interface Tally {
 type Found = Omit<ReplayFinding, "nodeId" | "atMs">;
 
 /** Number of state records (role, log and members) that follow each `begin` record. */
-const STANDING_COUNT = 3;
+const STATE_RECORDS = 3;
 
 class ReplayedCore {
   readonly #tally: Tally;
-  readonly #notebook = new Notebook();
+  readonly #buffer = new RecordBuffer();
   /** Null between runs, and from a finding until the next `begin` record. */
   #core: Consensus | null = null;
   /** The inputs of the current turn. */
   #inputs: unknown[] = [];
   #recorded: unknown[] = [];
-  #standingLeft = 0;
+  #stateLeft = 0;
 
   constructor(tally: Tally) {
     this.#tally = tally;
   }
 
-  take(happening: IncidentHappening): Found | null {
+  take(record: IncidentRecord): Found | null {
     try {
-      return happening.type === "begin" ? this.#begin(happening) : this.#go(happening);
+      return record.type === "begin" ? this.#begin(record) : this.#step(record);
     } catch (error) {
       const today = error instanceof Error ? error.message : String(error);
       return this.#found("breaks", { recorded: "", today });
     }
   }
 
-  #begin({ options, checkpoint }: Beginning): Found | null {
+  #begin({ options, checkpoint }: BeginRecord): Found | null {
     let found: Found | null = null;
     if (this.#core !== null && checkpoint !== undefined) {
       this.#tally.checkpointsCount += 1;
@@ -123,28 +123,28 @@ class ReplayedCore {
     // Otherwise a field that is missing from checkpoints could hide a difference.
     if (options !== undefined) this.#core = new Consensus(options);
     else this.#core ??= Consensus.resume(checkpoint);
-    this.#notebook.standing(this.#core);
-    this.#notebook.take();
-    this.#standingLeft = STANDING_COUNT;
+    this.#buffer.noteState(this.#core);
+    this.#buffer.take();
+    this.#stateLeft = STATE_RECORDS;
     this.#inputs = [];
     this.#recorded = [];
     return found;
   }
 
-  #go(happening: Exclude<IncidentHappening, Beginning>): Found | null {
+  #step(record: Exclude<IncidentRecord, BeginRecord>): Found | null {
     const core = this.#core;
     if (core === null) return null;
-    switch (happening.type) {
+    switch (record.type) {
       case "input":
         this.#tally.inputsCount += 1;
-        this.#inputs.push(happening.input);
-        core.step(happening.input);
+        this.#inputs.push(record.input);
+        core.step(record.input);
         return null;
       case "joinedAnew":
-        core.setJoinIndex(happening.index);
+        core.setJoinIndex(record.index);
         return null;
       case "broke":
-        if (happening.at === "effects") core.takeEffects();
+        if (record.at === "effects") core.takeEffects();
         return this.#found("mended", { recorded: "an invariant violation", today: "no failure" });
       case "end":
         this.#core = null;
@@ -153,32 +153,32 @@ class ReplayedCore {
       case "clock":
         return null;
       default:
-        if (happening.type === "send" && happening.isRepeated === true) return null;
-        if (this.#standingLeft > 0) this.#standingLeft -= 1;
-        else this.#recorded.push(happening);
-        return happening.type === "effects" ? this.#compareEffects(core) : null;
+        if (record.type === "send" && record.isRepeated === true) return null;
+        if (this.#stateLeft > 0) this.#stateLeft -= 1;
+        else this.#recorded.push(record);
+        return record.type === "effects" ? this.#compareEffects(core) : null;
     }
   }
 
   #compareEffects(core: Consensus): Found | null {
-    this.#notebook.effects(core, core.takeEffects());
-    const today = this.#notebook.take().map((jotting): Happening =>
-      typeof jotting === "string" ? JSON.parse(jotting) : happeningOf(jotting as Row)
+    this.#buffer.effects(core, core.takeEffects());
+    const today = this.#buffer.take().map((item): BoxRecord =>
+      typeof item === "string" ? JSON.parse(item) : recordOf(item as Row)
     );
     const recorded = this.#recorded;
     // Both lists end with an `effects` record. Lists of different lengths therefore differ before
     // the shorter one ends.
-    const place = today.findIndex((one, at) => differenceOf(recorded[at], one) !== null);
-    if (place < 0) {
+    const index = today.findIndex((one, at) => differenceOf(recorded[at], one) !== null);
+    if (index < 0) {
       this.#inputs = [];
       this.#recorded = [];
       return null;
     }
-    const [was, is] = [recorded[place], today[place]];
-    const isAlike = (was as Happening).type === is!.type;
+    const [was, is] = [recorded[index], today[index]];
+    const isSameType = (was as BoxRecord).type === is!.type;
     return this.#found("differs", {
-      recorded: isAlike ? `${is!.type}: ${differenceOf(was, is)!.recorded}` : jsonOf(was),
-      today: isAlike ? `${is!.type}: ${differenceOf(was, is)!.today}` : jsonOf(is),
+      recorded: isSameType ? `${is!.type}: ${differenceOf(was, is)!.recorded}` : jsonOf(was),
+      today: isSameType ? `${is!.type}: ${differenceOf(was, is)!.today}` : jsonOf(is),
     });
   }
 
@@ -195,11 +195,11 @@ class ReplayedCore {
 function differenceOf(was: unknown, is: unknown): Pick<Found, "recorded" | "today"> | null {
   const path = pathToDifference(was, is);
   if (path === null) return null;
-  const tell = (value: unknown): string => {
+  const format = (value: unknown): string => {
     const field = path.reduce((inner, name) => (inner as Record<string, unknown>)[name], value);
     return `${path.join(".")} is ${jsonOf(field)}`;
   };
-  return { recorded: tell(was), today: tell(is) };
+  return { recorded: format(was), today: format(is) };
 }
 
 function pathToDifference(was: unknown, is: unknown): string[] | null {

@@ -9,10 +9,10 @@
  *
  * @module
  */
-import type { Beginning, Happening } from "../../core/black_box/happening.ts";
+import type { BeginRecord, BoxRecord } from "../../core/black_box/happening.ts";
 import { type Stored, type StoredTurn, unpack } from "../../core/black_box/packing.ts";
-import { contentOf, findStretches } from "../../core/black_box/pages.ts";
-import { happeningOf } from "../../core/black_box/rows.ts";
+import { contentOf, findSections } from "../../core/black_box/pages.ts";
+import { recordOf } from "../../core/black_box/rows.ts";
 import type { Message } from "../../core/consensus/messages.ts";
 import type { NodeId } from "../../base/types.ts";
 
@@ -49,12 +49,12 @@ export function timeOf({ run, turn }: MessageEnd): number {
   return run.timesMs[turn]!;
 }
 
-export function happeningIn(stored: Stored): Happening {
-  return Array.isArray(stored) ? happeningOf(stored) : stored as Happening;
+export function decodeStored(stored: Stored): BoxRecord {
+  return Array.isArray(stored) ? recordOf(stored) : stored as BoxRecord;
 }
 
 export class Run {
-  readonly beginning: Beginning;
+  readonly beginning: BeginRecord;
   /** All runs of the same data directory, including this one. */
   readonly track: readonly Run[];
   /**
@@ -62,13 +62,13 @@ export class Run {
    * incident's clock.
    */
   readonly timesMs: number[] = [];
-  readonly sendings: MessageEnd[] = [];
+  readonly sends: MessageEnd[] = [];
   readonly arrivals: MessageEnd[] = [];
   /** The wall-clock time minus the flight recorder's time, at the first and at the last reading. */
   readonly wallAheadMs = { first: 0, last: 0 };
   readonly #contents: Uint8Array[] = [];
 
-  constructor(beginning: Beginning, track: readonly Run[]) {
+  constructor(beginning: BeginRecord, track: readonly Run[]) {
     this.beginning = beginning;
     this.track = track;
   }
@@ -77,18 +77,18 @@ export class Run {
     this.#contents.push(content);
     const { nodeId } = this.beginning;
     for (const { atMs, stored } of unpack(content)) {
-      for (const happening of stored.map(happeningIn)) {
-        if (happening.type === "send") {
-          const { send } = happening;
+      for (const record of stored.map(decodeStored)) {
+        if (record.type === "send") {
+          const { send } = record;
           const message = "message" in send ? send.message : null;
           const hasEntries = send.type === "entries";
-          this.sendings.push(this.#endOf(message, { from: nodeId, to: send.to, hasEntries }));
-        } else if (happening.type === "input" && happening.input.type === "message") {
-          const { from, message } = happening.input;
+          this.sends.push(this.#endOf(message, { from: nodeId, to: send.to, hasEntries }));
+        } else if (record.type === "input" && record.input.type === "message") {
+          const { from, message } = record.input;
           const hasEntries = message.type === "appendEntriesRequest" && message.entries !== null;
           this.arrivals.push(this.#endOf(message, { from, to: nodeId, hasEntries }));
-        } else if (happening.type === "begin" || happening.type === "clock") {
-          this.wallAheadMs.last = happening.wallMs - atMs;
+        } else if (record.type === "begin" || record.type === "clock") {
+          this.wallAheadMs.last = record.wallMs - atMs;
           if (this.timesMs.length === 0) this.wallAheadMs.first = this.wallAheadMs.last;
         }
       }
@@ -103,10 +103,10 @@ export class Run {
 
   #endOf(
     message: Message | null,
-    way: { readonly from: NodeId; readonly to: NodeId; readonly hasEntries: boolean },
+    link: { readonly from: NodeId; readonly to: NodeId; readonly hasEntries: boolean },
   ): MessageEnd {
-    const said = message === null ? null : saidBy(message);
-    const key = said && [way.from, way.to, way.hasEntries ? 1 : 0, ...said].join();
+    const fields = message === null ? null : keyFieldsOf(message);
+    const key = fields && [link.from, link.to, link.hasEntries ? 1 : 0, ...fields].join();
     const isDated = message !== null && isDatedMessage(message);
     const turn = this.timesMs.length;
     const recordedMs = turn === 0 ? 0 : this.timesMs.at(-1)! - this.timesMs[0]!;
@@ -129,7 +129,7 @@ export class Run {
  * Returns the fields that distinguish a message from others between the same nodes. Returns null
  * for snapshot transfer messages, which the driver handles.
  */
-function saidBy(message: Message): (number | string | boolean | null)[] | null {
+function keyFieldsOf(message: Message): (number | string | boolean | null)[] | null {
   const { term } = message;
   switch (message.type) {
     case "appendEntriesRequest": {
@@ -171,45 +171,45 @@ export function isDatedMessage(message: Message): boolean {
   return message.type === "requestVoteRequest" && !message.preVote;
 }
 
-interface Stretch {
+interface Section {
   readonly number: number;
   readonly isFollowed: boolean;
   readonly content: Uint8Array;
-  readonly beginning: Beginning;
+  readonly beginning: BeginRecord;
 }
 
 /** Skips any section that does not start with a `begin` record. */
-export function stretchesOf(pages: Uint8Array): Stretch[] {
-  return findStretches(pages).stretches.flatMap((found) => {
+export function sectionsOf(pages: Uint8Array): Section[] {
+  return findSections(pages).sections.flatMap((found) => {
     const content = contentOf(pages, found);
     const [first] = unpack(content);
-    const beginning = first?.stored[0] as Happening | undefined;
+    const beginning = first?.stored[0] as BoxRecord | undefined;
     if (beginning?.type !== "begin") return [];
     return [{ number: found.number, isFollowed: found.isFollowed, content, beginning }];
   });
 }
 
 /** Sorts the tracks by node id. If a section occurs twice, the longer copy is used. */
-export function tracksOf(stretches: readonly Stretch[]): Run[][] {
-  const sorted = [...stretches].sort((a, b) =>
+export function tracksOf(sections: readonly Section[]): Run[][] {
+  const sorted = [...sections].sort((a, b) =>
     a.beginning.nodeId - b.beginning.nodeId ||
     a.beginning.instanceId.localeCompare(b.beginning.instanceId) || a.number - b.number ||
     a.beginning.wallMs - b.beginning.wallMs || b.content.length - a.content.length
   );
   const tracks: Run[][] = [];
-  let last: Stretch | null = null;
-  for (const stretch of sorted) {
-    const { number, beginning, content } = stretch;
+  let last: Section | null = null;
+  for (const section of sorted) {
+    const { number, beginning, content } = section;
     const isSameTrack = last?.beginning.instanceId === beginning.instanceId &&
       last.beginning.nodeId === beginning.nodeId;
     if (!isSameTrack) tracks.push([]);
     else if (last?.number === number && last.beginning.wallMs === beginning.wallMs) continue;
     const runs = tracks.at(-1)!;
-    const goesOn = isSameTrack && last?.isFollowed === true && last.number + 1 === number &&
+    const continues = isSameTrack && last?.isFollowed === true && last.number + 1 === number &&
       beginning.checkpoint !== undefined;
-    if (!goesOn) runs.push(new Run(beginning, runs));
+    if (!continues) runs.push(new Run(beginning, runs));
     runs.at(-1)!.add(content);
-    last = stretch;
+    last = section;
   }
   return tracks;
 }

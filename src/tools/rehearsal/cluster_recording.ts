@@ -15,7 +15,7 @@ import {
   RefusedError,
   UnreachableError,
 } from "../../base/errors.ts";
-import { REHEARSAL_READS_MAX, UNANSWERED_MS_MAX } from "../../base/limits.ts";
+import { REHEARSAL_READS_MAX, UNACKED_MS_MAX } from "../../base/limits.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import { recordHeader, recordPayload, verifyRecords } from "../../core/storage/log/record.ts";
 import { SnapshotScanner } from "../../core/storage/snapshots/snapshot_file.ts";
@@ -23,13 +23,13 @@ import { SnapshotFault } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { TlsSource } from "../../core/transport/credentials.ts";
 import type { Address, MachineVersion } from "../../base/types.ts";
 import type {
+  OpenRecordingResponse,
   ReadEntriesRequest,
   ReadSnapshotRequest,
-  RecordingOpenedAnswer,
 } from "../../core/wire/messages/client_messages.ts";
 import { RECORDING_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import { type RecordedSnapshot, Recording } from "./recording.ts";
-import { isOfWitness } from "../../core/wire/messages/node_status.ts";
+import { isFromWitness } from "../../core/wire/messages/node_status.ts";
 
 /** Options for connecting to the rehearsed cluster. They work like those of `RaftClient`. */
 export interface RehearsedCluster {
@@ -46,7 +46,7 @@ export interface RehearsedCluster {
 }
 
 /** A node that has opened its snapshot and log for download. */
-interface Source extends RecordingOpenedAnswer {
+interface Source extends OpenRecordingResponse {
   readonly link: Link;
   readonly address: Address;
   /** The local time at which the node's response arrived. */
@@ -90,7 +90,7 @@ async function openAll(
   const nodes = await client.statusOfAll({ timeoutMs }).finally(() => client.close());
   const dialing = securedRuntime(runtime, tls);
   const tries = await Promise.allSettled(nodes.flatMap(({ address, status }) => {
-    if (status === null || isOfWitness(status)) return [];
+    if (status === null || isFromWitness(status)) return [];
     const { clusterId, clusterName } = status;
     const link = new Link(dialing, { address, clusterId, clusterName });
     return open(link, { address, version, timeoutMs }).then(
@@ -113,10 +113,10 @@ async function openAll(
 async function open(
   link: Link,
   { address, version, timeoutMs }: { address: Address; version: MachineVersion; timeoutMs: number },
-): Promise<RecordingOpenedAnswer> {
+): Promise<OpenRecordingResponse> {
   // Learn the node's protocol version first. An older node would silently close the connection on
   // an unknown request.
-  await link.ask({ type: "status", requestId: 0 }, { timeoutMs, connectTimeoutMs: timeoutMs });
+  await link.request({ type: "status", requestId: 0 }, { timeoutMs, connectTimeoutMs: timeoutMs });
   if (link.protocol < RECORDING_PROTOCOL) {
     throw new RefusedError(
       "Cannot read log entries from the cluster: its nodes run an older release that does not " +
@@ -129,9 +129,11 @@ async function open(
       },
     );
   }
-  const answer = await link.ask({ type: "openRecording", requestId: 0, version }, { timeoutMs });
-  if (answer.type === "recordingOpened") return answer;
-  throw new InternalError(`Unexpected response "${answer.type}"`, "no");
+  const response = await link.request({ type: "openRecording", requestId: 0, version }, {
+    timeoutMs,
+  });
+  if (response.type === "recordingOpened") return response;
+  throw new InternalError(`Unexpected response "${response.type}"`, "no");
 }
 
 /**
@@ -141,8 +143,8 @@ async function open(
 async function download(source: Source): Promise<Recording> {
   const { nodeId, address, firstIndex, lastIndex, snapshotBytes } = source;
   const recording = new Recording(`node ${nodeId} at ${address}`, firstIndex - 1);
-  recording.birthWallMs = source.wallMs - source.logTimeMs;
-  while (recording.lastIndex < lastIndex && !recording.isCut) {
+  recording.epochWallMs = source.wallMs - source.logTimeMs;
+  while (recording.lastIndex < lastIndex && !recording.isTruncated) {
     const index = recording.lastIndex + 1;
     const bytes = await read(source, { type: "readEntries", requestId: 0, index });
     for (const offset of verifyRecords(bytes, index).offsets) {
@@ -178,7 +180,7 @@ async function read(
   { link }: Source,
   request: ReadEntriesRequest | ReadSnapshotRequest,
 ): Promise<Uint8Array> {
-  const answer = await link.ask(request, { timeoutMs: UNANSWERED_MS_MAX });
-  if ("data" in answer && answer.data.length > 0) return answer.data;
-  throw new InternalError(`The response "${answer.type}" contains no data`, "no");
+  const response = await link.request(request, { timeoutMs: UNACKED_MS_MAX });
+  if ("data" in response && response.data.length > 0) return response.data;
+  throw new InternalError(`The response "${response.type}" contains no data`, "no");
 }

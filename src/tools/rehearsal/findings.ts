@@ -5,10 +5,10 @@
  * @module
  */
 import { describeValue } from "../../base/checks.ts";
-import { placesOf } from "../../base/errors.ts";
+import { topFrames } from "../../base/errors.ts";
 import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
-import { type Answer, MachineRun, type Stage } from "./machine_run.ts";
+import { MachineRun, type RunContext, type StepResult } from "./machine_run.ts";
 import type { Step } from "./recording.ts";
 import type { RehearsalCheck, RehearsalFinding } from "./rehearsal_report.ts";
 import { escaped, shown } from "./shown_bytes.ts";
@@ -27,9 +27,9 @@ export interface Subject {
 }
 
 /** `matchedAt` is the last position at which the states were known to match, or -1. */
-interface Parting extends StateDifference {
+interface Divergence extends StateDifference {
   readonly position: number;
-  readonly alikeAt: number;
+  readonly matchedAt: number;
 }
 
 /** Each round of the search for the diverging step splits the range into this many parts. */
@@ -46,11 +46,11 @@ export class Findings {
   readonly faults: RehearsalFinding[] = [];
   readonly warnings: RehearsalFinding[] = [];
   readonly checks = new Set<RehearsalCheck>();
-  readonly #stage: Stage;
+  readonly #stage: RunContext;
   /** The runs whose exception is already reported. */
-  readonly #told = new WeakSet<MachineRun>();
+  readonly #reported = new WeakSet<MachineRun>();
 
-  constructor(stage: Stage) {
+  constructor(stage: RunContext) {
     this.#stage = stage;
   }
 
@@ -69,7 +69,7 @@ export class Findings {
   }
 
   /** Returns the log index and the state machine version after the first `position` steps. */
-  behind(steps: readonly Step[], position: number): Pick<RehearsalFinding, "index" | "version"> {
+  after(steps: readonly Step[], position: number): Pick<RehearsalFinding, "index" | "version"> {
     const meta = this.#stage.snapshot?.meta;
     let version = meta === undefined ? MACHINE_VERSION_MIN : machineVersionOf(meta.configuration);
     for (const step of steps.slice(0, position)) {
@@ -85,20 +85,20 @@ export class Findings {
       : step.type === "tick"
       ? "a tick"
       : `the upgrade to version ${step.version}`;
-    return { ...this.behind(steps, position + 1), command: shown(command) };
+    return { ...this.after(steps, position + 1), command: shown(command) };
   }
 
   /** The run must have failed. */
   thrown(run: MachineRun, { check, who, fix }: Subject): RehearsalFinding {
     const { during, error } = run.failure!;
-    this.#told.add(run);
+    this.#reported.add(run);
     const { steps } = run.plan;
-    const place = during === "step"
+    const where = during === "step"
       ? this.at(steps, run.position)
-      : this.behind(steps, run.position);
+      : this.after(steps, run.position);
     const found = messageOf(error);
     const message = `${who} ${FAILED_TO[during]}`;
-    return { check, message, ...place, found, stack: stackOf(error), fix };
+    return { check, message, ...where, found, stack: stackOf(error), fix };
   }
 
   /**
@@ -112,30 +112,30 @@ export class Findings {
     const count = this.faults.length;
     this.checks.add(check);
     const end = Math.min(expected.position, found.position);
-    let alike = 0;
-    while (alike < end && expected.digests[alike] === found.digests[alike]) alike += 1;
-    if (alike < end) {
-      const answers = bothShown(expected.answerAt(alike), found.answerAt(alike));
+    let equal = 0;
+    while (equal < end && expected.digests[equal] === found.digests[equal]) equal += 1;
+    if (equal < end) {
+      const answers = formatPair(expected.resultAt(equal), found.resultAt(equal));
       const message = `${who} returns a different result`;
-      this.fail({ check, message, ...this.at(steps, alike), ...answers, fix });
-    } else if (found.failure !== null && !this.#told.has(found)) {
+      this.fail({ check, message, ...this.at(steps, equal), ...answers, fix });
+    } else if (found.failure !== null && !this.#reported.has(found)) {
       const isAsExpected = expected.failure !== null && found.position >= expected.position;
       if (!isAsExpected) this.fail(this.thrown(found, subject));
     }
     // Also compare the states, because an earlier state difference is closer to the cause.
-    const first = await this.#parting(runs, alike);
+    const first = await this.#divergence(runs, equal);
     if (first !== null) {
-      const parting = await this.#narrowed(runs, first);
-      const { what, excuse, position, alikeAt } = parting;
-      const isOfStep = position > 0 && alikeAt === position - 1 && !found.plan.restarts;
-      const place = isOfStep ? this.at(steps, position - 1) : this.behind(steps, position);
-      const finding = { check, ...place, ...bothShown(parting.expected, parting.found) };
+      const diff = await this.#narrowed(runs, first);
+      const { what, excuse, position, matchedAt } = diff;
+      const isOfStep = position > 0 && matchedAt === position - 1 && !found.plan.restarts;
+      const where = isOfStep ? this.at(steps, position - 1) : this.after(steps, position);
+      const finding = { check, ...where, ...formatPair(diff.expected, diff.found) };
       const message = `${who} has a different ${what}`;
       const { ofUnread } = subject;
-      if (parting.unread !== undefined && ofUnread !== undefined) {
+      if (diff.unread !== undefined && ofUnread !== undefined) {
         const { check, who, fix } = ofUnread;
-        const message = `${who} throws: ${messageOf(parting.unread)}`;
-        this.fail({ ...finding, check, message, stack: stackOf(parting.unread), fix });
+        const message = `${who} throws: ${messageOf(diff.unread)}`;
+        this.fail({ ...finding, check, message, stack: stackOf(diff.unread), fix });
       } else if (excuse === null) this.fail({ ...finding, message, fix });
       else this.warn({ ...finding, message: `${message}, but ${excuse}` });
     }
@@ -146,24 +146,24 @@ export class Findings {
    * Returns the first difference up to `end` that is a fault, or else the first that may be
    * harmless.
    */
-  async #parting([expected, found]: RunPair, end: number): Promise<Parting | null> {
+  async #divergence([expected, found]: RunPair, end: number): Promise<Divergence | null> {
     const { code } = expected.plan;
     const isSameCode = code === found.plan.code && code === (found.plan.restarts?.code ?? code);
     // Do not trust equal hashes if the code read the clock or `Math.random`. It may have stored
     // such a value in its state without including the value in the hash.
-    const { hasReadClock, hasReadChance } = found.surroundings;
-    const trustsHash = isSameCode && (!!found.plan.restarts || !(hasReadClock || hasReadChance));
+    const { hasReadClock, hasReadRandom } = found.globals;
+    const trustsHash = isSameCode && (!!found.plan.restarts || !(hasReadClock || hasReadRandom));
     const isRepeated = isSameCode && !found.plan.restarts;
-    const kinship = { code, isSameCode, isRepeated, trustsHash, queries: this.#stage.queries };
-    let excused: Parting | null = null;
-    let alikeAt = -1;
+    const options = { code, isSameCode, isRepeated, trustsHash, queries: this.#stage.queries };
+    let excused: Divergence | null = null;
+    let matchedAt = -1;
     for (const [position, state] of found.states) {
       const wanted = expected.states.get(position);
       if (wanted === undefined || position > end) continue;
-      const difference = await stateDifference([wanted, state], kinship);
-      if (difference?.excuse === null) return { ...difference, position, alikeAt };
-      excused ??= difference && { ...difference, position, alikeAt: -1 };
-      alikeAt = position;
+      const difference = await stateDifference([wanted, state], options);
+      if (difference?.excuse === null) return { ...difference, position, matchedAt };
+      excused ??= difference && { ...difference, position, matchedAt: -1 };
+      matchedAt = position;
     }
     return excused;
   }
@@ -172,16 +172,16 @@ export class Findings {
    * Repeats both runs with ever closer state checks, until one step is isolated or the difference
    * disappears.
    */
-  async #narrowed(runs: RunPair, parting: Parting): Promise<Parting> {
-    const { alikeAt, position } = parting;
-    if (alikeAt < 0 || position - alikeAt <= 1 || runs[1].plan.restarts) return parting;
-    const stops = spread({ from: alikeAt, to: position }, NARROWING_PARTS);
+  async #narrowed(runs: RunPair, diff: Divergence): Promise<Divergence> {
+    const { matchedAt, position } = diff;
+    if (matchedAt < 0 || position - matchedAt <= 1 || runs[1].plan.restarts) return diff;
+    const stops = spread({ from: matchedAt, to: position }, NARROWING_PARTS);
     const expected = await MachineRun.of(this.#stage, { ...runs[0].plan, stops });
     const found = await MachineRun.of(this.#stage, { ...runs[1].plan, stops });
-    const closer = await this.#parting([expected, found], position);
+    const closer = await this.#divergence([expected, found], position);
     const isCloser = closer?.excuse === null &&
-      closer.position - closer.alikeAt < position - alikeAt;
-    return isCloser && closer.alikeAt >= 0 ? await this.#narrowed(runs, closer) : parting;
+      closer.position - closer.matchedAt < position - matchedAt;
+    return isCloser && closer.matchedAt >= 0 ? await this.#narrowed(runs, closer) : diff;
   }
 }
 
@@ -191,7 +191,7 @@ export function spread({ from, to }: { from: number; to: number }, parts: number
   return [...new Set(Array.from({ length: parts + 1 }, cut))];
 }
 
-function bothShown(expected: Answer, found: Answer): { expected: string; found: string } {
+function formatPair(expected: StepResult, found: StepResult): { expected: string; found: string } {
   return { expected: shown(expected, found), found: shown(found, expected) };
 }
 
@@ -203,7 +203,7 @@ function messageOf(error: unknown): string {
 function stackOf(error: unknown): string[] {
   if (!(error instanceof Error)) return [];
   if (error.cause instanceof Error) return stackOf(error.cause);
-  const places = placesOf(error);
-  const own = places.findIndex((line) => /command_gate|version_in_force|machine_run/.test(line));
-  return own < 0 ? places : places.slice(0, own);
+  const frames = topFrames(error);
+  const own = frames.findIndex((line) => /command_gate|version_in_force|machine_run/.test(line));
+  return own < 0 ? frames : frames.slice(0, own);
 }

@@ -13,7 +13,7 @@ import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.
 import { beginSnapshot, type ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { Format, MachineVersion, MachineVersions } from "../../base/types.ts";
-import { Surroundings } from "./surroundings.ts";
+import { FakeGlobals } from "./surroundings.ts";
 
 /** Creates a state machine in its initial state. */
 export type MachineMaker = () => StateMachine | Promise<StateMachine>;
@@ -34,7 +34,7 @@ export interface MachineSnapshot {
 }
 
 /** `isAlone` is true if nothing else runs in this process. See `RehearsalOptions.isAlone`. */
-interface Making {
+interface Factory {
   readonly make: MachineMaker;
   readonly isAlone: boolean;
 }
@@ -43,12 +43,12 @@ const METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"];
 
 export class MachineCode {
   readonly versions: MachineVersions;
-  readonly #make: (surroundings: Surroundings) => ReturnType<MachineMaker>;
+  readonly #make: (globals: FakeGlobals) => ReturnType<MachineMaker>;
   /** The initial snapshot. Null if it differs between new instances, or if taking it throws. */
-  #first: Uint8Array | null = null;
+  #initial: Uint8Array | null = null;
 
-  private constructor({ make, isAlone }: Making, { gate }: Replica) {
-    this.#make = (surroundings) => isAlone ? surroundings.during(make) : surroundings.around(make);
+  private constructor({ make, isAlone }: Factory, { gate }: Replica) {
+    this.#make = (globals) => isAlone ? globals.during(make) : globals.around(make);
     this.versions = gate.inForce.versions;
   }
 
@@ -58,15 +58,15 @@ export class MachineCode {
    * @param name The option that supplied the factory, for error messages.
    * @throws {InvalidRequestError} If the factory does not return a state machine.
    */
-  static async of(name: string, making: Making): Promise<MachineCode> {
-    const machine = await making.make();
+  static async of(name: string, factory: Factory): Promise<MachineCode> {
+    const machine = await factory.make();
     checkMethods(`what ${name} gives`, machine, METHODS);
     const replica = { machine, gate: new CommandGate(machine) };
-    const code = new MachineCode(making, replica);
-    const other = await code.make(new Surroundings("later"));
+    const code = new MachineCode(factory, replica);
+    const other = await code.make(new FakeGlobals("later"));
     try {
       const first = snapshotOf(replica).bytes;
-      if (isSameBytes(first, snapshotOf(other).bytes)) code.#first = first;
+      if (isSameBytes(first, snapshotOf(other).bytes)) code.#initial = first;
     } catch {
       // The first run will report the exception.
     }
@@ -74,8 +74,8 @@ export class MachineCode {
   }
 
   /** Does not reset the state. The caller must restore a snapshot into the instance. */
-  async make(surroundings: Surroundings): Promise<Replica> {
-    const machine = await this.#make(surroundings);
+  async make(globals: FakeGlobals): Promise<Replica> {
+    const machine = await this.#make(globals);
     return { machine, gate: new CommandGate(machine) };
   }
 
@@ -83,35 +83,35 @@ export class MachineCode {
    * Creates an instance in the initial state. Restores the initial snapshot if instances share
    * their state.
    */
-  async makeFirst(surroundings: Surroundings): Promise<Replica> {
-    const replica = await this.make(surroundings);
-    const first = this.#first;
+  async makeInitial(globals: FakeGlobals): Promise<Replica> {
+    const replica = await this.make(globals);
+    const first = this.#initial;
     if (first !== null && !isSameBytes(first, snapshotOf(replica).bytes)) {
-      await replica.machine.restoreSnapshot(copiesOf([first]), ...replica.gate.inForce.told);
+      await replica.machine.restoreSnapshot(copiesOf([first]), ...replica.gate.inForce.args);
     }
     return replica;
   }
 
   async makeFrom({ bytes, format, version }: MachineSnapshot): Promise<Replica> {
-    const replica = await this.make(new Surroundings("still"));
+    const replica = await this.make(new FakeGlobals("still"));
     const { gate, machine } = replica;
     gate.inForce.restore(version);
     gate.useFormat(format);
-    await machine.restoreSnapshot(copiesOf([bytes]), ...gate.inForce.told);
+    await machine.restoreSnapshot(copiesOf([bytes]), ...gate.inForce.args);
     return replica;
   }
 }
 
 /** Fixes the clock, because a state machine may write the current time into its snapshots. */
 export function snapshotOf({ machine, gate: { format, inForce } }: Replica): MachineSnapshot {
-  const chunks = new Surroundings("still").around(() =>
-    drawAll(beginSnapshot(machine, ...inForce.told))
+  const chunks = new FakeGlobals("still").around(() =>
+    readChunks(beginSnapshot(machine, ...inForce.args))
   );
   return { bytes: joinBytes(chunks), format, version: inForce.version };
 }
 
 /** Copies each chunk, because the state machine may reuse its buffer. */
-export function drawAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
+export function readChunks(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
   const all: Uint8Array[] = [];
   for (let next = chunks.next(); next.done !== true; next = chunks.next()) {
     all.push(next.value.slice());

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { REHEARSAL_ANSWER_BYTES_MAX } from "../../base/limits.ts";
+import { REHEARSAL_RESULT_BYTES_MAX } from "../../base/limits.ts";
 import { nextTurn } from "../../base/runtime/next_turn.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import { digestOfBytes } from "../../core/state_machine/content_hash.ts";
@@ -17,17 +17,17 @@ import type { Configuration, LogTimeMs, MachineVersion } from "../../base/types.
 import { BytePages } from "./byte_pages.ts";
 import {
   copiesOf,
-  drawAll,
   type MachineCode,
   type MachineSnapshot,
+  readChunks,
   type Replica,
   snapshotOf,
 } from "./machine_code.ts";
 import type { RecordedSnapshot, Step } from "./recording.ts";
-import { type Moment, Surroundings } from "./surroundings.ts";
+import { type ClockMode, FakeGlobals } from "./surroundings.ts";
 
 /** The inputs and services shared by all runs of a rehearsal. */
-export interface Stage {
+export interface RunContext {
   readonly snapshot: RecordedSnapshot | null;
   readonly queries: readonly Uint8Array[];
   /** Used to yield to the event loop. */
@@ -43,7 +43,7 @@ export interface RunPlan {
   readonly steps: readonly Step[];
   /** In ascending order. The run ends at the last stop. */
   readonly stops: readonly number[];
-  readonly moment: Moment;
+  readonly moment: ClockMode;
   /** The state to start from. Default: the start of the recording. */
   readonly from?: SavedState | undefined;
   /** The stops at which the run saves its full state for other runs to start from. */
@@ -52,7 +52,7 @@ export interface RunPlan {
    * True to check whether the state machine would have rejected each command before it entered the
    * log.
    */
-  readonly asksRefusal?: boolean;
+  readonly checksRefusal?: boolean;
   /**
    * At each stop in `at`, the run continues with a new instance of `code`, restored from a
    * snapshot.
@@ -68,13 +68,13 @@ export interface SavedState {
 }
 
 /** The result bytes, or a message that explains why there is no result. */
-export type Answer = Uint8Array | string;
+export type StepResult = Uint8Array | string;
 
-export interface SeenState {
+export interface ObservedState {
   readonly snapshot: MachineSnapshot;
   readonly hash: StateHash | null;
   readonly deadlineMs: LogTimeMs | null;
-  readonly answers: readonly Answer[];
+  readonly answers: readonly StepResult[];
 }
 
 /** An exception from the state machine. `look` is the phase that captures the state. */
@@ -91,52 +91,52 @@ const SLICE_MS = 50;
  * The number of steps applied between starting a snapshot and reading its chunks. The snapshot must
  * not include their effects.
  */
-const STEPS_MEANWHILE = 16;
+const CONCURRENT_STEPS = 16;
 
-const ANSWER_OVERHEAD_BYTES = 100;
+const RESULT_OVERHEAD_BYTES = 100;
 
 const NOT_KEPT = "(result not retained: there were too many results)";
 const ENCODER = new TextEncoder();
 
 export class MachineRun {
   readonly plan: RunPlan;
-  readonly surroundings: Surroundings;
+  readonly globals: FakeGlobals;
   /** The checksum of each step's result. */
   readonly digests: Uint32Array;
   readonly timesMs: Float32Array;
   /** By position. No state is captured while the code does not support the active version. */
-  readonly states = new Map<number, SeenState>();
+  readonly states = new Map<number, ObservedState>();
   readonly saved = new Map<number, SavedState>();
   /** The number of steps applied so far, including those before `plan.from`. */
   position: number;
   failure: RunFailure | null = null;
   /** The first command that `plan.checksRefusal` found. */
   refused: { readonly position: number; readonly reason: string } | null = null;
-  readonly #stage: Stage;
-  readonly #answers: Answer[] = [];
-  #answerBytes = 0;
+  readonly #context: RunContext;
+  readonly #results: StepResult[] = [];
+  #resultBytes = 0;
   readonly #pages = new BytePages();
   /** The version after the simulated upgrade, or 0 before it. */
-  #raised: MachineVersion = 0;
+  #upgraded: MachineVersion = 0;
 
-  private constructor(stage: Stage, plan: RunPlan) {
-    this.#stage = stage;
+  private constructor(context: RunContext, plan: RunPlan) {
+    this.#context = context;
     this.plan = plan;
     this.position = plan.from?.position ?? 0;
-    this.surroundings = new Surroundings(plan.moment);
+    this.globals = new FakeGlobals(plan.moment);
     this.digests = new Uint32Array(plan.steps.length);
     this.timesMs = new Float32Array(plan.steps.length);
   }
 
   /** Executes a run up to its last stop, or until the state machine throws. */
-  static async of(stage: Stage, plan: RunPlan): Promise<MachineRun> {
-    const run = new MachineRun(stage, plan);
+  static async of(context: RunContext, plan: RunPlan): Promise<MachineRun> {
+    const run = new MachineRun(context, plan);
     await run.#run();
     return run;
   }
 
-  answerAt(position: number): Answer {
-    return this.#answers[position - (this.plan.from?.position ?? 0)] ?? NOT_KEPT;
+  resultAt(position: number): StepResult {
+    return this.#results[position - (this.plan.from?.position ?? 0)] ?? NOT_KEPT;
   }
 
   async #run(): Promise<void> {
@@ -147,16 +147,19 @@ export class MachineRun {
       const before: Replica = replica;
       while (this.position < stop && this.failure === null) {
         const from = this.position;
-        await this.#attempt("step", () => this.surroundings.around(() => this.#go(before, stop)));
-        this.#stage.advanced(this.position - from);
-        await nextTurn(this.#stage.turns);
+        await this.#attempt(
+          "step",
+          () => this.globals.around(() => this.#applyBatch(before, stop)),
+        );
+        this.#context.advanced(this.position - from);
+        await nextTurn(this.#context.turns);
       }
       if (this.failure !== null) return;
       if (before.gate.inForce.isTooOld) continue;
       const after: Replica | null = restarts?.at.includes(stop)
         ? await this.#attempt("restart", () => this.#restart(before, restarts.code))
         : before;
-      replica = after && await this.#attempt("look", () => this.#look(after));
+      replica = after && await this.#attempt("look", () => this.#capture(after));
     }
   }
 
@@ -173,34 +176,34 @@ export class MachineRun {
   }
 
   async #start(): Promise<Replica> {
-    const { snapshot } = this.#stage;
+    const { snapshot } = this.#context;
     const { code, from = snapshot && { ...snapshot, taken: snapshot.meta.configuration } } =
       this.plan;
-    return await (from === null ? code.makeFirst(this.surroundings) : this.#restore(code, from));
+    return await (from === null ? code.makeInitial(this.globals) : this.#restore(code, from));
   }
 
   async #restore(
     code: MachineCode,
     { chunks, taken }: Omit<SavedState, "position">,
   ): Promise<Replica> {
-    const replica = await code.make(this.surroundings);
+    const replica = await code.make(this.globals);
     await replica.gate.restoreSnapshot(copiesOf(chunks), taken);
     return replica;
   }
 
   /** Applies one batch of steps, without going past `stop`. */
-  #go(replica: Replica, stop: number): void {
-    const { clock } = this.#stage;
+  #applyBatch(replica: Replica, stop: number): void {
+    const { clock } = this.#context;
     const end = Math.min(stop, this.position + SLICE_STEPS);
     let beforeMs = clock.nowMs();
     for (const endMs = beforeMs + SLICE_MS; this.position < end && beforeMs < endMs;) {
       const step = this.plan.steps[this.position]!;
-      if (this.plan.asksRefusal && this.refused === null && step.type === "command") {
-        this.#askRefusal(replica, step.payload);
+      if (this.plan.checksRefusal && this.refused === null && step.type === "command") {
+        this.#checkRefusal(replica, step.payload);
         beforeMs = clock.nowMs();
       }
-      const answer = this.#apply(replica, step);
-      this.#note(answer);
+      const result = this.#apply(replica, step);
+      this.#record(result);
       const afterMs = clock.nowMs();
       this.timesMs[this.position] = afterMs - beforeMs;
       beforeMs = afterMs;
@@ -208,7 +211,7 @@ export class MachineRun {
     }
   }
 
-  #askRefusal({ gate }: Replica, payload: Uint8Array): void {
+  #checkRefusal({ gate }: Replica, payload: Uint8Array): void {
     const [id, command] = [payload.subarray(0, COMMAND_ID_BYTES), payload.slice(COMMAND_ID_BYTES)];
     const needed = gate.versionOf(id, command);
     const reason = needed > gate.inForce.version
@@ -217,23 +220,23 @@ export class MachineRun {
     if (reason !== null) this.refused = { position: this.position, reason };
   }
 
-  #note(answer: Answer): void {
-    const isText = typeof answer === "string";
-    const digest = digestOfBytes(isText ? ENCODER.encode(answer) : answer);
+  #record(result: StepResult): void {
+    const isText = typeof result === "string";
+    const digest = digestOfBytes(isText ? ENCODER.encode(result) : result);
     this.digests[this.position] = isText ? ~digest : digest;
-    this.#answerBytes += answer.length + ANSWER_OVERHEAD_BYTES;
-    if (this.#answerBytes > REHEARSAL_ANSWER_BYTES_MAX) return;
-    this.#answers.push(isText ? answer : this.#pages.keep(answer));
+    this.#resultBytes += result.length + RESULT_OVERHEAD_BYTES;
+    if (this.#resultBytes > REHEARSAL_RESULT_BYTES_MAX) return;
+    this.#results.push(isText ? result : this.#pages.keep(result));
   }
 
-  #apply({ gate }: Replica, step: Step): Answer {
+  #apply({ gate }: Replica, step: Step): StepResult {
     const { index, term, logTimeMs } = step;
     const context = { index, term, logTimeMs };
     if (step.type === "command") {
       const { payload } = step;
       // After a simulated upgrade, skip the commands that the new version rejects. In a real
       // cluster they would never reach `apply`.
-      const refusal = this.#raised === 0
+      const refusal = this.#upgraded === 0
         ? null
         : gate.refusal(payload.subarray(0, COMMAND_ID_BYTES), payload.slice(COMMAND_ID_BYTES));
       if (refusal !== null) return `refused: ${refusal}`;
@@ -242,9 +245,9 @@ export class MachineRun {
     }
     if (step.type === "tick") gate.tick(context);
     else {
-      if (step.type === "raise") this.#raised = step.version;
+      if (step.type === "raise") this.#upgraded = step.version;
       else gate.useFormat(step.format);
-      gate.inForce.raise(Math.max(step.version, this.#raised), context);
+      gate.inForce.raise(Math.max(step.version, this.#upgraded), context);
     }
     return "";
   }
@@ -256,18 +259,18 @@ export class MachineRun {
   async #restart(replica: Replica, code: MachineCode): Promise<Replica> {
     const { gate } = replica;
     const taken = takenOf(replica);
-    const raised = this.#raised;
-    const chunks = new Surroundings("now").around(() => {
+    const upgraded = this.#upgraded;
+    const chunks = new FakeGlobals("now").around(() => {
       const begun = gate.takeSnapshot();
       try {
-        const meanwhile = this.plan.steps.slice(this.position, this.position + STEPS_MEANWHILE);
+        const meanwhile = this.plan.steps.slice(this.position, this.position + CONCURRENT_STEPS);
         for (const step of meanwhile) this.#apply(replica, step);
       } catch {
         // The run will apply the same step later and report the exception then.
       }
-      return drawAll(begun);
+      return readChunks(begun);
     });
-    this.#raised = raised;
+    this.#upgraded = upgraded;
     const earlier = [...this.states.values()].at(-1);
     if (earlier === undefined) return await this.#restore(code, { chunks, taken });
     // Restore the snapshot over an older state, as a lagging follower does. This checks that
@@ -277,28 +280,28 @@ export class MachineRun {
     return lagging;
   }
 
-  #look(replica: Replica): Replica {
+  #capture(replica: Replica): Replica {
     const { gate } = replica;
-    const { snapshot, queries } = this.#stage;
+    const { snapshot, queries } = this.#context;
     const logTimeMs = this.plan.steps[this.position - 1]?.logTimeMs ?? snapshot?.meta.logTimeMs ??
       0;
-    const ask = (query: Uint8Array): Answer => {
+    const ask = (query: Uint8Array): StepResult => {
       try {
         return gate.query(query.slice(), { logTimeMs }).slice();
       } catch (error) {
         return (error as Error).message;
       }
     };
-    const seen = new Surroundings("still").around(() => {
+    const seen = new FakeGlobals("still").around(() => {
       const hash = gate.stateHash().machine;
       return { hash: hash && { ...hash }, deadlineMs: gate.nextDeadlineMs() };
     });
     const taken = snapshotOf(replica);
-    const answers = new Surroundings("still").around(() => queries.map(ask));
+    const answers = new FakeGlobals("still").around(() => queries.map(ask));
     this.states.set(this.position, { ...seen, snapshot: taken, answers });
     const { position } = this;
     if (this.plan.saves?.includes(position)) {
-      const chunks = drawAll(gate.takeSnapshot());
+      const chunks = readChunks(gate.takeSnapshot());
       this.saved.set(position, { position, chunks, taken: takenOf(replica) });
     }
     return replica;

@@ -46,10 +46,10 @@ export class Recording {
   /** The index of the last recorded entry, or the snapshot's last index if there are no entries. */
   lastIndex: Index;
   /** True if the size limit cut off later entries. */
-  isCut = false;
+  isTruncated = false;
   isBackup = false;
   /** An upper bound for the wall-clock time at which log time was 0, or null if unknown. */
-  birthWallMs: LogTimeMs | null = null;
+  epochWallMs: LogTimeMs | null = null;
   #bytes = 0;
   readonly #pages = new BytePages();
 
@@ -67,9 +67,9 @@ export class Recording {
   /** Copies the next entry. Returns false if the size limit is reached. */
   add({ index, term, timestampMs: logTimeMs, kind }: EntryHeader, payload: Uint8Array): boolean {
     this.#bytes += payload.length;
-    this.isCut = this.#bytes > REHEARSAL_LOG_BYTES_MAX ||
+    this.isTruncated = this.#bytes > REHEARSAL_LOG_BYTES_MAX ||
       this.steps.length >= REHEARSAL_ENTRIES_MAX;
-    if (this.isCut) return false;
+    if (this.isTruncated) return false;
     this.lastIndex = index;
     if (kind === EntryKind.command) {
       this.steps.push({

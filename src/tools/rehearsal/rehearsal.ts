@@ -21,13 +21,13 @@ import { describeVersions } from "../../core/state_machine/versioned_state_machi
 import type { MachineVersion } from "../../base/types.ts";
 import { Findings, spread, type Subject } from "./findings.ts";
 import type { MachineCode } from "./machine_code.ts";
-import { MachineRun, type RunPlan, type Stage } from "./machine_run.ts";
+import { MachineRun, type RunContext, type RunPlan } from "./machine_run.ts";
 import type { Recording, Step } from "./recording.ts";
 import type { RehearsalReport, RehearsedVersion } from "./rehearsal_report.ts";
 import { shown } from "./shown_bytes.ts";
 import { checkSpeed } from "./speed_check.ts";
 
-export interface Cast {
+export interface RehearsalInput {
   readonly recording: Recording;
   readonly code: MachineCode;
   /** Null if the old code was not supplied. */
@@ -46,7 +46,7 @@ const OLD_SNAPSHOT: Subject = {
   who: "Given a snapshot from the old code, the new code",
   fix: "restoreSnapshot must be able to read every snapshot written at the version passed to it",
 };
-const WAY_BACK: Subject = {
+const ROLLBACK: Subject = {
   check: "way_back",
   who: "Given a snapshot from the new code, the old code",
   fix: "takeSnapshot must write the format of the version passed to it; a new format needs a new " +
@@ -60,74 +60,74 @@ const ROUND_TRIP: Subject = {
     "the whole state. If equal states can produce different bytes, implement stateHash to " +
     "compare them",
 };
-const MENDED =
+const OLD_THROWS_FIX =
   "this change is safe only if no node has applied this entry; the alarm of a stuck node reports " +
   "whether any has";
 
 export class Rehearsal {
   readonly findings: Findings;
-  readonly #stage: Stage;
-  readonly #cast: Cast;
+  readonly #context: RunContext;
+  readonly #input: RehearsalInput;
   /** The state machine version that is active at the last entry. */
   readonly version: MachineVersion;
   next: RehearsedVersion | null = null;
   applyMs: RehearsalReport["applyMs"] = { old: null, new: null };
 
-  constructor(stage: Stage, cast: Cast) {
-    const { steps } = cast.recording;
-    this.#stage = stage;
-    this.#cast = cast;
-    this.findings = new Findings(stage);
-    this.version = this.findings.behind(steps, steps.length).version;
+  constructor(context: RunContext, input: RehearsalInput) {
+    const { steps } = input.recording;
+    this.#context = context;
+    this.#input = input;
+    this.findings = new Findings(context);
+    this.version = this.findings.after(steps, steps.length).version;
   }
 
   /** The estimated number of runs, for progress reporting. */
   get runCount(): number {
-    const { code, oldCode } = this.#cast;
+    const { code, oldCode } = this.#input;
     return 3 + (oldCode === null ? 0 : 1) + (code.versions.newest > this.version ? 4.5 : 0);
   }
 
   /** Throws an `InvalidRequestError` if the old code cannot be the code that the cluster runs. */
   async run(): Promise<void> {
     const { findings } = this;
-    const { code, oldCode, recording: { steps, snapshot }, heartbeatMs } = this.#cast;
+    const { code, oldCode, recording: { steps, snapshot }, heartbeatMs } = this.#input;
     const old = oldCode && await this.#runOld(oldCode);
     const hasNext = code.versions.newest > this.version;
     const stops = this.#stops(0, steps.length);
     const saves = hasNext ? [stops[stops.length >> 1]!, steps.length] : [];
-    const run = await this.#run({ code, steps, saves, asksRefusal: true });
+    const run = await this.#run({ code, steps, saves, checksRefusal: true });
     if (snapshot !== null && old === null) findings.checks.add("old_snapshot");
     if (!this.#checkThrows(run)) return;
     if (run.refused !== null) {
       const message = "The new code would reject a command that the cluster accepted";
       const { position, reason } = run.refused;
-      const place = findings.at(steps, position);
-      findings.warn({ check: "throws", message, ...place, found: shown(reason) });
+      const where = findings.at(steps, position);
+      findings.warn({ check: "throws", message, ...where, found: shown(reason) });
     }
     const isSame = old !== null && await this.#checkSameRules(old, run);
-    const { runs, isSound } = await this.#checkAlone(run);
-    if (isSame && isSound) await this.#checkHandovers(old, run);
+    const { runs, passed } = await this.#checkRepeatable(run);
+    if (isSame && passed) await this.#checkInterop(old, run);
     const before = old && ((at: number): number => at < old.position ? old.timesMs[at]! : NaN);
     checkSpeed(findings, { runs, before, heartbeatMs });
     const sum = ({ timesMs }: MachineRun): number => timesMs.reduce((all, ms) => all + ms, 0);
     this.applyMs = { old: old && sum(old), new: sum(run) };
-    if (isSound && hasNext) await this.#checkNextVersion(run);
+    if (passed && hasNext) await this.#checkNextVersion(run);
   }
 
   #run(plan: Pick<RunPlan, "code" | "steps"> & Partial<RunPlan>): Promise<MachineRun> {
     const stops = this.#stops(plan.from?.position ?? 0, plan.steps.length);
-    return MachineRun.of(this.#stage, { stops, moment: "now", ...plan });
+    return MachineRun.of(this.#context, { stops, moment: "now", ...plan });
   }
 
   #stops(from: number, to: number): number[] {
-    const { stateBytes, steps } = this.#cast.recording;
+    const { stateBytes, steps } = this.#input.recording;
     const fitting = Math.floor(REHEARSAL_SNAPSHOT_BYTES_MAX / stateBytes);
     const parts = Math.min(REHEARSAL_STOPS_MAX, fitting) * (to - from) / (steps.length || 1);
     return spread({ from, to }, Math.max(2, Math.min(REHEARSAL_STOPS_MAX, Math.round(parts))));
   }
 
   async #runOld(code: MachineCode): Promise<MachineRun> {
-    const { recording } = this.#cast;
+    const { recording } = this.#input;
     const cannot = `The code given as the old code does not match ${recording.origin}`;
     const fix = ["pass the release that the nodes currently run as the old code"];
     const { oldest, newest } = code.versions;
@@ -153,7 +153,7 @@ export class Rehearsal {
     const { findings } = this;
     if (run.failure?.during !== "start") findings.checks.add("throws");
     if (run.failure === null) return true;
-    const isReading = run.failure.during === "start" && this.#stage.snapshot !== null;
+    const isReading = run.failure.during === "start" && this.#context.snapshot !== null;
     const fault = findings.thrown(run, isReading ? OLD_SNAPSHOT : THROWS);
     const { oldest, newest } = run.plan.code.versions;
     if (fault.version >= oldest && fault.version <= newest) {
@@ -183,15 +183,15 @@ export class Rehearsal {
       : "replicas would diverge: if the change is intended, declare machineVersions { oldest: " +
         `${code.versions.oldest}, newest: ${later} }, and use the new behavior only if ` +
         `context.version is ${later} or more`;
-    const subject = { check: "same_rules", who: "The new code", fix, ofUnread: WAY_BACK } as const;
-    const isAlike = await findings.compare([old, run], subject);
+    const subject = { check: "same_rules", who: "The new code", fix, ofUnread: ROLLBACK } as const;
+    const isEqual = await findings.compare([old, run], subject);
     // The entries after the exception were not compared, so do not list the check as performed.
-    if (isAlike && run.failure !== null) findings.checks.delete("same_rules");
+    if (isEqual && run.failure !== null) findings.checks.delete("same_rules");
     if (old.failure !== null && run.position > old.position) {
-      const mended = { ...subject, who: "The old code", fix: MENDED };
-      const { found: expected = "", ...thrown } = findings.thrown(old, mended);
+      const oldSubject = { ...subject, who: "The old code", fix: OLD_THROWS_FIX };
+      const { found: expected = "", ...thrown } = findings.thrown(old, oldSubject);
       const message = `${thrown.message}, but the new code does not`;
-      const found = shown(run.answerAt(old.position));
+      const found = shown(run.resultAt(old.position));
       findings.fail({ ...thrown, message, expected, found });
     }
     return !findings.hasFailed("same_rules") && run.position === steps.length;
@@ -201,11 +201,11 @@ export class Rehearsal {
    * Checks that the code is deterministic and can continue from its own snapshots. The returned
    * runs include `run`.
    */
-  async #checkAlone(run: MachineRun): Promise<{ runs: MachineRun[]; isSound: boolean }> {
+  async #checkRepeatable(run: MachineRun): Promise<{ runs: MachineRun[]; passed: boolean }> {
     const { findings } = this;
     const { code, steps, from } = run.plan;
-    const { hasReadClock, hasReadChance } = run.surroundings;
-    const read = [hasReadClock ? ["the clock"] : [], hasReadChance ? ["Math.random"] : []].flat();
+    const { hasReadClock, hasReadRandom } = run.globals;
+    const read = [hasReadClock ? ["the clock"] : [], hasReadRandom ? ["Math.random"] : []].flat();
     const reads = read.length === 0 ? "" : `, which reads ${read.join(" and ")},`;
     const subject: Subject = {
       check: "deterministic",
@@ -218,39 +218,39 @@ export class Rehearsal {
     const stops = run.plan.stops.filter((stop, at) => at % 2 === 0 || stop === steps.length);
     for (const moment of hasReadClock ? ["later", "earlier"] as const : ["later"] as const) {
       runs.push(await this.#run({ code, steps, from, stops, moment }));
-      if (!await findings.compare([run, runs.at(-1)!], subject)) return { runs, isSound: false };
+      if (!await findings.compare([run, runs.at(-1)!], subject)) return { runs, passed: false };
     }
     if (read.length > 0) {
       const message = `The new code reads ${read.join(" and ")}, but this did not affect the ` +
         "results of this rehearsal";
-      findings.warn({ check: "deterministic", message, ...findings.behind(steps, run.position) });
+      findings.warn({ check: "deterministic", message, ...findings.after(steps, run.position) });
     }
     // Runs with an upgrade overlap, so they use fewer restarts. A restart is expensive, because it
     // copies the deduplication cache.
-    const isRaised = steps !== this.#cast.recording.steps;
-    const at = isRaised ? stops.slice(1) : run.plan.stops;
+    const isUpgraded = steps !== this.#input.recording.steps;
+    const at = isUpgraded ? stops.slice(1) : run.plan.stops;
     runs.push(await this.#run({ code, steps, from, restarts: { at, code } }));
-    const isSound = await findings.compare([run, runs.at(-1)!], ROUND_TRIP);
-    return { runs, isSound: isSound && run.failure === null };
+    const passed = await findings.compare([run, runs.at(-1)!], ROUND_TRIP);
+    return { runs, passed: passed && run.failure === null };
   }
 
   /** Checks that the old and the new code can each continue from the other's snapshots. */
-  async #checkHandovers(old: MachineRun, run: MachineRun): Promise<void> {
+  async #checkInterop(old: MachineRun, run: MachineRun): Promise<void> {
     const { findings } = this;
     const { steps, stops } = run.plan;
     findings.checks.add("old_snapshot").add("way_back");
     // If both releases write identical snapshots, restoring the other's snapshot tests nothing new.
-    const isAlike = [...run.states].every(([position, { snapshot }]) =>
+    const isEqual = [...run.states].every(([position, { snapshot }]) =>
       isSameBytes(snapshot.bytes, old.states.get(position)?.snapshot.bytes ?? snapshot.bytes)
     );
-    if (isAlike) return;
-    const ways = [[old, run, OLD_SNAPSHOT], [run, old, WAY_BACK]] as const;
+    if (isEqual) return;
+    const ways = [[old, run, OLD_SNAPSHOT], [run, old, ROLLBACK]] as const;
     for (const [from, to, subject] of ways) {
       if (findings.hasFailed(subject.check)) continue;
       for (const stop of new Set([stops[stops.length >> 1]!, steps.length])) {
         const restarts = { at: [stop], code: to.plan.code };
-        const behind = stops.filter((one) => one >= stop);
-        const mixed = await this.#run({ code: from.plan.code, steps, stops: behind, restarts });
+        const remaining = stops.filter((one) => one >= stop);
+        const mixed = await this.#run({ code: from.plan.code, steps, stops: remaining, restarts });
         if (!await findings.compare([to, mixed], subject)) break;
       }
     }
@@ -265,7 +265,7 @@ export class Rehearsal {
    */
   async #checkNextVersion(present: MachineRun): Promise<void> {
     const { findings } = this;
-    const { code, recording: { steps: recorded, snapshot }, heartbeatMs } = this.#cast;
+    const { code, recording: { steps: recorded, snapshot }, heartbeatMs } = this.#input;
     const version = code.versions.newest;
     const count = findings.faults.length;
     for (const from of [undefined, ...present.saved.values()]) {
@@ -280,7 +280,7 @@ export class Rehearsal {
       const run = await this.#run({ code, steps, from });
       this.next ??= this.#changes(present, run);
       this.#checkThrows(run);
-      const { runs } = await this.#checkAlone(run);
+      const { runs } = await this.#checkRepeatable(run);
       const before = (at: number): number => at === position ? NaN : present.timesMs[at - 1]!;
       checkSpeed(findings, { runs, before, heartbeatMs });
       if (findings.faults.length > count) return;
@@ -289,15 +289,15 @@ export class Rehearsal {
 
   /**
    * Counts the results that the upgrade changes, and describes the first change. The first step of
-   * `raised` must be the upgrade.
+   * `upgraded` must be the upgrade.
    */
-  #changes(present: MachineRun, raised: MachineRun): RehearsedVersion {
-    const { steps, code: { versions: { newest: version } } } = raised.plan;
-    const isChanged = (at: number): boolean => raised.digests[at + 1] !== present.digests[at];
-    const changed = Array.from({ length: raised.position - 1 }, (_, at) => at).filter(isChanged);
+  #changes(present: MachineRun, upgraded: MachineRun): RehearsedVersion {
+    const { steps, code: { versions: { newest: version } } } = upgraded.plan;
+    const isChanged = (at: number): boolean => upgraded.digests[at + 1] !== present.digests[at];
+    const changed = Array.from({ length: upgraded.position - 1 }, (_, at) => at).filter(isChanged);
     const [first] = changed;
     if (first === undefined) return { version, changedAnswers: 0, firstChange: null };
-    const [expected, found] = [present.answerAt(first), raised.answerAt(first + 1)];
+    const [expected, found] = [present.resultAt(first), upgraded.resultAt(first + 1)];
     const firstChange = {
       check: "same_rules",
       message: `Version ${version} returns a different result`,

@@ -24,7 +24,7 @@ import type { MachineVersion } from "../../base/types.ts";
 import { recordCluster, type RehearsedCluster } from "./cluster_recording.ts";
 import { MachineCode, type MachineMaker } from "./machine_code.ts";
 import type { Recording } from "./recording.ts";
-import { type Cast, Rehearsal } from "./rehearsal.ts";
+import { Rehearsal, type RehearsalInput } from "./rehearsal.ts";
 import type { RehearsalReport } from "./rehearsal_report.ts";
 import { recordBackup, recordDirectory } from "./stored_recording.ts";
 
@@ -123,7 +123,7 @@ export async function rehearse(options: RehearsalOptions): Promise<RehearsalRepo
     : await MachineCode.of("createOldMachine", { make: createOldMachine, isAlone });
   const oldest = Math.max(code.versions.oldest, oldCode?.versions.oldest ?? 0);
   const recording = await record(runtime, options, oldest);
-  const cast = {
+  const input = {
     recording,
     code,
     oldCode,
@@ -141,16 +141,16 @@ export async function rehearse(options: RehearsalOptions): Promise<RehearsalRepo
       done += count;
       onProgress?.(done, Math.max(done, Math.ceil(rehearsal.runCount * length)));
     },
-  }, cast);
+  }, input);
   await rehearsal.run();
-  return reportOf(rehearsal, cast);
+  return reportOf(rehearsal, input);
 }
 
 function checkRehearsal(options: RehearsalOptions): void {
   checkOptions(options, {
     call: "rehearse",
     names: new Set(NAMES),
-    tell: (name) => {
+    report: (name) => {
       throw new InvalidRequestError(
         `Unknown option "${name}" for rehearse: expected one of ` +
           `${NAMES.join(", ")}`,
@@ -188,14 +188,14 @@ function record(
   return recordCluster(runtime, cluster!, version);
 }
 
-function reportOf(rehearsal: Rehearsal, { recording, oldCode }: Cast): RehearsalReport {
+function reportOf(rehearsal: Rehearsal, { recording, oldCode }: RehearsalInput): RehearsalReport {
   const { findings: { faults, warnings, checks }, version, next, applyMs } = rehearsal;
-  const { origin, steps, snapshot, lastIndex, birthWallMs } = recording;
+  const { origin, steps, snapshot, lastIndex, epochWallMs } = recording;
   const commands = steps.filter(({ type }) => type === "command");
   const logTime = commands.length === 0
     ? null
     : { firstMs: commands[0]!.logTimeMs, lastMs: commands.at(-1)!.logTimeMs };
-  const dateOf = (logTimeMs: number): string => new Date(birthWallMs! + logTimeMs).toISOString();
+  const dateOf = (logTimeMs: number): string => new Date(epochWallMs! + logTimeMs).toISOString();
   const notes: string[] = [];
   if (commands.length === 0) {
     const why = recording.isBackup ? "a backup contains none" : "the node has retained none";
@@ -204,7 +204,7 @@ function reportOf(rehearsal: Rehearsal, { recording, oldCode }: Cast): Rehearsal
   if (oldCode === null) {
     notes.push("The old code was not given, so the new code was not compared with it");
   }
-  if (recording.isCut) {
+  if (recording.isTruncated) {
     notes.push(
       `Entries after index ${lastIndex} were not checked, because a rehearsal reads at most ` +
         `${REHEARSAL_ENTRIES_MAX} entries or ${REHEARSAL_LOG_BYTES_MAX / 2 ** 20} MiB of the log`,
@@ -222,7 +222,7 @@ function reportOf(rehearsal: Rehearsal, { recording, oldCode }: Cast): Rehearsal
     commands: commands.length,
     ticks: steps.filter(({ type }) => type === "tick").length,
     logTime,
-    sentBy: logTime === null || birthWallMs === null
+    sentBy: logTime === null || epochWallMs === null
       ? null
       : { first: dateOf(logTime.firstMs), last: dateOf(logTime.lastMs) },
     version,

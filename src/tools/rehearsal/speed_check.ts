@@ -43,8 +43,8 @@ export function checkSpeed(findings: Findings, { runs, before, heartbeatMs }: Ti
       ? `The new code takes longer than the heartbeat interval (${heartbeatMs} ms) to apply one ` +
         "entry"
       : `The new code takes more than ${FAULT_FACTOR} times as long as the old code for one entry`;
-    const place = findings.at(steps, position);
-    const finding = { check: "speed", message, ...place, ...times(ms, beforeMs) } as const;
+    const where = findings.at(steps, position);
+    const finding = { check: "speed", message, ...where, ...times(ms, beforeMs) } as const;
     isFound = !(ms < WARNING_FACTOR * beforeMs);
     if (isFound) findings.fail({ ...finding, fix: FIX });
     else findings.warn({ ...finding, message: `${message}, but so does the old code` });
@@ -55,8 +55,8 @@ export function checkSpeed(findings: Findings, { runs, before, heartbeatMs }: Ti
   const isFault = factor >= FAULT_FACTOR && sum.ms - sum.beforeMs >= FAULT_FACTOR * heartbeatMs;
   const message = `The new code takes more than ${isFault ? FAULT_FACTOR : WARNING_FACTOR} times ` +
     "as long as the old code for all entries together";
-  const place = findings.behind(steps, end);
-  const finding = { check: "speed", message, ...place, ...times(sum.ms, sum.beforeMs) } as const;
+  const where = findings.after(steps, end);
+  const finding = { check: "speed", message, ...where, ...times(sum.ms, sum.beforeMs) } as const;
   if (isFault) findings.fail(finding);
   else findings.warn(finding);
 }

@@ -10,21 +10,21 @@
 import { isSameBytes } from "../../base/bytes.ts";
 import { toText } from "../../base/runtime/escaped_text.ts";
 import { type MachineCode, snapshotOf } from "./machine_code.ts";
-import type { Answer, SeenState } from "./machine_run.ts";
+import type { ObservedState, StepResult } from "./machine_run.ts";
 import { shown } from "./shown_bytes.ts";
 
 export interface StateDifference {
   /** The value that differs, such as "snapshot". It follows "has a different" in a message. */
   readonly what: string;
-  readonly expected: Answer;
-  readonly found: Answer;
+  readonly expected: StepResult;
+  readonly found: StepResult;
   /** The reason why the difference may be harmless, or null if it is a fault. */
   readonly excuse: string | null;
   /** The exception that the reference code threw while restoring the `found` snapshot. */
   readonly unread?: unknown;
 }
 
-export interface Kinship {
+export interface Comparison {
   /** The code that produced the expected state. */
   readonly code: MachineCode;
   readonly isSameCode: boolean;
@@ -40,14 +40,14 @@ export interface Kinship {
 
 /** Returns the most serious difference between two states, or null if there is none. */
 export async function stateDifference(
-  [one, other]: readonly [expected: SeenState, found: SeenState],
-  kinship: Kinship,
+  [one, other]: readonly [expected: ObservedState, found: ObservedState],
+  options: Comparison,
 ): Promise<StateDifference | null> {
-  const differs = (what: string, [expected, found]: readonly [Answer, Answer]) =>
+  const differs = (what: string, [expected, found]: readonly [StepResult, StepResult]) =>
     isSame(expected, found) ? null : { what, expected, found, excuse: null };
   const hasHashes = one.hash !== null && one.hash.version === other.hash?.version;
   const seen = [
-    ...kinship.queries.map((query, at) =>
+    ...options.queries.map((query, at) =>
       differs(`result for the query ${shown(query)}`, [one.answers[at]!, other.answers[at]!])
     ),
     hasHashes ? differs("stateHash", [`${one.hash?.value}`, `${other.hash?.value}`]) : null,
@@ -56,12 +56,12 @@ export async function stateDifference(
   if (seen !== undefined) return seen;
   const snapshots = differs("snapshot", [one.snapshot.bytes, other.snapshot.bytes]);
   if (snapshots === null) return null;
-  if (!kinship.isRepeated && isReordered(one.snapshot.bytes, other.snapshot.bytes)) {
+  if (!options.isRepeated && isReordered(one.snapshot.bytes, other.snapshot.bytes)) {
     return { ...snapshots, excuse: "only the order of its content differs" };
   }
-  if (hasHashes && kinship.trustsHash) return { ...snapshots, excuse: "stateHash is the same" };
-  const { code, isSameCode } = kinship;
-  const again = await retaken(code, one).catch(() => null);
+  if (hasHashes && options.trustsHash) return { ...snapshots, excuse: "stateHash is the same" };
+  const { code, isSameCode } = options;
+  const again = await resnapshot(code, one).catch(() => null);
   if (again === null) return snapshots;
   if (!isSameBytes(...again)) {
     return {
@@ -73,20 +73,23 @@ export async function stateDifference(
   // difference.
   if (isSameCode) return snapshots;
   try {
-    const isAlike = isReordered(again[0], (await retaken(code, other))[0]);
-    return { ...snapshots, excuse: isAlike ? "it restores to the same state" : null };
+    const isEqual = isReordered(again[0], (await resnapshot(code, other))[0]);
+    return { ...snapshots, excuse: isEqual ? "it restores to the same state" : null };
   } catch (unread) {
     return { ...snapshots, unread };
   }
 }
 
 /** Restores the state's snapshot into a new instance, and takes two snapshots of that instance. */
-async function retaken(code: MachineCode, state: SeenState): Promise<[Uint8Array, Uint8Array]> {
+async function resnapshot(
+  code: MachineCode,
+  state: ObservedState,
+): Promise<[Uint8Array, Uint8Array]> {
   const replica = await code.makeFrom(state.snapshot);
   return [snapshotOf(replica).bytes, snapshotOf(replica).bytes];
 }
 
-function isSame(one: Answer, other: Answer): boolean {
+function isSame(one: StepResult, other: StepResult): boolean {
   if (typeof one === "string" || typeof other === "string") return one === other;
   return isSameBytes(one, other);
 }

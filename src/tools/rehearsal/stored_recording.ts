@@ -24,7 +24,7 @@ import {
 import { snapshotPath } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { StoredSnapshot } from "../../core/storage/snapshots/snapshot_store.ts";
 import { gapOf } from "../../core/storage/stores.ts";
-import { openIfThere } from "../../core/storage/sync_file.ts";
+import { openIfExists } from "../../core/storage/sync_file.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import { type RecordedSnapshot, Recording } from "./recording.ts";
 
@@ -43,7 +43,7 @@ export async function recordBackup(
 }
 
 /** `version` is the oldest state machine version that the rehearsed code supports. */
-interface WantedDirectory {
+interface DirectorySource {
   readonly path: string;
   readonly version: MachineVersion;
 }
@@ -55,16 +55,16 @@ interface WantedDirectory {
  */
 export async function recordDirectory(
   runtime: Runtime,
-  wanted: WantedDirectory,
+  source: DirectorySource,
 ): Promise<Recording> {
-  refuseWitness(wanted.path, await readOwner(runtime, wanted.path));
+  refuseWitness(source.path, await readOwner(runtime, source.path));
   for (let count = 0; count < REHEARSAL_READS_MAX; count += 1) {
-    const view = await LogView.open(runtime, wanted.path);
-    const recording = await recordView(view, wanted).finally(() => view.close());
+    const view = await LogView.open(runtime, source.path);
+    const recording = await recordView(view, source).finally(() => view.close());
     if (recording !== null) return recording;
   }
   throw new StorageError(
-    `Cannot read "${wanted.path}": the node deletes snapshots and entries faster than they can ` +
+    `Cannot read "${source.path}": the node deletes snapshots and entries faster than they can ` +
       "be read",
     { fix: ["use a copy of the directory, or try again under lower load"] },
   );
@@ -73,7 +73,7 @@ export async function recordDirectory(
 /** Returns null if the running node deleted the snapshot or entries during the read. */
 async function recordView(
   view: LogView,
-  { path, version }: WantedDirectory,
+  { path, version }: DirectorySource,
 ): Promise<Recording | null> {
   const found = await findSnapshots(view.runtime, path);
   const newest = found.findLast(({ name }) => name.state === "snapshot");
@@ -106,7 +106,7 @@ async function readSnapshot(
   path: string,
   { meta, totalBytes }: StoredSnapshot,
 ): Promise<RecordedSnapshot | null> {
-  const file = await openIfThere(runtime, snapshotPath(path, meta, "snapshot"));
+  const file = await openIfExists(runtime, snapshotPath(path, meta, "snapshot"));
   if (file === null) return null;
   try {
     const chunks: Uint8Array[] = [];

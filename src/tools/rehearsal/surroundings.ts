@@ -17,7 +17,7 @@ import { finishHash, HASH_SEED, hashInteger } from "../../core/state_machine/con
  * The time that a run sees: the real time (`now`), over a year ahead (`later`), or a fixed time in
  * the past (`earlier` and `still`). `still` is used to capture states reproducibly.
  */
-export type Moment = "now" | "later" | "earlier" | "still";
+export type ClockMode = "now" | "later" | "earlier" | "still";
 
 /** This offset changes the year, month, weekday, hour, minute, second and millisecond. */
 const SHIFT_MS = (((409 * 24 + 13) * 60 + 31) * 60 + 37) * 1000 + 457;
@@ -25,14 +25,14 @@ const SHIFT_MS = (((409 * 24 + 13) * 60 + 31) * 60 + 37) * 1000 + 457;
 /** A time in 2001, earlier than any date that a command is expected to contain. */
 const LONG_AGO_MS = 1_000_000_000_000;
 
-export class Surroundings {
+export class FakeGlobals {
   hasReadClock = false;
-  hasReadChance = false;
-  readonly #moment: Moment;
+  hasReadRandom = false;
+  readonly #mode: ClockMode;
   #drawnCount = 0;
 
-  constructor(moment: Moment) {
-    this.#moment = moment;
+  constructor(mode: ClockMode) {
+    this.#mode = mode;
   }
 
   /** Replaces the clock and `Math.random` until `work` returns. */
@@ -73,22 +73,22 @@ export class Surroundings {
       replace(RealDate.prototype, { constructor: OtherDate }),
       replace(globalThis, { Date: OtherDate }),
       replace(Math, { random: () => this.#random() }),
-      replace(performance, this.#moment === "later" ? { now: () => uptimeMs() + SHIFT_MS } : {}),
+      replace(performance, this.#mode === "later" ? { now: () => uptimeMs() + SHIFT_MS } : {}),
     ];
     return () => undo.forEach((step) => step());
   }
 
   #wallMs(realMs: number): number {
     this.hasReadClock = true;
-    if (this.#moment === "now") return realMs;
-    return this.#moment === "later" ? realMs + SHIFT_MS : LONG_AGO_MS;
+    if (this.#mode === "now") return realMs;
+    return this.#mode === "later" ? realMs + SHIFT_MS : LONG_AGO_MS;
   }
 
   #random(): number {
-    this.hasReadChance = true;
+    this.hasReadRandom = true;
     this.#drawnCount += 1;
     const share = ((finishHash(hashInteger(HASH_SEED, this.#drawnCount)) >>> 0) + 0.5) / 2 ** 32;
-    return this.#moment === "later" ? 1 - share : share;
+    return this.#mode === "later" ? 1 - share : share;
   }
 }
 

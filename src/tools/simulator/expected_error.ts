@@ -13,7 +13,7 @@ import {
 import { FileError, LockedError, NetworkError } from "../../base/runtime/runtime.ts";
 
 /** Errors that stop a node or close a connection. They must never be returned for a request. */
-const OTHERS = [
+const INTERNAL_ERRORS = [
   BadDataError,
   FileError,
   LockedError,
@@ -25,5 +25,5 @@ const OTHERS = [
 
 /** Any other error from a request indicates a bug. */
 export function isExpected(error: unknown): error is RaftError {
-  return error instanceof RaftError && !OTHERS.some((type) => error instanceof type);
+  return error instanceof RaftError && !INTERNAL_ERRORS.some((type) => error instanceof type);
 }

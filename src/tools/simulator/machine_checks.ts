@@ -11,15 +11,15 @@ export const MACHINE_METHODS: readonly (keyof StateMachine)[] = [
 ];
 
 /** Does not copy the bytes, so the state machine may still modify them. */
-export function answerBytes(name: "apply" | "query", answer: unknown): Uint8Array {
-  if (isBytes(answer)) return plainBytes(answer);
+export function resultBytes(name: "apply" | "query", result: unknown): Uint8Array {
+  if (isBytes(result)) return plainBytes(result);
   throw new TypeError(
-    `${name} returned ${describeValue(answer)}, but must return a Uint8Array ` +
+    `${name} returned ${describeValue(result)}, but must return a Uint8Array ` +
       "synchronously",
   );
 }
 
-export function checkTrial(
+export function checkMachineTest(
   options: {
     readonly createMachine: () => StateMachine;
     readonly queries: readonly Uint8Array[];

@@ -6,11 +6,11 @@ import { checkBytes } from "../../base/checks.ts";
 import { StateMachineError } from "../../base/errors.ts";
 import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
 import {
-  hire,
   pause,
   proposeUntilKnown,
   type SimulationSubject,
-  type SubjectScene,
+  spawn,
+  type SubjectContext,
   type Worker,
   type Workload,
   type WorkloadOptions,
@@ -18,7 +18,7 @@ import {
 import { Rollout } from "./rollout.ts";
 import type { SimulatedNode } from "./cluster/simulated_cluster.ts";
 import { isExpected } from "./expected_error.ts";
-import { MachineWatch, type MachineWatchOptions } from "./machine_watch.ts";
+import { type CheckerOptions, MachineChecker } from "./machine_watch.ts";
 import type { Prng } from "./prng.ts";
 
 /** Number of recently applied entries that a failure report shows. */
@@ -28,33 +28,33 @@ const PAUSE_MS_MAX = 100;
 const RETRIES_MAX = 2;
 const QUERY_CHANCE = 0.2;
 
-export interface MachineTrial extends Omit<MachineWatchOptions, "threw" | "versionAt" | "found"> {
+export interface MachineTest extends Omit<CheckerOptions, "threw" | "versionAt" | "found"> {
   readonly createCommand: (prng: Prng) => Uint8Array;
   /** Increments a named counter of rollout events. */
   readonly count: (what: string) => void;
 }
 
-interface Run extends SubjectScene {
-  readonly trial: MachineTrial;
-  readonly watch: MachineWatch;
+interface Run extends SubjectContext {
+  readonly test: MachineTest;
+  readonly watch: MachineChecker;
   /** Null if there is only one release. */
   readonly rollout: Rollout | null;
 }
 
 export function machineSubject(
-  trial: MachineTrial,
+  test: MachineTest,
   found: (error: unknown) => void,
 ): SimulationSubject {
-  const { releases, count } = trial;
+  const { releases, count } = test;
   const first = releases[0]!;
   let run: Run;
   let hasThrown = false;
-  const watch = new MachineWatch({
-    ...trial,
+  const watch = new MachineChecker({
+    ...test,
     found,
     threw: (id) => {
       hasThrown = true;
-      askStuck(run.cluster.nodes[id - 1]!);
+      probeStuck(run.cluster.nodes[id - 1]!);
     },
     versionAt: (id, index) => {
       const { configurations } = run.cluster.nodes[id - 1]!.watch;
@@ -65,9 +65,9 @@ export function machineSubject(
   return {
     // Older raft binaries do not support state machine versions.
     ...(first.newest > MACHINE_VERSION_MIN ? { olderChance: 0 } : {}),
-    begin: (scene) => {
-      const rollout = releases.length > 1 ? new Rollout(scene, trial) : null;
-      run = { ...scene, trial, watch, rollout };
+    begin: (ctx) => {
+      const rollout = releases.length > 1 ? new Rollout(ctx, test) : null;
+      run = { ...ctx, test, watch, rollout };
     },
     unfinished: () => run.rollout?.unfinished ?? null,
     createMachine: (id) => watch.create(id, run.rollout?.start(id).release ?? first),
@@ -88,7 +88,7 @@ export function machineSubject(
  * Sends requests to a node whose state machine has just thrown. `MachineChecker` reports a defect
  * if the node passes them to the state machine.
  */
-function askStuck(node: SimulatedNode): void {
+function probeStuck(node: SimulatedNode): void {
   node.machine.runtime?.process.schedule(() => {
     const raft = node.running?.raft;
     raft?.query(new Uint8Array(0), { consistency: "stale", maxAgeMs: 0 }).catch(() => {});
@@ -110,7 +110,7 @@ class MachineClients implements Workload {
     this.#options = options;
     this.#working = options.clientCount;
     for (let number = 1; number <= options.clientCount; number += 1) {
-      this.#work(hire(`client-${number}`, options)).catch(options.found);
+      this.#work(spawn(`client-${number}`, options)).catch(options.found);
     }
   }
 
@@ -119,7 +119,7 @@ class MachineClients implements Workload {
   }
 
   probe(served: () => void): void {
-    const worker = hire("client-probe", this.#options);
+    const worker = spawn("client-probe", this.#options);
     const write = async (): Promise<void> => {
       while (!await this.#propose(worker, this.#draw(worker)));
       served();
@@ -147,7 +147,7 @@ class MachineClients implements Workload {
   }
 
   #draw({ prng }: Worker): Uint8Array {
-    const command = this.#run.trial.createCommand(prng);
+    const command = this.#run.test.createCommand(prng);
     checkBytes("a command from createCommand", command);
     return command;
   }
@@ -158,7 +158,7 @@ class MachineClients implements Workload {
    * it.
    */
   #send(worker: Worker, command: Uint8Array): Promise<unknown> | void {
-    const { trial: { releases, count }, watch, rollout, cluster } = this.#run;
+    const { test: { releases, count }, watch, rollout, cluster } = this.#run;
     const needed = releases.at(-1)!.neededBy(command);
     if (rollout === null || needed <= watch.version) return this.#propose(worker, command);
     const isRefused = releases.every((one) => one.newest >= needed || one.refuses(command));
@@ -191,7 +191,7 @@ class MachineClients implements Workload {
   }
 
   async #query({ prng, client }: Worker): Promise<void> {
-    const { queries } = this.#run.trial;
+    const { queries } = this.#run.test;
     if (queries.length === 0) return;
     this.calledCount += 1;
     try {

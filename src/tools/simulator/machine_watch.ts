@@ -16,7 +16,7 @@ import type {
   StateMachine,
   VersionContext,
 } from "../../core/state_machine/state_machine.ts";
-import { VersionInForce } from "../../core/state_machine/version_in_force.ts";
+import { ActiveVersion } from "../../core/state_machine/version_in_force.ts";
 import {
   type VersionedStateMachine,
   versionsOf,
@@ -29,10 +29,10 @@ import {
 } from "../../base/types.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
 import { describeBytes } from "./describe_bytes.ts";
-import { answerBytes } from "./machine_checks.ts";
+import { resultBytes } from "./machine_checks.ts";
 import type { Release } from "./releases.ts";
 
-export interface MachineWatchOptions {
+export interface CheckerOptions {
   /** Oldest first. The last release is the one under test. */
   readonly releases: readonly Release[];
   readonly createModel: (() => ModelMachine) | undefined;
@@ -57,7 +57,7 @@ export type ModelMachine = Pick<StateMachine, "apply" | "query" | "tick">;
  * The result of an entry, followed by the result of each query after that entry. Null means that
  * the release or version does not support the query.
  */
-type Answers = readonly (Uint8Array | null)[];
+type Results = readonly (Uint8Array | null)[];
 
 interface Entry {
   readonly context: ApplyContext & Partial<VersionContext>;
@@ -72,7 +72,7 @@ interface Replica {
 }
 
 /** The state machine instance of one node process. */
-interface Life extends Replica {
+interface Instance extends Replica {
   readonly node: NodeId;
   readonly release: Release;
   hasRestored: boolean;
@@ -80,27 +80,27 @@ interface Life extends Replica {
   stuckIndex: Index;
 }
 
-interface Known extends VersionContext {
-  readonly answers: Answers;
+interface Expected extends VersionContext {
+  readonly answers: Results;
   readonly release: Release | null;
 }
 
 /** A log time of 0 makes a query see the state as of the last entry. */
 const AT_LAST_ENTRY = { logTimeMs: 0 };
-const NO_ANSWER = new Uint8Array(0);
+const NO_RESULT = new Uint8Array(0);
 
-export class MachineWatch {
+export class MachineChecker {
   readonly lines: string[] = [];
   /** The latest version that any node has applied. */
   version: MachineVersion;
-  readonly #options: MachineWatchOptions;
+  readonly #options: CheckerOptions;
   readonly #last: Release;
   /** A model is dropped if it throws or does not support the active version. */
-  readonly #models = new Set<Replica & { readonly inForce: VersionInForce }>();
+  readonly #models = new Set<Replica & { readonly active: ActiveVersion }>();
   /** Keyed by index and version, because one entry can upgrade through several versions. */
-  readonly #known = new Map<string, Known>();
+  readonly #expected = new Map<string, Expected>();
 
-  constructor(options: MachineWatchOptions) {
+  constructor(options: CheckerOptions) {
     this.#options = options;
     const { releases, createModel } = options;
     this.#last = releases.at(-1)!;
@@ -108,26 +108,26 @@ export class MachineWatch {
     const able = createModel ? [null] : releases.filter(({ oldest }) => oldest <= version);
     for (const release of able) {
       const machine = (release?.create ?? createModel!)() as StateMachine;
-      this.#models.add({ machine, release, version, inForce: new VersionInForce(machine) });
+      this.#models.add({ machine, release, version, active: new ActiveVersion(machine) });
     }
     const [first] = this.#models;
-    const answers = [NO_ANSWER, ...this.#ask(first!)];
-    this.#known.set("first", { answers, version, release: first!.release });
+    const results = [NO_RESULT, ...this.#queryAll(first!)];
+    this.#expected.set("first", { answers: results, version, release: first!.release });
   }
 
   create(node: NodeId, release: Release): StateMachine {
     const machine: Replica["machine"] = release.create();
     const version = release.oldest;
-    const life: Life = { machine, release, version, node, hasRestored: false, stuckIndex: 0 };
+    const inst: Instance = { machine, release, version, node, hasRestored: false, stuckIndex: 0 };
     const watched: ToldMachine = {
-      apply: (command, context) => this.#apply(life, { command, context }),
-      tick: (context) => void this.#apply(life, { command: "tick", context }),
+      apply: (command, context) => this.#apply(inst, { command, context }),
+      tick: (context) => void this.#apply(inst, { command: "tick", context }),
       query: (query, context) => {
-        this.#checkCall(life, "answers a query", context);
+        this.#checkCall(inst, "answers a query", context);
         return machine.query(query, context);
       },
       takeSnapshot: (...told) => {
-        this.#checkCall(life, "takes a snapshot", told[0]);
+        this.#checkCall(inst, "takes a snapshot", told[0]);
         // No other check detects a failed snapshot, because the node just keeps a longer log.
         const what = () => "taking a snapshot failed";
         const chunks = this.#call(what, () => beginSnapshot(machine, ...told as []));
@@ -137,12 +137,12 @@ export class MachineWatch {
         };
       },
       restoreSnapshot: async (chunks, ...told) => {
-        life.version = told[0]?.version ?? MACHINE_VERSION_MIN;
-        this.#checkCall(life, "restores a snapshot", told[0]);
-        await this.#restore(life, chunks);
-        life.hasRestored = true;
-        this.#recognize(life);
-        this.#check(life, "after restoring a snapshot");
+        inst.version = told[0]?.version ?? MACHINE_VERSION_MIN;
+        this.#checkCall(inst, "restores a snapshot", told[0]);
+        await this.#restore(inst, chunks);
+        inst.hasRestored = true;
+        this.#checkRestored(inst);
+        this.#check(inst, "after restoring a snapshot");
       },
     };
     const { refusal, nextDeadlineMs, stateHash, versionOf } = machine;
@@ -153,53 +153,53 @@ export class MachineWatch {
     return machineVersions === null ? watched : Object.assign(watched, {
       machineVersions,
       versionOf: versionOf?.bind(machine),
-      upgrade: (context: ApplyContext) => void this.#apply(life, { command: "upgrade", context }),
+      upgrade: (context: ApplyContext) => void this.#apply(inst, { command: "upgrade", context }),
     });
   }
 
-  #apply(life: Life, entry: Entry): Uint8Array {
+  #apply(inst: Instance, entry: Entry): Uint8Array {
     const { command, context: { index, version = MACHINE_VERSION_MIN } } = entry;
-    if (command === "upgrade") life.version = version;
-    else this.#checkVersion(life, entry);
-    this.#checkCall(life, `applies entry ${index}`, entry.context);
+    if (command === "upgrade") inst.version = version;
+    else this.#checkVersion(inst, entry);
+    this.#checkCall(inst, `applies entry ${index}`, entry.context);
     this.version = Math.max(this.version, version);
-    let answer: Uint8Array;
+    let result: Uint8Array;
     try {
-      answer = feed(life.machine, entry);
+      result = feed(inst.machine, entry);
     } catch (cause) {
       const what = typeof command === "string"
         ? `${command} threw`
         : `apply failed on ${describeBytes(command)}`;
-      if (this.#mayThrow(life)) this.#options.threw(life.node);
-      else this.#failed(what + this.#within(life.release), cause);
-      life.stuckIndex = index;
+      if (this.#mayThrow(inst)) this.#options.threw(inst.node);
+      else this.#failed(what + this.#suffix(inst.release), cause);
+      inst.stuckIndex = index;
       throw cause;
     }
-    this.#compare(life, entry, [answer, ...this.#ask(life)]);
-    this.#check(life, `entry ${index}`);
-    return answer;
+    this.#compare(inst, entry, [result, ...this.#queryAll(inst)]);
+    this.#check(inst, `entry ${index}`);
+    return result;
   }
 
-  #checkVersion(life: Life, { command, context: { index } }: Entry): void {
-    const version = this.#options.versionAt(life.node, index) ?? life.version;
-    if (version !== life.version) {
-      const told = `${this.#nameOf(life)} applies entry ${index} as version ${life.version}`;
-      this.#found(`${told}, but the active version is ${version}`);
+  #checkVersion(inst: Instance, { command, context: { index } }: Entry): void {
+    const version = this.#options.versionAt(inst.node, index) ?? inst.version;
+    if (version !== inst.version) {
+      const told = `${this.#nameOf(inst)} applies entry ${index} as version ${inst.version}`;
+      this.#report(`${told}, but the active version is ${version}`);
     }
     if (typeof command === "string" || this.#last.neededBy(command) <= version) return;
-    this.#found(
+    this.#report(
       `entry ${index}, ${describeBytes(command)}, needs version ${this.#last.neededBy(command)} ` +
         `but was accepted while version ${version} was active`,
     );
   }
 
-  #checkCall(life: Life, does: string, context: object | undefined): void {
+  #checkCall(inst: Instance, does: string, context: object | undefined): void {
     const { version = MACHINE_VERSION_MIN } = (context ?? {}) as Partial<VersionContext>;
-    if (life.stuckIndex > 0) {
-      this.#found(`${this.#nameOf(life)} ${does}, though it is stuck at entry ${life.stuckIndex}`);
-    } else if (version !== life.version) {
-      const state = `its state has version ${life.version}`;
-      this.#found(`${this.#nameOf(life)} ${does} as version ${version}, though ${state}`);
+    if (inst.stuckIndex > 0) {
+      this.#report(`${this.#nameOf(inst)} ${does}, though it is stuck at entry ${inst.stuckIndex}`);
+    } else if (version !== inst.version) {
+      const state = `its state has version ${inst.version}`;
+      this.#report(`${this.#nameOf(inst)} ${does} as version ${version}, though ${state}`);
     }
   }
 
@@ -207,7 +207,7 @@ export class MachineWatch {
    * A state machine must be able to read every snapshot of a version that it supports, so any
    * failure other than a disk error is a defect.
    */
-  async #restore(life: Life, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  async #restore(inst: Instance, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     let isRead = true;
     const read = async function* (): AsyncGenerator<Uint8Array> {
       try {
@@ -217,20 +217,20 @@ export class MachineWatch {
         throw error;
       }
     };
-    const { machine, version } = life;
+    const { machine, version } = inst;
     try {
       await machine.restoreSnapshot(read(), ...versionsOf(machine) ? [{ version }] : []);
     } catch (cause) {
       const hint = this.#options.releases.length === 1 ? "" : ` of version ${version}, which ` +
         "must have the same format in every release that supports this version";
-      if (isRead) this.#failed(`${this.#nameOf(life)} cannot read a snapshot${hint}`, cause);
+      if (isRead) this.#failed(`${this.#nameOf(inst)} cannot read a snapshot${hint}`, cause);
       throw cause;
     }
   }
 
-  #compare(life: Life, entry: Entry, found: Answers): void {
-    const { answers: wanted, release } = this.#knownAt(entry, { ...life, answers: found });
-    const at = found.findIndex((answer, place) => !agrees(answer, wanted[place]!));
+  #compare(inst: Instance, entry: Entry, found: Results): void {
+    const { answers: wanted, release } = this.#expectedAt(entry, { ...inst, answers: found });
+    const at = found.findIndex((result, pos) => !agrees(result, wanted[pos]!));
     if (at < 0) return;
     const { command, context } = entry;
     const what = command === "tick" ? "a tick" : describeEntry(entry);
@@ -238,52 +238,56 @@ export class MachineWatch {
     const asked = query === undefined
       ? "returned"
       : `answers the query ${describeBytes(query)} with`;
-    const past = life.hasRestored ? "restored a snapshot earlier" : "also applied the whole log";
-    const hint = release === null || release === life.release ? "" : `. Version ${life.version} ` +
+    const past = inst.hasRestored ? "restored a snapshot earlier" : "also applied the whole log";
+    const hint = release === null || release === inst.release ? "" : `. Version ${inst.version} ` +
       `is defined by ${release.name}: any change to a result or to the state needs a new version`;
-    this.#found(
-      `${this.#nameOf(life)} diverged at entry ${context.index}, ${what}: it ${asked} ` +
+    this.#report(
+      `${this.#nameOf(inst)} diverged at entry ${context.index}, ${what}: it ${asked} ` +
         `${describeBytes(found[at]!)}, but a machine that applied the whole log returns ` +
-        `${describeBytes(wanted[at]!)}. Node ${life.node} ${past}${hint}`,
+        `${describeBytes(wanted[at]!)}. Node ${inst.node} ${past}${hint}`,
     );
   }
 
   /** The models apply an entry when the first node reaches it, and their results are cached. */
-  #knownAt(entry: Entry, own: Known): Known {
+  #expectedAt(entry: Entry, own: Expected): Expected {
     const { version } = own;
     const key = `${entry.context.index} ${version}`;
-    const before = this.#known.get(key);
+    const before = this.#expected.get(key);
     if (before !== undefined) return before;
-    let known: Known | undefined;
+    let known: Expected | undefined;
     for (const model of this.#models) {
-      const answer = this.#feedModel(model, entry, version);
-      if (answer === null) this.#models.delete(model);
-      else known ??= { answers: [answer, ...this.#ask(model)], version, release: model.release };
+      const result = this.#feedModel(model, entry, version);
+      if (result === null) this.#models.delete(model);
+      else {known ??= {
+          answers: [result, ...this.#queryAll(model)],
+          version,
+          release: model.release,
+        };}
     }
-    known ??= { ...own, answers: own.answers.map((answer) => answer?.slice() ?? null) };
-    this.#known.set(key, known);
-    const answer = typeof entry.command === "string"
+    known ??= { ...own, answers: own.answers.map((result) => result?.slice() ?? null) };
+    this.#expected.set(key, known);
+    const result = typeof entry.command === "string"
       ? ""
       : ` → ${describeBytes(known.answers[0]!)}`;
-    this.lines.push(`entry ${entry.context.index}  ${describeEntry(entry)}${answer}`);
+    this.lines.push(`entry ${entry.context.index}  ${describeEntry(entry)}${result}`);
     return known;
   }
 
   /** Returns null if the model throws or does not support the version. */
   #feedModel(
-    model: Replica & { readonly inForce: VersionInForce },
+    model: Replica & { readonly active: ActiveVersion },
     { command, context: { index, term, logTimeMs } }: Entry,
     version: MachineVersion,
   ): Uint8Array | null {
-    const { machine, inForce, release } = model;
+    const { machine, active, release } = model;
     if (version > (release?.newest ?? Infinity)) return null;
     const context = { index, term, logTimeMs };
     model.version = version;
     try {
-      if (inForce.isTold) inForce.raise(version, context);
-      if (command === "upgrade") return NO_ANSWER;
+      if (active.isVersioned) active.raise(version, context);
+      if (command === "upgrade") return NO_RESULT;
       const own = typeof command === "string" ? command : command.slice();
-      return feed(machine, { command: own, context: { ...context, ...inForce.told[0] } }).slice();
+      return feed(machine, { command: own, context: { ...context, ...active.args[0] } }).slice();
     } catch (cause) {
       const who = release === null ? "the model" : release.name;
       if (!this.#mayThrow(model)) this.#failed(`${who} threw at entry ${index}`, cause);
@@ -291,32 +295,32 @@ export class MachineWatch {
     }
   }
 
-  #recognize(life: Life): void {
-    const found = this.#ask(life);
-    for (const { answers: [, ...state], version } of this.#known.values()) {
-      const isSame = state.every((answer, place) => agrees(answer, found[place]!));
-      if (isSame && version === life.version) return;
+  #checkRestored(inst: Instance): void {
+    const found = this.#queryAll(inst);
+    for (const { answers: [, ...state], version } of this.#expected.values()) {
+      const isSame = state.every((result, pos) => agrees(result, found[pos]!));
+      if (isSame && version === inst.version) return;
     }
-    const [, ...last] = [...this.#known.values()].at(-1)!.answers;
-    const describe = (answers: Answers) => answers.map((one) => one ? describeBytes(one) : "none");
-    this.#found(
-      `${this.#nameOf(life)} has restored a snapshot to a state that the cluster never had: it ` +
+    const [, ...last] = [...this.#expected.values()].at(-1)!.answers;
+    const describe = (results: Results) => results.map((one) => one ? describeBytes(one) : "none");
+    this.#report(
+      `${this.#nameOf(inst)} has restored a snapshot to a state that the cluster never had: it ` +
         `answers the queries with ${describe(found)}, but after the last entry the results were ` +
         `${describe(last)}`,
     );
   }
 
-  #check({ machine, release, node }: Life, where: string): void {
+  #check({ machine, release, node }: Instance, where: string): void {
     if (release !== this.#last) return;
     const what = () => `the check failed at node ${node}, ${where}`;
     this.#call(what, () => this.#options.check(machine));
   }
 
-  #ask({ machine, release, version }: Replica): Answers {
+  #queryAll({ machine, release, version }: Replica): Results {
     const context = versionsOf(machine) ? { ...AT_LAST_ENTRY, version } : AT_LAST_ENTRY;
     return this.#options.queries.map((query) => {
       try {
-        return answerBytes("query", machine.query(query, context)).slice();
+        return resultBytes("query", machine.query(query, context)).slice();
       } catch (cause) {
         // An earlier release or version may not support this query.
         const isEarlier = (release ?? this.#last) !== this.#last || version < this.#last.newest;
@@ -331,11 +335,11 @@ export class MachineWatch {
     return this.#options.mendsThrows && release !== null && release !== this.#last;
   }
 
-  #nameOf({ node, release }: Life): string {
-    return `node ${node}${this.#within(release)}`;
+  #nameOf({ node, release }: Instance): string {
+    return `node ${node}${this.#suffix(release)}`;
   }
 
-  #within({ name }: Release): string {
+  #suffix({ name }: Release): string {
     return this.#options.releases.length === 1 ? "" : ` (${name})`;
   }
 
@@ -349,19 +353,19 @@ export class MachineWatch {
   }
 
   #failed(what: string, cause: unknown): void {
-    this.#found(`${what}: ${cause instanceof Error ? cause.message : cause}`, cause);
+    this.#report(`${what}: ${cause instanceof Error ? cause.message : cause}`, cause);
   }
 
-  #found(message: string, cause?: unknown): void {
+  #report(message: string, cause?: unknown): void {
     const violation = new PropertyViolation("State machine", message);
     this.#options.found(Object.assign(violation, { cause }));
   }
 }
 
 function feed(machine: Replica["machine"], { command, context }: Entry): Uint8Array {
-  if (typeof command !== "string") return answerBytes("apply", machine.apply(command, context));
+  if (typeof command !== "string") return resultBytes("apply", machine.apply(command, context));
   machine[command]?.(context as ApplyContext & VersionContext);
-  return NO_ANSWER;
+  return NO_RESULT;
 }
 
 function describeEntry({ command, context }: Entry): string {

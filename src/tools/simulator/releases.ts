@@ -3,7 +3,7 @@ import { checkMethods, invalid } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import type { ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
-import { VersionInForce } from "../../core/state_machine/version_in_force.ts";
+import { ActiveVersion } from "../../core/state_machine/version_in_force.ts";
 import { describeVersions } from "../../core/state_machine/versioned_state_machine.ts";
 import type { MachineVersion, MachineVersions } from "../../base/types.ts";
 import { MACHINE_METHODS } from "./machine_checks.ts";
@@ -16,7 +16,7 @@ export class Release implements MachineVersions {
   readonly newest: MachineVersion;
   /** Used only to inspect commands. It never applies an entry. */
   readonly #machine: ToldMachine;
-  readonly #inForce: VersionInForce;
+  readonly #active: ActiveVersion;
 
   constructor(name: string, create: () => StateMachine) {
     if (typeof create !== "function") {
@@ -26,21 +26,21 @@ export class Release implements MachineVersions {
     this.create = create;
     this.#machine = create();
     checkMethods(`what ${name} returned`, this.#machine, MACHINE_METHODS);
-    this.#inForce = new VersionInForce(this.#machine);
-    this.oldest = this.#inForce.versions.oldest;
-    this.newest = this.#inForce.versions.newest;
+    this.#active = new ActiveVersion(this.#machine);
+    this.oldest = this.#active.versions.oldest;
+    this.newest = this.#active.versions.newest;
   }
 
   neededBy(command: Uint8Array): MachineVersion {
-    return this.#inForce.neededBy(command);
+    return this.#active.neededBy(command);
   }
 
   /** True if a leader that runs this release rejects `command`. */
   refuses(command: Uint8Array): boolean {
     if (this.neededBy(command) > this.newest) return true;
-    const told = this.#inForce.isTold ? [{ version: this.newest }] : [];
+    const args = this.#active.isVersioned ? [{ version: this.newest }] : [];
     try {
-      return (this.#machine.refusal?.(command, ...told) ?? null) !== null;
+      return (this.#machine.refusal?.(command, ...args) ?? null) !== null;
     } catch {
       return true;
     }

@@ -15,17 +15,17 @@ import { DeniedError } from "../../base/errors.ts";
 import { hasReasonCode } from "../../base/reason_codes.ts";
 import { type MachineVersion, machineVersionOf, type NodeId } from "../../base/types.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
-import type { SubjectScene } from "./clients/workload.ts";
+import type { SubjectContext } from "./clients/workload.ts";
 import type { Prng } from "./prng.ts";
 import type { Release } from "./releases.ts";
 import { isRefusing, type SimulatedNode } from "./cluster/simulated_cluster.ts";
 
-const LOOK_EVERY_MS = 100;
+const POLL_MS = 100;
 
 const PAUSES_MS = [20, 200, 600];
 
 /** The maximum time that a release runs before the next step of the rollout. */
-const STAY_MS_MAX = 1_500;
+const SOAK_MS_MAX = 1_500;
 
 /** The release and the flags that a node is started with. */
 export interface Program {
@@ -46,7 +46,7 @@ type Steps = Generator<number, void>;
 export class Rollout {
   /** Describes the current step for failure messages. Null after the rollout is complete. */
   unfinished: string | null = "the first release is deployed";
-  readonly #scene: SubjectScene;
+  readonly #ctx: SubjectContext;
   readonly #count: (what: string) => void;
   readonly #prng: Prng;
   readonly #pauseMs: number;
@@ -57,32 +57,32 @@ export class Rollout {
   readonly #seen = new Set<string>();
 
   constructor(
-    scene: SubjectScene,
+    ctx: SubjectContext,
     { releases, count }: {
       readonly releases: readonly Release[];
       readonly count: (what: string) => void;
     },
   ) {
-    this.#scene = scene;
+    this.#ctx = ctx;
     this.#count = count;
-    this.#prng = scene.world.prng.fork("rollout");
+    this.#prng = ctx.world.prng.fork("rollout");
     this.#pauseMs = this.#prng.pick(PAUSES_MS);
-    for (const { id } of scene.cluster.nodes) {
+    for (const { id } of ctx.cluster.nodes) {
       this.#programs.set(id, programOf(releases[0]!));
       this.#starts.set(id, []);
     }
-    scene.cluster.taps.add({ appended: (node) => this.#checkRaises(node) });
+    ctx.cluster.taps.add({ appended: (node) => this.#checkUpgrade(node) });
     const steps = this.#run(releases);
     const go = (): void => {
       const step = steps.next();
-      if (step.done !== true) scene.world.scheduler.schedule(go, step.value);
+      if (step.done !== true) ctx.world.scheduler.schedule(go, step.value);
     };
-    scene.world.scheduler.schedule(go, 0);
+    ctx.world.scheduler.schedule(go, 0);
   }
 
   start(id: NodeId): Program {
     const program = this.#programs.get(id)!;
-    this.#starts.get(id)!.push({ program, atMs: this.#scene.world.scheduler.nowMs });
+    this.#starts.get(id)!.push({ program, atMs: this.#ctx.world.scheduler.nowMs });
     return program;
   }
 
@@ -102,9 +102,9 @@ export class Rollout {
     yield* this.#awaitVersion(releases[0]!.newest);
     for (const [at, next] of releases.slice(1).entries()) {
       const before = releases[at]!;
-      yield prng.range(0, STAY_MS_MAX);
+      yield prng.range(0, SOAK_MS_MAX);
       if (next.oldest > before.oldest) {
-        if (prng.chance(0.3)) yield* this.#mistake("deleted_too_early", next);
+        if (prng.chance(0.3)) yield* this.#deployWrong("deleted_too_early", next);
         yield* this.#awaitUnneeded(next.oldest);
         this.#count("rules_deleted");
       }
@@ -115,7 +115,7 @@ export class Rollout {
       yield* this.#awaitVersion(next.newest);
       this.#count(isHeld ? "held_and_released" : "straight_up");
       if (next.newest > before.newest && prng.chance(0.4)) {
-        yield* this.#mistake("back_too_late", before);
+        yield* this.#deployWrong("back_too_late", before);
       }
     }
     this.unfinished = null;
@@ -128,31 +128,31 @@ export class Rollout {
   *#tryAndUndo(before: Release, next: Release): Steps {
     const prng = this.#prng;
     const holdVersion = prng.chance(0.7);
-    const all = prng.shuffle([...this.#scene.cluster.nodes]);
+    const all = prng.shuffle([...this.#ctx.cluster.nodes]);
     const nodes = holdVersion ? all : all.slice(0, prng.range(1, all.length));
     yield* this.#deploy({ ...programOf(next), holdVersion }, nodes);
-    yield prng.range(0, holdVersion ? STAY_MS_MAX : this.#pauseMs);
+    yield prng.range(0, holdVersion ? SOAK_MS_MAX : this.#pauseMs);
     yield* this.#deploy({ ...programOf(before), isRisky: !holdVersion }, nodes);
-    yield prng.range(0, STAY_MS_MAX);
+    yield prng.range(0, SOAK_MS_MAX);
     this.#count(holdVersion ? "held_and_back" : "back_without_hold");
   }
 
   /** Runs the wrong release on one node for a while. */
-  *#mistake(what: string, release: Release): Steps {
-    const { nodes } = this.#scene.cluster;
+  *#deployWrong(what: string, release: Release): Steps {
+    const { nodes } = this.#ctx.cluster;
     const node = nodes.find(({ removed }) => removed) ?? this.#prng.pick(nodes);
     const right = this.#programs.get(node.id)!;
     this.#count(what);
     // The node may accept the wrong release. Hold the version so that a rollback stays possible.
     const holdVersion = release.newest > right.release.newest;
     yield* this.#deploy({ release, holdVersion, isRisky: true }, [node]);
-    yield this.#prng.range(0, STAY_MS_MAX);
+    yield this.#prng.range(0, SOAK_MS_MAX);
     yield* this.#deploy(right, [node]);
   }
 
   /** Restarts `nodes` one at a time. A node that is down gets `program` at its next start. */
-  *#deploy(program: Program, nodes = this.#scene.cluster.nodes): Steps {
-    const { cluster, timeline } = this.#scene;
+  *#deploy(program: Program, nodes = this.#ctx.cluster.nodes): Steps {
+    const { cluster, timeline } = this.#ctx;
     const prng = this.#prng;
     const what = `${program.release.name}${program.holdVersion ? ", and holds the version" : ""}`;
     for (const node of prng.shuffle([...nodes])) {
@@ -165,14 +165,14 @@ export class Rollout {
         cluster.crash(node, "kill");
         cluster.startAfter(node, prng.range(0, this.#pauseMs));
       }
-      while (node.up && this.programAt(node.id) !== program) yield LOOK_EVERY_MS;
+      while (node.up && this.programAt(node.id) !== program) yield POLL_MS;
       yield prng.range(0, this.#pauseMs);
     }
   }
 
   *#awaitVersion(version: MachineVersion): Steps {
-    const { cluster } = this.#scene;
-    for (;; yield LOOK_EVERY_MS) {
+    const { cluster } = this.#ctx;
+    for (;; yield POLL_MS) {
       const { leader } = cluster;
       const status = leader?.running?.status();
       const waits = status?.machine?.waits.map(({ id, reason }) => ` (node ${id}: ${reason})`);
@@ -183,15 +183,15 @@ export class Rollout {
       if (alone !== null && machineVersionOf(alone) >= version) return;
       if (status === undefined || status.configurationIndex > status.commitIndex) continue;
       if (machineVersionOf(leader!.watch.configuration!) >= version) return;
-      this.#replaceGone();
+      this.#replaceCorrupt();
     }
   }
 
   /** Triggers snapshots until no node needs a version older than `version`. */
   *#awaitUnneeded(version: MachineVersion): Steps {
     const ready = new Set<string>();
-    for (;; yield LOOK_EVERY_MS) {
-      const needing = this.#scene.cluster.nodes.filter(({ running, removed, rules }) => {
+    for (;; yield POLL_MS) {
+      const needing = this.#ctx.cluster.nodes.filter(({ running, removed, rules }) => {
         if ((running?.status().machine?.needed ?? 0) >= version) ready.add(rules.instanceId);
         return !removed && !ready.has(rules.instanceId);
       });
@@ -199,13 +199,13 @@ export class Rollout {
       const node = this.#prng.pick(needing);
       this.unfinished = `node ${node.id} still needs a version before ${version}`;
       node.running?.raft.triggerSnapshot().catch(() => {});
-      this.#replaceGone();
+      this.#replaceCorrupt();
     }
   }
 
   /** Replaces a member that cannot start because its data is corrupt. */
-  #replaceGone(): void {
-    const { cluster } = this.#scene;
+  #replaceCorrupt(): void {
+    const { cluster } = this.#ctx;
     const node = cluster.nodes.find((one) => isRefusing(one) && !one.lost);
     if (node !== undefined && cluster.members.replace(node.id)) this.#count("members_replaced");
   }
@@ -214,7 +214,7 @@ export class Rollout {
    * Checks that every server has agreed to a new upgrade entry. The first node that appends the
    * entry is the leader that created it.
    */
-  #checkRaises(node: SimulatedNode): void {
+  #checkUpgrade(node: SimulatedNode): void {
     const [before, latest] = node.watch.configurations.slice(-2);
     if (before === undefined || latest === undefined) return;
     const version = machineVersionOf(latest.configuration);
@@ -222,8 +222,8 @@ export class Rollout {
     const key = `${latest.index} ${node.watch.termAt(latest.index)}`;
     if (this.#seen.has(key)) return;
     this.#seen.add(key);
-    this.#count(this.#scene.isCalm() ? "raises_after_faults" : "raises_amid_faults");
-    this.#scene.timeline.add(`node ${node.id} upgrades the version to ${version}`);
+    this.#count(this.#ctx.isCalm() ? "raises_after_faults" : "raises_amid_faults");
+    this.#ctx.timeline.add(`node ${node.id} upgrades the version to ${version}`);
     // The leader may rely on a report that a member sent before restarting. So accept every release
     // that the member has run since the leader's last start.
     const sinceMs = this.#starts.get(node.id)!.at(-1)!.atMs;
@@ -233,7 +233,7 @@ export class Rollout {
       if (met.some(({ program }) => agreedBy(program) >= version)) continue;
       const message = `node ${node.id} upgrades the version to ${version} at entry ` +
         `${latest.index}, while node ${id} does not support it or holds the upgrade`;
-      this.#scene.cluster.defects.push(new PropertyViolation("Version rule", message));
+      this.#ctx.cluster.defects.push(new PropertyViolation("Version rule", message));
     }
   }
 }

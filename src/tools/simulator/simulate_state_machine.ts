@@ -6,8 +6,8 @@ import { checkNumber } from "../../base/checks.ts";
 import { detectMicrotaskDrain } from "../../base/runtime/detect.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { FaultKind } from "./faults/fault_table.ts";
-import { checkTrial } from "./machine_checks.ts";
-import { LINES_SHOWN, machineSubject, type MachineTrial } from "./machine_subject.ts";
+import { checkMachineTest } from "./machine_checks.ts";
+import { LINES_SHOWN, machineSubject, type MachineTest } from "./machine_subject.ts";
 import type { ModelMachine } from "./machine_watch.ts";
 import type { Prng } from "./prng.ts";
 import { releasesOf } from "./releases.ts";
@@ -124,7 +124,7 @@ export async function simulateStateMachine<Machine extends StateMachine>(
 ): Promise<StateMachineSimulationReport> {
   const { seed: first = 1, seeds = SEEDS_DEFAULT } = options;
   const { clientCount = CLIENTS_DEFAULT, nodeCount, kinds, faults } = options;
-  checkTrial(options);
+  checkMachineTest(options);
   const releases = releasesOf(options);
   const { durationMs = DURATION_MS_DEFAULT * Math.max(1, releases.length - 1) } = options;
   checkNumber("seed", first, { min: 0, isInteger: true });
@@ -136,7 +136,7 @@ export async function simulateStateMachine<Machine extends StateMachine>(
   const results = [];
   const rollouts: Record<string, number> = {};
   const count = (what: string): void => void (rollouts[what] = (rollouts[what] ?? 0) + 1);
-  const trial: MachineTrial = {
+  const test: MachineTest = {
     releases,
     count,
     queries: options.queries,
@@ -147,7 +147,7 @@ export async function simulateStateMachine<Machine extends StateMachine>(
   };
   for (let seed = first; seed < first + seeds; seed += 1) {
     const run = { seed, durationMs, clientCount, ...Object.fromEntries(given) };
-    const subject = (found: (error: unknown) => void) => machineSubject(trial, found);
+    const subject = (found: (error: unknown) => void) => machineSubject(test, found);
     const outcome = await runSeed({
       options: run,
       hooks: { subject, drain },

@@ -3,20 +3,20 @@
  * faults stop, and the cluster must settle. The run checks the safety properties in Figure 3 of the
  * Raft paper, the durability of acknowledged writes, and linearizability.
  */
-import { checkNumber, checkWord } from "../../base/checks.ts";
+import { checkEnum, checkNumber } from "../../base/checks.ts";
 import { counted } from "../../base/counted.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import { preloadEtcdPort } from "../../server/library/gateways.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
-import { keyValueParties } from "./clients/key_value_parties.ts";
+import { mixedWorkload } from "./clients/key_value_parties.ts";
 import { SimulatedClients } from "./clients/simulated_clients.ts";
-import type { SubjectScene, Workload } from "./clients/workload.ts";
+import type { SubjectContext, Workload } from "./clients/workload.ts";
 import { isRefusing, SimulatedCluster, type SimulatedNode } from "./cluster/simulated_cluster.ts";
 import { Timeline } from "./cluster/timeline.ts";
 import { allFaultKinds } from "./faults/fault_table.ts";
 import { SimulatedFaults } from "./faults/simulated_faults.ts";
-import { drawMissed } from "./faults/witness.ts";
+import { drawVictims } from "./faults/witness.ts";
 import { drawPlan, type SimulationPlan } from "./simulation_plan.ts";
 import {
   SimulationFailure,
@@ -34,7 +34,7 @@ const SLICE_MS = 2_000;
 const SERVE_ELECTION_TIMEOUTS_MAX = 20;
 /** Reconnects and TCP retransmissions do not scale with the election timeout. */
 const RECONNECT_MS_MAX = 4_000;
-const REST_MS_MAX = 60_000;
+const SETTLE_MS_MAX = 60_000;
 /** The time limit for completing a rollout. Each failed snapshot delays it by one minute. */
 const FINISH_MS_MAX = 300_000;
 
@@ -65,7 +65,7 @@ function checkSimulationOptions(options: SimulationOptions): void {
   checkNumber("durationMs", durationMs, { min: 0 });
   checkNumber("nodeCount", nodeCount, { min: 1, max: MEMBERS_MAX, isInteger: true });
   checkNumber("clientCount", clientCount, { min: 1, isInteger: true });
-  for (const kind of kinds) checkWord("the kind of fault", kind, allFaultKinds);
+  for (const kind of kinds) checkEnum("the kind of fault", kind, allFaultKinds);
   const isPaired = options.nodeCount === undefined || (nodeCount >= 3 && nodeCount % 2 === 1);
   if (options.witness !== true || isPaired) return;
   throw new InvalidRequestError(
@@ -94,7 +94,7 @@ class Simulation {
     this.#plan = plan;
     const world = new SimulatedWorld({
       seed: options.seed,
-      onError: (error) => this.#found(error),
+      onError: (error) => this.#onError(error),
       drain: hooks.drain,
     });
     this.#world = world;
@@ -102,8 +102,8 @@ class Simulation {
     const timeline = this.#timeline;
     const { tracer } = hooks;
     const clocksAgree = plan.leaseReads || !plan.faults.kinds.includes("clock_drift");
-    const subject = hooks.subject?.((error) => this.#found(error)) ??
-      (plan.parties === null ? undefined : keyValueParties({ ...plan.parties, clocksAgree }));
+    const subject = hooks.subject?.((error) => this.#onError(error)) ??
+      (plan.parties === null ? undefined : mixedWorkload({ ...plan.parties, clocksAgree }));
     const own = subject === undefined ? {} : { ...subject, mustAgree: true };
     // Only the key-value store serves the etcd API.
     const answersEtcd = hooks.subject === undefined && (plan.parties?.etcdWatcherCount ?? 0) > 0;
@@ -120,30 +120,30 @@ class Simulation {
     const only = options.faults === undefined ? null : new Set(options.faults);
     this.#faults = new SimulatedFaults({ ...plan.faults, world, cluster, timeline, only });
     this.#unfinished = subject?.unfinished ?? (() => null);
-    subject?.begin?.(this.#scene);
+    subject?.begin?.(this.#context);
     cluster.startAll();
     const workload = {
       ...plan.workload,
       world,
       endpoints: cluster.addresses,
       observations: cluster.checkers,
-      found: (error: unknown) => this.#found(error),
+      found: (error: unknown) => this.#onError(error),
     };
     this.#clients = subject?.hire(workload) ?? new SimulatedClients(workload);
   }
 
   async run(): Promise<SimulationReport> {
     try {
-      await this.#pass({ untilMs: this.#options.durationMs, until: () => false });
+      await this.#advance({ untilMs: this.#options.durationMs, until: () => false });
       this.#faults.stop();
       if (this.#unfinished() !== null) await this.#finish();
       this.#clients.stopping = true;
       const stoppedAtMs = this.#world.scheduler.nowMs;
-      this.#servedAtMs = await this.#serve("the faults ended");
-      await this.#rest("the faults ended", stoppedAtMs);
+      this.#servedAtMs = await this.#awaitWrite("the faults ended");
+      await this.#settle("the faults ended", stoppedAtMs);
       this.#check();
       if (this.#cluster.witness !== null) await this.#destroyOne();
-      this.#hooks.blackBoxes?.take(this.#scene);
+      this.#hooks.blackBoxes?.take(this.#context);
       return this.#report(stoppedAtMs);
     } catch (error) {
       if (error instanceof SimulationStopped) throw error;
@@ -160,17 +160,17 @@ class Simulation {
     }
   }
 
-  get #scene(): SubjectScene {
+  get #context(): SubjectContext {
     const isCalm = (): boolean => this.#faults.isStopped;
     return { world: this.#world, cluster: this.#cluster, timeline: this.#timeline, isCalm };
   }
 
-  #found(error: unknown): void {
+  #onError(error: unknown): void {
     if (!(error instanceof SimulatedCrashError)) this.#cluster.defects.push(error);
   }
 
   /** Advances virtual time. Throws the first defect that is detected. */
-  async #pass(end: { readonly untilMs: number; readonly until: () => boolean }): Promise<void> {
+  async #advance(end: { readonly untilMs: number; readonly until: () => boolean }): Promise<void> {
     const { scheduler } = this.#world;
     const { defects } = this.#cluster;
     const until = () => defects.length > 0 || end.until();
@@ -186,7 +186,7 @@ class Simulation {
   /** Keeps the clients running until remaining work, such as a rollout, is complete. */
   async #finish(): Promise<void> {
     const untilMs = this.#world.scheduler.nowMs + FINISH_MS_MAX;
-    await this.#pass({ untilMs, until: () => this.#unfinished() === null });
+    await this.#advance({ untilMs, until: () => this.#unfinished() === null });
     if (this.#unfinished() === null) return;
     throw new PropertyViolation(
       "Liveness",
@@ -203,29 +203,29 @@ class Simulation {
     const prng = this.#world.prng.fork("destruction");
     // A node with corrupt data can fail at any time, and the cluster cannot tolerate a second loss.
     // So destroy such a node, and take no other server offline.
-    const rotten = cluster.nodes.filter(({ rot }) => rot !== null);
-    const mayMiss = rotten.length === 0 && !cluster.mayBeOnlyCopy(cluster.servers[0]!);
-    const missed = mayMiss && prng.chance(0.5) ? drawMissed(cluster, prng) : [];
+    const corrupt = cluster.nodes.filter(({ rot }) => rot !== null);
+    const mayMiss = corrupt.length === 0 && !cluster.mayBeOnlyCopy(cluster.servers[0]!);
+    const missed = mayMiss && prng.chance(0.5) ? drawVictims(cluster, prng) : [];
     for (const node of missed) {
       this.#timeline.add(`node ${node.id} is taken offline`);
       node.inRepair = true;
       cluster.crash(node, "power_loss");
     }
-    if (missed.length > 0) await this.#serve("servers were taken offline");
-    const node = prng.pick(rotten.length > 0 ? rotten : cluster.nodes);
+    if (missed.length > 0) await this.#awaitWrite("servers were taken offline");
+    const node = prng.pick(corrupt.length > 0 ? corrupt : cluster.nodes);
     const what = `node ${node.id} was destroyed`;
     this.#timeline.add(`node ${node.id} is destroyed with its disk`);
     this.#destroyed = node;
     for (const one of cluster.nodes) one.inRepair = one === node;
     cluster.crash(node, "power_loss");
     cluster.startAll();
-    await this.#serve(what);
-    await this.#rest(what, this.#world.scheduler.nowMs);
+    await this.#awaitWrite(what);
+    await this.#settle(what, this.#world.scheduler.nowMs);
     this.#check();
   }
 
   /** Returns the virtual time of the first successful write. `what` names the preceding event. */
-  async #serve(what: string): Promise<number> {
+  async #awaitWrite(what: string): Promise<number> {
     const fromMs = this.#world.scheduler.nowMs;
     let servedAtMs: number | null = null;
     this.#clients.probe(() => {
@@ -233,7 +233,7 @@ class Simulation {
     });
     const { electionTimeoutMs } = this.#plan;
     const boundMs = RECONNECT_MS_MAX + SERVE_ELECTION_TIMEOUTS_MAX * electionTimeoutMs;
-    await this.#pass({ untilMs: fromMs + boundMs, until: () => servedAtMs !== null });
+    await this.#advance({ untilMs: fromMs + boundMs, until: () => servedAtMs !== null });
     if (servedAtMs !== null) return servedAtMs;
     throw new PropertyViolation(
       "Liveness",
@@ -243,21 +243,21 @@ class Simulation {
     );
   }
 
-  async #rest(what: string, fromMs: number): Promise<void> {
-    const atRest = () =>
-      this.#clients.idle && this.#cluster.leader !== null && isCaughtUp(this.#nodesAtRest()) &&
-      !this.#cluster.nodes.some(({ lost }) => lost) && this.#isWitnessAtRest();
-    await this.#pass({ untilMs: fromMs + REST_MS_MAX, until: atRest });
-    if (atRest()) return;
+  async #settle(what: string, fromMs: number): Promise<void> {
+    const isSettled = () =>
+      this.#clients.idle && this.#cluster.leader !== null && isCaughtUp(this.#liveServers()) &&
+      !this.#cluster.nodes.some(({ lost }) => lost) && this.#isWitnessIdle();
+    await this.#advance({ untilMs: fromMs + SETTLE_MS_MAX, until: isSettled });
+    if (isSettled()) return;
     throw new PropertyViolation(
       "Liveness",
-      `the cluster did not settle within ${REST_MS_MAX} ms after ${what}; ` +
+      `the cluster did not settle within ${SETTLE_MS_MAX} ms after ${what}; ` +
         (this.#clients.unfinished ?? "") + this.#describeNodes(),
     );
   }
 
   /** Also true if there is no witness, or if a node is permanently down. */
-  #isWitnessAtRest(): boolean {
+  #isWitnessIdle(): boolean {
     const { witness, nodes } = this.#cluster;
     if (witness === null || this.#destroyed !== null || nodes.some(isRefusing)) return true;
     return witness.watch.log.entries.length === 0 &&
@@ -268,11 +268,11 @@ class Simulation {
   }
 
   #check(): void {
-    this.#cluster.checkers.checkAtRest(this.#cluster.logs(this.#nodesAtRest()));
+    this.#cluster.checkers.checkAtRest(this.#cluster.logs(this.#liveServers()));
   }
 
   /** Excludes the destroyed server, and corrupt servers that are not being repaired. */
-  #nodesAtRest(): SimulatedNode[] {
+  #liveServers(): SimulatedNode[] {
     return this.#cluster.servers.filter((node) =>
       node !== this.#destroyed && (node.lost || !isRefusing(node))
     );
@@ -289,7 +289,7 @@ class Simulation {
 
   #report(stoppedAtMs: number): SimulationReport {
     const undecidedKeys = this.#clients.check();
-    const { lastIndex, log } = this.#nodesAtRest()[0]!.watch;
+    const { lastIndex, log } = this.#liveServers()[0]!.watch;
     const servedMs = (this.#servedAtMs ?? stoppedAtMs) - stoppedAtMs;
     return {
       seed: this.#world.prng.seed,

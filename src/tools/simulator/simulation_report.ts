@@ -6,7 +6,7 @@
 import type { Tracer } from "../../core/consensus/tracing.ts";
 import { counted } from "../../base/counted.ts";
 import type { MicrotaskDrain } from "../../base/runtime/runtime.ts";
-import type { SimulationSubject, SubjectScene } from "./clients/workload.ts";
+import type { SimulationSubject, SubjectContext } from "./clients/workload.ts";
 import type { TimelineEntry } from "./cluster/timeline.ts";
 import type { FaultKind } from "./faults/fault_table.ts";
 import type { FaultEvent } from "./faults/simulated_faults.ts";
@@ -47,7 +47,7 @@ export interface SimulationHooks {
   /** Receives the state transitions of every node's Raft core, in order. */
   readonly tracer?: Tracer | undefined;
   /** Enables a flight recorder on every node. `take` is called after a successful run. */
-  readonly blackBoxes?: { readonly bytes: number; readonly take: (scene: SubjectScene) => void };
+  readonly blackBoxes?: { readonly bytes: number; readonly take: (scene: SubjectContext) => void };
   /** Awaited periodically, so that the real event loop can run. Resolve to true to stop the run. */
   readonly breathe?: () => Promise<boolean>;
 }
@@ -140,13 +140,13 @@ const TIMELINE_LINES_MAX = 80;
 
 export function replayArguments(options: SimulationOptions): string[] {
   const { seed, durationMs, nodeCount, clientCount, kinds, faults } = options;
-  const words = ["--seed", String(seed), "--for", `${durationMs}ms`];
-  if (options.witness === true) words.push("--witness");
-  if (nodeCount !== undefined) words.push("--nodes", String(nodeCount));
-  if (clientCount !== undefined) words.push("--clients", String(clientCount));
-  if (kinds !== undefined) words.push("--kinds", kinds.join(","));
-  if (faults !== undefined) words.push("--faults", formatFaultNumbers(faults));
-  return words;
+  const args = ["--seed", String(seed), "--for", `${durationMs}ms`];
+  if (options.witness === true) args.push("--witness");
+  if (nodeCount !== undefined) args.push("--nodes", String(nodeCount));
+  if (clientCount !== undefined) args.push("--clients", String(clientCount));
+  if (kinds !== undefined) args.push("--kinds", kinds.join(","));
+  if (faults !== undefined) args.push("--faults", formatFaultNumbers(faults));
+  return args;
 }
 
 function historyText(changesMax: number | null): string {
@@ -155,8 +155,8 @@ function historyText(changesMax: number | null): string {
 
 function nodesText({ nodeCount, witness, witnessStoreBytes: bytes }: SimulationPlan): string {
   if (witness === undefined) return counted(nodeCount, "node");
-  const room = bytes === undefined ? "" : ` with capacity for ${counted(bytes, "byte")}`;
-  return `${counted(nodeCount - 1, "server")} and a witness${room}`;
+  const capacity = bytes === undefined ? "" : ` with capacity for ${counted(bytes, "byte")}`;
+  return `${counted(nodeCount - 1, "server")} and a witness${capacity}`;
 }
 
 export function describePlan(plan: SimulationPlan): string[] {

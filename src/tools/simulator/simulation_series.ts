@@ -4,7 +4,7 @@
  * @module
  */
 import { formatDuration } from "../../core/config/units.ts";
-import { wordFor } from "../../base/counted.ts";
+import { plural } from "../../base/counted.ts";
 import { simulate } from "./simulation.ts";
 import {
   countKinds,
@@ -159,14 +159,14 @@ export function describeSummary(summary: SeriesSummary): string[] {
   const kinds = Object.entries(faults).sort(([, one], [, other]) => other - one);
   const total = kinds.reduce((sum, [, count]) => sum + count, 0);
   const count = (number: number, what: string) =>
-    `${number.toLocaleString("en")} ${wordFor(number, what)}`;
+    `${number.toLocaleString("en")} ${plural(number, what)}`;
   return [
     `${count(seeds, "seed")}, ${formatDuration(virtualHours * 3_600_000)} of virtual time, ` +
     `${count(events, "event")}, ${count(operations, "operation")}, ${count(total, "fault")}`,
     `faults: ${kinds.map(([kind, times]) => `${kind} ${times}`).join(", ") || "none"}`,
     ...(toServe === null ? [] : [
       `the first write after the faults took at most ${toServe} ` +
-      wordFor(toServe, "election timeout"),
+      plural(toServe, "election timeout"),
     ]),
     violations.length === 0
       ? "no violations"

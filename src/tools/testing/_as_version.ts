@@ -1,7 +1,7 @@
 /** Wraps a versioned state machine so that tests can use it like an unversioned one. */
 import type { ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
 import type { ApplyContext, StateMachine } from "../../core/state_machine/state_machine.ts";
-import { VersionInForce } from "../../core/state_machine/version_in_force.ts";
+import { ActiveVersion } from "../../core/state_machine/version_in_force.ts";
 import type { MachineVersion } from "../../base/types.ts";
 
 /** The extra methods are present only if the state machine declares versions. */
@@ -20,34 +20,34 @@ const FIRST_ENTRY: ApplyContext = { index: 0, term: 1, logTimeMs: 0 };
  * A null `given` selects the newest version. An unversioned state machine is returned unchanged.
  */
 export function asVersion(machine: ToldMachine, given: MachineVersion | null): MachineAsVersion {
-  const inForce = new VersionInForce(machine);
-  if (!inForce.isTold) return machine;
-  let version = given ?? inForce.versions.newest;
+  const active = new ActiveVersion(machine);
+  if (!active.isVersioned) return machine;
+  let version = given ?? active.versions.newest;
   /** Upgrades lazily, because a state machine that starts from a snapshot must not be upgraded. */
-  const raised = (): VersionInForce => {
-    inForce.raise(version, FIRST_ENTRY);
-    return inForce;
+  const current = (): ActiveVersion => {
+    active.raise(version, FIRST_ENTRY);
+    return active;
   };
   const { refusal, nextDeadlineMs, tick, stateHash } = machine;
   return {
-    isTooEarly: (command) => inForce.neededBy(command) > version,
-    raise: (next, context) => raised().raise(version = next, context),
+    isTooEarly: (command) => active.neededBy(command) > version,
+    raise: (next, context) => current().raise(version = next, context),
     skipTo: (next) => void (version = next),
-    apply: (command, context) => machine.apply(command, raised().ofEntry(context)),
-    query: (query, context) => machine.query(query, raised().ofQuery(context)),
-    takeSnapshot: () => machine.takeSnapshot(...raised().told),
+    apply: (command, context) => machine.apply(command, current().ofEntry(context)),
+    query: (query, context) => machine.query(query, current().ofQuery(context)),
+    takeSnapshot: () => machine.takeSnapshot(...current().args),
     restoreSnapshot: (chunks) => {
-      inForce.restore(version);
-      return machine.restoreSnapshot(chunks, ...inForce.told);
+      active.restore(version);
+      return machine.restoreSnapshot(chunks, ...active.args);
     },
-    ...(refusal && { refusal: (command) => refusal.call(machine, command, ...raised().told) }),
+    ...(refusal && { refusal: (command) => refusal.call(machine, command, ...current().args) }),
     ...(nextDeadlineMs && {
       nextDeadlineMs: () => {
-        raised();
+        current();
         return nextDeadlineMs.call(machine);
       },
     }),
-    ...(tick && { tick: (context) => tick.call(machine, raised().ofEntry(context)) }),
-    ...(stateHash && { stateHash: () => stateHash.call(machine, ...raised().told) }),
+    ...(tick && { tick: (context) => tick.call(machine, current().ofEntry(context)) }),
+    ...(stateHash && { stateHash: () => stateHash.call(machine, ...current().args) }),
   };
 }

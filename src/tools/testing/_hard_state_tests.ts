@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { StorageError } from "../../base/errors.ts";
 import type { HardState, HardStateStore } from "../../core/storage/directory/hard_state_store.ts";
 import { INTEGER_MAX } from "../../base/types.ts";
-import { passTurns, type StoreTest, type StoreWorld } from "./_store_world.ts";
+import { runMicrotasks, type StoreTest, type StoreWorld } from "./_store_world.ts";
 
 /** The test environment for one hard state store. Each test gets a new one. */
 export interface HardStateWorld extends StoreWorld<HardStateStore> {
@@ -11,7 +11,7 @@ export interface HardStateWorld extends StoreWorld<HardStateStore> {
   failNextSave(store: HardStateStore): void;
 }
 
-const LIFE: readonly HardState[] = [
+const STATES: readonly HardState[] = [
   { currentTerm: 1, votedFor: 0 },
   { currentTerm: 1, votedFor: 3 },
   { currentTerm: 2, votedFor: 0 },
@@ -36,7 +36,7 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
   }],
   ["save() has term and vote survive a kill from the moment when it resolves", async (world) => {
     let store = await world.open();
-    for (const state of LIFE) {
+    for (const state of STATES) {
       await store.save(state);
       verify(store, state, "after save()");
       store = await world.restart(store);
@@ -61,12 +61,12 @@ export const hardStateTests: readonly StoreTest<HardStateWorld>[] = [
       await store.save(before);
       // Each round kills the process at a different point of this save.
       store.save(after).catch(() => {});
-      await passTurns(round);
-      const said = store.state.currentTerm;
+      await runMicrotasks(round);
+      const reported = store.state.currentTerm;
       store = await world.restart(store);
       const { currentTerm } = store.state;
       verify(store, currentTerm === after.currentTerm ? after : before, "after a kill");
-      assert.ok(currentTerm >= said, "the state changed before it was durable");
+      assert.ok(currentTerm >= reported, "the state changed before it was durable");
       await store.close();
     }
   }],

@@ -66,7 +66,7 @@ export const networkContract: readonly ContractTest[] = [
   contractTest("network moves a large transfer in pieces", (harness, options) => {
     const totalBytes = options.transferBytes ?? 64 * MIB;
     // The length is a multiple of the pattern's period, so the buffer can be sent repeatedly.
-    const piece = patternBytes(251 * 1024);
+    const block = patternBytes(251 * 1024);
     return withPair(harness, async ({ client, server }) => {
       let checked = 0;
       server.onData = (chunk) => {
@@ -75,7 +75,7 @@ export const networkContract: readonly ContractTest[] = [
         server.chunks.length = 0;
       };
       let sent = 0;
-      for (; sent < totalBytes; sent += piece.length) client.stream.write(piece);
+      for (; sent < totalBytes; sent += block.length) client.stream.write(block);
       await server.received(sent);
       assert.equal(checked, sent);
     });
@@ -83,13 +83,13 @@ export const networkContract: readonly ContractTest[] = [
 
   // Sends more data than the kernel buffers can hold.
   pairTest("network is done with what write says so of", async ({ client, server }) => {
-    const piece = patternBytes(251 * 16);
-    let memory = new Uint8Array(piece.length);
+    const block = patternBytes(251 * 16);
+    let memory = new Uint8Array(block.length);
     let sent = 0;
-    for (; sent < 8 * MIB; sent += piece.length) {
-      memory.set(piece);
+    for (; sent < 8 * MIB; sent += block.length) {
+      memory.set(block);
       if (client.stream.write(memory)) memory.fill(255);
-      else memory = new Uint8Array(piece.length);
+      else memory = new Uint8Array(block.length);
     }
     await server.received(sent);
     assertPattern(server.bytes());
@@ -166,9 +166,9 @@ export const networkContract: readonly ContractTest[] = [
     "network holds the sender back while the receiver pauses",
     async ({ client, server }, barrier) => {
       server.stream.pause();
-      const piece = patternBytes(251 * 1024);
+      const block = patternBytes(251 * 1024);
       let sent = 0;
-      for (; sent < 32 * MIB; sent += piece.length) client.stream.write(piece);
+      for (; sent < 32 * MIB; sent += block.length) client.stream.write(block);
       await roundTrips(barrier, 20);
       assert.equal(server.receivedBytes, 0, "data was called while paused");
       // The kernel buffers absorb a few MiB. The rest must stay queued.

@@ -12,7 +12,7 @@ import type {
   SnapshotStore,
 } from "../../core/storage/snapshots/snapshot_store.ts";
 import { type Bytes, configurationOf, type Index } from "../../base/types.ts";
-import { passTurns, type StoreTest, type StoreWorld } from "./_store_world.ts";
+import { runMicrotasks, type StoreTest, type StoreWorld } from "./_store_world.ts";
 import { Prng } from "../simulator/prng.ts";
 
 /** The test environment for one object store. Each test gets a new one. */
@@ -102,7 +102,7 @@ const objectTests: readonly StoreTest<SnapshotWorld>[] = [
         const after = bytesOf(-round - 1, 9000);
         await store.put("files", before);
         store.put("files", after).catch(() => {});
-        await passTurns(round);
+        await runMicrotasks(round);
         store = await world.restart(store);
         const found = await store.get("files");
         assert.ok(found !== null, "the object is gone");

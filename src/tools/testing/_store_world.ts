@@ -68,6 +68,6 @@ function explained(error: unknown, reason: readonly [string, string] | undefined
 }
 
 /** Lets pending operations make progress. */
-export async function passTurns(count: number): Promise<void> {
+export async function runMicrotasks(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn += 1) await Promise.resolve();
 }

@@ -478,10 +478,10 @@ const suffixTests: readonly LogTest[] = [
       await Promise.all([first, second, pending, third, written, fourth]);
       const syncs = events.filter((event) => !event.startsWith("cut"));
       assert.deepEqual(syncs, ["first", "second", "third", "fourth"]);
-      const isBehind = (cut: string, sync: string) => events.indexOf(cut) > events.indexOf(sync);
-      assert.ok(isBehind("cut", "second"), events.join());
+      const isAfter = (cut: string, sync: string) => events.indexOf(cut) > events.indexOf(sync);
+      assert.ok(isAfter("cut", "second"), events.join());
       // A truncation that removes nothing does not have to wait for earlier syncs.
-      if (keptAfter !== 60) assert.ok(isBehind("cut again", "third"), events.join());
+      if (keptAfter !== 60) assert.ok(isAfter("cut again", "third"), events.join());
       log = await world.restart(log);
       assert.equal(log.lastIndex, keptAfter);
       await log.truncateSuffix(0);

@@ -16,7 +16,7 @@ import type {
 } from "../../core/state_machine/state_machine.ts";
 import { versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
 import { describeBytes } from "../simulator/describe_bytes.ts";
-import { answerBytes, checkTrial } from "../simulator/machine_checks.ts";
+import { checkMachineTest, resultBytes } from "../simulator/machine_checks.ts";
 import { Prng } from "../simulator/prng.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import { asVersion, type MachineAsVersion } from "./_as_version.ts";
@@ -26,7 +26,7 @@ export type { Prng };
 const COMMAND_COUNT = 300;
 const GARBAGE_COUNT = 200;
 /** The chunk sizes, in bytes, for successive restores. Later restores use a single chunk. */
-const CUTS = [1, 7, 1, 4096];
+const CHUNK_SIZES = [1, 7, 1, 4096];
 /** More ticks than this at the same log time count as an endless loop. */
 const TICKS_MAX = 10_000;
 const AT_START: QueryContext = { logTimeMs: 0 };
@@ -87,7 +87,7 @@ export function stateMachineChecks(options: StateMachineContractOptions): StateM
     return [...checks, ...at === 0 ? [] : upgradeChecks].map(([name, body]) => ({
       name: version === null ? name : `as version ${version} ${name}`,
       run: async () => {
-        checkTrial(options);
+        checkMachineTest(options);
         await body(world);
       },
     }));
@@ -160,13 +160,13 @@ class World {
   apply(replica: Replica, command: Uint8Array): Uint8Array {
     replica.index += 1;
     const context = contextAt(replica.index);
-    return answered("apply", command, () => replica.machine.apply(command, context));
+    return callChecked("apply", command, () => replica.machine.apply(command, context));
   }
 
   /** Uses `applyAt` if the state machine has it, as command_gate.ts does. */
-  applyAt(replica: Replica, { bytes, starts, ends }: CommandsAhead, place: number): Uint8Array {
+  applyAt(replica: Replica, { bytes, starts, ends }: CommandsAhead, pos: number): Uint8Array {
     const { machine } = replica;
-    const [start, end] = [starts[place]!, ends[place]!];
+    const [start, end] = [starts[pos]!, ends[pos]!];
     if (machine.applyAt === undefined) return this.apply(replica, bytes.subarray(start, end));
     replica.index += 1;
     return machine.applyAt(bytes, start, end, contextAt(replica.index));
@@ -185,15 +185,15 @@ class World {
     return replica;
   }
 
-  answers({ machine }: Replica): Uint8Array[] {
-    return this.options.queries.map((query) => ask(machine, query));
+  results({ machine }: Replica): Uint8Array[] {
+    return this.options.queries.map((query) => runQuery(machine, query));
   }
 
   compare(found: Replica, wanted: Replica, why: string): void {
-    const answers = this.answers(found);
-    for (const [place, answer] of this.answers(wanted).entries()) {
-      const query = this.options.queries[place]!;
-      same(answers[place]!, answer, () => `${why}; the query ${describeBytes(query)} shows it`);
+    const results = this.results(found);
+    for (const [pos, result] of this.results(wanted).entries()) {
+      const query = this.options.queries[pos]!;
+      same(results[pos]!, result, () => `${why}; the query ${describeBytes(query)} shows it`);
     }
     same(snapshotOf(found), snapshotOf(wanted), `${why}; their snapshots show it: ${ORDER}`);
   }
@@ -220,10 +220,10 @@ function fail(message: string, cause?: unknown): never {
 }
 
 /** Returns a copy of the result. Fails the test if `call` throws or does not return bytes. */
-function answered(name: "apply" | "query", input: Uint8Array, call: () => unknown): Uint8Array {
-  let answer: unknown;
+function callChecked(name: "apply" | "query", input: Uint8Array, call: () => unknown): Uint8Array {
+  let result: unknown;
   try {
-    answer = call();
+    result = call();
   } catch (error) {
     fail(
       `${name} threw ${error} on ${describeBytes(input)}. ` +
@@ -235,11 +235,11 @@ function answered(name: "apply" | "query", input: Uint8Array, call: () => unknow
       error,
     );
   }
-  return answerBytes(name, answer).slice();
+  return resultBytes(name, result).slice();
 }
 
-function ask(machine: StateMachine, query: Uint8Array): Uint8Array {
-  return answered("query", query, () => machine.query(query, AT_START));
+function runQuery(machine: StateMachine, query: Uint8Array): Uint8Array {
+  return callChecked("query", query, () => machine.query(query, AT_START));
 }
 
 async function restoreInto(replica: Replica, chunks: readonly Uint8Array[]): Promise<void> {
@@ -256,38 +256,38 @@ async function restoreInto(replica: Replica, chunks: readonly Uint8Array[]): Pro
 }
 
 /** Packs the commands into one buffer, separated by filler bytes. */
-function layOut(commands: readonly Uint8Array[]): CommandsAhead {
+function pack(commands: readonly Uint8Array[]): CommandsAhead {
   const bytes = joinBytes(
     commands.flatMap((command) => [Uint8Array.of(0xee, 0xee, 0xee), command]),
   );
   const starts = new Int32Array(COMMANDS_AHEAD_MAX);
   const ends = new Int32Array(COMMANDS_AHEAD_MAX);
   let end = 0;
-  commands.forEach((command, place) => {
-    starts[place] = end + 3;
-    ends[place] = end = end + 3 + command.length;
+  commands.forEach((command, pos) => {
+    starts[pos] = end + 3;
+    ends[pos] = end = end + 3 + command.length;
   });
   return { bytes, count: commands.length, starts, ends };
 }
 
-function drawAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
-  const drawn: Uint8Array[] = [];
+function readAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
+  const copies: Uint8Array[] = [];
   for (let next = chunks.next(); next.done !== true; next = chunks.next()) {
     // A state machine may reuse its buffer for the next chunk.
-    drawn.push(next.value.slice());
+    copies.push(next.value.slice());
   }
-  return drawn;
+  return copies;
 }
 
 function snapshotOf({ machine }: Replica): Uint8Array {
-  return joinBytes(drawAll(beginSnapshot(machine)));
+  return joinBytes(readAll(beginSnapshot(machine)));
 }
 
 async function* asyncChunks(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
   for (const chunk of chunks) yield chunk.slice();
 }
 
-function cutEvery(bytes: Uint8Array, length: number): Uint8Array[] {
+function splitEvery(bytes: Uint8Array, length: number): Uint8Array[] {
   const chunks: Uint8Array[] = [];
   for (let start = 0; start < bytes.length; start += length) {
     chunks.push(bytes.slice(start, start + length));
@@ -296,13 +296,13 @@ function cutEvery(bytes: Uint8Array, length: number): Uint8Array[] {
 }
 
 /** Invalid values to put into a field of a JSON command. Undefined omits the field. */
-const MISTAKEN_VALUES = [undefined, null, -1, "", "?", [], {}];
+const INVALID_VALUES = [undefined, null, -1, "", "?", [], {}];
 
 /** Returns a copy of a JSON command with one invalid field, or nothing if it is not JSON. */
-function mistake(command: Uint8Array, prng: Prng): Uint8Array[] {
+function mutate(command: Uint8Array, prng: Prng): Uint8Array[] {
   try {
     const fields = JSON.parse(new TextDecoder().decode(command));
-    fields[prng.pick(Object.keys(fields))] = prng.pick(MISTAKEN_VALUES);
+    fields[prng.pick(Object.keys(fields))] = prng.pick(INVALID_VALUES);
     return [new TextEncoder().encode(JSON.stringify(fields))];
   } catch {
     return [];
@@ -323,8 +323,8 @@ function garbage(world: World): Uint8Array[] {
     { length: GARBAGE_COUNT },
     () => prng.fill(new Uint8Array(prng.range(0, 80))),
   );
-  const mistaken = commands.flatMap((command) => mistake(command, prng));
-  return [new Uint8Array(0), ...damaged, ...random, ...mistaken];
+  const mutated = commands.flatMap((command) => mutate(command, prng));
+  return [new Uint8Array(0), ...damaged, ...random, ...mutated];
 }
 
 function checkDeadline(machine: StateMachine, command: Uint8Array): void {
@@ -348,7 +348,7 @@ function isRefused(machine: MachineAsVersion, command: Uint8Array): boolean {
 }
 
 /** Shifts `Date` about four months ahead during `call`, to detect reads of the system clock. */
-function laterOn<Result>(call: () => Result): Result {
+function inFuture<Result>(call: () => Result): Result {
   const { Date: Present } = globalThis;
   const shiftMs = 1e10;
   const now = () => Present.now() + shiftMs;
@@ -369,10 +369,10 @@ type Check = readonly [name: string, body: (world: World) => void | Promise<void
 const checks: readonly Check[] = [
   ["shows its state in the answers to the queries", (world) => {
     const replica = world.create();
-    const first = world.answers(replica).map(describeBytes).join();
+    const first = world.results(replica).map(describeBytes).join();
     for (const command of world.commands("shown")) {
       world.apply(replica, command);
-      if (world.answers(replica).map(describeBytes).join() !== first) return;
+      if (world.results(replica).map(describeBytes).join() !== first) return;
     }
     fail(
       `${COMMAND_COUNT} commands from createCommand did not change the query results (${first}), ` +
@@ -384,8 +384,8 @@ const checks: readonly Check[] = [
     const one = world.create();
     const other = world.create();
     for (const [at, command] of world.commands("determinism").entries()) {
-      const answer = laterOn(() => world.apply(other, command));
-      same(world.apply(one, command), answer, () => {
+      const result = inFuture(() => world.apply(other, command));
+      same(world.apply(one, command), result, () => {
         const which = `command ${at + 1}, ${describeBytes(command)},`;
         return `Replicas returned different results for ${which}. ${DETERMINISM}`;
       });
@@ -413,10 +413,10 @@ const checks: readonly Check[] = [
     const commands = [...world.commands("together"), ...garbage(world)];
     for (let at = 0; at < commands.length; at += COMMANDS_AHEAD_MAX) {
       const together = commands.slice(at, at + COMMANDS_AHEAD_MAX);
-      const ahead = layOut(together);
+      const ahead = pack(together);
       replica.machine.prepare?.(ahead);
-      together.forEach((command, place) => {
-        const found = world.applyAt(replica, ahead, place);
+      together.forEach((command, pos) => {
+        const found = world.applyAt(replica, ahead, pos);
         same(found, world.apply(wanted, command), "applyAt returned a different result than apply");
       });
     }
@@ -429,11 +429,13 @@ const checks: readonly Check[] = [
       "state that later commands depend on is missing from the snapshot, or is restored in a " +
       "different order";
     for (const [number, command] of world.commands("restored").entries()) {
-      const answer = world.apply(original, command);
-      for (const replica of restored) same(world.apply(replica, command), answer, why);
+      const result = world.apply(original, command);
+      for (const replica of restored) same(world.apply(replica, command), result, why);
       if (number % 40 !== 39) continue;
       const bytes = snapshotOf(original);
-      const cuts = [cutEvery(bytes, CUTS[restored.length] ?? bytes.length), [new Uint8Array(0)]];
+      const cuts = [splitEvery(bytes, CHUNK_SIZES[restored.length] ?? bytes.length), [
+        new Uint8Array(0),
+      ]];
       const replica = await world.restore(cuts.flat(), original.index);
       const chunks = cuts.flat().length;
       world.compare(
@@ -476,7 +478,7 @@ const checks: readonly Check[] = [
       "they would be applied twice: create all chunks from a copy of the state, or return a " +
       "single chunk";
     for (const { chunks, rest, want } of views) {
-      same(joinBytes([...chunks, ...drawAll(rest)]), want, why);
+      same(joinBytes([...chunks, ...readAll(rest)]), want, why);
     }
   }],
   ["allows a snapshot to be given up", (world) => {
@@ -505,7 +507,7 @@ const checks: readonly Check[] = [
       same(world.apply(other, command), world.apply(one, command), why);
       checkDeadline(one.machine, command);
     }
-    for (const query of garbage(world)) ask(other.machine, query);
+    for (const query of garbage(world)) runQuery(other.machine, query);
     world.compare(other, one, `Replicas differ after invalid commands. ${DETERMINISM}`);
     const restored = await world.restore([snapshotOf(one)], one.index);
     for (const command of sane) {
@@ -523,7 +525,7 @@ const checks: readonly Check[] = [
     const replica = world.create();
     const queries = [...world.options.queries, ...garbage(world).slice(0, 20)];
     for (const [number, command] of commands.entries()) {
-      if (number % 10 === 0) { for (const query of queries) ask(replica.machine, query); }
+      if (number % 10 === 0) { for (const query of queries) runQuery(replica.machine, query); }
       world.apply(replica, command);
     }
     const why = "A query changed the state: a query runs on only one replica, so that replica " +
@@ -636,7 +638,7 @@ const upgradeChecks: readonly Check[] = [
     const other = before.replay(before.commands("before"));
     const restored = await before.restore([snapshotOf(one)], one.index);
     world.upgrade(one);
-    laterOn(() => world.upgrade(other));
+    inFuture(() => world.upgrade(other));
     world.upgrade(restored);
     world.compare(other, one, `Replicas differ after upgrade. ${DETERMINISM}`);
     const why = "upgrade produces a different state after restoring a snapshot: it must use only " +
@@ -655,7 +657,7 @@ const upgradeChecks: readonly Check[] = [
     world.upgrade(replica);
     const why = "upgrade changed a snapshot that was started before the upgrade: create all " +
       "chunks from a copy of the state";
-    same(joinBytes(drawAll(chunks)), want, why);
+    same(joinBytes(readAll(chunks)), want, why);
   }],
   ["restores a snapshot over a state of the version before", async (world) => {
     const source = world.replay(world.commands("source"));

@@ -8,7 +8,7 @@ function request(): ConnectionRequest {
   return {
     message: { type: "status", requestId: 0 },
     deadlineMs: 0,
-    answered: () => {},
+    responded: () => {},
     failed: () => {},
   };
 }

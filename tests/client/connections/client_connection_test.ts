@@ -7,7 +7,7 @@ import {
   type SendFailure,
 } from "../../../src/client/connections/client_connection.ts";
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
-import type { ClientAnswer } from "../../../src/core/wire/messages/client_messages.ts";
+import type { ClientResponse } from "../../../src/core/wire/messages/client_messages.ts";
 import type { HelloReply } from "../../../src/core/wire/messages/hello.ts";
 import { dialingBy } from "../../kit/altered_runtime.ts";
 import {
@@ -22,7 +22,7 @@ import {
 class RecordedRequest implements ConnectionRequest {
   readonly message: Extract<ConnectionRequest["message"], { type: "query" }>;
   readonly deadlineMs: number;
-  answer: ClientAnswer | null = null;
+  answer: ClientResponse | null = null;
   failure: SendFailure | null = null;
   outcomes = 0;
 
@@ -37,7 +37,7 @@ class RecordedRequest implements ConnectionRequest {
     };
   }
 
-  answered(answer: ClientAnswer): void {
+  responded(answer: ClientResponse): void {
     this.answer = answer;
     this.outcomes++;
   }
@@ -321,7 +321,7 @@ describe("ClientConnection", () => {
     const question: ConnectionRequest = {
       message: { type: "status", requestId: 0 },
       deadlineMs: Infinity,
-      answered: () => {},
+      responded: () => {},
       failed: () => {},
     };
     for (const [count, ending] of [[0, "destroy"], [1, "close"]] as const) {
@@ -373,7 +373,7 @@ describe("ClientConnection", () => {
     connection.send({
       message: { type: "watch", requestId: 0, consistency: "stale", maxAgeMs: 0, watch },
       deadlineMs,
-      answered: () => {},
+      responded: () => {},
       failed: () => {},
     });
     for (let i = 0; i < CONNECTION_REQUESTS_MAX; i++) {

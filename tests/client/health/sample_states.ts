@@ -1,9 +1,9 @@
 /** Builds the statuses that the nodes of a cluster would report in a given state. */
 import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
-import { readSurvey } from "../../../src/client/health/survey.ts";
+import { clusterStateOf } from "../../../src/client/health/survey.ts";
 import { assessCluster } from "../../../src/client/health/verdict.ts";
 import { type VerdictFields, verdictFields } from "../../../src/client/health/verdict_text.ts";
-import type { StatusAnswer } from "../../../src/core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";
 import type { NoteCode } from "../../../src/core/wire/messages/note_codes.ts";
 import { memberOf, silentNode, statusOf } from "../../tools/cli/fake_status.ts";
 
@@ -22,9 +22,9 @@ export interface StateOptions {
   /** Pairs of running nodes without a connection. */
   readonly cuts?: readonly (readonly [number, number])[];
   /** Fields of every node's status. */
-  readonly all?: Partial<StatusAnswer>;
+  readonly all?: Partial<StatusResponse>;
   /** Fields of single nodes' statuses, by id. */
-  readonly fields?: Readonly<Record<number, Partial<StatusAnswer>>>;
+  readonly fields?: Readonly<Record<number, Partial<StatusResponse>>>;
 }
 
 /** What a client gets when it requests the status of every member. */
@@ -59,11 +59,11 @@ export function survey(options: StateOptions = {}): MemberStatus[] {
 }
 
 /** The status fields of a node with one note. */
-export function note(code: NoteCode): Partial<StatusAnswer> {
+export function note(code: NoteCode): Partial<StatusResponse> {
   return { notes: [`a note about ${code}`], noteCodes: [code] };
 }
 
 /** The verdict for these probes. */
 export function verdictOf(probes: readonly MemberStatus[]): VerdictFields {
-  return verdictFields(assessCluster(readSurvey(probes)));
+  return verdictFields(assessCluster(clusterStateOf(probes)));
 }

@@ -12,7 +12,7 @@ import {
   ShutdownError,
   UnreachableError,
 } from "../../../src/base/errors.ts";
-import { CLIENT_WATCHES_BEGINNING_MAX, WATCH_QUEUE_BYTES_MAX } from "../../../src/base/limits.ts";
+import { CLIENT_WATCHES_STARTING_MAX, WATCH_QUEUE_BYTES_MAX } from "../../../src/base/limits.ts";
 import { decodeKvWatch, encodeKvResult } from "../../../src/core/wire/messages/kv_codec.ts";
 import type { Bytes } from "../../../src/base/types.ts";
 import type { KvChange, KvEntry } from "../../../src/core/wire/messages/kv_messages.ts";
@@ -82,7 +82,7 @@ describe("KeyValueClient.watch", () => {
   it("waits for its turn beyond the client's time while others begin", async () => {
     const { cluster, client, store } = await WatchedWorld.start(1);
     const others = { timeoutMs: Infinity };
-    for (let i = 0; i <= CLIENT_WATCHES_BEGINNING_MAX; i++) {
+    for (let i = 0; i <= CLIENT_WATCHES_STARTING_MAX; i++) {
       store.watch("key", others).ready().catch(() => {});
     }
     const last = store.watch("key").ready().catch((error) => error);
@@ -96,7 +96,7 @@ describe("KeyValueClient.watch", () => {
 
   it("begins many in turns, and says so to one whose turn does not come", async () => {
     const { cluster, client, store } = await WatchedWorld.start(1);
-    const count = CLIENT_WATCHES_BEGINNING_MAX;
+    const count = CLIENT_WATCHES_STARTING_MAX;
     for (let i = 0; i <= count; i++) store.watch("key").ready().catch(() => {});
     const late = store.watch("key", { timeoutMs: 500 }).ready().catch((error) => error);
     await cluster.run(100);
@@ -113,7 +113,7 @@ describe("KeyValueClient.watch", () => {
     it(`blames ${isBusy ? "the opening of many" : "a silent cluster"} for its time`, async () => {
       const { cluster, client, store } = await WatchedWorld.start(1);
       const open = () => store.watch("key", { timeoutMs: 500 }).ready().catch((error) => error);
-      const opened = Array.from({ length: CLIENT_WATCHES_BEGINNING_MAX + 1 }, open);
+      const opened = Array.from({ length: CLIENT_WATCHES_STARTING_MAX + 1 }, open);
       const { clock } = cluster.runtime;
       const nowMs = clock.nowMs.bind(clock);
       // The loop that opens them takes its time, in which nothing is sent or heard.

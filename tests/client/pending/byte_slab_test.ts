@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { ByteSlab, piecesOf } from "../../../src/client/pending/byte_slab.ts";
+import { ByteSlab, splitChunk } from "../../../src/client/pending/byte_slab.ts";
 
 describe("ByteSlab", () => {
-  it("piecesOf copies many small answers a slab at a time, and large ones not at all", () => {
+  it("splitChunk copies many small answers a slab at a time, and large ones not at all", () => {
     const chunk = Uint8Array.from({ length: 20_000 }, (_, at) => at % 251);
-    const pieces = piecesOf(chunk, 100);
+    const pieces = splitChunk(chunk, 100);
     assert.deepEqual(pieces.map(({ buffer }) => buffer.byteLength), [8_192, 8_192, 3_616]);
     assert.deepEqual(pieces.flatMap((piece) => [...piece]), [...chunk]);
-    assert.equal(piecesOf(chunk, 2)[0], chunk);
+    assert.equal(splitChunk(chunk, 2)[0], chunk);
   });
 
   it("detach keeps no more memory than a slab, or twice the result", () => {

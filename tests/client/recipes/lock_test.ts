@@ -207,7 +207,7 @@ describe("where the cluster is away for longer than a lease lives", () => {
 });
 
 describe("breakLock", () => {
-  const patience = { patienceMs: 5_000 };
+  const patience = { graceMs: 5_000 };
 
   it("lets the holder end its work before another one has the lock", async () => {
     const world = new RecipeWorld(6);

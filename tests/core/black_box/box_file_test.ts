@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { BoxFile, readLeftFile } from "../../../src/core/black_box/box_file.ts";
-import { findStretches, PAGE_BYTES, Pages } from "../../../src/core/black_box/pages.ts";
+import { BoxFile, readSavedFile } from "../../../src/core/black_box/box_file.ts";
+import { findSections, PAGE_BYTES, Pages } from "../../../src/core/black_box/pages.ts";
 import type { File } from "../../../src/base/runtime/runtime.ts";
 
 const BYTES_MAX = 300 * PAGE_BYTES;
@@ -23,7 +23,7 @@ async function openBox() {
     truncate: (size) => Promise.resolve(void (disk.size = size)),
   } as Partial<File> as File;
   const pages = new Pages(BYTES_MAX, new Uint8Array(0));
-  const box = new BoxFile(await readLeftFile(file, BYTES_MAX), pages);
+  const box = new BoxFile(await readSavedFile(file, BYTES_MAX), pages);
   const add = async (pagesCount: number) => {
     pages.begin(0);
     pages.append(new Uint8Array(pagesCount * 4_068), 0);
@@ -56,8 +56,8 @@ describe("readLeftFile", () => {
   it("keeps the newest stretches of a file that is to be smaller now", async () => {
     const { disk, file, add } = await openBox();
     for (let i = 0; i < 10; i += 1) await add(10);
-    const { left } = await readLeftFile(file, 35 * PAGE_BYTES);
-    assert.deepEqual(findStretches(left).stretches.map(({ number }) => number), [8, 9, 10]);
-    assert.deepEqual(disk.bytes.slice(0, disk.size), left);
+    const { previous } = await readSavedFile(file, 35 * PAGE_BYTES);
+    assert.deepEqual(findSections(previous).sections.map(({ number }) => number), [8, 9, 10]);
+    assert.deepEqual(disk.bytes.slice(0, disk.size), previous);
   });
 });

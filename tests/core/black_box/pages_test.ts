@@ -1,16 +1,20 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { contentOf, findStretches, PAGE_BYTES, Pages } from "../../../src/core/black_box/pages.ts";
+import { contentOf, findSections, PAGE_BYTES, Pages } from "../../../src/core/black_box/pages.ts";
 import { joinBytes } from "../../../src/base/bytes.ts";
 import { BLACK_BOX_CALM_MS } from "../../../src/base/limits.ts";
 
 const NOTHING = new Uint8Array(0);
 
 /** Adds a stretch of so many pages, the last one not full, whose bytes are its number. */
-function add(pages: Pages, number: number, { count = 1, atMs = number, isTroubled = false } = {}) {
+function add(
+  pages: Pages,
+  number: number,
+  { count = 1, atMs = number, isTroubled: hasFault = false } = {},
+) {
   pages.begin(atMs);
   pages.append(new Uint8Array(count * 4_000).fill(number), atMs);
-  if (isTroubled) pages.markTrouble();
+  if (hasFault) pages.markFault();
 }
 
 function readAll(pages: Pages): Uint8Array {
@@ -19,7 +23,7 @@ function readAll(pages: Pages): Uint8Array {
   return joinBytes(parts.map(({ bytes }) => bytes));
 }
 
-const numbersIn = (bytes: Uint8Array) => findStretches(bytes).stretches.map(({ number }) => number);
+const numbersIn = (bytes: Uint8Array) => findSections(bytes).sections.map(({ number }) => number);
 
 describe("Pages", () => {
   it("keeps the newest stretches that fit, and hands them out in parts", () => {
@@ -29,11 +33,11 @@ describe("Pages", () => {
     const bytes = readAll(pages);
     assert.equal(bytes.length, 200 * PAGE_BYTES);
     assert.deepEqual(numbersIn(bytes), Array.from({ length: 20 }, (_, i) => 31 + i));
-    for (const stretch of findStretches(bytes).stretches) {
+    for (const stretch of findSections(bytes).sections) {
       assert.deepEqual(contentOf(bytes, stretch), new Uint8Array(40_000).fill(stretch.number));
       assert.equal(stretch.isFollowed, stretch.number < 50);
     }
-    assert.ok(Math.max(...pages.unsaved) < 200);
+    assert.ok(Math.max(...pages.dirty) < 200);
   });
 
   it("keeps trouble with its neighbours through a night, and of the calm the last minutes", () => {
@@ -53,8 +57,8 @@ describe("Pages", () => {
   it("cuts a stretch that outgrows all pages, and says that the next does not follow it", () => {
     const pages = new Pages(4 * PAGE_BYTES, NOTHING);
     add(pages, 1, { count: 9 });
-    const { stretches: [cut] } = findStretches(readAll(pages));
-    assert.deepEqual([cut!.places.length, cut!.isFollowed], [4, false]);
+    const { sections: [cut] } = findSections(readAll(pages));
+    assert.deepEqual([cut!.slots.length, cut!.isFollowed], [4, false]);
     add(pages, 2);
     assert.deepEqual(numbersIn(readAll(pages)), [2]);
   });
@@ -67,9 +71,9 @@ describe("Pages", () => {
     for (const place of [4, 6]) left[place * PAGE_BYTES + 100]! ^= 1;
     const pages = new Pages(20 * PAGE_BYTES, left);
     add(pages, 4);
-    const { stretches } = findStretches(readAll(pages));
+    const { sections } = findSections(readAll(pages));
     assert.deepEqual(
-      stretches.map(({ number, places, isFollowed }) => [number, places.length, isFollowed]),
+      sections.map(({ number, slots, isFollowed }) => [number, slots.length, isFollowed]),
       [[1, 3, true], [2, 1, false], [4, 1, false]],
     );
   });
@@ -82,6 +86,6 @@ describe("findStretches", () => {
     const older = pages.copy([0]);
     pages.append(new Uint8Array(5_000), 1);
     const bytes = joinBytes([older, pages.copy([1, 2])]);
-    assert.equal(contentOf(bytes, findStretches(bytes).stretches[0]!).length, 4_000);
+    assert.equal(contentOf(bytes, findSections(bytes).sections[0]!).length, 4_000);
   });
 });

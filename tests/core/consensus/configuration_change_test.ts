@@ -1,7 +1,7 @@
 /** What changes make of a configuration, and which of them are refused. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { commandWords } from "../../../src/base/advice.ts";
+import { cliText } from "../../../src/base/advice.ts";
 import type { ChangeFacts } from "../../../src/core/consensus/change_facts.ts";
 import {
   jointOf,
@@ -285,7 +285,7 @@ describe("planChange", () => {
     assert.equal(refusal?.reason, "refused");
     assert.match(refusal!.message, /another data directory \(0.*2\)/);
     assert.match(refusal!.message, /^Node 2 is running at node2:7000/);
-    assert.match(refusal!.fix!.map(commandWords).join("\n"), /^[^\n]*raft start --id 4 [^\n]*$/);
+    assert.match(refusal!.fix!.map(cliText).join("\n"), /^[^\n]*raft start --id 4 [^\n]*$/);
   });
 
   it("a member that joins binds its data directory and its address, and keeps its part", () => {
@@ -322,7 +322,7 @@ describe("planChange", () => {
     const elsewhere = { ...again, address: "other:1" };
     const { refusal } = planChange(voters123, [elsewhere], allUp);
     assert.match(refusal!.message, /already a member, at node2:7000/);
-    assert.match(commandWords(refusal!.fix![0]!), /raft member set 2 --address other:1/);
+    assert.match(cliText(refusal!.fix![0]!), /raft member set 2 --address other:1/);
   });
 
   it("an address is one, and nobody else's", () => {

@@ -293,7 +293,7 @@ describe("stepChangeMembership with a witness", () => {
     const cluster = restingWitness();
     cluster.change(1, [{ action: "remove", id: 3 }]);
     cluster.stabilize();
-    cluster.startAnew(3);
+    cluster.startEmpty(3);
     cluster.change(1, [{ action: "addWitness", id: 3, instanceId: cluster.node(3).instanceId }]);
     settleWithout(cluster, 3);
     assert.deepEqual(votersSoFar(cluster), ["1 2", "1 2"]);

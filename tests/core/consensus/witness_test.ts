@@ -113,7 +113,7 @@ describe("witness", () => {
   it("has no turn in the succession of a leader that is gone", () => {
     const cluster = restingWitness();
     stop(cluster, 1);
-    cluster.tellGone(1, [3]);
+    cluster.notifyGone(1, [3]);
     cluster.node(3).fire("succession");
     assert.equal(roleOf(cluster.node(3)), "follower");
   });

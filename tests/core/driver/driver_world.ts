@@ -10,7 +10,7 @@ import type { Input, Timer } from "../../../src/core/consensus/input.ts";
 import type { Message } from "../../../src/core/consensus/messages.ts";
 import { NOTHING_APPLIED } from "../../../src/core/driver/apply/apply_loop.ts";
 import { DriverLoop } from "../../../src/core/driver/driver_loop.ts";
-import type { Facts, Inbox } from "../../../src/core/driver/inbox.ts";
+import type { DriverView, Inbox } from "../../../src/core/driver/inbox.ts";
 import { type Query, READ_POINT } from "../../../src/core/driver/requests/reads.ts";
 import type { RaftError } from "../../../src/base/errors.ts";
 import { APPEND_BYTES_MAX } from "../../../src/base/limits.ts";
@@ -121,7 +121,7 @@ export interface DriverWorldOptions {
 }
 
 /** A driver for one of its parts: it notes what it is told, and its facts are what a test sets. */
-export class NotingDriver implements Inbox, Facts {
+export class NotingDriver implements Inbox, DriverView {
   readonly inputs: Input[] = [];
   readonly failures: Error[] = [];
   wakeCount = 0;
@@ -220,7 +220,7 @@ export class DriverWorld {
         membersChanged: () => {},
         applied: () => {},
         saveFormat: () => Promise.resolve(),
-        deviates: () => {},
+        diverged: () => {},
         failed: (error) => this.failures.push(error),
       },
     });

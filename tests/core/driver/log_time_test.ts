@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../../../src/base/assert.ts";
 import { LogTime, TickTimer } from "../../../src/core/driver/log_time.ts";
-import { TICK_INTERVAL_MS_MIN, TIME_FORGOTTEN_MS_MAX } from "../../../src/base/limits.ts";
+import { TICK_INTERVAL_MS_MIN, TIME_LOSS_MS_MAX } from "../../../src/base/limits.ts";
 import type { Clock } from "../../../src/base/runtime/runtime.ts";
 import { DriverClock, NotingDriver } from "./driver_world.ts";
 
@@ -169,7 +169,7 @@ describe("TickTimer", () => {
     const sinceMs = world.ticks.at(-1)! - 5_000;
     assert.ok(sinceMs > 72_000, `a tenth of the 80 s that it leads is forgotten: ${sinceMs}`);
     await world.clock.pass(60 * 60 * 1000);
-    assert.equal(apartMs().at(-1), TIME_FORGOTTEN_MS_MAX);
+    assert.equal(apartMs().at(-1), TIME_LOSS_MS_MAX);
   });
 
   it("writes no time down where other entries do, or where nothing has a deadline", async () => {

@@ -153,13 +153,13 @@ describe("Timers", () => {
     world.arm("promise");
     world.clock.advance(1_000);
     world.arm("promise");
-    assert.equal(world.timers.takeOvertaken("promise"), true);
+    assert.equal(world.timers.takeObsolete("promise"), true);
     world.clock.advance(2_000);
-    assert.equal(world.timers.takeOvertaken("promise"), false);
+    assert.equal(world.timers.takeObsolete("promise"), false);
     world.arm("promise");
     world.clock.advance(3_000);
     world.cancel("promise");
-    assert.equal(world.timers.takeOvertaken("promise"), true);
+    assert.equal(world.timers.takeObsolete("promise"), true);
     assert.deepEqual(world.names(), ["promise", "promise", "promise"]);
   });
 
@@ -325,7 +325,7 @@ describe("SuccessionTurns", () => {
     const seen = [turns.delayMs()];
     consensus.leaderId = null;
     for (let turn = 0; turn < 3; turn += 1) {
-      turns.come();
+      turns.backOff();
       seen.push(turns.delayMs());
     }
     assert.deepEqual(seen, [50, 300, 600, 1200]);

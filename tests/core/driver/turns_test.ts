@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { Gathering, TurnSchedule } from "../../../src/core/driver/turns.ts";
+import { BatchDelay, TurnSchedule } from "../../../src/core/driver/turns.ts";
 import type { Clock, TimerHandle } from "../../../src/base/runtime/runtime.ts";
 import { DriverClock } from "./driver_world.ts";
 
@@ -13,7 +13,7 @@ class GatheringWorld {
   #timer: (() => void) | null = null;
   #waitingCount = 0;
   #inLogCount = 0;
-  readonly #gathering: Gathering;
+  readonly #gathering: BatchDelay;
 
   constructor() {
     const clock: Clock = {
@@ -28,7 +28,7 @@ class GatheringWorld {
       },
       clearTimer: () => this.#timer = null,
     };
-    this.#gathering = new Gathering(clock, { wake: () => this.#consider() });
+    this.#gathering = new BatchDelay(clock, { wake: () => this.#consider() });
   }
 
   /** Commands arrive together. */
@@ -110,7 +110,7 @@ describe("Gathering", () => {
 function createSchedule() {
   const clock = new DriverClock();
   const turns: boolean[] = [];
-  const schedule = new TurnSchedule(clock, () => void turns.push(schedule.isGathering));
+  const schedule = new TurnSchedule(clock, () => void turns.push(schedule.isBatching));
   return { clock, turns, schedule };
 }
 
@@ -128,8 +128,8 @@ describe("the schedule of turns", () => {
   it("hurries one turn behind the code that runs now; requests go on gathering", async () => {
     const { clock, turns, schedule } = createSchedule();
     schedule.wake();
-    schedule.hurry();
-    schedule.hurry();
+    schedule.wakeNow();
+    schedule.wakeNow();
     assert.deepEqual(turns, []);
     await Promise.resolve();
     assert.deepEqual(turns, [true]);
@@ -140,7 +140,7 @@ describe("the schedule of turns", () => {
   it("starts anew behind each turn", async () => {
     const { clock, turns, schedule } = createSchedule();
     for (const turnsSoFar of [1, 2]) {
-      schedule.hurry();
+      schedule.wakeNow();
       await Promise.resolve();
       assert.equal(turns.length, turnsSoFar);
     }

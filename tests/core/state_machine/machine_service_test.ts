@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { FIRST_STATE_BYTES_MAX } from "../../../src/base/limits.ts";
-import { beginService } from "../../../src/core/state_machine/machine_service.ts";
+import { acquireMachine } from "../../../src/core/state_machine/machine_service.ts";
 import { CounterMachine, decodeSum } from "./counter_machine.ts";
 
 const CONTEXT = { index: 1, term: 1, logTimeMs: 1 };
@@ -12,9 +12,9 @@ it("a machine that cannot begin anew is refused, however often", async () => {
     override takeSnapshot = () => [].values() as Iterator<Uint8Array, void>;
   }
   const machine = new Forgetful();
-  (await beginService(machine))();
-  await assert.rejects(beginService(machine), /failed to restore .*: The sum has 0 bytes/);
-  await assert.rejects(beginService(machine), /failed to restore/);
+  (await acquireMachine(machine))();
+  await assert.rejects(acquireMachine(machine), /failed to restore .*: The sum has 0 bytes/);
+  await assert.rejects(acquireMachine(machine), /failed to restore/);
 });
 
 it("a machine that comes with much is left as it is", async () => {
@@ -25,9 +25,9 @@ it("a machine that comes with much is left as it is", async () => {
     }
   }
   const machine = new Large();
-  (await beginService(machine))();
+  (await acquireMachine(machine))();
   assert.ok(drawn < 10, `${drawn} chunks were drawn`);
   machine.apply(Uint8Array.of(7), CONTEXT);
-  await beginService(machine);
+  await acquireMachine(machine);
   assert.equal(decodeSum(machine.query(new Uint8Array(0))), 7);
 });

@@ -9,7 +9,7 @@ import {
   DAMAGED_DIRECTORY_FIX,
   DAMAGED_IDENTITY_FIX,
 } from "../../../src/core/storage/storage_advice.ts";
-import { BadDataError, saidOf } from "../../../src/base/errors.ts";
+import { BadDataError, errorText } from "../../../src/base/errors.ts";
 import { openDataDirectory } from "../../../src/core/storage/directory/data_directory.ts";
 import { HardStateFile } from "../../../src/core/storage/directory/hard_state_file.ts";
 import { readIdentity } from "../../../src/core/storage/directory/identity_file.ts";
@@ -66,7 +66,7 @@ async function judge(
 /** A refusal is a BadDataError with a way out, and nothing else. */
 function checkRefusal(error: unknown, place: string, fix = DAMAGED_DIRECTORY_FIX): void {
   assert.ok(error instanceof BadDataError, `${place}: ${error}`);
-  assert.equal(saidOf(error).fix, fix, place);
+  assert.equal(errorText(error).fix, fix, place);
 }
 
 /** Changes bytes of a file, runs `body`, and puts them back. */

@@ -118,7 +118,7 @@ function describeState(gate: CommandGate): unknown {
     ),
     leases: leases.leases,
     sessions: gate.sessionCount,
-    answers: gate.answerCount,
+    answers: gate.resultCount,
     quotaBytes: quota.type === "quota" ? quota.quotaBytes : undefined,
     rules: rules?.map(({ name, may, prefix }) => `${name} may ${may} ${text.decode(prefix)}`),
   };

@@ -68,7 +68,7 @@ describe("Credentials", () => {
     write("node.key", "one");
     const credentials = open("node");
     const seen: string[] = [];
-    credentials.follow(({ key }) => seen.push(atob(key.split("\n")[1]!)));
+    credentials.subscribe(({ key }) => seen.push(atob(key.split("\n")[1]!)));
     assert.equal(await credentials.read(), true);
     assert.equal(await credentials.read(), false);
     write("node.key", "two");

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
-import { askNode } from "../../../src/core/transport/ask_node.ts";
-import { type AnsweredConnection, Dial } from "../../../src/core/transport/dial.ts";
+import { callNode } from "../../../src/core/transport/ask_node.ts";
+import { Dial, type DialedConnection } from "../../../src/core/transport/dial.ts";
 import { writeTlsRefusal } from "../../../src/core/transport/tls_refusal.ts";
 import { encodePeerMessage } from "../../../src/core/wire/messages/peer_codec.ts";
 import {
@@ -30,8 +30,8 @@ class DialWorld extends TransportWorld {
     return new Dial(this.node, {
       address: `node-2:${PORT}`,
       timeoutMs: 1_000,
-      answerTimeoutMs: 2_000,
-      greeting: () => encodePeerMessage({ type: "hello", hello: helloFrom(1, 2) }),
+      replyTimeoutMs: 2_000,
+      handshake: () => encodePeerMessage({ type: "hello", hello: helloFrom(1, 2) }),
     });
   }
 }
@@ -50,12 +50,12 @@ describe("Dial", () => {
     const dial = world.dial();
     assert.equal(dial.reachedAtMs, null);
     const later: number[] = [];
-    const taken = dial.answered.then((connection: AnsweredConnection) => {
+    const taken = dial.result.then((connection: DialedConnection) => {
       connection.handOver({ data: (chunk) => void later.push(...chunk), closed: () => {} });
       return connection;
     });
-    const { reply: answered, decoder } = await world.result(taken);
-    assert.deepEqual([answered, [...decoder.takeRest()]], [reply, [7, 7, 7]]);
+    const { reply: result, decoder } = await world.result(taken);
+    assert.deepEqual([result, [...decoder.takeRest()]], [reply, [7, 7, 7]]);
     await world.until(() => world.peer.last.received.length === 1);
     assert.deepEqual(world.peer.last.received, [{ type: "hello", hello: helloFrom(1, 2) }]);
     assert.ok(dial.reachedAtMs !== null);
@@ -76,7 +76,7 @@ describe("Dial", () => {
   ) {
     it(`ends the connection on ${name}`, async () => {
       const world = await start(name, answer);
-      await assert.rejects(world.result(world.dial().answered), { message: reason });
+      await assert.rejects(world.result(world.dial().result), { message: reason });
       await world.until(() => world.peer.last.isClosed);
     });
   }
@@ -84,23 +84,23 @@ describe("Dial", () => {
   it("fails for the sake of TLS where that is the answer, which names no node", async () => {
     const world = await start("tls", writeTlsRefusal("it requires a certificate"));
     const expected = { code: "ETLSCERTIFICATE", message: "it requires a certificate" };
-    await assert.rejects(world.result(world.dial().answered), expected);
+    await assert.rejects(world.result(world.dial().result), expected);
     await world.until(() => world.peer.last.isClosed);
   });
 
   it("tells that the other side closed", async () => {
     const world = await start("closed", new Uint8Array(0));
-    const { answered } = world.dial();
+    const { result } = world.dial();
     await world.until(() => world.peer.ends.length === 1);
     world.peer.last.stream.close();
-    await assert.rejects(world.result(answered), { code: "EPIPE" });
+    await assert.rejects(world.result(result), { code: "EPIPE" });
   });
 
   it("is heard of no more once it was abandoned", async () => {
     const world = await start("abandoned", new Uint8Array(0));
     const dial = world.dial();
     let isSettled = false;
-    dial.answered.finally(() => void (isSettled = true));
+    dial.result.finally(() => void (isSettled = true));
     await world.until(() => dial.reachedAtMs !== null && world.peer.ends.length === 1);
     dial.abandon();
     await world.until(() => world.peer.last.isClosed);
@@ -112,12 +112,12 @@ describe("Dial", () => {
 });
 
 describe("askNode", () => {
-  const question = { address: `node-2:${PORT}`, hello: helloFrom(1, 2), ask: () => null };
+  const question = { address: `node-2:${PORT}`, hello: helloFrom(1, 2), request: () => null };
 
   it("closes the connection once it has its answer", async () => {
     const world = await start("asked", replyBytes(replyOf(2)));
     const times = { connectTimeoutMs: 1_000, timeoutMs: 1_000 };
-    const outcome = await world.result(askNode(world.node, { ...question, ...times }));
+    const outcome = await world.result(callNode(world.node, { ...question, ...times }));
     assert.deepEqual(outcome, { reply: replyOf(2), answer: null });
     await world.until(() => world.peer.last.isClosed);
   });
@@ -139,7 +139,7 @@ describe("askNode", () => {
     const times = { connectTimeoutMs: 1_000, timeoutMs: 3_000 };
     const closing = new AbortController();
     for (const signal of [undefined, closing.signal]) {
-      const asked = askNode(world.node, { ...question, ...times, ...(signal && { signal }) });
+      const asked = callNode(world.node, { ...question, ...times, ...(signal && { signal }) });
       const startMs = world.nowMs;
       if (signal !== undefined) closing.abort();
       await assert.rejects(world.result(asked), { message: "no response within 3000 ms" });

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { PeerCertificate } from "../../../src/base/runtime/runtime.ts";
 import {
-  clusterObjection,
-  dialerObjection,
-  nameObjection,
+  clusterProblem,
+  dialerProblem,
+  nameProblem,
 } from "../../../src/core/transport/node_identity.ts";
 
 function certificate(commonName: string, fields: Partial<PeerCertificate> = {}): PeerCertificate {
@@ -22,10 +22,10 @@ function certificate(commonName: string, fields: Partial<PeerCertificate> = {}):
 describe("the certificate of a node", () => {
   it("speaks for the node that it names, wherever that is, and for no other", () => {
     const second = certificate("node-2", { hosts: ["10.0.0.3"] });
-    assert.equal(nameObjection(second, 2), null);
-    assert.equal(dialerObjection(second, { id: 2, address: "10.0.0.9:7238" }), null);
+    assert.equal(nameProblem(second, 2), null);
+    assert.equal(dialerProblem(second, { id: 2, address: "10.0.0.9:7238" }), null);
     assert.match(
-      dialerObjection(second, { id: 3, address: "10.0.0.3:7238" })!,
+      dialerProblem(second, { id: 3, address: "10.0.0.3:7238" })!,
       /does not belong to node 3/,
     );
   });
@@ -34,7 +34,7 @@ describe("the certificate of a node", () => {
     const hosts = ["*.raft.example", "10.0.0.3", "2001:db8::3"];
     const other = certificate("web", { hosts });
     const speaksAt = (address: string): boolean =>
-      dialerObjection(other, { id: 3, address }) === null;
+      dialerProblem(other, { id: 3, address }) === null;
     for (const host of ["c.raft.example", "C.Raft.Example.", "10.0.0.3", "[2001:DB8:0:0::0003]"]) {
       assert.ok(speaksAt(`${host}:7238`), host);
     }
@@ -46,13 +46,13 @@ describe("the certificate of a node", () => {
 
   it("is none that is for clients only", () => {
     const client = certificate("node-2", { isForServers: false });
-    assert.match(nameObjection(client, 2)!, /is for clients/);
+    assert.match(nameProblem(client, 2)!, /is for clients/);
   });
 
   it("keeps clusters apart, where both name theirs", () => {
     const own = certificate("node-1", { organization: "orders" });
     const judge = (name: string, organization: string): boolean =>
-      clusterObjection(own, certificate(name, { organization })) === null;
+      clusterProblem(own, certificate(name, { organization })) === null;
     assert.ok(judge("node-2", "orders"));
     assert.ok(judge("node-2", ""));
     assert.ok(judge("alice", "billing"), "a company's name, say");

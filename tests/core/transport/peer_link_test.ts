@@ -4,14 +4,14 @@ import { describe, it } from "node:test";
 import type { AppendEntriesRequest } from "../../../src/core/consensus/messages.ts";
 import { DeniedError } from "../../../src/base/errors.ts";
 import {
-  HELLO_TIMEOUT_MS,
+  HANDSHAKE_TIMEOUT_MS,
   UNRECEIVED_BYTES_MAX,
   WRITE_BUFFER_BYTES_MAX,
 } from "../../../src/base/limits.ts";
 import { createBatch } from "../../../src/tools/testing/log_batches.ts";
 import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { PeerLink } from "../../../src/core/transport/peer_link.ts";
-import { type HelloReply, SIGN_OF_LIFE_PROTOCOL } from "../../../src/core/wire/messages/hello.ts";
+import { type HelloReply, KEEPALIVE_PROTOCOL } from "../../../src/core/wire/messages/hello.ts";
 import { encodePeerMessage } from "../../../src/core/wire/messages/peer_codec.ts";
 import {
   type HandEnd,
@@ -28,7 +28,7 @@ import { appendEntries } from "../../kit/core_messages.ts";
 const SILENCE_MS = 3_000;
 
 /** The handshake response of a peer that sends keepalives. */
-const KEEPALIVE_REPLY = replyBytes({ ...replyOf(2), protocol: SIGN_OF_LIFE_PROTOCOL });
+const KEEPALIVE_REPLY = replyBytes({ ...replyOf(2), protocol: KEEPALIVE_PROTOCOL });
 
 /** Node 1 with a link to node 2, which the test plays. */
 class LinkWorld extends TransportWorld {
@@ -53,7 +53,7 @@ class LinkWorld extends TransportWorld {
       runtime: this.node,
       peer: { id: 2, address: `node-2:${PORT}` },
       counts: { sentBytes: 0, receivedBytes: 0, droppedCount: 0, roundTrips: { add: () => {} } },
-      silenceMs: SILENCE_MS,
+      livenessMs: SILENCE_MS,
       unreceivedBytesMax: UNRECEIVED_BYTES_MAX,
       handler: {
         hello: () => helloFrom(1, 2),
@@ -188,14 +188,14 @@ describe("PeerLink", () => {
     const world = new LinkWorld("mute");
     await world.listen(null);
     const link = world.link();
-    await world.until(() => world.errors.length === 1, HELLO_TIMEOUT_MS + 1_000);
-    assert.ok(world.nowMs >= HELLO_TIMEOUT_MS, `gave up after ${world.nowMs} ms`);
+    await world.until(() => world.errors.length === 1, HANDSHAKE_TIMEOUT_MS + 1_000);
+    assert.ok(world.nowMs >= HANDSHAKE_TIMEOUT_MS, `gave up after ${world.nowMs} ms`);
     assert.match(world.errors[0]!.message, /no handshake response within 5000 ms/);
     await world.until(() => world.peer.ends.length === 2);
     assert.equal(world.peer.ends[0]!.isClosed, true);
     world.peer.last.write(replyBytes(replyOf(2)));
     await world.until(() => link.isConnected);
-    await world.pass(2 * HELLO_TIMEOUT_MS);
+    await world.pass(2 * HANDSHAKE_TIMEOUT_MS);
     assert.equal(link.isConnected, true, "the answer did not stop the clock of the hello");
   });
 
@@ -204,7 +204,7 @@ describe("PeerLink", () => {
     await world.listen();
     world.world.network.cut({ from: ["node-1"], to: ["node-2"] });
     const link = world.link();
-    await world.until(() => world.errors.length === 1, HELLO_TIMEOUT_MS + 1_000);
+    await world.until(() => world.errors.length === 1, HANDSHAKE_TIMEOUT_MS + 1_000);
     assert.match(world.errors[0]!.message, /ETIMEDOUT/);
     world.world.network.mendAll();
     await world.until(() => link.isConnected);
@@ -302,7 +302,7 @@ describe("PeerLink", () => {
         sendEntry(link, 500_000, index);
       }
       await world.pass(SILENCE_MS / 2);
-      link.checkSilence();
+      link.checkLiveness();
       const entries = () =>
         world.peer.ends[0]!.received.flatMap((frame) =>
           frame.type === "appendEntriesRequest" && frame.entryCount > 0 ? [frame.prevLogIndex] : []
@@ -347,23 +347,23 @@ describe("PeerLink", () => {
     const world = new LinkWorld("half open");
     const link = await world.connected();
     await world.pass(10_000);
-    link.checkSilence();
+    link.checkLiveness();
     await world.pass(100);
     assert.equal(link.isConnected, true, "nothing was asked, so nothing is owed");
 
     sendRead(link, 1);
     await world.pass(2_900);
-    link.checkSilence();
+    link.checkLiveness();
     assert.deepEqual(world.events, ["connected"]);
-    link.heard(1);
+    link.received(1);
     await world.pass(200);
-    link.checkSilence();
+    link.checkLiveness();
     await world.pass(100);
     assert.deepEqual(world.events, ["connected"], "the peer was heard meanwhile");
 
     sendRead(link, 2);
     await world.pass(3_100);
-    link.checkSilence();
+    link.checkLiveness();
     await world.until(() => world.events.includes("lost"), 100);
     await world.until(() => link.isConnected);
   });
@@ -378,8 +378,8 @@ describe("PeerLink", () => {
     const spend = async (durationMs: number) => {
       for (let spentMs = 0; spentMs < durationMs; spentMs += 100) {
         await world.pass(100);
-        link.heard(1);
-        link.checkSilence();
+        link.received(1);
+        link.checkLiveness();
       }
     };
     for (let round = 0; round < 10; round += 1) {
@@ -410,10 +410,10 @@ describe("PeerLink", () => {
       encodePeerMessage({ type: "signOfLife", receivedBytes: 0, intervalMs: 5_000 }),
     );
     await world.pass(19_000);
-    link.checkSilence();
+    link.checkLiveness();
     await world.pass(1_500);
     assert.deepEqual(world.events, ["connected"]);
-    link.checkSilence();
+    link.checkLiveness();
     await world.until(() => world.events.includes("lost"), 100);
   });
 
@@ -426,10 +426,10 @@ describe("PeerLink", () => {
     const greet = (end: HandEnd) => end.write(replyBytes(replyOf(2)));
     await world.result(world.peer.listen(world, machine.boot(), greet));
     const atMs = world.nowMs;
-    link.hurry();
+    link.redialNow();
     await world.until(() => link.isConnected);
     assert.ok(world.nowMs - atMs < 50, `connected after ${world.nowMs - atMs} ms`);
-    await world.pass(2 * HELLO_TIMEOUT_MS);
+    await world.pass(2 * HANDSHAKE_TIMEOUT_MS);
     assert.deepEqual([world.events, world.errors], [["connected"], []]);
     assert.equal(world.world.network.connectionCount, 1);
   });
@@ -440,9 +440,9 @@ describe("PeerLink", () => {
     world.world.network.link("node-1", "node-2").stall(100);
     const link = world.link();
     await world.pass(60);
-    link.hurry();
+    link.redialNow();
     await world.until(() => link.isConnected);
-    await world.pass(2 * HELLO_TIMEOUT_MS);
+    await world.pass(2 * HANDSHAKE_TIMEOUT_MS);
     assert.deepEqual([world.events, world.errors], [["connected"], []]);
     assert.equal(world.world.network.connectionCount, 1);
     assert.equal(world.peer.ends.filter(({ types }) => types.includes("hello")).length, 1);
@@ -454,10 +454,10 @@ describe("PeerLink", () => {
     await world.until(() => world.errors.length === 10);
     await world.listen();
     const atMs = world.nowMs;
-    link.hurry();
+    link.redialNow();
     await world.until(() => link.isConnected);
     assert.ok(world.nowMs - atMs < 50, `connected after ${world.nowMs - atMs} ms`);
-    link.hurry();
+    link.redialNow();
     await world.pass(5_000);
     assert.equal(world.peer.ends.length, 1, "a link that stands is left alone");
   });
@@ -469,7 +469,7 @@ describe("PeerLink", () => {
     world.node.network.connect = ({ signal }) => new Promise(() => signals.push(signal));
     const link = world.link();
     await world.result(new Promise<void>((resolve) => world.node.clock.setTimer(resolve, 1_000)));
-    link.hurry();
+    link.redialNow();
     link.close();
     assert.deepEqual(signals.map((signal) => signal?.aborted), [true, true]);
   });

@@ -12,7 +12,7 @@ const DELAY_MS_MAX = 250;
 function sendOn(bytesPerMs: number, rounds: number): { window: SendWindow; delaysMs: number[] } {
   let nowMs = 0;
   const window = new SendWindow({ nowMs: () => nowMs } as Clock, {
-    wayMs: WAY_MS,
+    rttMs: WAY_MS,
     delayMsMax: DELAY_MS_MAX,
   });
   const delaysMs: number[] = [];

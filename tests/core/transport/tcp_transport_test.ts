@@ -9,7 +9,7 @@ import { createBatch } from "../../../src/tools/testing/log_batches.ts";
 import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { TcpTransport } from "../../../src/core/transport/tcp_transport.ts";
 import type { PeerAddress } from "../../../src/core/transport/transport.ts";
-import { SIGN_OF_LIFE_PROTOCOL } from "../../../src/core/wire/messages/hello.ts";
+import { KEEPALIVE_PROTOCOL } from "../../../src/core/wire/messages/hello.ts";
 import { encodePeerMessage, type PeerFrame } from "../../../src/core/wire/messages/peer_codec.ts";
 import { appendEntries } from "../../kit/core_messages.ts";
 import {
@@ -42,7 +42,7 @@ class TransportNode {
     this.transport = new TcpTransport({
       runtime,
       nodeId: id,
-      silenceMs,
+      livenessMs: silenceMs,
       handler: {
         hello: (peer) => helloFrom(id, peer),
         message: (from, frame) => {
@@ -295,8 +295,8 @@ describe("TcpTransport", () => {
   it("finds out that idle connections are forgotten, while new ones pass", async () => {
     const { world, one } = await startNodeOne("forgotten");
     const two = await world.node(2);
-    one.protocol = SIGN_OF_LIFE_PROTOCOL;
-    two.protocol = SIGN_OF_LIFE_PROTOCOL;
+    one.protocol = KEEPALIVE_PROTOCOL;
+    two.protocol = KEEPALIVE_PROTOCOL;
     one.transport.setPeers(addresses(2));
     two.transport.setPeers(addresses(1));
     await world.pass(10 * SILENCE_MS);
@@ -315,7 +315,7 @@ describe("TcpTransport", () => {
     const { world, one } = await startNodeOne("timeouts");
     world.silenceMs = 10 * SILENCE_MS;
     const two = await world.node(2);
-    two.protocol = SIGN_OF_LIFE_PROTOCOL;
+    two.protocol = KEEPALIVE_PROTOCOL;
     one.transport.setPeers(addresses(2));
     await world.pass(20 * SILENCE_MS);
     assert.deepEqual(one.events, ["connected 2"]);
@@ -324,7 +324,7 @@ describe("TcpTransport", () => {
   it("says on a connection that it stands, and what came in, to who knows of it", async () => {
     const { world, one } = await startNodeOne("signs");
     const old = await world.dialAs(2);
-    one.protocol = SIGN_OF_LIFE_PROTOCOL;
+    one.protocol = KEEPALIVE_PROTOCOL;
     const end = await world.result(dial(world.boot(3), "node-1"));
     end.write(encodePeerMessage({ type: "hello", hello: helloFrom(3, 1) }));
     await world.until(() => end.received.length === 1);
@@ -434,7 +434,7 @@ describe("TcpTransport: large messages", () => {
   async function pair(seed: string, bytesPerMs = Infinity) {
     const { world, one } = await startNodeOne(seed);
     const two = await world.node(2);
-    two.protocol = SIGN_OF_LIFE_PROTOCOL;
+    two.protocol = KEEPALIVE_PROTOCOL;
     one.transport.setPeers(addresses(2));
     await world.until(() => one.transport.isConnected(2));
     world.world.network.link("node-1", "node-2").bytesPerMs = bytesPerMs;

@@ -6,13 +6,13 @@ import {
   SimulatedWorld,
 } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { FrameDecoder } from "../../../src/core/wire/format/frame.ts";
-import type { Greeting, Hello, HelloReply } from "../../../src/core/wire/messages/hello.ts";
+import type { Handshake, Hello, HelloReply } from "../../../src/core/wire/messages/hello.ts";
 import {
   decodePeerFrame,
   encodePeerMessage,
   type PeerFrame,
 } from "../../../src/core/wire/messages/peer_codec.ts";
-import type { SignOfLife } from "../../../src/core/wire/messages/peer_hot_codec.ts";
+import type { Keepalive } from "../../../src/core/wire/messages/peer_hot_codec.ts";
 import { drain } from "../../kit/microtask_drain.ts";
 import { plainHello, plainReply } from "../../kit/plain_messages.ts";
 import type { Message } from "../../../src/core/consensus/messages.ts";
@@ -112,7 +112,7 @@ export class TransportWorld {
 /** One end of a connection, in the hands of a test. */
 export class HandEnd {
   readonly stream: ByteStream;
-  readonly received: (PeerFrame | Greeting | SignOfLife)[] = [];
+  readonly received: (PeerFrame | Handshake | Keepalive)[] = [];
   receivedBytes = 0;
   isClosed = false;
   readonly #decoder = new FrameDecoder();

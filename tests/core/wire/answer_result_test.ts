@@ -6,18 +6,18 @@ import {
   RESULT_COPIED_BYTES_MAX,
 } from "../../../src/core/wire/messages/client_codec.ts";
 import type {
-  ProposeAnswer,
-  QueryAnswer,
+  ProposeResponse,
+  QueryResponse,
 } from "../../../src/core/wire/messages/client_messages.ts";
 import { encodeClient } from "./wire_samples.ts";
 
 const small = new Uint8Array(RESULT_COPIED_BYTES_MAX).fill(1);
 const large = new Uint8Array(RESULT_COPIED_BYTES_MAX + 1).fill(2);
 
-const propose = (result: Uint8Array): ProposeAnswer => (
+const propose = (result: Uint8Array): ProposeResponse => (
   { type: "proposeAnswer", requestId: 1, index: 2, term: 3, duplicate: true, result }
 );
-const query = (result: Uint8Array): QueryAnswer => (
+const query = (result: Uint8Array): QueryResponse => (
   { type: "queryAnswer", requestId: 1, servedBy: 2, index: 3, ageMs: 4, result }
 );
 
@@ -36,7 +36,7 @@ describe("decodeClientMessage", () => {
   it("gives a large result as a view of the frame", () => {
     for (const answer of [propose(large), query(large)]) {
       const frame = encodeClient(answer);
-      const decoded = decodeClientMessage(frame) as ProposeAnswer | QueryAnswer;
+      const decoded = decodeClientMessage(frame) as ProposeResponse | QueryResponse;
       assert.deepEqual(decoded, answer);
       assert.equal(decoded.result.buffer, frame.buffer);
     }

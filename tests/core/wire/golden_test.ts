@@ -275,7 +275,7 @@ test("what format 8 and protocol 9 add lies where the schema says", () => {
   const [reply, change, answer, status] = spareMessages.map((message) =>
     libraryRoot(encodeClient(message)).getRoot(ClientStruct)
   );
-  const file = libraryRoot(storage.encodeNewcomer(newcomer)).getRoot(Newcomer);
+  const file = libraryRoot(storage.encodeStartupState(newcomer)).getRoot(Newcomer);
   for (const struct of [file, reply!.getHelloReply().getNewcomer()]) {
     assert.deepEqual(misplaced(struct, newcomer), []);
     assert.equal(words(struct.getInstanceId().toUint8Array()).join(""), newcomer.instanceId);

@@ -25,9 +25,9 @@ import type { StatusMember } from "../../../src/core/wire/messages/node_status.t
 import {
   decodePeerFrame,
   encodePeerMessage,
-  type PeerWord,
+  type PeerPayload,
 } from "../../../src/core/wire/messages/peer_codec.ts";
-import type { SignOfLife } from "../../../src/core/wire/messages/peer_hot_codec.ts";
+import type { Keepalive } from "../../../src/core/wire/messages/peer_hot_codec.ts";
 import {
   appendEntries,
   bytesOf,
@@ -55,7 +55,7 @@ const hexId = id.map((value) =>
 const requestId = integer;
 const bool = fc.boolean();
 
-const peerMessage: fc.Arbitrary<PeerWord | SignOfLife> = fc.oneof(
+const peerMessage: fc.Arbitrary<PeerPayload | Keepalive> = fc.oneof(
   tagged("requestVoteRequest", {
     term: integer,
     lastLogIndex: integer,

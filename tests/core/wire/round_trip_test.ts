@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { AssertionError } from "../../../src/base/assert.ts";
 import { joinBytes, putUint32 } from "../../../src/base/bytes.ts";
 import { ProtocolError } from "../../../src/base/errors.ts";
-import { FOUNDERS_MAX, TRANSACTION_STEPS_MAX } from "../../../src/base/limits.ts";
+import { INITIAL_VOTERS_MAX, TRANSACTION_STEPS_MAX } from "../../../src/base/limits.ts";
 import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
 import {
   CHECKSUM_OFFSET,
@@ -12,7 +12,7 @@ import {
   sealFrame,
 } from "../../../src/core/wire/format/frame.ts";
 import { decodeClientMessage } from "../../../src/core/wire/messages/client_codec.ts";
-import type { Greeting } from "../../../src/core/wire/messages/hello.ts";
+import type { Handshake } from "../../../src/core/wire/messages/hello.ts";
 import { decodeHelloFrame } from "../../../src/core/wire/messages/hello_codec.ts";
 import * as kv from "../../../src/core/wire/messages/kv_codec.ts";
 import type { KvTransaction } from "../../../src/core/wire/messages/kv_messages.ts";
@@ -25,7 +25,7 @@ import {
   decodePeerFrame,
   encodePeerMessage,
   type PeerFrame,
-  type PeerWord,
+  type PeerPayload,
   writePeerMessage,
 } from "../../../src/core/wire/messages/peer_codec.ts";
 import { encodeAppendEntries } from "../../../src/core/wire/messages/peer_hot_codec.ts";
@@ -66,9 +66,9 @@ function withUnknownLayout(frame: Uint8Array): Uint8Array {
 
 /** What a frame of `message` decodes to. */
 function received(
-  message: PeerWord | Greeting,
+  message: PeerPayload | Handshake,
   recordBytes: Uint8Array,
-): PeerFrame | Greeting {
+): PeerFrame | Handshake {
   if (message.type !== "appendEntriesRequest") return message;
   const { entries, ...rest } = message;
   const entryCount = entries === null ? 0 : entries.lastIndex - entries.firstIndex + 1;
@@ -204,7 +204,7 @@ test("integers beyond 2^53 − 1 are refused, never rounded (trap 56)", () => {
   assert.deepEqual(decodePeerFrame(encodePeerMessage(message)), message);
   for (const term of [-1, 1.5, 2 ** 53, Number.NaN, Infinity]) {
     assert.throws(() => encodePeerMessage({ ...message, term }), AssertionError);
-    const accepted = { ...peerMessages[6]!, term } as PeerWord;
+    const accepted = { ...peerMessages[6]!, term } as PeerPayload;
     assert.throws(() => encodePeerMessage(accepted), AssertionError);
   }
   const hot = [encodePeerMessage(appendEntries(0)), encodePeerMessage(peerMessages[6]!)];
@@ -364,14 +364,14 @@ test("what is asked and said of spares decodes, and only a data directory asks f
 
 test("the founders of a newcomer are such as an identity can hold, and fit into a reply", () => {
   const through = (founders: typeof newcomer.founders) =>
-    storage.decodeNewcomer(storage.encodeNewcomer({ ...newcomer, founders }));
+    storage.decodeStartupState(storage.encodeStartupState({ ...newcomer, founders }));
   assert.deepEqual(through(newcomer.founders), newcomer);
   assert.throws(() => through(newcomer.founders.toReversed()), ProtocolError);
   assert.throws(() => through([{ ...newcomer.founders[0]!, id: 0 }]), ProtocolError);
   // The longest name that a name server knows.
   const address = `${"h".repeat(253)}:65535`;
   const founders = Array.from(
-    { length: FOUNDERS_MAX },
+    { length: INITIAL_VOTERS_MAX },
     (_, at) => ({ id: at + 1, address, instanceId: newcomer.instanceId }),
   );
   const reason = "r".repeat(500);

@@ -13,8 +13,8 @@ import type { Bytes, Configuration } from "../../../src/base/types.ts";
 import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
 import { writeClientMessage } from "../../../src/core/wire/messages/client_codec.ts";
 import type { ClientMessage } from "../../../src/core/wire/messages/client_messages.ts";
-import type { Greeting, Hello, HelloReply } from "../../../src/core/wire/messages/hello.ts";
-import type { Newcomer } from "../../../src/core/wire/messages/newcomer.ts";
+import type { Handshake, Hello, HelloReply } from "../../../src/core/wire/messages/hello.ts";
+import type { BootstrapState } from "../../../src/core/wire/messages/newcomer.ts";
 import type {
   KvAccessRule,
   KvCommand,
@@ -26,7 +26,7 @@ import type {
   KvTransaction,
   KvWatch,
 } from "../../../src/core/wire/messages/kv_messages.ts";
-import type { PeerWord } from "../../../src/core/wire/messages/peer_codec.ts";
+import type { PeerPayload } from "../../../src/core/wire/messages/peer_codec.ts";
 import type { Identity } from "../../../src/core/wire/messages/storage_codec.ts";
 
 const encoder = new TextEncoder();
@@ -118,7 +118,7 @@ export const helloReply: HelloReply = {
 };
 
 /** A data directory that has written its founders down. */
-export const newcomer: Newcomer = {
+export const newcomer: BootstrapState = {
   instanceId,
   founders: [
     { id: 1, address: "10.0.0.1:7238", instanceId },
@@ -133,7 +133,7 @@ export const newcomer: Newcomer = {
 export const newcomerReply: HelloReply = { ...helloReply, refusal: "notReady", newcomer };
 
 /** Every message between peers but AppendEntries with entries. */
-export const peerMessages: readonly (PeerWord | Greeting)[] = [
+export const peerMessages: readonly (PeerPayload | Handshake)[] = [
   { type: "hello", hello },
   { type: "helloReply", reply: helloReply },
   {

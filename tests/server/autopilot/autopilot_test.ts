@@ -1,13 +1,13 @@
 /** How machines with one command come to a cluster and keep it, on virtual time. */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
-import { FOUNDING_PATIENCE_MS, LOOK_AROUND_MS } from "../../../src/base/limits.ts";
+import { BOOTSTRAP_DELAY_MS, DISCOVERY_MS } from "../../../src/base/limits.ts";
 import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
 import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
 import { SPARE_FORMAT } from "../../../src/base/types.ts";
 import { asidesOf, commandWith, FleetWorld, idOf, stories } from "./fleet_world.ts";
 
-const TEMPTATION_MS = 2 * FOUNDING_PATIENCE_MS;
+const TEMPTATION_MS = 2 * BOOTSTRAP_DELAY_MS;
 
 /** Stops all machines, and starts them on these hosts: all must be who they were. */
 async function move(world: FleetWorld, hosts: readonly string[]): Promise<void> {
@@ -16,7 +16,7 @@ async function move(world: FleetWorld, hosts: readonly string[]): Promise<void> 
   for (const machine of machines) world.retire(machine);
   for (const [at, machine] of machines.entries()) {
     machine.host = hosts[at]!;
-    world.enlist(machine);
+    world.register(machine);
     machine.start();
   }
   await world.healthy();
@@ -31,7 +31,7 @@ describe("runAutopilot", () => {
       const [one, two, three] = [world.add(), world.add(), world.add()];
       one.start();
       two.start();
-      await world.pass(TEMPTATION_MS);
+      await world.runFor(TEMPTATION_MS);
       assert.match(one.waits!, /^host-3:7238 is unreachable, and may be a member/);
       world.retire(three);
       await world.until(() => /found 2 nodes of 3: host-1.*host-2/.test(one.waits!), "it says so");
@@ -45,7 +45,7 @@ describe("runAutopilot", () => {
       const witness = world.add({ command: commandWith({ expect: 1, joinsAs: "addWitness" }) });
       const founder = world.add({ command: commandWith({ expect: 2, voters: 2 }) });
       for (const machine of world.machines) machine.start();
-      await world.pass(TEMPTATION_MS);
+      await world.runFor(TEMPTATION_MS);
       assert.equal(world.configuration, null);
       assert.match(founder.waits!, /found 1 node of 2/);
       world.add({ command: founder.command }).start();
@@ -103,7 +103,7 @@ describe("runAutopilot", () => {
       const onConnection = () => void greetedMs.push(world.nowMs);
       await world.result(machine.boot(host).network.listen({ host, port: 7238, onConnection }));
       await world.until(() => greetedMs.length >= 3, `${member!.name} greets`);
-      assert.ok(greetedMs[2]! - greetedMs[1]! < LOOK_AROUND_MS + 100, greetedMs.join());
+      assert.ok(greetedMs[2]! - greetedMs[1]! < DISCOVERY_MS + 100, greetedMs.join());
     },
 
     "clears the fork alarm after the address that linked two clusters is gone": async () => {
@@ -115,11 +115,11 @@ describe("runAutopilot", () => {
       // The world's checkers know one cluster only.
       world.checkersOf = () => null;
       second.start();
-      await world.until(() => second.isLed, "the second cluster runs");
+      await world.until(() => second.hasLeader, "the second cluster runs");
       const alarms = () => [first, second].map(({ node }) => node!.status().forkedClusterIds);
       first.resolver.list = [first.address, second.address];
       await world.until(() => alarms().every((ids) => ids?.length === 1), "both raise the alarm");
-      await world.pass(30_000);
+      await world.runFor(30_000);
       assert.deepEqual(alarms().map((ids) => ids?.length), [1, 1]);
       first.resolver.list = [first.address];
       await world.until(() => alarms().every((ids) => !ids?.length), "both clear the alarm");

@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import type { Finding } from "../../../src/server/autopilot/autopilot_options.ts";
+import type { FindOptions } from "../../../src/server/autopilot/autopilot_options.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import type { Raft } from "../../../src/server/library/raft.ts";
 import {
@@ -26,7 +26,7 @@ export const REPLACE_AFTER_MS = 2_000;
 export const LONG_MS = 3 * REPLACE_AFTER_MS;
 
 /** `--find NAME --voters 3 --self-repair`, but for what is given. */
-export function commandWith(finding: Partial<Finding> = {}): FleetCommand {
+export function commandWith(finding: Partial<FindOptions> = {}): FleetCommand {
   const all = { expect: 3, voters: 3, replaceAfterMs: REPLACE_AFTER_MS, ...finding };
   return {
     finding: { joinsAs: "addSpare", ...all },
@@ -42,11 +42,11 @@ export function stories(all: Readonly<Record<string, () => Promise<void>>>): voi
 
 export class FleetWorld extends SimulatedFleet {
   constructor(command: FleetCommand = commandWith()) {
-    super({ seed: SEED, drain, command, nameLateMsMax: 100 });
+    super({ seed: SEED, drain, command, dnsDelayMsMax: 100 });
   }
 
   /** So many machines that have founded a healthy cluster, and written to it. */
-  static async found(count: number, finding: Partial<Finding> = {}): Promise<FleetWorld> {
+  static async found(count: number, finding: Partial<FindOptions> = {}): Promise<FleetWorld> {
     const world = new FleetWorld(commandWith(finding));
     for (let at = 0; at < count; at += 1) world.add().start();
     await world.healthy(finding.expect ?? 3);
@@ -99,7 +99,7 @@ export class FleetWorld extends SimulatedFleet {
   async join(command?: FleetCommand): Promise<FleetMachine> {
     const machine = this.add(command && { command });
     machine.start();
-    await this.until(() => this.isMember(machine) && machine.isLed, "it joins");
+    await this.until(() => this.isMember(machine) && machine.hasLeader, "it joins");
     return machine;
   }
 

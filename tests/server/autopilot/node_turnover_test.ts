@@ -56,13 +56,16 @@ async function addSlowSpares(world: FleetWorld, count: number): Promise<FleetMac
     for (const { host } of old) world.world.network.link(host, spare.host).bytesPerMs = 100;
     spare.start();
   }
-  await world.until(() => spares.every(({ isLed }) => isLed), "the spares follow the leader");
+  await world.until(
+    () => spares.every(({ hasLeader }) => hasLeader),
+    "the spares follow the leader",
+  );
   return spares;
 }
 
 async function isReady(world: FleetWorld, { node }: FleetMachine): Promise<boolean> {
   const pages = new NodePages({ readings: () => node?.readings() ?? null, usage: () => null });
-  return (await world.result(pages.answer("/readyz"))).status === 200;
+  return (await world.result(pages.respond("/readyz"))).status === 200;
 }
 
 async function assertTakenOver(world: FleetWorld, spares: FleetMachine[]): Promise<void> {
@@ -75,14 +78,14 @@ describe("/readyz", () => {
   it("fails until a joining node has the data, also after a restart during the copy", async () => {
     const world = await FleetWorld.found(3, PATIENT);
     const spare = (await addSlowSpares(world, 1))[0]!;
-    await world.pass(4_000);
+    await world.runFor(4_000);
     assert.equal(await isReady(world, spare), false);
     spare.crash("kill");
     spare.start();
     await world.until(() => spare.node !== null, "the spare restarts");
     assert.equal(await isReady(world, spare), false);
     await world.healthy();
-    await world.pass(2_000);
+    await world.runFor(2_000);
     assert.equal(await isReady(world, spare), true);
   });
 
@@ -99,11 +102,11 @@ describe("/readyz", () => {
     joiner.start();
     await world.until(() => joiner.node !== null, "the node starts");
     assert.equal(await isReady(world, joiner), false);
-    await world.until(() => joiner.isLed, "the node follows the leader");
-    await world.pass(4_000);
+    await world.until(() => joiner.hasLeader, "the node follows the leader");
+    await world.runFor(4_000);
     assert.equal(await isReady(world, joiner), false);
     await world.until(() => world.voterIds.includes(4), "the node is promoted");
-    await world.pass(2_000);
+    await world.runFor(2_000);
     assert.equal(await isReady(world, joiner), true);
   });
 
@@ -116,7 +119,7 @@ describe("/readyz", () => {
     const joiner = world.add({ command: { finding: null, repairs: false, node } });
     joiner.start();
     await world.until(() => joiner.node !== null, "the node starts");
-    await world.pass(5_000);
+    await world.runFor(5_000);
     assert.equal(await isReady(world, joiner), false);
   });
 
@@ -144,9 +147,9 @@ describe("/readyz", () => {
     voter.machine.disk.stall(5_000);
     assert.equal(await isReady(world, voter), false);
     world.world.network.mend(links);
-    await world.pass(4_000);
-    assert.deepEqual([voter.isLed, await isReady(world, voter)], [true, false]);
-    await world.pass(2_000);
+    await world.runFor(4_000);
+    assert.deepEqual([voter.hasLeader, await isReady(world, voter)], [true, false]);
+    await world.runFor(2_000);
     assert.equal(await isReady(world, voter), true);
   });
 
@@ -155,7 +158,7 @@ describe("/readyz", () => {
     const restarted = [world.leader, ...await addSpares(world, 1)];
     for (const machine of world.machines) machine.crash("kill");
     for (const machine of restarted) machine.start();
-    await world.pass(3_000);
+    await world.runFor(3_000);
     for (const machine of restarted) assert.equal(await isReady(world, machine), true);
   });
 });
@@ -201,7 +204,7 @@ describe("leaveOnStop", () => {
     const servers = world.machines;
     const witness = await world.join(commandWith({ ...pair, joinsAs: "addWitness" }));
     const spares = [await world.join(), await world.join()];
-    await world.pass(3_000);
+    await world.runFor(3_000);
     await stopTogether(world, servers);
     await assertTakenOver(world, [witness, ...spares]);
   });

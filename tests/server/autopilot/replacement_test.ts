@@ -19,19 +19,19 @@ async function isLeftAlone(world: FleetWorld, learner: FleetMachine): Promise<vo
   const before = world.configuration;
   const [dead] = world.followers;
   dead.crash("kill");
-  await world.pass(LONG_MS);
+  await world.runFor(LONG_MS);
   assert.deepEqual(world.configuration, before);
   assert.match(world.leader.node!.status().notes.join(), /silent .* no spare is available/);
   dead.start();
   learner.crash("kill");
-  await world.pass(LONG_MS);
+  await world.runFor(LONG_MS);
   assert.deepEqual(world.configuration, before);
 }
 
 async function healthStatusOf(world: FleetWorld): Promise<string> {
   const { node } = world.leader;
   const pages = new NodePages({ readings: () => node!.readings(), usage: () => null });
-  return JSON.parse(String((await world.result(pages.answer("/health"))).body)).status;
+  return JSON.parse(String((await world.result(pages.respond("/health"))).body)).status;
 }
 
 describe("Replacement", () => {
@@ -41,10 +41,10 @@ describe("Replacement", () => {
       const [dead] = world.followers;
       const id = idOf(dead);
       dead.crash("kill");
-      await world.pass(REPLACE_AFTER_MS - 100);
+      await world.runFor(REPLACE_AFTER_MS - 100);
       assert.deepEqual(world.voterIds, [1, 2, 3]);
       await world.until(() => !world.rules.isMember(id), "it is replaced");
-      await world.pass(100);
+      await world.runFor(100);
       const told = `Replaced node ${id} with spare 4, because node ${id} has been silent for more`;
       assert.match(await world.eventsOf(world.leader), new RegExp(`voter_replaced[^}]*${told}`));
       dead.start();
@@ -56,14 +56,14 @@ describe("Replacement", () => {
 
     "gives a newcomer the time to start, but not for ever": async () => {
       const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
-      await world.pass(REPLACE_AFTER_MS);
+      await world.runFor(REPLACE_AFTER_MS);
       const [slow, lost] = [world.add(), world.add()];
       for (const one of [slow, lost]) {
         one.onStep = () => one.crashAtCall ||= one.machine.disk.callCount + 1;
         one.start();
         await world.until(() => !one.isUp, "it has an id");
       }
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       slow.start();
       await world.until(() => !world.rules.isMember(3), "the other one is removed");
       assert.deepEqual([idOf(slow), world.learnerIds], [2, [2]]);
@@ -89,7 +89,7 @@ describe("Replacement", () => {
       await world.change("drain", drained);
       drained.stop();
       assert.equal(await world.end(drained), "stopped");
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       assert.deepEqual(world.learnerIds, [idOf(drained), 4]);
       assert.equal(world.voterIds.length, 2);
     },
@@ -128,7 +128,7 @@ describe("Replacement", () => {
         const old = await world.join(command);
         await world.healthy();
         world.retire(old);
-        await world.pass(isSameAddress ? 0 : LONG_MS);
+        await world.runFor(isSameAddress ? 0 : LONG_MS);
         assert.deepEqual(world.voterIds, [1, 2, 3]);
         world.add({ command, ...(isSameAddress && { host: old.host }) }).start();
         await world.healthy();
@@ -156,7 +156,7 @@ describe("Replacement", () => {
       assert.equal(await healthStatusOf(world), "degraded");
       await world.join();
       await world.until(() => world.voterIds.includes(4), "the third server votes");
-      await world.pass(REPLACE_AFTER_MS);
+      await world.runFor(REPLACE_AFTER_MS);
       assert.equal(await healthStatusOf(world), "healthy");
     },
 
@@ -165,19 +165,19 @@ describe("Replacement", () => {
       const before = world.configuration;
       world.followers[0].crash("kill");
       world.machineOf(before!.learners[0]!)!.crash("kill");
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       assert.deepEqual(world.configuration, before);
     },
 
     "waits with fewer nodes than voters, and says so": async () => {
       const world = await FleetWorld.found(2, { expect: 2 });
-      await world.pass(REPLACE_AFTER_MS);
+      await world.runFor(REPLACE_AFTER_MS);
       const waits = /has 2 voters of 3: no spare is available/;
       assert.match(world.leader.node!.status().notes.join(), waits);
       assert.match(await world.eventsOf(world.leader), /voters_wait.*has 2 voters of 3/);
       await world.join();
       await world.healthy();
-      await world.pass(REPLACE_AFTER_MS);
+      await world.runFor(REPLACE_AFTER_MS);
       assert.deepEqual(world.leader.node!.status().notes, []);
     },
 
@@ -194,19 +194,19 @@ describe("Replacement", () => {
       const world = await FleetWorld.found(6, { expect: 5, voters: 5 });
       const [dead, second] = world.followers;
       dead.crash("kill");
-      await world.pass(REPLACE_AFTER_MS / 2);
+      await world.runFor(REPLACE_AFTER_MS / 2);
       second.crash("power_loss");
       const frozen = world.machines.flatMap(({ machine }) => machine.runtime?.process ?? []);
       for (const one of frozen) one.pause();
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       for (const one of frozen) one.resume();
-      await world.pass(REPLACE_AFTER_MS - 100);
+      await world.runFor(REPLACE_AFTER_MS - 100);
       assert.deepEqual(world.voterIds, [1, 2, 3, 4, 5]);
     },
 
     "keeps a node away that was removed by hand, until it is started again": async () => {
       const world = await FleetWorld.found(4);
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       const [removed] = world.followers;
       await world.change("remove", removed);
       assert.match(await world.end(removed), /was removed from cluster "fleet"/);
@@ -220,21 +220,21 @@ describe("Replacement", () => {
     "keeps one away that is removed in its first second": async () => {
       const world = await FleetWorld.found(1, { expect: 1, voters: 1, replaceAfterMs: 300_000 });
       const removed = await world.join();
-      await world.pass(400);
+      await world.runFor(400);
       await world.change("remove", removed);
       assert.match(await world.end(removed), /was removed from cluster "fleet"/);
     },
 
     "does not take a pause, or a partition of a spare, for a removal by hand": async () => {
       const world = await FleetWorld.found(4);
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       const [paused] = world.followers;
       const id = idOf(paused);
       paused.machine.runtime!.process.pause();
       await world.until(() => !world.rules.isMember(id), "it is replaced");
       paused.machine.runtime!.process.resume();
       await world.healthy();
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       world.world.network.cut({ from: [paused.host], to: world.machines.map(({ host }) => host) });
       await world.until(() => !world.rules.isMember(5), "the spare is removed");
       world.world.network.mendAll();

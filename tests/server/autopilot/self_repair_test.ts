@@ -1,7 +1,7 @@
 /** What a node repairs by itself and what it leaves to a person, on virtual time. */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
-import { ASIDES_MAX, SELF_REPAIR_PAUSE_MS } from "../../../src/base/limits.ts";
+import { QUARANTINES_MAX, SELF_REPAIR_PAUSE_MS } from "../../../src/base/limits.ts";
 import {
   FLEET_DATA_PATH,
   type FleetMachine,
@@ -69,7 +69,7 @@ describe("repairItself", () => {
       const [machine] = world.followers;
       world.retire(machine);
       machine.host = world.newHost();
-      world.enlist(machine);
+      world.register(machine);
       world.rot(machine, "identity");
       await world.healthy();
       assert.equal(idOf(machine), 4);
@@ -80,7 +80,7 @@ describe("repairItself", () => {
       const [machine, other] = world.followers;
       other.crash("kill");
       world.rot(machine, "identity");
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       assert.match(machine.waits!, /cannot determine whether it is .*\(nodes \d.* \d\): start/);
       assert.deepEqual(asidesOf(machine), []);
       other.start();
@@ -93,10 +93,10 @@ describe("repairItself", () => {
       const [voter] = world.followers;
       voter.crash("kill");
       world.rot(spare, "identity");
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       assert.deepEqual([world.voterIds, asidesOf(spare)], [[1, 2, 3], []]);
       voter.start();
-      await world.until(() => world.isMember(spare) && spare.isLed, "it is back");
+      await world.until(() => world.isMember(spare) && spare.hasLeader, "it is back");
       assert.deepEqual(world.voterIds, [1, 2, 3]);
     },
 
@@ -105,7 +105,7 @@ describe("repairItself", () => {
       const spare = await world.join();
       await world.change("drain", spare);
       world.rot(spare, "identity");
-      await world.until(() => world.isMember(spare) && spare.isLed, "it is back");
+      await world.until(() => world.isMember(spare) && spare.hasLeader, "it is back");
       assert.deepEqual([idOf(spare), world.configuration!.drained], [4, [4]]);
     },
 
@@ -114,7 +114,7 @@ describe("repairItself", () => {
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       witness.command = commandWith();
       world.rot(witness, "identity");
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       assert.match(
         witness.waits!,
         /node 3, registered at the same address, is the witness: .* with --witness/,
@@ -159,7 +159,7 @@ describe("repairItself", () => {
         const hasCrashed = !machine.isUp;
         machine.crashAtCall = -1;
         if (hasCrashed) machine.start();
-        await world.until(() => world.isMember(machine) && machine.isLed, "it is back");
+        await world.until(() => world.isMember(machine) && machine.hasLeader, "it is back");
         assert.deepEqual([idOf(machine), world.configuration!.drained], [id, [id]]);
         assert.deepEqual(asidesOf(machine), ["replaced-unknown1"]);
         if (!hasCrashed) break;
@@ -171,8 +171,8 @@ describe("repairItself", () => {
       const [machine] = world.followers;
       await world.change("drain", machine);
       world.rot(machine);
-      await world.until(() => world.isMember(machine) && machine.isLed, "it is back");
-      await world.pass(LONG_MS);
+      await world.until(() => world.isMember(machine) && machine.hasLeader, "it is back");
+      await world.runFor(LONG_MS);
       assert.deepEqual(world.configuration!.drained, [idOf(machine)]);
       machine.crash("kill");
       const options = { path: FLEET_DATA_PATH, isNeeded: true, segmentBytes: 64 * 1024 };
@@ -209,7 +209,7 @@ describe("repairItself", () => {
         for (const name of ["identity", "log/syslog"]) await setMark(files, FLEET_DATA_PATH, name);
       });
       machine.start();
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       assert.deepEqual(machine.machine.disk.list(`${FLEET_DATA_PATH}/log`), ["syslog"]);
       assert.match(reasonsOf(machine, REFUSAL), /may not be a data directory/);
     },
@@ -217,10 +217,10 @@ describe("repairItself", () => {
     "repairs once a day, and keeps old files within a bound": async () => {
       const world = await FleetWorld.found(3, { replaceAfterMs: null });
       const [machine] = world.followers;
-      for (let day = 0; day <= ASIDES_MAX; day += 1) {
+      for (let day = 0; day <= QUARANTINES_MAX; day += 1) {
         machine.machine.clock.stepWall(SELF_REPAIR_PAUSE_MS);
         await repair(world, machine);
-        assert.equal(asidesOf(machine).length, Math.min(day + 1, ASIDES_MAX));
+        assert.equal(asidesOf(machine).length, Math.min(day + 1, QUARANTINES_MAX));
         await world.write();
         await world.healthy();
       }
@@ -236,7 +236,7 @@ describe("repairItself", () => {
       world.rot(first);
       await world.until(() => !first.isUp, "the first begins its repair");
       world.rot(second);
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       assert.match(second.waits!, new RegExp(`until node ${idOf(first)} has become a voter`));
       assert.deepEqual([asidesOf(second), world.learnerIds], [[], [idOf(first)]]);
       first.onStep = () => {};
@@ -295,7 +295,7 @@ describe("repairItself", () => {
       other.crash("kill");
       world.rot(machine);
       const before = logOf(machine);
-      await world.pass(LONG_MS);
+      await world.runFor(LONG_MS);
       assert.match(machine.waits!, /the other members have no leader/);
       assert.deepEqual([logOf(machine), asidesOf(machine)], [before, []]);
       other.start();

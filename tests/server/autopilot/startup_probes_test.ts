@@ -24,7 +24,7 @@ async function probesBack(dial: Partial<Hello>): Promise<boolean> {
       address: "far:7238",
       ...dial,
     });
-    await world.pass(2_000);
+    await world.runFor(2_000);
   }
   return (await run()).probes.length > 0;
 }

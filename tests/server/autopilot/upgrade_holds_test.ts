@@ -23,7 +23,7 @@ function restart(machine: FleetMachine, holdVersion = false): void {
 
 async function deploy(world: FleetWorld, machine: FleetMachine, holdVersion = false) {
   restart(machine, holdVersion);
-  await world.until(() => machine.isLed, "it follows a leader");
+  await world.until(() => machine.hasLeader, "it follows a leader");
 }
 
 function withOptions(command: FleetCommand, options: Partial<FleetCommand["node"]>): FleetCommand {
@@ -41,7 +41,7 @@ async function heldCluster(): Promise<{ world: FleetWorld; holder: FleetMachine 
 }
 
 async function assertHeldBySpare(world: FleetWorld, holder: FleetMachine): Promise<void> {
-  await world.pass(2 * LONG_MS);
+  await world.runFor(2 * LONG_MS);
   assert.ok(world.hasVoters(3));
   assert.deepEqual(world.configuration!.spares, [idOf(holder)]);
   assert.equal(machineVersionOf(world.configuration!), 1);
@@ -118,7 +118,7 @@ describe("a hold on an upgrade", () => {
       await world.join(withOptions(commandWith({ joinsAs: "addWitness" }), { holdVersion: true })),
     ];
     await world.write();
-    await world.pass(LONG_MS);
+    await world.runFor(LONG_MS);
     for (const machine of machines) assert.equal(await ignoredHoldCount(world, machine), 1);
   });
 });

@@ -6,7 +6,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { writeSync } from "node:fs";
 import process from "node:process";
-import { s3Place } from "../../../src/server/backup/s3_place.ts";
+import { s3Destination } from "../../../src/server/backup/s3_place.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import { lookUpBySystem } from "../../../src/base/runtime/shared/system_look_up.ts";
 
@@ -25,7 +25,7 @@ const sawS3Query = new Promise<void>((resolve) => {
 });
 lookUpBySystem("peer.test").then(onEnd, onEnd);
 for (let bucket = 0; bucket < BUCKETS; bucket += 1) {
-  s3Place({
+  s3Destination({
     name: "s3://bucket",
     bucketUrl: `http://bucket${bucket}.test`,
     prefix: "",
@@ -35,7 +35,7 @@ for (let bucket = 0; bucket < BUCKETS; bucket += 1) {
     random,
     streamsUploads: false,
     proxy: null,
-  }).visit(new AbortController().signal).list("").then(onEnd, onEnd);
+  }).open(new AbortController().signal).list("").then(onEnd, onEnd);
 }
 await sawS3Query;
 for (let round = 0; round < BUCKETS; round += 1) {

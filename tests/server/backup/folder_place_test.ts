@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { chmodSync, chownSync, readdirSync, statSync } from "node:fs";
 import { describe, it } from "node:test";
-import { FolderPlace } from "../../../src/server/backup/folder_place.ts";
+import { FolderDestination } from "../../../src/server/backup/folder_place.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import type { FileSystem } from "../../../src/base/runtime/runtime.ts";
 import { needsRoot } from "../../kit/tools.ts";
@@ -18,8 +18,8 @@ describe("FolderPlace", () => {
     const files = new Proxy(runtime.files, {
       get: (real, key) => key === "open" ? open : Reflect.get(real, key).bind(real),
     });
-    const place = new FolderPlace({ ...runtime, files }, folder.path)
-      .visit(new AbortController().signal);
+    const place = new FolderDestination({ ...runtime, files }, folder.path)
+      .open(new AbortController().signal);
     function* broken(): Generator<Uint8Array> {
       yield Uint8Array.of(1);
       throw new Error("The source is gone");
@@ -37,7 +37,7 @@ describe("FolderPlace", () => {
     async () => {
       using folder = temporaryFolder();
       chownSync(folder.path, 1500, 1600);
-      const place = new FolderPlace(runtime, folder.path).visit(new AbortController().signal);
+      const place = new FolderDestination(runtime, folder.path).open(new AbortController().signal);
       await place.write("a.snapshot", { totalBytes: 1, chunks: [Uint8Array.of(1)] });
       const { uid, gid, mode } = statSync(`${folder.path}/a.snapshot`);
       assert.deepEqual([uid, gid, mode & 0o777], [1500, 1600, 0o600]);
@@ -56,7 +56,7 @@ describe("FolderPlace", () => {
         { uid: 0, gid: 0, folderMode: 0o770, fileMode: 0o600 },
         { uid: 1500, gid: 1600, folderMode: 0o770, fileMode: 0o600 },
       ];
-      const place = new FolderPlace(runtime, folder.path).visit(new AbortController().signal);
+      const place = new FolderDestination(runtime, folder.path).open(new AbortController().signal);
       for (const { uid, gid, folderMode, fileMode } of cases) {
         chownSync(folder.path, uid, gid);
         chmodSync(folder.path, folderMode);

@@ -6,7 +6,7 @@ import {
   type DestinationSurvey,
   surveyDestination,
 } from "../../../src/server/backup/destination_survey.ts";
-import { FolderPlace } from "../../../src/server/backup/folder_place.ts";
+import { FolderDestination } from "../../../src/server/backup/folder_place.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
 import { BackupWorld, PLACE } from "./backup_world.ts";
@@ -17,7 +17,7 @@ const AUTOMATIC = `--bootstrap ${BACKUP} --restore latest --new --restore-after 
 
 function survey(world: BackupWorld): Promise<DestinationSurvey> {
   const runtime = world.store.runtime!;
-  const visit = new FolderPlace(runtime, PLACE).visit(new AbortController().signal);
+  const visit = new FolderDestination(runtime, PLACE).open(new AbortController().signal);
   return world.result(surveyDestination(visit, { clusterName: "raft", runtime }));
 }
 

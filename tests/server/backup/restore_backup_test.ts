@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { fileOf } from "../../../src/server/backup/backup_names.ts";
-import { FolderPlace } from "../../../src/server/backup/folder_place.ts";
+import { FolderDestination } from "../../../src/server/backup/folder_place.ts";
 import { restoreBackup } from "../../../src/server/backup/restore_backup.ts";
 import { BadDataError } from "../../../src/base/errors.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
@@ -19,7 +19,7 @@ describe("restoreBackup", () => {
     const runtime = world.store.runtime!;
     const target = {
       runtime,
-      place: new FolderPlace(runtime, PLACE),
+      place: new FolderDestination(runtime, PLACE),
       dataPath: "/restored",
       logger: silentLogger,
       signal: new AbortController().signal,

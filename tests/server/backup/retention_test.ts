@@ -10,7 +10,7 @@ import {
   prefixOf,
 } from "../../../src/server/backup/backup_names.ts";
 import { expiredBackups } from "../../../src/server/backup/retention.ts";
-import { parseKeepRule } from "../../../src/core/config/keep_rule.ts";
+import { parseRetention } from "../../../src/core/config/keep_rule.ts";
 import { fc } from "../../kit/fast_check.ts";
 import { valuesOf } from "../../kit/slice.ts";
 
@@ -35,7 +35,7 @@ function backupAt(number: number, fields: Partial<Backup> = {}): Backup {
 }
 
 function kept(backups: readonly Backup[], rule: string): Backup[] {
-  const expired = expiredBackups(backups, { clusterId: OWN, keep: parseKeepRule(rule) });
+  const expired = expiredBackups(backups, { clusterId: OWN, keep: parseRetention(rule) });
   return backups.filter((backup) => !expired.includes(backup));
 }
 
@@ -102,7 +102,7 @@ describe("expiredBackups", () => {
       fc.property(listings, fc.array(runner, { maxLength: 4 }), (backups, runners) => {
         const gone = runners.flatMap(([rule, sees]) => {
           const seen = backups.filter((_, at) => sees[at]);
-          return expiredBackups(seen, { clusterId: OWN, keep: parseKeepRule(rule) });
+          return expiredBackups(seen, { clusterId: OWN, keep: parseRetention(rule) });
         });
         assert.equal(latestOf(backups.filter((one) => !gone.includes(one))), latestOf(backups));
       }),
@@ -114,7 +114,7 @@ describe("expiredBackups", () => {
 describe("parseKeepRule", () => {
   for (const text of ["", "24", "0d", "1.5h", "7 days", "24h,", "7d,4w,12m", "1d,2d"]) {
     it(`refuses "${text}"`, () =>
-      assert.throws(() => parseKeepRule(text), /as a retention policy/));
+      assert.throws(() => parseRetention(text), /as a retention policy/));
   }
 });
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
-import type { PlaceVisit } from "../../../src/server/backup/backup_place.ts";
-import { s3Place } from "../../../src/server/backup/s3_place.ts";
+import type { DestinationIo } from "../../../src/server/backup/backup_place.ts";
+import { s3Destination } from "../../../src/server/backup/s3_place.ts";
 import { RaftError } from "../../../src/base/errors.ts";
 import { S3_PART_BYTES, S3_THROTTLED_MS_MAX, S3_TIMEOUT_MS } from "../../../src/base/limits.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
@@ -20,7 +20,7 @@ const PREFIX = "a b&c's+/";
 
 interface World {
   readonly mock: S3Mock;
-  readonly place: PlaceVisit;
+  readonly place: DestinationIo;
   readonly clock: HandClock;
   readonly stopping: AbortController;
   /** The delays between attempts. */
@@ -48,7 +48,7 @@ function itWithStore(
       return setTimer(callback, delayMs);
     };
     clock.defer = queueMicrotask.bind(globalThis);
-    const place = s3Place({
+    const place = s3Destination({
       name: "s3://bucket",
       bucketUrl: `${await mock.start()}/bucket`,
       prefix: PREFIX,
@@ -58,7 +58,7 @@ function itWithStore(
       credentials: () => Promise.resolve({ ...credentials }),
       streamsUploads: streamsWithLength(runtime),
       proxy,
-    }).visit(stopping.signal);
+    }).open(stopping.signal);
     try {
       await body({ mock, place, clock, stopping, pausesMs, credentials });
       assert.equal(clock.waiting, 0);
@@ -148,7 +148,7 @@ describe("reads from S3", () => {
   ): Reply => [200, FILE.slice(from, to + 1), {
     "content-range": `bytes ${from}-${to}/${FILE.length}`,
   }];
-  const read = async (place: PlaceVisit): Promise<string> =>
+  const read = async (place: DestinationIo): Promise<string> =>
     new TextDecoder().decode(await place.read("file", { offset: 4, bytes: 5 }));
   const stores: Readonly<Record<string, (from: number, to: number) => Reply>> = {
     "the range with the status 200": range,

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BackupKeeper } from "../../../src/server/backup/backup_keeper.ts";
-import type { BackupPlace } from "../../../src/server/backup/backup_place.ts";
-import { FolderPlace } from "../../../src/server/backup/folder_place.ts";
+import type { Destination } from "../../../src/server/backup/backup_place.ts";
+import { FolderDestination } from "../../../src/server/backup/folder_place.ts";
 import { type LogFields, silentLogger } from "../../../src/core/observability/logger.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
@@ -34,11 +34,11 @@ describe("takeBackup", () => {
     const runtime = world.store.runtime!;
     const { files } = runtime;
     const stopping = new AbortController();
-    const folder = new FolderPlace(runtime, PLACE).visit(stopping.signal);
+    const folder = new FolderDestination(runtime, PLACE).open(stopping.signal);
     const bytes = await world.result(folder.read(file, { offset: 0, bytes: 100_000 }));
-    const place: BackupPlace = {
+    const place: Destination = {
       name: PLACE,
-      visit: () => ({
+      open: () => ({
         ...folder,
         write: async (name, content) => {
           await folder.write(name, content);

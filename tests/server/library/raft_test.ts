@@ -8,7 +8,7 @@ import {
   NotLeaderError,
   type RaftError,
 } from "../../../src/base/errors.ts";
-import { SESSION_ANSWERS_MAX } from "../../../src/base/limits.ts";
+import { SESSION_RESULTS_MAX } from "../../../src/base/limits.ts";
 import { Raft } from "../../../src/server/library/raft.ts";
 import type { NodeOptions } from "../../../src/server/node/options/node_options.ts";
 import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
@@ -104,7 +104,7 @@ describe("Raft", () => {
     // One buffer for all, as programs have it that encode much.
     const buffer = Buffer.alloc(1);
     // More than a session sends before the first is answered.
-    const values = Array.from({ length: SESSION_ANSWERS_MAX + 100 }, (_, at) => at % 250);
+    const values = Array.from({ length: SESSION_RESULTS_MAX + 100 }, (_, at) => at % 250);
     const ask = (send: () => Promise<{ readonly result: Uint8Array }>) =>
       world.result(Promise.all(values.map((value) => {
         buffer[0] = value;

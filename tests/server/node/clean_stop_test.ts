@@ -5,7 +5,7 @@ import { ClientConnection } from "../../../src/client/connections/client_connect
 import { EtcdPort } from "../../../src/server/gateways/etcd/etcd_port.ts";
 import { PREFACE } from "../../../src/server/gateways/http/http2/frames.ts";
 import { preloadEtcdPort } from "../../../src/server/library/gateways.ts";
-import { STOP_PATIENCE_MS } from "../../../src/base/limits.ts";
+import { STOP_TIMEOUT_MS } from "../../../src/base/limits.ts";
 import { Port } from "../../../src/server/node/port/port.ts";
 import type { ByteStream, Runtime } from "../../../src/base/runtime/runtime.ts";
 import {
@@ -80,7 +80,7 @@ class StopWorld extends ClusterWorld {
       const isSent = connection.send({
         message: { type: "propose", requestId: 0, commandId, command: PUT },
         deadlineMs: Infinity,
-        answered: (answer) => {
+        responded: (answer) => {
           this.writtenCount += 1;
           if (answer.type !== "errorAnswer") ask();
           else this.ends.push(answer.applied === "no" ? "told" : answer.message);
@@ -133,6 +133,6 @@ describe("Raft.stop", () => {
     const { scheduler } = world.world;
     const beginMs = scheduler.nowMs;
     await world.result(node.running!.stop());
-    assert.ok(scheduler.nowMs - beginMs < STOP_PATIENCE_MS / 2, `${scheduler.nowMs - beginMs} ms`);
+    assert.ok(scheduler.nowMs - beginMs < STOP_TIMEOUT_MS / 2, `${scheduler.nowMs - beginMs} ms`);
   });
 });

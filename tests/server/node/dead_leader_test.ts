@@ -75,7 +75,7 @@ class DeathWorld extends ClusterWorld {
           path: "etcdserverpb.KV/Put",
           request: PutRequest,
           response: PutResponse,
-          answered,
+          received: answered,
           ended: (status) => reject(new Error(`The put ended with ${status}`)),
         }).send({ key: Uint8Array.of(1) }, { isLast: true });
       });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { stuckEntries } from "../../../src/client/administration/cluster_alarms.ts";
 import {
-  WITNESS_LOOK_MS,
+  WITNESS_POLL_MS,
   WITNESS_PROBE_MS,
   WITNESS_PROBE_STALL_MS,
 } from "../../../src/base/limits.ts";
@@ -225,7 +225,7 @@ describe("a witness", () => {
     const { disk } = world.witness.machine;
     const withFree = async (bytes: number) => {
       disk.faults.capacityBytes = disk.usedBytes + bytes;
-      await world.pass(WITNESS_LOOK_MS);
+      await world.pass(WITNESS_POLL_MS);
       return statusOf(world.witness);
     };
     await world.pass(ELECTION_TIMEOUT_MS);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BrowserPages } from "../../../src/server/pages/browser_pages.ts";
-import { PageGuard, rememberFor } from "../../../src/server/pages/page_guard.ts";
+import { cacheFor, PageGuard } from "../../../src/server/pages/page_guard.ts";
 import type { LiveView } from "../../../src/core/wire/messages/live_view.ts";
 
 const TOKEN = "a-token-of-many-characters";
@@ -18,7 +18,7 @@ describe("BrowserPages", () => {
       view: () => Promise.resolve(view),
     });
     const look = async (authorization: string): Promise<LiveView> => {
-      const answer = await pages.answer("/live", { authorization, query: "" });
+      const answer = await pages.respond("/live", { authorization, query: "" });
       return JSON.parse(answer!.body);
     };
     const trusted = await look(`Bearer ${TOKEN}`);
@@ -36,7 +36,7 @@ describe("rememberFor", () => {
   it("reads a token anew after that time", async () => {
     const clock = { atMs: 5, nowMs: () => clock.atMs };
     let reads = 0;
-    const read = rememberFor(1_000, { clock, read: () => Promise.resolve(Uint8Array.of(++reads)) });
+    const read = cacheFor(1_000, { clock, read: () => Promise.resolve(Uint8Array.of(++reads)) });
     assert.deepEqual([await read(), await read()], [Uint8Array.of(1), Uint8Array.of(1)]);
     clock.atMs += 1_000;
     assert.deepEqual(await read(), Uint8Array.of(2));

@@ -23,7 +23,7 @@ function pagesOf(readings: NodeReadings | null): NodePages {
 }
 
 async function healthOf(readings: NodeReadings | null): Promise<[number, string, string[]]> {
-  const { status, body } = await pagesOf(readings).answer("/health");
+  const { status, body } = await pagesOf(readings).respond("/health");
   const health = JSON.parse(body);
   return [status, health.status, health.reasons];
 }
@@ -59,7 +59,7 @@ describe("NodePages", () => {
     const readings = nodeReadings({ status: { nodeId: 3, role: "follower", members, witness } });
     const reasons = ["this node is a witness and does not serve clients"];
     assert.deepEqual(await healthOf(readings), [503, "healthy", reasons]);
-    assert.equal((await pagesOf(readings).answer("/readyz")).status, 200);
+    assert.equal((await pagesOf(readings).respond("/readyz")).status, 200);
   });
 
   it("says at a server what it means that the witness is gone", async () => {
@@ -80,7 +80,7 @@ describe("NodePages", () => {
     const members = [1, 2, 3].map((id) => memberOf(id, { matchIndex: 90 }));
     const told = async (role: "leader" | "follower"): Promise<unknown[]> => {
       const pages = pagesOf(nodeReadings({ status: { role, members, witness } }));
-      const status = JSON.parse((await pages.answer("/status")).body);
+      const status = JSON.parse((await pages.respond("/status")).body);
       return [status.witness.state, status.members[1].lag, status.members[2].lag];
     };
     assert.deepEqual(await told("leader"), ["at_rest", 10, 0]);
@@ -89,7 +89,7 @@ describe("NodePages", () => {
 
   it("is ready without a leader, and alive from its start to its stop", async () => {
     const probe = (pages: NodePages): Promise<number[]> =>
-      Promise.all(["/readyz", "/livez"].map(async (path) => (await pages.answer(path)).status));
+      Promise.all(["/readyz", "/livez"].map(async (path) => (await pages.respond(path)).status));
     const forming = nodeReadings({ status: { leaderId: 0 }, raft: null });
     assert.deepEqual(await probe(pagesOf(null)), [503, 200]);
     assert.deepEqual(await probe(pagesOf(forming)), [200, 200]);
@@ -102,25 +102,25 @@ describe("NodePages", () => {
   it("says that the node starts, until it is there", async () => {
     assert.deepEqual((await healthOf(null)).slice(0, 2), [503, "unknown"]);
     for (const path of ["/metrics", "/status"]) {
-      assert.equal((await pagesOf(null).answer(path)).status, 503, path);
+      assert.equal((await pagesOf(null).respond(path)).status, 503, path);
     }
   });
 
   it("knows no other page, and names those it has", async () => {
-    const { status, body } = await pagesOf(nodeReadings()).answer("/secret");
+    const { status, body } = await pagesOf(nodeReadings()).respond("/secret");
     assert.equal(status, 404);
     assert.match(body, /\/metrics.*\/health.*\/status/);
   });
 
   it("has metrics of the moment", async () => {
-    const { status, contentType, body } = await pagesOf(nodeReadings()).answer("/metrics");
+    const { status, contentType, body } = await pagesOf(nodeReadings()).respond("/metrics");
     assert.deepEqual([status, contentType], [200, "text/plain; version=0.0.4; charset=utf-8"]);
     assert.equal(sampleOf(body, "raft_term"), 3);
   });
 
   it("has a status with what a node knows of the others", async () => {
     const { members, leader } = JSON.parse(
-      (await pagesOf(readingsWithOneDown()).answer("/status")).body,
+      (await pagesOf(readingsWithOneDown()).respond("/status")).body,
     );
     assert.deepEqual(leader, { id: 1, address: "127.0.0.1:7238" });
     assert.deepEqual(
@@ -136,7 +136,7 @@ describe("NodePages", () => {
       ]],
     );
     const follower = nodeReadings({ status: { nodeId: 2, role: "follower", leaderId: 1 } });
-    const seen = JSON.parse((await pagesOf(follower).answer("/status")).body).members;
+    const seen = JSON.parse((await pagesOf(follower).respond("/status")).body).members;
     assert.deepEqual(
       seen.map(({ role, matchIndex, lag }: Record<string, unknown>) => [role, matchIndex, lag]),
       [["leader", null, null], ["follower", 100, null], ["unknown", null, null]],

@@ -75,8 +75,13 @@ function testPages(secure: tls.ConnectionOptions | null): void {
         if (path === "/held") return new Promise(() => asked());
         if (path === "/broken") return Promise.reject(new Error("it broke"));
         const body = `page ${path} ${query}ü`;
-        const isAskedOften = path === "/often";
-        return Promise.resolve({ status: 200, contentType: "text/plain", body, isAskedOften });
+        const isPolled = path === "/often";
+        return Promise.resolve({
+          status: 200,
+          contentType: "text/plain",
+          body,
+          isPolled,
+        });
       },
     });
   });

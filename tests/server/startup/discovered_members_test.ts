@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { clusterIdOf } from "../../../src/server/startup/cluster_id.ts";
 import { decideStartup } from "../../../src/server/startup/decide_startup.ts";
 import type { BackupFacts, Probe } from "../../../src/server/startup/startup_facts.ts";
-import type { Newcomer } from "../../../src/core/wire/messages/newcomer.ts";
+import type { BootstrapState } from "../../../src/core/wire/messages/newcomer.ts";
 import {
   addressOf,
   emptyNode,
@@ -16,7 +16,7 @@ import {
 } from "./startup_kit.ts";
 
 interface Given {
-  own?: Partial<Newcomer>;
+  own?: Partial<BootstrapState>;
   expect?: number | null;
   discoveryFailure?: string | null;
   backups?: BackupFacts | null;
@@ -41,7 +41,8 @@ function codeOf(probes: readonly Probe[], given?: Given): string {
   return "reason" in decision ? decision.reason.code : decision.action;
 }
 
-const peer = (number: number, more?: Partial<Newcomer>) => probe(number, emptyNode(number, more));
+const peer = (number: number, more?: Partial<BootstrapState>) =>
+  probe(number, emptyNode(number, more));
 const inbound = (one: Probe): Probe => ({ ...one, source: "inbound" });
 const member = (number: number, clusterId: string) => probe(number, { kind: "member", clusterId });
 const founders = membersOf(1, 2, 3);

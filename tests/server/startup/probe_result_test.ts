@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { classifyReply } from "../../../src/server/startup/probe_result.ts";
-import type { StatusAnswer } from "../../../src/core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";
 import { refuseHello } from "../../../src/core/wire/messages/hello.ts";
 
 function kindOf(status: object | null): string {
   const reply = { ...refuseHello("none", ""), clusterName: "c", clusterId: "ab", nodeId: 3 };
   const prober = { clusterName: "c", address: "own:7238", instanceId: "cd" };
-  return classifyReply({ reply, status: status as StatusAnswer | null }, prober).kind;
+  return classifyReply({ reply, status: status as StatusResponse | null }, prober).kind;
 }
 
 describe("classifyReply", () => {

@@ -6,14 +6,14 @@ import {
   type ProbeSource,
 } from "../../../src/server/startup/startup_facts.ts";
 import type { Member } from "../../../src/base/types.ts";
-import type { Newcomer } from "../../../src/core/wire/messages/newcomer.ts";
+import type { BootstrapState } from "../../../src/core/wire/messages/newcomer.ts";
 
 export const RESTORE_AFTER_MS = 300_000;
 
 export const addressOf = (number: number): string => `10.0.0.${number}:7238`;
 const instanceOf = (number: number) => String(number).padStart(32, "0");
 
-export function stateOf(number: number, more: Partial<Newcomer> = {}): Newcomer {
+export function stateOf(number: number, more: Partial<BootstrapState> = {}): BootstrapState {
   return { ...blankState(instanceOf(number)), ...more };
 }
 
@@ -34,7 +34,11 @@ export function probe(
 }
 
 /** An empty node that may create a cluster. */
-export function emptyNode(number: number, more: Partial<Newcomer> = {}, nodeId = 0): ProbeResult {
+export function emptyNode(
+  number: number,
+  more: Partial<BootstrapState> = {},
+  nodeId = 0,
+): ProbeResult {
   return { kind: "empty", nodeId, address: addressOf(number), state: stateOf(number, more) };
 }
 

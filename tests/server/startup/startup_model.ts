@@ -10,7 +10,7 @@ import { clusterIdOf } from "../../../src/server/startup/cluster_id.ts";
 import { decideStartup } from "../../../src/server/startup/decide_startup.ts";
 import type { StartupDecision } from "../../../src/server/startup/startup_decision.ts";
 import type { Probe, ProbeResult } from "../../../src/server/startup/startup_facts.ts";
-import type { Newcomer } from "../../../src/core/wire/messages/newcomer.ts";
+import type { BootstrapState } from "../../../src/core/wire/messages/newcomer.ts";
 import { addressOf, probe, RESTORE_AFTER_MS, stateOf, UNREACHABLE } from "./startup_kit.ts";
 
 /** The cluster that existed before the disaster. */
@@ -34,7 +34,7 @@ export interface Scenario {
 }
 
 interface Machine {
-  readonly own: Newcomer;
+  readonly own: BootstrapState;
   /** The cluster whose data it has. */
   readonly clusterId: string | null;
   /** The cluster that it has decided to create, and has not started yet. */
@@ -259,6 +259,6 @@ function follow(decision: StartupDecision, machine: NumberedMachine, scenario: S
   }
 }
 
-function withoutProposal(own: Newcomer): Newcomer {
+function withoutProposal(own: BootstrapState): BootstrapState {
   return own.isWritten ? own : { ...own, founders: [], restores: false };
 }

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Browser, Page } from "playwright-core";
 import { Axis } from "../../../src/tools/browser/incident/axis.ts";
-import type { Story } from "../../../src/tools/incident/story/story.ts";
+import type { IncidentReport } from "../../../src/tools/incident/story/story.ts";
 import { timeOfDay } from "../../../src/tools/incident/story/wording.ts";
-import { storyPage } from "../../../src/server/pages/story_page.ts";
+import { incidentPage } from "../../../src/server/pages/story_page.ts";
 import { killedLeaderFile, storyOf, StoryWorld } from "../incident/story/story_world.ts";
 import { assertOpenToAll } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenedPage, type OpenOptions, openPage } from "./kit/browser.ts";
@@ -14,8 +14,12 @@ const killed = await storyOf(await killedLeaderFile());
 const timeOf = (wanted: string): number =>
   killed.moments.findLast(({ kind }) => kind === wanted)!.atMs;
 
-function open(browser: Browser, story: Story, options: OpenOptions = {}): Promise<OpenedPage> {
-  return openPage(browser, "incident", { ...options, fill: (text) => storyPage(story, text) });
+function open(
+  browser: Browser,
+  story: IncidentReport,
+  options: OpenOptions = {},
+): Promise<OpenedPage> {
+  return openPage(browser, "incident", { ...options, fill: (text) => incidentPage(story, text) });
 }
 
 function isAt(page: Page, atMs: number): Promise<void> {
@@ -94,7 +98,7 @@ describe("Axis", () => {
     const axis = new Axis([[0, 1_000], [1_500, 3_000], [1e7, 1e7 + 1_000]]);
     assert.deepEqual([axis.length, axis.gaps], [6_000, [[3_000, 1e7]]]);
     const times = [0, 1_200, 3_000, 1e7, 1e7 + 500];
-    assert.deepEqual(times.map((atMs) => axis.placeOf(atMs)), [0, 1_200, 3_000, 5_000, 5_500]);
-    assert.deepEqual(times.map((atMs) => axis.timeAt(axis.placeOf(atMs))), times);
+    assert.deepEqual(times.map((atMs) => axis.positionOf(atMs)), [0, 1_200, 3_000, 5_000, 5_500]);
+    assert.deepEqual(times.map((atMs) => axis.timeAt(axis.positionOf(atMs))), times);
   });
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { perform, proposing } from "../../../src/tools/browser/learn/deeds.ts";
+import { perform, sendAction } from "../../../src/tools/browser/learn/deeds.ts";
 import { leaderOf } from "../../../src/tools/browser/parts/picture.ts";
 import { lessons } from "../../../src/tools/browser/learn/lessons.ts";
 import { LearnSession } from "../../../src/tools/browser/learn/learn_session.ts";
@@ -13,7 +13,7 @@ function open(id: string): LearnSession {
 
 /** Lets time pass until something is so. */
 function passUntil(session: LearnSession, isSo: () => boolean): void {
-  for (let turn = 0; turn < 1_000 && !isSo(); turn++) session.pass(50);
+  for (let turn = 0; turn < 1_000 && !isSo(); turn++) session.advance(50);
   assert(isSo());
 }
 
@@ -25,7 +25,7 @@ describe("lessons", () => {
   for (const { id, goal } of lessons) {
     it(`${id} is not solved by waiting`, () => {
       const session = open(id);
-      session.pass(20_000);
+      session.advance(20_000);
       assert.equal(session.isSolved, false);
       assert.equal(session.facts.violation, null);
       assert.equal(goal === null, id === "free");
@@ -36,7 +36,7 @@ describe("lessons", () => {
     const session = open("elect");
     passUntil(session, leads(session, (id) => id > 0));
     session.act({ type: "kill", node: session.node });
-    session.pass(1_500);
+    session.advance(1_500);
     session.act({ type: "expire", node: 3 });
     passUntil(session, () => session.isSolved);
   });
@@ -61,7 +61,7 @@ describe("lessons", () => {
     const session = open("heal");
     passUntil(session, leads(session, (id) => id > 2));
     session.act({ type: "propose", node: session.node, text: "c" });
-    session.pass(2_000);
+    session.advance(2_000);
     assert(!session.isSolved);
     session.act({ type: "heal" });
     passUntil(session, () => session.isSolved);
@@ -71,7 +71,7 @@ describe("lessons", () => {
   it("heal is not solved before anybody sends a command", () => {
     const session = open("heal");
     session.act({ type: "heal" });
-    session.pass(5_000);
+    session.advance(5_000);
     assert.deepEqual([session.facts.committed, session.isSolved], [["blue", "red"], false]);
   });
 
@@ -80,10 +80,10 @@ describe("lessons", () => {
       const session = open("old-term");
       assert.deepEqual(session.facts.committed, []);
       for (const node of [1, 2]) session.act({ type: "kill", node });
-      session.pass(hesitationMs);
+      session.advance(hesitationMs);
       session.act({ type: "restart", node: 5 });
       passUntil(session, () => session.isSolved);
-      session.pass(3_000);
+      session.advance(3_000);
       const told = [...session.notes].map(({ text }) => text).join();
       assert.doesNotMatch(told, /Node 5 can no longer win/);
     }
@@ -91,7 +91,7 @@ describe("lessons", () => {
 
   it("old-term has the entry committed once one of the new term follows it", () => {
     const session = open("old-term");
-    session.pass(3_000);
+    session.advance(3_000);
     assert.deepEqual(session.facts.committed, ["blue"]);
   });
 
@@ -100,7 +100,7 @@ describe("lessons", () => {
       const session = open("members");
       for (const type of types) {
         session.act({ type, node: type === "add" ? 4 : 3 });
-        session.pass(5_000);
+        session.advance(5_000);
       }
       assert.deepEqual(session.facts.voters, [1, 2, 4]);
       assert(session.isSolved);
@@ -111,7 +111,7 @@ describe("lessons", () => {
 describe("LearnSession", () => {
   it("has the marks of what follows the moment that somebody shared", () => {
     const session = open("minority");
-    session.pass(1_000);
+    session.advance(1_000);
     session.act({ type: "kill", node: 1 });
     session.seek(0);
     const shared = new LearnSession(session.lesson, tapeFromText(session.tape.toText()));
@@ -122,8 +122,8 @@ describe("LearnSession", () => {
 
   it("shows messages that have left, however many wait their turn", () => {
     const session = open("minority");
-    for (let sent = 0; sent < 100; sent++) perform(proposing, session);
-    session.pass(500);
+    for (let sent = 0; sent < 100; sent++) perform(sendAction, session);
+    session.advance(500);
     const { length } = session.facts.picture.messages;
     assert(length > 0 && length < 30, `${length} messages`);
   });
@@ -137,23 +137,23 @@ describe("LearnSession", () => {
 
   it("keeps a command that the asked node does not take", () => {
     const session = open("minority");
-    session.chosen = 2;
+    session.selected = 2;
     session.draft = "blue";
-    perform(proposing, session);
+    perform(sendAction, session);
     assert.equal(session.command, "blue");
-    session.chosen = 1;
-    perform(proposing, session);
+    session.selected = 1;
+    perform(sendAction, session);
     assert.equal(session.command, "x=3");
-    assert.match(session.facts.happenings.at(-1)!.text, /Node 1 appends "blue"/);
+    assert.match(session.facts.events.at(-1)!.text, /Node 1 appends "blue"/);
   });
 
   it("passes fractions of a millisecond, and sends no empty command", () => {
     const session = open("minority");
     const { nowMs } = session.facts;
-    for (let frame = 0; frame < 100; frame++) session.pass(0.25);
+    for (let frame = 0; frame < 100; frame++) session.advance(0.25);
     assert.equal(session.facts.nowMs, nowMs + 25);
     session.draft = " ";
-    perform(proposing, session);
+    perform(sendAction, session);
     assert.deepEqual(session.actions, []);
   });
 });

@@ -6,7 +6,7 @@ import { pathToFileURL } from "node:url";
 import { describe, it } from "node:test";
 import type { Locator, Page } from "playwright-core";
 import { lessons } from "../../../src/tools/browser/learn/lessons.ts";
-import { isOnThisMachine } from "../../../src/tools/browser/parts/own_machine.ts";
+import { isLocalUrl } from "../../../src/tools/browser/parts/own_machine.ts";
 import { sharedText } from "../browser_unit/shared_text.ts";
 import { sliceOf } from "../../kit/slice.ts";
 import { assertOpenToAll } from "./kit/accessibility.ts";
@@ -133,9 +133,9 @@ describe("isOnThisMachine", () => {
     const own = ["127.0.0.1:9238", "127.1", "localhost", "a.localhost", "[::1]", "0.0.0.0"];
     const others = ["10.0.0.1:9238", "localhost.example.org", "127.0.0.1.example.org", "[fd00::1]"];
     const hosts = [...own, "[::ffff:127.0.1.1]", ...others];
-    const isShared = (host: string) => !isOnThisMachine(new URL(`http://${host}/learn`));
+    const isShared = (host: string) => !isLocalUrl(new URL(`http://${host}/learn`));
     assert.deepEqual(hosts.filter(isShared), others);
-    assert.ok(isOnThisMachine(new URL("file:///raft-learn.html")));
+    assert.ok(isLocalUrl(new URL("file:///raft-learn.html")));
   });
 });
 

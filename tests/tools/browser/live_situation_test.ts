@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
-import { sayRate } from "../../../src/tools/browser/live/measures.ts";
-import { sayMissing } from "../../../src/tools/browser/live/missing_logs.ts";
+import { rateText } from "../../../src/tools/browser/live/measures.ts";
+import { missingTexts } from "../../../src/tools/browser/live/missing_logs.ts";
 import { commandsIn, situationOf } from "../../../src/tools/browser/live/situation.ts";
 import { PaperCluster } from "./kit/live_views.ts";
 
@@ -66,10 +66,10 @@ describe("the state in one sentence", () => {
       status: member.status && { ...member.status, term: 0 },
     }));
     const view = { ...cluster.view(), members: unborn };
-    const { headline, troubles } = situationOf(view);
+    const { headline, problems } = situationOf(view);
     assert.equal(headline, "No cluster yet");
     const peers = "1=10.0.0.1:7238,2=10.0.0.2:7238,3=10.0.0.3:7238";
-    assert.deepEqual(troubles.map(({ remedies }) => remedies[0]!.command), [
+    assert.deepEqual(problems.map(({ remedies }) => remedies[0]!.command), [
       `raft start --id 2 --listen 10.0.0.2:7238 --peers ${peers}`,
       `raft start --id 3 --listen 10.0.0.3:7238 --peers ${peers}`,
     ]);
@@ -90,8 +90,8 @@ describe("the state in one sentence", () => {
       happens(cluster);
       cluster.also = { servedBy: null };
       const view = cluster.view();
-      const { troubles } = situationOf(view);
-      const commands = troubles.flatMap(({ remedies }) => remedies.map(({ command }) => command));
+      const { problems } = situationOf(view);
+      const commands = problems.flatMap(({ remedies }) => remedies.map(({ command }) => command));
       assert.deepEqual(commands, wanted);
     });
   }
@@ -103,7 +103,7 @@ describe("the state in one sentence", () => {
     const remedies = (members: typeof before): string => {
       cluster.also = { members };
       const view = cluster.view();
-      return JSON.stringify(situationOf(view).troubles);
+      return JSON.stringify(situationOf(view).problems);
     };
     const { members } = cluster.view();
     assert.match(remedies(members), /member replace 3/);
@@ -118,14 +118,14 @@ describe("the state in one sentence", () => {
       members: members.map((one) => [1, 3].includes(one.id) ? { ...one, activity: null } : one),
     };
     const view = cluster.view();
-    assert.deepEqual(sayMissing(view, new LivePicture().take(view, 0, 1)), [
+    assert.deepEqual(missingTexts(view, new LivePicture().take(view, 0, 1)), [
       "Node 5 has not responded since this page was opened.",
       "Nodes 1 and 3 run an older version, which does not report log details.",
     ]);
   });
 
   it("counts one entry as one, also where it is rounded to that", () => {
-    const rates = [0, 0.96, 2, null].map(sayRate);
+    const rates = [0, 0.96, 2, null].map(rateText);
     assert.deepEqual(rates, ["0 entries/s", "1 entry/s", "2 entries/s", "– entries/s"]);
   });
 

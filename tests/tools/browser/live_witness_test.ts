@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
-import { sayMissing } from "../../../src/tools/browser/live/missing_logs.ts";
+import { missingTexts } from "../../../src/tools/browser/live/missing_logs.ts";
 import {
   atCluster,
   type Situation,
@@ -39,7 +39,7 @@ describe("the live page with a witness", () => {
   ];
   for (const [tone, but, cluster] of stories) {
     it(`says that ${but}, and that no failure is tolerated`, () => {
-      const { troubles: _, ...said } = situationOf(cluster);
+      const { problems: _, ...said } = situationOf(cluster);
       const meaning = "Writes are available, but one more failure can stop them.";
       assert.deepEqual(said, { tone, headline: `Node 1 is the leader, but ${but}`, meaning });
     });
@@ -50,7 +50,7 @@ describe("the live page with a witness", () => {
     const picture = pictureOf(cluster);
     assert.equal(situationOf(cluster).headline, "Healthy: node 1 is the leader");
     assert.deepEqual(picture.nodes[2]!.entries, []);
-    assert.deepEqual(sayMissing(cluster.view(), picture), []);
+    assert.deepEqual(missingTexts(cluster.view(), picture), []);
     const { behind, cells } = gridOf(picture.nodes, 3).rows[2]!;
     assert.deepEqual([behind, ...cells.map(({ state }) => state)], [0, "none", "none", "none"]);
   });
@@ -68,7 +68,7 @@ describe("the live page with a witness", () => {
   });
 
   it("offers no server in the place of a witness that is lost", () => {
-    const remedies = situationOf(clusterOf({}, [3])).troubles.flatMap((one) => one.remedies);
+    const remedies = situationOf(clusterOf({}, [3])).problems.flatMap((one) => one.remedies);
     assert.equal(remedies[1]!.command, "raft member remove 3 -e 10.0.0.1:7238");
   });
 

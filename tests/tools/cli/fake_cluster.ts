@@ -9,10 +9,10 @@ import { InvalidRequestError, UnreachableError } from "../../../src/base/errors.
 import { keyRange, prefixRange } from "../../../src/core/state_machine/key_value/key_range.ts";
 import type { Bytes } from "../../../src/base/types.ts";
 import type {
-  EventsAnswer,
+  EventsResponse,
   MemberChange,
   QueryOutcome,
-  ToldEvent,
+  WireEvent,
 } from "../../../src/core/wire/messages/client_messages.ts";
 import { Command_Which } from "../../../src/core/wire/format/generated/tags.ts";
 import { tagOfKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
@@ -64,7 +64,7 @@ export class FakeCluster implements Cluster {
   observations: readonly EndpointObservation[] = [];
   requestCounts = { open: 0, settled: 0 };
   /** What node 1 remembers. */
-  told: ToldEvent[] = [];
+  told: WireEvent[] = [];
   /** What the leader says of the members: three voters on this machine, 1 leads. */
   membership: Membership = membershipOf(1, 2, 3);
   /** Thrown by what changes members or leadership, or takes a snapshot, if set. */
@@ -181,7 +181,7 @@ export class FakeCluster implements Cluster {
 
   events(
     { after = 0, waitMs }: { readonly after?: number; readonly waitMs: number },
-  ): Promise<EventsAnswer> {
+  ): Promise<EventsResponse> {
     this.#ask("events", { after });
     const events = this.told.filter(({ number }) => number > after);
     // Nothing happens any more.

@@ -3,16 +3,16 @@ import type {
   ChildProcess,
   FileStream,
   GroupOptions,
+  HelperPipe,
+  HelperProcess,
   HostProcess,
+  HostResources,
   InputStream,
   LineEditor,
   LineEditorOptions,
   LinePipe,
-  MachineFacts,
   ModuleSum,
   OutputStream,
-  Partner,
-  PartnerLine,
   ProcessGroup,
   ProcessUsage,
   SignalName,
@@ -123,7 +123,7 @@ class FakeFiles implements UserFiles {
 /** A process that is not there. */
 export class FakeHost implements HostProcess {
   readonly pid = 4711;
-  readonly machineName: string = "machine";
+  readonly hostname: string = "machine";
   readonly isAtTerminal = false;
   arguments: readonly string[] = [];
   environment: Record<string, string | undefined> = {};
@@ -136,7 +136,7 @@ export class FakeHost implements HostProcess {
   readonly files = new FakeFiles();
   /** What importing each file gives. */
   readonly modules = new Map<string, () => Promise<Readonly<Record<string, unknown>>>>();
-  readonly machine: MachineFacts = {
+  readonly machine: HostResources = {
     diskSpace: () => Promise.resolve({ freeBytes: 50e9, totalBytes: 100e9 }),
     ownership: () => Promise.resolve({ isOwn: true, mode: 0o700 }),
     openFilesMax: () => Promise.resolve(65_536),
@@ -174,9 +174,9 @@ export class FakeHost implements HostProcess {
     this.#hasEnded = true;
   }
 
-  endWithin(): void {}
+  exitWithin(): void {}
 
-  endOnceWritten(): void {
+  exitAfterFlush(): void {
     this.endsOnceWritten = true;
   }
 
@@ -221,11 +221,11 @@ export class FakeHost implements HostProcess {
 
   killGroup(_id: string): void {}
 
-  startPartner(): Partner {
+  startHelper(): HelperProcess {
     throw new Error("Nothing is started in a unit test");
   }
 
-  partnerLine(): PartnerLine {
+  parentPipe(): HelperPipe {
     throw new Error("Nobody has started a unit test");
   }
 

@@ -1,6 +1,6 @@
 import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
 import { UnreachableError } from "../../../src/base/errors.ts";
-import type { StatusAnswer } from "../../../src/core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";
 import { nodeStatusOf, type StatusMember } from "../../../src/core/wire/messages/node_status.ts";
 import { plainStatus } from "../../kit/plain_messages.ts";
 
@@ -12,7 +12,7 @@ export function memberOf(id: number, fields: Partial<StatusMember> = {}): Status
 
 /** What a node says of itself; a cluster of one unless told. */
 export function statusOf(
-  fields: Partial<StatusAnswer> & Pick<StatusAnswer, "nodeId" | "role">,
+  fields: Partial<StatusResponse> & Pick<StatusResponse, "nodeId" | "role">,
 ): MemberStatus {
   const { nodeId } = fields;
   const status = nodeStatusOf({

@@ -1,8 +1,8 @@
-import type { PartnerLine } from "../../../src/base/runtime/process.ts";
+import type { HelperPipe } from "../../../src/base/runtime/process.ts";
 import type { SimulatedProcess } from "../../../src/tools/simulator/world/simulated_process.ts";
 
 /** One end of a line between two processes of a simulated world. */
-class LineEnd implements PartnerLine {
+class LineEnd implements HelperPipe {
   readonly #owner: SimulatedProcess;
   readonly #arrived: Uint8Array[] = [];
   #isOver = false;
@@ -43,8 +43,8 @@ class LineEnd implements PartnerLine {
 
 /** A line between a guard and its partner, which ends with either of the two. */
 export class LinePair {
-  readonly first: PartnerLine;
-  readonly second: PartnerLine;
+  readonly first: HelperPipe;
+  readonly second: HelperPipe;
 
   constructor(one: SimulatedProcess, other: SimulatedProcess) {
     const [first, second] = [new LineEnd(one), new LineEnd(other)];

@@ -13,14 +13,14 @@
  * @module
  */
 import assert from "node:assert/strict";
-import { doubtClock } from "../../../src/tools/cli/certificate_dates.ts";
-import { runGuardPartner } from "../../../src/tools/cli/child/guard_partner.ts";
+import { checkClientDates } from "../../../src/tools/cli/certificate_dates.ts";
+import { runSupervisor } from "../../../src/tools/cli/child/guard_partner.ts";
 import { connectCluster } from "../../../src/tools/cli/cluster_client.ts";
 import { LineSession } from "../../../src/tools/cli/line_session.ts";
 import type {
   GroupOptions,
+  HelperProcess,
   NamedProcess,
-  Partner,
   ProcessGroup,
   SignalName,
 } from "../../../src/base/runtime/process.ts";
@@ -74,7 +74,7 @@ export class Program implements ProcessGroup {
     if (code !== undefined) this.end(code);
   }
 
-  outOfReach(): NamedProcess[] {
+  foreignProcesses(): NamedProcess[] {
     return this.isAlive() && this.isOfOtherUser ? [{ pid: 77, name: "sudo" }] : [];
   }
 
@@ -87,7 +87,7 @@ export class Program implements ProcessGroup {
 
 /** A process of the world. */
 class VirtualHost extends FakeHost {
-  override readonly machineName: string;
+  override readonly hostname: string;
   /** Resolves where it ends at once. */
   readonly endedAtOnce: Promise<number>;
   readonly #world: LineWorld;
@@ -98,7 +98,7 @@ class VirtualHost extends FakeHost {
     super();
     this.#world = world;
     this.#runtime = runtime!;
-    this.machineName = name;
+    this.hostname = name;
     this.endedAtOnce = new Promise((resolve) => this.#end = resolve);
   }
 
@@ -130,17 +130,17 @@ class VirtualHost extends FakeHost {
     this.#world.programs[Number(id)]?.signal("SIGKILL");
   }
 
-  override startPartner(): Partner {
-    const machine = this.#world.world.addMachine(`${this.machineName} partner`);
+  override startHelper(): HelperProcess {
+    const machine = this.#world.world.addMachine(`${this.hostname} partner`);
     const { process, clock } = machine.boot();
     const host = new VirtualHost(this.#world, machine);
     const pair = new LinePair(this.#runtime.process, process);
-    host.partnerLine = () => pair.second;
+    host.parentPipe = () => pair.second;
     host.standardError.write = (bytes) => this.standardError.write(bytes);
     const ended = new Promise<void>((resolve) =>
       process.onCrash(() => this.#runtime.process.schedule(resolve, 0))
     );
-    void runGuardPartner(host, clock);
+    void runSupervisor(host, clock);
     return { line: pair.first, ended };
   }
 }
@@ -199,7 +199,7 @@ export class LineWorld extends ClusterWorld {
       program: { version: "1.2.3", commit: "abc", library: () => Promise.resolve({}) },
       detect: () => Promise.resolve(runtime),
       connect: connectCluster,
-      doubtClock,
+      checkClock: checkClientDates,
     });
     const startMs = this.nowMs;
     const words = typeof line === "string" ? line.split(" ") : line;

@@ -6,7 +6,7 @@
  */
 import { catalogue } from "../../../src/tools/cli/catalogue.ts";
 import type { Catalogue } from "../../../src/tools/cli/command.ts";
-import { doubtClock } from "../../../src/tools/cli/certificate_dates.ts";
+import { checkClientDates } from "../../../src/tools/cli/certificate_dates.ts";
 import { LineSession } from "../../../src/tools/cli/line_session.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
@@ -41,7 +41,7 @@ export async function runLine(line: string | readonly string[], world: World = {
   const host = world.host ?? new FakeHost();
   const cluster = world.cluster ?? new FakeCluster();
   const session = new LineSession({
-    doubtClock,
+    checkClock: checkClientDates,
     host,
     catalogue: world.catalogue ?? catalogue,
     program: { version: "1.2.3", commit: "abc", library: () => import("../../../mod.ts") },

@@ -4,9 +4,9 @@
  * @module
  */
 import { type IncidentTurn, openIncident } from "../../../src/tools/incident/incident_file.ts";
-import type { GivenBox } from "../../../src/tools/incident/make_incident.ts";
+import type { RecorderData } from "../../../src/tools/incident/make_incident.ts";
 import { BLACK_BOX_BYTES_DEFAULT } from "../../../src/base/limits.ts";
-import type { SubjectScene } from "../../../src/tools/simulator/clients/workload.ts";
+import type { SubjectContext } from "../../../src/tools/simulator/clients/workload.ts";
 import { simulate } from "../../../src/tools/simulator/simulation.ts";
 import type {
   SimulationOptions,
@@ -18,8 +18,8 @@ import { drain } from "../../kit/microtask_drain.ts";
 /** A run that has ended. */
 export interface RecordedSeed {
   readonly report: SimulationReport;
-  readonly cluster: SubjectScene["cluster"];
-  readonly boxes: readonly GivenBox[];
+  readonly cluster: SubjectContext["cluster"];
+  readonly boxes: readonly RecorderData[];
 }
 
 /** Runs a seed, and takes the black boxes from all data directories that its nodes have had. */
@@ -27,7 +27,7 @@ export async function recordSeed(
   options: SimulationOptions,
   bytes: number = BLACK_BOX_BYTES_DEFAULT,
 ): Promise<RecordedSeed> {
-  let scene: SubjectScene | undefined;
+  let scene: SubjectContext | undefined;
   const report = await simulate(options, {
     blackBoxes: { bytes, take: (given) => scene = given },
     drain,
@@ -36,7 +36,7 @@ export async function recordSeed(
   // The last turns are saved with the next ones.
   await scheduler.run({ untilMs: scheduler.nowMs + 1_000 });
   const boxes = cluster.nodes.flatMap(({ id, machine: { disk } }) =>
-    disk.list(".").flatMap((name): GivenBox[] => {
+    disk.list(".").flatMap((name): RecorderData[] => {
       const pages = disk.content(`${name}/${BLACK_BOX_FILE}`);
       return pages === null ? [] : [{ source: `node ${id}`, pages }];
     })

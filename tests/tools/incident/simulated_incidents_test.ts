@@ -1,9 +1,9 @@
 /** Incidents of simulated clusters, held against what the simulator knows has happened. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { findStretches, PAGE_BYTES } from "../../../src/core/black_box/pages.ts";
+import { findSections, PAGE_BYTES } from "../../../src/core/black_box/pages.ts";
 import type { IncidentTurn } from "../../../src/tools/incident/incident_file.ts";
-import { type GivenBox, makeIncident } from "../../../src/tools/incident/make_incident.ts";
+import { makeIncident, type RecorderData } from "../../../src/tools/incident/make_incident.ts";
 import { replayIncident } from "../../../src/tools/incident/replay_incident.ts";
 import { isDatedMessage } from "../../../src/tools/incident/runs.ts";
 import { BLACK_BOX_BYTES_MIN } from "../../../src/base/limits.ts";
@@ -18,11 +18,11 @@ const KINDS: FaultKind[] = [
 ];
 
 /** The boxes without every third stretch: so cores are resumed from checkpoints. */
-function withGaps(boxes: readonly GivenBox[]): GivenBox[] {
+function withGaps(boxes: readonly RecorderData[]): RecorderData[] {
   return boxes.map(({ source, pages: whole }, box) => {
     const pages = whole.slice();
-    for (const { number, places } of findStretches(whole).stretches) {
-      if ((number + box) % 3 === 0) pages[places[0]! * PAGE_BYTES]! ^= 1;
+    for (const { number, slots } of findSections(whole).sections) {
+      if ((number + box) % 3 === 0) pages[slots[0]! * PAGE_BYTES]! ^= 1;
     }
     return { source, pages };
   });
@@ -35,8 +35,8 @@ function checkOrder(turns: readonly IncidentTurn[]): number {
   const unpaired: [said: string, turn: number][] = [];
   const taken = new Set<number>();
   const recordsSinceMs = new Map<number, number>();
-  for (const [turn, { nodeId, atMs, happenings }] of turns.entries()) {
-    for (const one of happenings) {
+  for (const [turn, { nodeId, atMs, records }] of turns.entries()) {
+    for (const one of records) {
       if (one.type === "begin" && !recordsSinceMs.has(nodeId)) recordsSinceMs.set(nodeId, atMs);
       else if (one.type === "end") recordsSinceMs.delete(nodeId);
       else if (one.type === "send") {
@@ -73,11 +73,11 @@ function checkEnd(turns: readonly IncidentTurn[], { cluster }: RecordedSeed): vo
   for (const { id, running } of cluster.nodes) {
     if (running === null) continue;
     // Of its data directories the one that it runs on has come furthest.
-    const indexOf = ({ happenings }: IncidentTurn) =>
-      Math.max(0, ...happenings.map((one) => one.type === "effects" ? one.commitIndex : 0));
+    const indexOf = ({ records }: IncidentTurn) =>
+      Math.max(0, ...records.map((one) => one.type === "effects" ? one.commitIndex : 0));
     const { track } = turns.filter(({ nodeId }) => nodeId === id)
       .reduce((best, turn) => indexOf(turn) >= indexOf(best) ? turn : best);
-    const own = turns.filter((turn) => turn.track === track).flatMap((turn) => turn.happenings);
+    const own = turns.filter((turn) => turn.track === track).flatMap((turn) => turn.records);
     const { role, term } = own.findLast((one) => one.type === "role")!;
     const { commitIndex, lastIndex } = own.findLast((one) => one.type === "effects")!;
     const status = running.status();
@@ -114,11 +114,11 @@ function linkedGroupsOf(turns: readonly IncidentTurn[], durationMs: number): num
   const gaps: [before: number, after: number][] = [];
   const senders: number[] = [];
   const tracks = new Map<number, { run: number; wallMs: number; hasEnded: boolean }>();
-  const runs = turns.map(({ track, happenings }, turn) => {
+  const runs = turns.map(({ track, records }, turn) => {
     const before = tracks.get(track);
     const run = before?.hasEnded === false ? before.run : turn;
     let wallMs = before?.wallMs ?? NaN;
-    for (const one of happenings) {
+    for (const one of records) {
       if (one.type === "begin" || one.type === "clock") {
         const isStepped = one.wallMs < wallMs || one.wallMs > wallMs + durationMs;
         if (one.type === "begin" && before !== undefined && !isStepped) {
@@ -134,7 +134,7 @@ function linkedGroupsOf(turns: readonly IncidentTurn[], durationMs: number): num
         if (directions.has(`${run}>${sender}`)) linked.join(run, sender);
       }
     }
-    tracks.set(track, { run, wallMs, hasEnded: happenings.at(-1)!.type === "end" });
+    tracks.set(track, { run, wallMs, hasEnded: records.at(-1)!.type === "end" });
     return run;
   });
   for (const [before, after] of gaps) {
@@ -147,13 +147,13 @@ function linkedGroupsOf(turns: readonly IncidentTurn[], durationMs: number): num
 function worstErrorMs(turns: readonly IncidentTurn[], { report }: RecordedSeed): number {
   const groups = linkedGroupsOf(turns, report.virtualMs);
   const errors = new Map<number, number[]>();
-  for (const [turn, { nodeId, atMs, happenings }] of turns.entries()) {
-    for (const one of happenings) {
-      if (one.type !== "role" || one.role !== "leader" || happenings[0]!.type === "begin") continue;
+  for (const [turn, { nodeId, atMs, records }] of turns.entries()) {
+    for (const one of records) {
+      if (one.type !== "role" || one.role !== "leader" || records[0]!.type === "begin") continue;
       const text = `node ${nodeId} is leader of term ${one.term}`;
       const real = report.timeline.find((entry) => entry.text === text);
       // A leader that upgrades the format waits for its disk before the simulator is notified.
-      const waits = happenings.some(({ type }) => type === "members");
+      const waits = records.some(({ type }) => type === "members");
       if (real === undefined || waits) continue;
       errors.set(groups[turn]!, [...errors.get(groups[turn]!) ?? [], atMs - real.atMs]);
     }
@@ -169,7 +169,7 @@ describe("an incident of the simulator", () => {
       const recorded = await recordSeed(options, BLACK_BOX_BYTES_MIN);
       for (const boxes of [recorded.boxes, withGaps(recorded.boxes)]) {
         const isWhole = boxes === recorded.boxes;
-        if (!isWhole && boxes.every(({ pages }) => findStretches(pages).stretches.length === 0)) {
+        if (!isWhole && boxes.every(({ pages }) => findSections(pages).sections.length === 0)) {
           continue;
         }
         const { bytes, header } = await makeIncident(boxes);

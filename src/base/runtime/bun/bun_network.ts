@@ -28,7 +28,7 @@ import { type BunSocket, type BunSocketHandler, BunStream, socketHandler } from 
 const lookUp = createBunLookUp(process.versions["bun"] ?? "");
 
 /** The Bun versions on which taking over a native socket from node:net has been tested. */
-const TRIED_VERSIONS = /^1\.[45]\./;
+const TESTED_VERSIONS = /^1\.[45]\./;
 
 /** The undocumented internals of a node:net socket on Bun. */
 interface WrappedSocket {
@@ -37,8 +37,8 @@ interface WrappedSocket {
 
 function streamOfDialed(socket: net.Socket): ByteStream {
   const own = (socket as WrappedSocket)._handle;
-  const isTried = TRIED_VERSIONS.test(process.versions["bun"] ?? "");
-  if (!isTried || own?.reload === undefined) return new SocketStream(socket);
+  const isTested = TESTED_VERSIONS.test(process.versions["bun"] ?? "");
+  if (!isTested || own?.reload === undefined) return new SocketStream(socket);
   own.reload({ socket: socketHandler(() => {}) });
   return new BunStream(own, { isDialed: true });
 }

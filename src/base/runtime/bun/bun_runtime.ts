@@ -8,11 +8,7 @@ import type { Runtime } from "../runtime.ts";
 import { SystemClock, SystemRandom } from "../system_clock.ts";
 import { SystemFileSystem, writeVectored } from "../shared/system_files.ts";
 import { BunNetwork } from "./bun_network.ts";
-import {
-  forgetPagesOnBun,
-  loadBunKernelLock,
-  reserveRoomOnBun,
-} from "../shared/bun_system_calls.ts";
+import { dropPagesOnBun, loadBunKernelLock, preallocateOnBun } from "../shared/bun_system_calls.ts";
 
 export async function createBunRuntime(): Promise<Runtime> {
   return {
@@ -22,8 +18,8 @@ export async function createBunRuntime(): Promise<Runtime> {
     files: new SystemFileSystem({
       writeParts: writeVectored,
       loadKernelLock: loadBunKernelLock,
-      reserveRoom: reserveRoomOnBun,
-      forgetPages: forgetPagesOnBun,
+      preallocate: preallocateOnBun,
+      dropPages: dropPagesOnBun,
       ...process.platform === "darwin" ? { sync: (await import("./full_sync.ts")).macosSync } : {},
     }),
     clock: new SystemClock(),

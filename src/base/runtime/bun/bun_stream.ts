@@ -32,7 +32,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
   #ended = false;
   /** True after `close` or `destroy` was called. No more data is written or delivered. */
   #closing = false;
-  #gone = false;
+  #isClosed = false;
   /** True if the FIN has been sent, or will be sent after the queued data. */
   #finishing = false;
   #lingerTimer: ReturnType<typeof setTimeout> | null = null;
@@ -100,7 +100,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   destroy(): void {
     this.#closing = true;
-    if (this.#gone) return;
+    if (this.#isClosed) return;
     // Close an outbound connection normally, as node:net does. A reset would discard the kernel's
     // send buffer.
     if (this.#isDialed) this.#socket.close();
@@ -128,14 +128,14 @@ export class BunStream implements ByteStream, BunSocketEvents {
     if (this.#finishing) this.#socket.shutdown();
   }
 
-  otherSideEnded(): void {
+  remoteEnded(): void {
     this.#linger();
     this.#end(null);
     this.#finish();
   }
 
   #finish(): void {
-    if (this.#finishing || this.#gone) return;
+    if (this.#finishing || this.#isClosed) return;
     this.#finishing = true;
     if (this.#queue.length === 0) this.#socket.shutdown();
   }
@@ -146,7 +146,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
    * send buffer.
    */
   #linger(): void {
-    if (this.#lingerTimer !== null || this.#gone) return;
+    if (this.#lingerTimer !== null || this.#isClosed) return;
     this.#lingerTimer = setTimeout(() => {
       this.#closing = true;
       if (this.#queue.length === 0) this.#socket.close();
@@ -156,7 +156,7 @@ export class BunStream implements ByteStream, BunSocketEvents {
 
   closed(error: Error | null): void {
     this.#unwatch();
-    this.#gone = true;
+    this.#isClosed = true;
     if (this.#lingerTimer !== null) clearTimeout(this.#lingerTimer);
     const failure = error === null
       ? null
@@ -194,7 +194,7 @@ function guard(callback: () => void): void {
 export interface BunSocketEvents {
   received(chunk: Uint8Array): void;
   drained(): void;
-  otherSideEnded(): void;
+  remoteEnded(): void;
   closed(error: Error | null): void;
 }
 
@@ -205,7 +205,7 @@ export function socketHandler(enter: (socket: BunSocket) => void): BunSocketHand
     open: (socket) => guard(() => enter(socket)),
     data: (socket, chunk) => guard(() => socket.data.received(chunk)),
     drain: (socket) => socket.data.drained(),
-    end: (socket) => guard(() => socket.data.otherSideEnded()),
+    end: (socket) => guard(() => socket.data.remoteEnded()),
     close: (socket, error) => socket.data.closed(error ?? null),
     // System errors are reported through `close`, and `guard` catches exceptions.
     error: () => {},

@@ -7,12 +7,12 @@
 import { joinBytes } from "../../bytes.ts";
 import type { ListenOptions, TlsOptions } from "../runtime.ts";
 import { beginsWithTls } from "../tls_start.ts";
-import { OpeningStream, SPEAKS_NO_TLS } from "../shared/opening_stream.ts";
+import { OpeningStream, TLS_REQUIRED } from "../shared/opening_stream.ts";
 import type { RawCertificate } from "../shared/peer_certificate.ts";
 import { networkError, systemErrorCode } from "../shared/system_error.ts";
 import { type SecureOptions, secureOptions } from "../shared/tls.ts";
 import { readAuthorities } from "../shared/tls_facts.ts";
-import { type Handshake, isFailure, judgeHandshake } from "../shared/tls_reasons.ts";
+import { checkHandshake, type Handshake, isFailure } from "../shared/tls_reasons.ts";
 import {
   type BunSocket,
   type BunSocketEvents,
@@ -49,13 +49,17 @@ export class BunTlsAcceptor {
   }
 
   accept(socket: BunSocket): void {
-    const entrance = new Entrance(socket as UpgradableSocket, this.#options, () => this.#security);
-    this.#options.onConnection(entrance.opening);
+    const pending = new PendingSocket(
+      socket as UpgradableSocket,
+      this.#options,
+      () => this.#security,
+    );
+    this.#options.onConnection(pending.opening);
   }
 }
 
 /** Handles an accepted socket until it proves to be plaintext or finishes its TLS handshake. */
-class Entrance implements BunSocketEvents {
+class PendingSocket implements BunSocketEvents {
   readonly opening: OpeningStream;
   readonly #socket: UpgradableSocket;
   /** After the TLS upgrade, closing the raw socket has no effect. Close this socket instead. */
@@ -84,14 +88,14 @@ class Entrance implements BunSocketEvents {
     if (this.#hello !== null) return void this.#hello.push(first);
     if (beginsWithTls(first)) return this.#prepare(first);
     const stream = new BunStream(this.#socket);
-    if (this.#options.isTlsOptional === true) this.opening.become(stream);
-    else this.opening.refuse(stream, SPEAKS_NO_TLS);
+    if (this.#options.isTlsOptional === true) this.opening.attach(stream);
+    else this.opening.refuse(stream, TLS_REQUIRED);
     stream.received(first);
   }
 
   drained(): void {}
 
-  otherSideEnded(): void {
+  remoteEnded(): void {
     this.#last.terminate();
   }
 
@@ -141,27 +145,27 @@ class Entrance implements BunSocketEvents {
       socket: {
         ...socketHandler(() => {}),
         handshake: (socket, isDone, error) =>
-          this.#shakenHands(socket, isDone ? null : error, error),
+          this.#onHandshake(socket, isDone ? null : error, error),
         error: (_, error) => this.#error ??= error,
       },
     });
     this.#last = encrypted;
   }
 
-  #shakenHands(socket: SecureSocket, failure: Error | null, doubt: Error | null): void {
+  #onHandshake(socket: SecureSocket, failure: Error | null, certError: Error | null): void {
     if (failure !== null) {
       this.#error ??= failure;
       return socket.terminate();
     }
-    const judgement = judgeHandshake({
+    const result = checkHandshake({
       shown: socket.getPeerCertificate(false),
-      verdict: doubt === null ? null : systemErrorCode(doubt),
+      verdict: certError === null ? null : systemErrorCode(certError),
       isResumed: socket.isSessionReused(),
       authorities: this.#security().authorities,
       side: "dialer",
     });
-    if (isFailure(judgement)) this.opening.refuse(new BunTlsStream(socket), judgement);
-    else this.opening.become(new BunTlsStream(socket, { certificate: judgement }));
+    if (isFailure(result)) this.opening.refuse(new BunTlsStream(socket), result);
+    else this.opening.attach(new BunTlsStream(socket, { certificate: result }));
   }
 }
 
@@ -195,9 +199,9 @@ class BunTlsStream extends BunStream {
     else this.#held.push(() => super.received(chunk));
   }
 
-  override otherSideEnded(): void {
-    if (this.#mayPass) super.otherSideEnded();
-    else this.#held.push(() => super.otherSideEnded());
+  override remoteEnded(): void {
+    if (this.#mayPass) super.remoteEnded();
+    else this.#held.push(() => super.remoteEnded());
   }
 
   override closed(error: Error | null): void {

@@ -35,7 +35,7 @@ const THREAD = `
 `;
 
 interface Call {
-  readonly words: readonly [descriptor: number, command: number];
+  readonly args: readonly [descriptor: number, command: number];
   resolve(code: string | null): void;
   reject(error: Error): void;
 }
@@ -60,18 +60,18 @@ export class ControlThreads {
       if (this.#threads.size === 0) {
         for (let count = 0; count < SYNC_THREADS_MAX; count += 1) this.#start();
       }
-      this.#waiting.push({ words: [descriptor, command], resolve, reject });
-      this.#handOut();
+      this.#waiting.push({ args: [descriptor, command], resolve, reject });
+      this.#dispatch();
     });
   }
 
-  #handOut(): void {
+  #dispatch(): void {
     for (const [thread, busyWith] of this.#threads) {
       const call = busyWith === null ? this.#waiting.shift() : undefined;
       if (call === undefined) continue;
       this.#threads.set(thread, call);
       thread.ref();
-      thread.postMessage(call.words);
+      thread.postMessage(call.args);
     }
   }
 
@@ -79,22 +79,22 @@ export class ControlThreads {
     const thread = new Worker(THREAD, { eval: true, workerData: this.#library });
     this.#threads.set(thread, null);
     thread.on("message", (errno: number) => {
-      this.#threads.get(thread)?.resolve(errno === 0 ? null : wordFor(errno));
+      this.#threads.get(thread)?.resolve(errno === 0 ? null : errnoName(errno));
       this.#threads.set(thread, null);
       thread.unref();
-      this.#handOut();
+      this.#dispatch();
     });
-    const lose = (error: Error): void => {
+    const onFailure = (error: Error): void => {
       this.#threads.get(thread)?.reject(error);
       if (!this.#threads.delete(thread) || this.#threads.size > 0) return;
       for (const call of this.#waiting.splice(0)) call.reject(error);
     };
-    thread.on("error", lose);
-    thread.on("exit", () => lose(new Error("the worker thread has exited")));
+    thread.on("error", onFailure);
+    thread.on("exit", () => onFailure(new Error("the worker thread has exited")));
     thread.unref();
   }
 }
 
-function wordFor(errno: number): string {
+function errnoName(errno: number): string {
   return Object.entries(constants.errno).find(([, number]) => number === errno)?.[0] ?? "UNKNOWN";
 }

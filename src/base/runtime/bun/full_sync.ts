@@ -22,7 +22,7 @@ const UNSUPPORTED: readonly string[] = [
 
 export function fullSync(
   threads: Pick<ControlThreads, "control">,
-  last: SyncCall = fsync,
+  fallback: SyncCall = fsync,
 ): SyncCall {
   /** Resolves to false if neither command is supported. */
   const flush = async (descriptor: number): Promise<boolean> => {
@@ -37,7 +37,7 @@ export function fullSync(
   return (descriptor, done) => {
     // Call `done` outside the promise chain, so that its exceptions do not become rejections.
     const end = (error: Error | null): void => queueMicrotask(() => done(error));
-    flush(descriptor).then((isDone) => isDone ? end(null) : last(descriptor, done)).catch(end);
+    flush(descriptor).then((isDone) => isDone ? end(null) : fallback(descriptor, done)).catch(end);
   };
 }
 

@@ -36,9 +36,9 @@ const INHERITED = 3;
  * lock belongs to the open file, so this process still holds it after the command has exited.
  */
 const nodeKernelLock = lockByDescriptor((descriptor, kind) => {
-  const words = [kind === "exclusive" ? "-x" : "-s", "-n", String(INHERITED)];
+  const args = [kind === "exclusive" ? "-x" : "-s", "-n", String(INHERITED)];
   const stdio = ["ignore", "ignore", "ignore", descriptor] as const;
-  const { status } = spawnSync("flock", words, { stdio: [...stdio] });
+  const { status } = spawnSync("flock", args, { stdio: [...stdio] });
   // Any other status means that the `flock` command is not available.
   return status === 0 ? true : status === HELD ? false : null;
 });

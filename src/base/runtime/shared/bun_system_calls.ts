@@ -52,7 +52,7 @@ export function findBunFunction(name: string, args: readonly string[]): ForeignF
 
 const LOCK_SHARED = 1;
 const LOCK_EXCLUSIVE = 2;
-const LOCK_WITHOUT_WAITING = 4;
+const LOCK_NONBLOCKING = 4;
 
 /** `int flock(int fd, int operation)` */
 let flock: ReturnType<typeof loadBunFunction> | null = null;
@@ -63,7 +63,7 @@ export async function loadBunKernelLock(): Promise<KernelLock | null> {
   if (lock === null) return null;
   return lockByDescriptor((descriptor, kind) => {
     const operation = kind === "exclusive" ? LOCK_EXCLUSIVE : LOCK_SHARED;
-    return lock(descriptor, operation | LOCK_WITHOUT_WAITING) === 0;
+    return lock(descriptor, operation | LOCK_NONBLOCKING) === 0;
   });
 }
 
@@ -77,9 +77,9 @@ export async function loadBunReaderCheck(): Promise<((descriptor: number) => boo
   if (poll === null) return null;
   return (descriptor) => {
     // `struct pollfd` is a 32-bit `fd`, followed by the 16-bit fields `events` and `revents`.
-    const asked = new Int16Array(4);
-    new Int32Array(asked.buffer, 0, 1)[0] = descriptor;
-    return poll(new Uint8Array(asked.buffer), 1, 0) > 0 && (asked[3]! & READER_GONE) !== 0;
+    const pollfd = new Int16Array(4);
+    new Int32Array(pollfd.buffer, 0, 1)[0] = descriptor;
+    return poll(new Uint8Array(pollfd.buffer), 1, 0) > 0 && (pollfd[3]! & READER_GONE) !== 0;
   };
 }
 
@@ -90,14 +90,14 @@ const MODE_EXTEND = 0;
 let fallocate: ReturnType<typeof loadBunFunction> | null = null;
 
 /** Returns false on failure, and on platforms other than Linux. */
-export async function reserveRoomOnBun(descriptor: number, bytes: number): Promise<boolean> {
+export async function preallocateOnBun(descriptor: number, bytes: number): Promise<boolean> {
   fallocate ??= loadBunFunction("fallocate", ["int", "int", "i64", "i64"]);
   const reserve = await fallocate;
   return reserve !== null && reserve(descriptor, MODE_EXTEND, 0, bytes) === 0;
 }
 
 /** The Linux value, on all architectures that Bun supports. */
-const ADVICE_NOT_NEEDED = 4;
+const POSIX_FADV_DONTNEED = 4;
 
 /**
  * `int posix_fadvise(int fd, off_t offset, off_t len, int advice)`. Undefined before the first use,
@@ -105,7 +105,7 @@ const ADVICE_NOT_NEEDED = 4;
  */
 let advise: ForeignFunction | null | undefined;
 
-export function forgetPagesOnBun(descriptor: number, start: number, bytes: number): void {
+export function dropPagesOnBun(descriptor: number, start: number, bytes: number): void {
   if (advise === undefined) {
     // Dropping hints while the function loads is harmless.
     advise = null;
@@ -114,5 +114,5 @@ export function forgetPagesOnBun(descriptor: number, start: number, bytes: numbe
     });
     return;
   }
-  advise?.(descriptor, start, bytes, ADVICE_NOT_NEEDED);
+  advise?.(descriptor, start, bytes, POSIX_FADV_DONTNEED);
 }

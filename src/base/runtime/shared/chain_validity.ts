@@ -29,8 +29,8 @@ export function chainValidity(
   chain: readonly Uint8Array[],
   { authorities, nowMs }: ChainOptions,
 ): ChainValidity | null {
-  const [own] = chain.slice(0, 1).flatMap(readable);
-  const between = chain.slice(1).flatMap(readable).filter(({ ca }) => ca);
+  const [own] = chain.slice(0, 1).flatMap(tryParse);
+  const between = chain.slice(1).flatMap(tryParse).filter(({ ca }) => ca);
   /** Memoized results. An entry is null while it is being computed, which breaks cycles. */
   const known = new Map<X509Certificate, ChainValidity | null>();
   const validityOf = (certificate: X509Certificate): ChainValidity | null => {
@@ -39,12 +39,12 @@ export function chainValidity(
     const isTrusted = authorities.includes(certificate);
     const above = isRoot(certificate) ? [] : authorities;
     const issuers = isTrusted ? above : [...authorities, ...between];
-    const ways = issuers.filter((issuer) => hasSigned(issuer, certificate)).flatMap((issuer) => {
-      const way = validityOf(issuer);
-      return way === null ? [] : { ...way, signers: [issuer, ...way.signers] };
+    const paths = issuers.filter((issuer) => hasSigned(issuer, certificate)).flatMap((issuer) => {
+      const path = validityOf(issuer);
+      return path === null ? [] : { ...path, signers: [issuer, ...path.signers] };
     });
-    const begun = ways.filter(({ startsAtMs }) => startsAtMs <= nowMs);
-    const [best] = (begun.length > 0 ? begun : ways).sort((a, b) => b.expiresAtMs - a.expiresAtMs);
+    const begun = paths.filter(({ startsAtMs }) => startsAtMs <= nowMs);
+    const [best] = (begun.length > 0 ? begun : paths).sort((a, b) => b.expiresAtMs - a.expiresAtMs);
     if (best === undefined && !isTrusted) return null;
     const validity = {
       startsAtMs: Math.max(Date.parse(certificate.validFrom), best?.startsAtMs ?? -Infinity),
@@ -62,7 +62,7 @@ export function isRoot({ subject, issuer }: X509Certificate): boolean {
 }
 
 /** Returns an empty array instead of throwing, because the bytes come from the peer. */
-function readable(raw: Uint8Array): X509Certificate[] {
+function tryParse(raw: Uint8Array): X509Certificate[] {
   return orElse(() => [new X509Certificate(raw)], []);
 }
 

@@ -30,9 +30,11 @@ export async function readOwners(
   const self = thisUser();
   const status = await stat(path).catch(systemErrorCode);
   if (status === "EACCES" && self !== null) {
-    const closedAbove = await findClosed(resolve(path));
+    const blockedParents = await findBlocked(resolve(path));
     const unseen = { path: resolve(path), owner: null, names: null, entries: [] };
-    return closedAbove.length === 0 ? null : { ...unseen, user: self, isRoot: false, closedAbove };
+    return blockedParents.length === 0
+      ? null
+      : { ...unseen, user: self, isRoot: false, closedAbove: blockedParents };
   }
   if (typeof status === "string" || !status.isDirectory()) return null;
   const owner = { userId: status.uid, groupId: status.gid };
@@ -45,25 +47,25 @@ export async function readOwners(
   return { path: walk.path, owner, user, isRoot, closedAbove: [], names, entries: walk.entries };
 }
 
-async function findClosed(path: string): Promise<string[]> {
+async function findBlocked(path: string): Promise<string[]> {
   if (dirname(path) === path || !await isDenied(lstat(path))) return [];
-  return [...await findClosed(dirname(path)), dirname(path)];
+  return [...await findBlocked(dirname(path)), dirname(path)];
 }
 
 function isDenied(call: Promise<unknown>): Promise<boolean> {
   return call.then(() => false, (error) => systemErrorCode(error) === "EACCES");
 }
 
-type Asker = Pick<DirectoryOwners, "user" | "isRoot">;
+type Subject = Pick<DirectoryOwners, "user" | "isRoot">;
 
 class Walk {
   readonly path: string;
   readonly entries: OwnedEntry[] = [];
-  readonly #asker: Asker;
+  readonly #subject: Subject;
 
-  constructor(path: string, asker: Asker) {
+  constructor(path: string, subject: Subject) {
     this.path = path;
-    this.#asker = asker;
+    this.#subject = subject;
   }
 
   /** Adds an entry recursively. Skips entries that have been deleted or are inaccessible. */
@@ -89,7 +91,7 @@ class Walk {
   }
 
   async #rights(path: string, status: fs.Stats | null): Promise<Rights> {
-    const { user, isRoot } = this.#asker;
+    const { user, isRoot } = this.#subject;
     const isOrdinary = status !== null && (status.isFile() || status.isDirectory());
     if (!isOrdinary || status.uid === user.userId) return ALL_RIGHTS;
     if (isRoot) return user.userId === ROOT_ID ? ALL_RIGHTS : rightsByMode(status, user);

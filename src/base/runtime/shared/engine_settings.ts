@@ -12,7 +12,7 @@
  */
 import process from "node:process";
 import { setTimeout } from "node:timers";
-import { hasUnreadableWords } from "./exact_words.ts";
+import { hasInvalidUtf8 } from "./exact_words.ts";
 import { heapSettings } from "./heap_settings.ts";
 
 /** A value set by the user takes precedence. */
@@ -40,21 +40,21 @@ export const ENGINE_SETTINGS: Readonly<Record<string, string>> = Object.fromEntr
  * How long the binary keeps its JIT thresholds raised. Most CLI commands exit sooner. See
  * `--compile-jit-policy` in scripts/release/compile_binary.ts.
  */
-const RELUCTANCE_MS = 1_000;
+const JIT_DELAY_MS = 1_000;
 
 /** The virtual directories from which a compiled Bun binary loads its modules. */
 const BINARY_ROOTS = ["/$bunfs/", "B:/~BUN/", "B:\\~BUN\\"];
 
 /** Declares Bun's `process.execve`, which some type definitions lack. */
-interface Executing {
+interface WithExecve {
   execve(
     file: string,
-    words: readonly string[],
+    args: readonly string[],
     environment: Readonly<Record<string, string | undefined>>,
   ): void;
 }
 
-interface Compiling {
+interface BunJit {
   readonly unsafe: {
     /** Multiplies by `scale` the number of calls after which a function is compiled. */
     setJITPolicy(scale: number): void;
@@ -65,19 +65,19 @@ export function isCompiled(): boolean {
   return BINARY_ROOTS.some((root) => process.argv[1]?.startsWith(root) === true);
 }
 
-function hasWord(word: string): boolean {
+function hasArgument(argument: string): boolean {
   // Arguments after `--` belong to a child command.
   const end = process.argv.indexOf("--");
-  return (end < 0 ? process.argv : process.argv.slice(0, end)).includes(word);
+  return (end < 0 ? process.argv : process.argv.slice(0, end)).includes(argument);
 }
 
 /** All arguments are searched, because flags can precede the subcommand. */
-function mayLast(): boolean {
-  return hasWord("start") || hasWord("bench");
+function mayRunLong(): boolean {
+  return hasArgument("start") || hasArgument("bench");
 }
 
 /** Child processes must not inherit the settings: another Bun version exits on an unknown one. */
-function forget(settings: Readonly<Record<string, string>>): void {
+function unsetVariables(settings: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(settings)) {
     if (process.env[name] === value) delete process.env[name];
   }
@@ -88,27 +88,27 @@ function forget(settings: Readonly<Record<string, string>>): void {
  * key named `start`, costs a client only a few milliseconds.
  */
 export function applyEngineSettings(): void {
-  if (!mayLast() || !isCompiled() || process.platform !== "linux") return;
+  if (!mayRunLong() || !isCompiled() || process.platform !== "linux") return;
   // The settings trade memory for speed, and a witness should stay small. Check the flag and the
   // variable, because the data directory is not known yet.
-  if (hasWord("--witness") || ["1", "true"].includes(process.env["RAFT_WITNESS"] ?? "")) return;
-  const heap = hasWord("start") ? heapSettings(process.constrainedMemory()) : {};
+  if (hasArgument("--witness") || ["1", "true"].includes(process.env["RAFT_WITNESS"] ?? "")) return;
+  const heap = hasArgument("start") ? heapSettings(process.constrainedMemory()) : {};
   const settings = { ...ENGINE_SETTINGS, ...heap };
   if (Object.keys(settings).every((name) => process.env[name] !== undefined)) {
-    return forget(settings);
+    return unsetVariables(settings);
   }
   // The re-execution would silently corrupt invalid UTF-8.
-  if (hasUnreadableWords()) return;
+  if (hasInvalidUtf8()) return;
   // Suppress Bun's warning that execve is experimental.
-  const unheard = (): void => {};
-  process.on("warning", unheard);
+  const ignore = (): void => {};
+  process.on("warning", ignore);
   try {
     const command = [process.argv0, ...process.argv.slice(2)];
     const environment = { ...settings, ...process.env };
-    (process as unknown as Executing).execve(process.execPath, command, environment);
+    (process as unknown as WithExecve).execve(process.execPath, command, environment);
   } catch {
     // The binary may have been moved. The settings are only an optimization.
-    process.off("warning", unheard);
+    process.off("warning", ignore);
   }
 }
 
@@ -116,10 +116,10 @@ export function applyEngineSettings(): void {
  * A node or a benchmark restores the thresholds immediately, because a function that first runs
  * with raised thresholds would keep them.
  */
-export function endReluctanceToCompile(): void {
+export function restoreJitThresholds(): void {
   if (!isCompiled()) return;
-  const { Bun } = globalThis as unknown as { Bun: Compiling };
-  const compileAsUsual = (): void => Bun.unsafe.setJITPolicy(1);
-  if (mayLast()) compileAsUsual();
-  else setTimeout(compileAsUsual, RELUCTANCE_MS).unref();
+  const { Bun } = globalThis as unknown as { Bun: BunJit };
+  const restore = (): void => Bun.unsafe.setJITPolicy(1);
+  if (mayRunLong()) restore();
+  else setTimeout(restore, JIT_DELAY_MS).unref();
 }

@@ -13,26 +13,26 @@ import { escapeBytes, LOST_BYTES, REPLACEMENT } from "../escaped_text.ts";
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Reads a file of NUL-terminated strings. Returns null if the file cannot be read. */
-function readWords(path: string): string[] | null {
+function readStrings(path: string): string[] | null {
   const bytes = orElse(() => plainBytes(readFileSync(path)), null);
   if (bytes === null) return null;
-  const words: string[] = [];
+  const args: string[] = [];
   for (let start = 0; start < bytes.length;) {
     const end = bytes.indexOf(0, start);
     const stop = end < 0 ? bytes.length : end;
-    words.push(escapeBytes(bytes.subarray(start, stop)));
+    args.push(escapeBytes(bytes.subarray(start, stop)));
     start = stop + 1;
   }
-  return words;
+  return args;
 }
 
 /** Marks a string whose original bytes cannot be recovered. */
-function lost(word: string): string {
-  return word.replaceAll(REPLACEMENT, LOST_BYTES);
+function markLost(arg: string): string {
+  return arg.replaceAll(REPLACEMENT, LOST_BYTES);
 }
 
-export function hasUnreadableWords(): boolean {
-  return process.argv.some((word) => word.includes(REPLACEMENT)) ||
+export function hasInvalidUtf8(): boolean {
+  return process.argv.some((arg) => arg.includes(REPLACEMENT)) ||
     unreadableVariables().length > 0;
 }
 
@@ -43,22 +43,22 @@ function unreadableVariables(): string[] {
 }
 
 export function exactArguments(): readonly string[] {
-  const words = process.argv.slice(2);
-  if (!words.some((word) => word.includes(REPLACEMENT))) return words;
-  const exact = readWords("/proc/self/cmdline")?.slice(-words.length);
-  return words.map((word, position) =>
-    word.includes(REPLACEMENT) ? exact?.[position] ?? lost(word) : word
+  const args = process.argv.slice(2);
+  if (!args.some((arg) => arg.includes(REPLACEMENT))) return args;
+  const exact = readStrings("/proc/self/cmdline")?.slice(-args.length);
+  return args.map((arg, position) =>
+    arg.includes(REPLACEMENT) ? exact?.[position] ?? markLost(arg) : arg
   );
 }
 
 export function exactEnvironment(): Environment {
   const names = unreadableVariables();
   if (names.length === 0) return process.env;
-  const exact = readWords("/proc/self/environ") ?? [];
+  const exact = readStrings("/proc/self/environ") ?? [];
   const variables = names.map((name) => {
     const start = `${name}=`;
-    const value = exact.find((word) => word.startsWith(start))?.slice(start.length);
-    return [name, value ?? lost(process.env[name] ?? "")];
+    const value = exact.find((arg) => arg.startsWith(start))?.slice(start.length);
+    return [name, value ?? markLost(process.env[name] ?? "")];
   });
   return { ...process.env, ...Object.fromEntries(variables) };
 }

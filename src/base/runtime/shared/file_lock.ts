@@ -112,7 +112,7 @@ export function lockByDescriptor(
 }
 
 /** A process that tries to acquire the lock, and the system calls that it uses. */
-export interface LockStarter {
+export interface LockContender {
   readonly kernelLock: KernelLock | null;
   readonly own: ProcessIdentity;
   readonly files: LockFiles;
@@ -145,7 +145,7 @@ export async function acquireFileLock(
   return { release: async () => held.release() };
 }
 
-export function takeFileLock(path: string, starter: LockStarter): HeldFileLock {
+export function takeFileLock(path: string, starter: LockContender): HeldFileLock {
   try {
     return new LockAttempt(path, starter).acquire();
   } catch (error) {
@@ -158,12 +158,12 @@ export function takeFileLock(path: string, starter: LockStarter): HeldFileLock {
  * Probes the socket of the newest generation in advance, because the probe is asynchronous and
  * acquiring the lock is not.
  */
-async function thisProcess(path: string, kernelLock: KernelLock | null): Promise<LockStarter> {
+async function thisProcess(path: string, kernelLock: KernelLock | null): Promise<LockContender> {
   const own = ownIdentity();
   const isOtherAlive = (other: ProcessIdentity) => isAlive(other, own);
   const files = { ...fs, createFileSync };
   const parts = { kernelLock, own, files, isAlive: isOtherAlive, holdSocket };
-  const starter: LockStarter = { ...parts, goneSocket: null };
+  const starter: LockContender = { ...parts, goneSocket: null };
   const socket = new LockAttempt(path, starter).newestSocket();
   if (socket === null || await isSocketHeld(join(dirname(path), socket))) return starter;
   return { ...starter, goneSocket: socket };
@@ -187,9 +187,9 @@ class LockAttempt {
   readonly #directory: string;
   /** The common prefix of the lock's file names, such as `LOCK.`. */
   readonly #prefix: string;
-  readonly #starter: LockStarter;
+  readonly #starter: LockContender;
 
-  constructor(path: string, starter: LockStarter) {
+  constructor(path: string, starter: LockContender) {
     this.#path = path;
     this.#directory = dirname(path);
     this.#prefix = `${basename(path)}.`;

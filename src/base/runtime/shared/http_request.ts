@@ -14,7 +14,7 @@ import { networkError } from "./system_error.ts";
 export function requestHttp(options: HttpRequestOptions): Promise<HttpReply> {
   const { host, port, path, body, headers = {}, tls, timeoutMs, bytesMax } = options;
   const { ca, certificate: cert, key } = tls ?? {};
-  const proof = { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
+  const pems = { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
   const where = joinAddress({ host, port });
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void => {
@@ -26,8 +26,8 @@ export function requestHttp(options: HttpRequestOptions): Promise<HttpReply> {
       fail(new NetworkError("ETIMEDOUT", `"${where}" did not respond within ${timeoutMs} ms`));
     }, timeoutMs);
     const method = body === undefined ? "GET" : "POST";
-    const asked = { host, port, path, method, headers, ...proof };
-    const request = (tls === undefined ? http : https).request(asked, (response) => {
+    const target = { host, port, path, method, headers, ...pems };
+    const request = (tls === undefined ? http : https).request(target, (response) => {
       const chunks: Uint8Array[] = [];
       let bytes = 0;
       response.on("data", (chunk: Uint8Array) => {

@@ -77,7 +77,7 @@ export function isAlive(other: ProcessIdentity, own: ProcessIdentity): boolean {
   if (differ(other.bootId, own.bootId)) return false;
   if (differ(other.pidNamespace, own.pidNamespace)) return false;
   if (other.pid === own.pid) return other.startTime === own.startTime;
-  if (readStat(own.pid) === null) return answersSignals(other.pid);
+  if (readStat(own.pid) === null) return pidExists(other.pid);
   const stat = readStat(other.pid);
   if (stat === null) return false;
   // A zombie has exited.
@@ -99,7 +99,7 @@ function readStat(pid: number): { state: string; startTime: string } | null {
 }
 
 /** The fallback for systems without /proc. */
-function answersSignals(pid: number): boolean {
+function pidExists(pid: number): boolean {
   try {
     process.kill(pid, 0);
     return true;
@@ -117,52 +117,52 @@ const GONE: readonly string[] = ["ECONNREFUSED", "ENOENT", "ENOTSOCK"];
 
 /** Returns a function that closes and removes the socket, or null if it cannot be created. */
 export function holdSocket(path: string): (() => void) | null {
-  const place = reach(path);
-  if (place === null) return null;
+  const short = shortenPath(path);
+  if (short === null) return null;
   const server = net.createServer((socket) => socket.destroy());
   server.on("error", () => {});
   try {
     // `listen` binds the socket synchronously. Only its event is deferred.
-    server.listen({ path: place.path });
+    server.listen({ path: short.path });
   } catch {
     // The check of `server.listening` below handles the failure.
   }
   if (!server.listening) {
-    place.leave();
+    short.release();
     return null;
   }
   server.unref();
   return () => {
     server.close();
     fs.rmSync(path, { force: true });
-    place.leave();
+    short.release();
   };
 }
 
 /** Also resolves to true if the result cannot be determined. */
 export function isSocketHeld(path: string): Promise<boolean> {
-  const place = reach(path);
-  if (place === null) return Promise.resolve(true);
+  const short = shortenPath(path);
+  if (short === null) return Promise.resolve(true);
   return new Promise<boolean>((resolve) => {
-    const socket = net.connect({ path: place.path });
+    const socket = net.connect({ path: short.path });
     socket.on("connect", () => resolve(true));
     socket.on("error", (error) => resolve(!GONE.includes(systemErrorCode(error))));
     socket.on("close", () => resolve(true));
     socket.on("connect", () => socket.destroy());
-  }).finally(() => place.leave());
+  }).finally(() => short.release());
 }
 
 /**
  * Returns an equivalent path that is short enough for a Unix socket, or null if there is none. Call
  * `release` after using the path.
  */
-function reach(path: string): { readonly path: string; readonly leave: () => void } | null {
-  if (new TextEncoder().encode(path).length <= PATH_BYTES_MAX) return { path, leave: () => {} };
+function shortenPath(path: string): { readonly path: string; readonly release: () => void } | null {
+  if (new TextEncoder().encode(path).length <= PATH_BYTES_MAX) return { path, release: () => {} };
   if (!fs.existsSync("/proc/self/fd")) return null;
   const directory = fs.openSync(dirname(path), fs.constants.O_RDONLY);
   const name = path.slice(dirname(path).length + 1);
   return {
     path: join(`/proc/self/fd/${directory}`, name),
-    leave: () => fs.closeSync(directory),
+    release: () => fs.closeSync(directory),
   };
 }

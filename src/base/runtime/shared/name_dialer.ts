@@ -18,18 +18,18 @@ export type DialAddress = (options: ConnectOptions) => Promise<ByteStream>;
 const NEXT_ADDRESS_MS = 250;
 
 /** How long to wait for DNS before falling back to the last successful address. */
-const LOOK_UP_PATIENCE_MS = 1_000;
+const LOOK_UP_TIMEOUT_MS = 1_000;
 
 const NAMES_MAX = 256;
 
 /** The error codes of a connection attempt that failed locally, without sending a packet. */
-const NO_WAY_CODES = ["EADDRNOTAVAIL", "EAFNOSUPPORT", "ENETUNREACH"];
+const NO_ROUTE_CODES = ["EADDRNOTAVAIL", "EAFNOSUPPORT", "ENETUNREACH"];
 
 export class NameDialer {
   readonly #lookUp: LookUp;
   readonly #dialAddress: DialAddress;
   /** The last successful address of each host name, least recently used first. */
-  readonly #answered = new Map<string, string>();
+  readonly #lastGood = new Map<string, string>();
 
   constructor(lookUp: LookUp, dialAddress: DialAddress) {
     this.#lookUp = lookUp;
@@ -64,15 +64,15 @@ export class NameDialer {
 
   async #dial(options: ConnectOptions, ending: AbortSignal): Promise<ByteStream> {
     const { host, timeoutMs } = options;
-    const looking = this.#lookUp(host);
-    const known = this.#answered.get(host);
+    const lookup = this.#lookUp(host);
+    const known = this.#lastGood.get(host);
     if (known === undefined) {
-      const addresses = await within(looking, { ending, patienceMs: timeoutMs });
+      const addresses = await within(lookup, { ending, waitMs: timeoutMs });
       return await this.#dialFirst(options, { addresses, ending });
     }
-    const patienceMs = Math.min(LOOK_UP_PATIENCE_MS, timeoutMs / 2);
+    const waitMs = Math.min(LOOK_UP_TIMEOUT_MS, timeoutMs / 2);
     let failure: unknown = null;
-    const addresses = await within(looking, { ending, patienceMs }).catch((error) => {
+    const addresses = await within(lookup, { ending, waitMs }).catch((error) => {
       if (!(error instanceof NameError)) failure = error;
       return [known];
     });
@@ -93,7 +93,7 @@ export class NameDialer {
   ): Promise<ByteStream> {
     return new Promise((resolve, reject) => {
       let next = 0;
-      let underWay = 0;
+      let inFlight = 0;
       let isOver = false;
       let failure: unknown = null;
       let timer: ReturnType<typeof setTimeout> | null = null;
@@ -102,7 +102,7 @@ export class NameDialer {
         const address = addresses[next];
         if (isOver || address === undefined) return;
         next += 1;
-        underWay += 1;
+        inFlight += 1;
         if (next < addresses.length) timer = setTimeout(dialNext, NEXT_ADDRESS_MS);
         this.#dialAddress({ ...options, host: address, signal: ending }).then((stream) => {
           if (isOver) return stream.destroy();
@@ -111,10 +111,10 @@ export class NameDialer {
           this.#remember(options.host, address);
           resolve(stream);
         }, (error) => {
-          underWay -= 1;
+          inFlight -= 1;
           // Prefer another address's error to a local one, such as missing IPv6 support.
-          if (failure === null || !NO_WAY_CODES.includes(systemErrorCode(error))) failure = error;
-          if (underWay === 0 && next === addresses.length) reject(failure);
+          if (failure === null || !NO_ROUTE_CODES.includes(systemErrorCode(error))) failure = error;
+          if (inFlight === 0 && next === addresses.length) reject(failure);
           else dialNext();
         });
       };
@@ -126,10 +126,10 @@ export class NameDialer {
   }
 
   #remember(host: string, address: string): void {
-    this.#answered.delete(host);
-    this.#answered.set(host, address);
-    const [oldest] = this.#answered.keys();
-    if (this.#answered.size > NAMES_MAX && oldest !== undefined) this.#answered.delete(oldest);
+    this.#lastGood.delete(host);
+    this.#lastGood.set(host, address);
+    const [oldest] = this.#lastGood.keys();
+    if (this.#lastGood.size > NAMES_MAX && oldest !== undefined) this.#lastGood.delete(oldest);
   }
 }
 
@@ -137,17 +137,17 @@ class NameError extends Error {}
 
 /** Rejects with a `NameError` after `waitMs`, or if `ending` is aborted. */
 function within<Result>(
-  looking: Promise<Result>,
-  { ending, patienceMs }: { readonly ending: AbortSignal; readonly patienceMs: number },
+  lookup: Promise<Result>,
+  { ending, waitMs }: { readonly ending: AbortSignal; readonly waitMs: number },
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
     const end = (): void => {
       clearTimeout(timer);
       reject(new NameError("The DNS lookup timed out"));
     };
-    const timer = setTimeout(end, patienceMs);
+    const timer = setTimeout(end, waitMs);
     ending.addEventListener("abort", end, { once: true });
     if (ending.aborted) end();
-    looking.then(resolve, reject).finally(() => clearTimeout(timer));
+    lookup.then(resolve, reject).finally(() => clearTimeout(timer));
   });
 }

@@ -21,7 +21,7 @@ import {
 import type { TlsFailure } from "./tls_reasons.ts";
 import { LINGER_MS } from "./socket_stream.ts";
 
-export const SPEAKS_NO_TLS: TlsFailure = {
+export const TLS_REQUIRED: TlsFailure = {
   code: "ETLSPLAIN",
   reason: TLS_ONLY,
   reasonCode: "tls_required",
@@ -93,7 +93,7 @@ export class OpeningStream implements ByteStream {
   }
 
   /** Accepts the connection, and delegates to `stream` from now on. */
-  become(stream: ByteStream): void {
+  attach(stream: ByteStream): void {
     this.#settle(stream, this.#handler!);
     for (const bytes of this.#early) stream.write(bytes);
     this.#early = [];
@@ -108,7 +108,7 @@ export class OpeningStream implements ByteStream {
     if (this.#options.hearsRefused === true) {
       this.refusal = reason;
       this.refusalCode = reasonCode;
-      return this.become(stream);
+      return this.attach(stream);
     }
     const error = new NetworkError(code, reason, { reasonCode });
     this.#settle(stream, { data: () => {}, closed: () => this.#end(error) });

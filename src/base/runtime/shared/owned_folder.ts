@@ -21,7 +21,7 @@ import { promisify } from "node:util";
 import { orElse } from "../../or_else.ts";
 import { ROOT_ID } from "../runtime.ts";
 import { systemErrorCode } from "./system_error.ts";
-import { mayGiveAway, thisUser } from "./this_user.ts";
+import { mayChown, thisUser } from "./this_user.ts";
 
 const { O_CREAT, O_DIRECTORY, O_EXCL, O_NOFOLLOW, O_RDONLY, O_RDWR } = fs.constants;
 const NEW_FILE = O_RDWR | O_CREAT | O_EXCL;
@@ -32,7 +32,7 @@ const NO_OWNERS: readonly string[] = ["EPERM", "EACCES", "EINVAL", "ENOTSUP", "E
 /** The write permission bits for group and others. */
 const SHARED = 0o022;
 /** The execute bits for group and others. */
-const PASSABLE = 0o011;
+const TRAVERSABLE = 0o011;
 const MODE_BITS = 0o777;
 /** The permission bits for owner and group. */
 const PRIVATE_BITS = 0o770;
@@ -52,21 +52,21 @@ export async function createFile(
   { isForGroup = false } = {},
 ): Promise<number> {
   // A path with a trailing slash cannot be a file. Let `open` report the error.
-  const folder = path.endsWith("/") ? null : OwnedFolder.around(path);
+  const folder = path.endsWith("/") ? null : OwnedFolder.parentOf(path);
   if (folder === null) return await openFile(path, NEW_FILE, mode);
   try {
-    const heir = isForGroup ? folder.groupHeir(mode) : undefined;
-    return folder.giveFile(await openFile(folder.newPath, NEW_FILE, mode), heir);
+    const owner = isForGroup ? folder.groupOwner(mode) : undefined;
+    return folder.chownFile(await openFile(folder.newPath, NEW_FILE, mode), owner);
   } finally {
     folder.close();
   }
 }
 
 export function createFileSync(path: string, mode: number): number {
-  const folder = OwnedFolder.around(path);
+  const folder = OwnedFolder.parentOf(path);
   if (folder === null) return fs.openSync(path, NEW_FILE, mode);
   try {
-    return folder.giveFile(fs.openSync(folder.newPath, NEW_FILE, mode));
+    return folder.chownFile(fs.openSync(folder.newPath, NEW_FILE, mode));
   } finally {
     folder.close();
   }
@@ -77,18 +77,18 @@ export function createFileSync(path: string, mode: number): number {
  * write to the folder, the new file gets the owner and mode of the old one. Root chose those
  * deliberately, for example so that a service can read its key.
  */
-export async function createSuccessor(
+export async function createReplacement(
   path: string,
   { of, mode }: { readonly of: string; readonly mode: number },
 ): Promise<number> {
-  const folder = OwnedFolder.around(path);
+  const folder = OwnedFolder.parentOf(path);
   if (folder === null) return await openFile(path, NEW_FILE, mode);
   try {
     const before = folder.chosenByRoot(basename(of));
-    if (before === null) return folder.giveFile(await openFile(folder.newPath, NEW_FILE, mode));
+    if (before === null) return folder.chownFile(await openFile(folder.newPath, NEW_FILE, mode));
     const descriptor = await openFile(folder.newPath, NEW_FILE, 0o600);
     const bits = (mode & ~PRIVATE_BITS) === 0 ? PRIVATE_BITS : MODE_BITS;
-    return folder.giveFile(descriptor, { ...before, mode: before.mode & bits });
+    return folder.chownFile(descriptor, { ...before, mode: before.mode & bits });
   } finally {
     folder.close();
   }
@@ -96,10 +96,10 @@ export async function createSuccessor(
 
 /** Creates a folder and its missing parents, like `mkdir -p`. */
 export async function createFolders(path: string, mode: number): Promise<void> {
-  if (mayGiveAway()) {
+  if (mayChown()) {
     // The parents may stay owned by root. Make them traversable, so that a user who is later given
     // the last folder can reach it.
-    const above = thisUser() === null ? mode : mode | PASSABLE;
+    const above = thisUser() === null ? mode : mode | TRAVERSABLE;
     for (const missing of missingFolders(path)) {
       await createFolder(missing, missing === path ? mode : above);
     }
@@ -120,10 +120,10 @@ function missingFolders(path: string): string[] {
 }
 
 async function createFolder(path: string, mode: number): Promise<void> {
-  const folder = OwnedFolder.around(path);
+  const folder = OwnedFolder.parentOf(path);
   try {
     await fs.promises.mkdir(folder?.newPath ?? path, { mode });
-    folder?.giveFolder();
+    folder?.chownFolder();
   } catch (error) {
     if (systemErrorCode(error) !== "EEXIST") throw error;
   } finally {
@@ -131,7 +131,7 @@ async function createFolder(path: string, mode: number): Promise<void> {
   }
 }
 
-interface Heir {
+interface Ownership {
   readonly uid: number;
   readonly gid: number;
   readonly mode?: number;
@@ -156,8 +156,8 @@ export class OwnedFolder {
    * Opens the parent folder of `path`. Returns null if the process is not root, or on an error,
    * which the caller's next operation then reports.
    */
-  static around(path: string): OwnedFolder | null {
-    if (!mayGiveAway()) return null;
+  static parentOf(path: string): OwnedFolder | null {
+    if (!mayChown()) return null;
     return orElse(
       () => new OwnedFolder(fs.openSync(dirname(path), O_RDONLY | O_DIRECTORY), path),
       null,
@@ -165,23 +165,23 @@ export class OwnedFolder {
   }
 
   /** Returns the owner and mode of the file `name`, if only root can write to this folder. */
-  chosenByRoot(name: string): Required<Heir> | null {
+  chosenByRoot(name: string): Required<Ownership> | null {
     if (this.#status.uid !== ROOT_ID || (this.#status.mode & SHARED) !== 0) return null;
     const found = fs.lstatSync(`${this.#path}/${name}`, { throwIfNoEntry: false });
     return found?.isFile() === true ? { uid: found.uid, gid: found.gid, mode: found.mode } : null;
   }
 
   /** Returns an ownership that lets the folder's group read the file, if the folder qualifies. */
-  groupHeir(fileMode: number): Heir | undefined {
+  groupOwner(fileMode: number): Ownership | undefined {
     const { uid, gid, mode } = this.#status;
     const isShared = uid === ROOT_ID && gid !== ROOT_ID && (mode & MODE_BITS) === PRIVATE_BITS;
     return isShared ? { uid, gid, mode: fileMode | fs.constants.S_IRGRP } : undefined;
   }
 
   /** The default owner is that of the folder. On failure, the file is closed and deleted. */
-  giveFile(descriptor: number, heir?: Heir): number {
+  chownFile(descriptor: number, owner?: Ownership): number {
     try {
-      this.#give(descriptor, heir ?? { uid: this.#status.uid, gid: this.#status.gid });
+      this.#chown(descriptor, owner ?? { uid: this.#status.uid, gid: this.#status.gid });
       return descriptor;
     } catch (error) {
       fs.closeSync(descriptor);
@@ -194,14 +194,14 @@ export class OwnedFolder {
    * No system call creates and opens a folder atomically, so the new subfolder may have been
    * swapped for another one.
    */
-  giveFolder(): void {
+  chownFolder(): void {
     const { uid, gid } = this.#status;
     const descriptor = fs.openSync(this.newPath, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
     try {
       // An empty folder is safe even if it was swapped in, because the owner could create one
       // anyway.
       const isEmpty = fs.readdirSync(pathOfOpen(descriptor) ?? this.newPath).length === 0;
-      if (isEmpty) this.#give(descriptor, { uid, gid });
+      if (isEmpty) this.#chown(descriptor, { uid, gid });
     } finally {
       fs.closeSync(descriptor);
     }
@@ -211,12 +211,14 @@ export class OwnedFolder {
     fs.closeSync(this.#descriptor);
   }
 
-  #give(descriptor: number, { uid, gid, mode }: Heir): void {
+  #chown(descriptor: number, { uid, gid, mode }: Ownership): void {
     const made = fs.fstatSync(descriptor);
     if (made.uid !== ROOT_ID) return;
     if (uid === made.uid && gid === made.gid && mode === undefined) return;
     // Check for symbolic links, because Deno ignores O_NOFOLLOW unless it has all permissions.
-    if (!leadsTo(this.newPath, descriptor) || !leadsTo(`${this.#path}/.`, this.#descriptor)) return;
+    if (!refersTo(this.newPath, descriptor) || !refersTo(`${this.#path}/.`, this.#descriptor)) {
+      return;
+    }
     try {
       if (mode !== undefined) fs.fchmodSync(descriptor, mode);
       fs.fchownSync(descriptor, uid, gid);
@@ -230,11 +232,11 @@ export class OwnedFolder {
 function pathOfOpen(descriptor: number): string | null {
   const path = `/proc/self/fd/${descriptor}`;
   // Skip /proc if Deno runs with restricted permissions, because it would prompt the user.
-  return thisUser() !== null && leadsTo(`${path}/.`, descriptor) ? path : null;
+  return thisUser() !== null && refersTo(`${path}/.`, descriptor) ? path : null;
 }
 
 /** True if `path` refers directly to the open file, and is not a symbolic link to it. */
-function leadsTo(path: string, descriptor: number): boolean {
+function refersTo(path: string, descriptor: number): boolean {
   try {
     const [named, open] = [fs.lstatSync(path, EXACT), fs.fstatSync(descriptor, EXACT)];
     return named.ino === open.ino && named.dev === open.dev;

@@ -58,7 +58,7 @@ export function readPeerCertificate(
         ? [ipAddress(content)]
         : [];
     }),
-    isForServers: isFor("listener", raw),
+    isForServers: allowsSide("listener", raw),
     expiresAtMs: Date.parse(expiry),
   };
 }
@@ -66,7 +66,7 @@ export function readPeerCertificate(
 /** Returns `first` followed by the issuer certificates that the runtime has linked to it. */
 export function chainOf(first: Partial<RawCertificate> | null | undefined): RawCertificate[] {
   const chain: RawCertificate[] = [];
-  for (let next = first; isShown(next); next = next.issuerCertificate) {
+  for (let next = first; isPresent(next); next = next.issuerCertificate) {
     // Stop at a root certificate, which links to itself as its issuer.
     if (chain.includes(next) || chain.length === CHAIN_CERTIFICATES_MAX) break;
     chain.push(next);
@@ -74,7 +74,7 @@ export function chainOf(first: Partial<RawCertificate> | null | undefined): RawC
   return chain;
 }
 
-function isShown(shown: Partial<RawCertificate> | null | undefined): shown is RawCertificate {
+function isPresent(shown: Partial<RawCertificate> | null | undefined): shown is RawCertificate {
   return shown?.raw !== undefined;
 }
 
@@ -83,7 +83,7 @@ export function commonNameOf(name: DistinguishedName): string {
 }
 
 /** True if the extended key usage of a DER certificate allows the given side. */
-export function isFor(side: Side, certificate: Uint8Array): boolean {
+export function allowsSide(side: Side, certificate: Uint8Array): boolean {
   const uses = readExtension(certificate, EXTENDED_KEY_USAGE)?.map(({ content }) => content.join());
   return uses === undefined || uses.includes(USES[side]) || uses.includes(ANY_USE);
 }

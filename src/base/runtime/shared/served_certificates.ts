@@ -10,7 +10,7 @@ import type { TlsOptions } from "../runtime.ts";
 import { chainOf } from "./peer_certificate.ts";
 import { networkError } from "./system_error.ts";
 
-export interface LookOptions {
+export interface FetchOptions {
   readonly host: string;
   readonly port: number;
   readonly timeoutMs: number;
@@ -22,7 +22,7 @@ export interface LookOptions {
  * Returns DER certificates, leaf first. Rejects with a `NetworkError` if the server is unreachable
  * or does not use TLS.
  */
-export function servedCertificates(options: LookOptions): Promise<Uint8Array[]> {
+export function servedCertificates(options: FetchOptions): Promise<Uint8Array[]> {
   const { host, port, timeoutMs, own } = options;
   const identity = own === null ? {} : { cert: own.certificate, key: own.key };
   return new Promise((resolve, reject) => {

@@ -15,8 +15,8 @@ export async function notifyServiceManager(socketPath: string, state: string): P
   if ("Bun" in globalThis && await sendDatagramOnBun(socketPath, state)) return;
   // `systemd-notify` is installed with systemd, and notifies on behalf of its parent process.
   await new Promise<void>((resolve) => {
-    const words = state.split("\n");
-    execFile("systemd-notify", words, { timeout: PROGRAM_TIMEOUT_MS }, () => resolve());
+    const args = state.split("\n");
+    execFile("systemd-notify", args, { timeout: PROGRAM_TIMEOUT_MS }, () => resolve());
   });
 }
 

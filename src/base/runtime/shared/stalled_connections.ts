@@ -12,10 +12,10 @@
 import { readFile } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { clearInterval, setInterval } from "node:timers";
-import { UNANSWERED_MS_MAX, UNREAD_MS_MAX } from "../../limits.ts";
+import { UNACKED_MS_MAX, UNREAD_MS_MAX } from "../../limits.ts";
 
 /** A stalled connection may be closed up to this much later than its timeout. */
-const CHECK_MS = UNANSWERED_MS_MAX / 3;
+const CHECK_MS = UNACKED_MS_MAX / 3;
 
 const TABLES = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 
@@ -77,22 +77,22 @@ export class StalledConnections {
     if (lines.length === 0) return 0;
     const connections = new Map<string, AcceptedConnection>();
     for (const connection of this.#connections) connections.set(keyOf(connection), connection);
-    for (const [, port = "", host = "", remotePort = "", bytes = "", again = "", asked] of lines) {
+    for (const [, port = "", host = "", remotePort = "", bytes = "", again = "", probes] of lines) {
       const ports = `${Number.parseInt(port, 16)} ${Number.parseInt(remotePort, 16)}`;
       const connection = connections.get(`${ports} ${hostOf(host)}`);
       if (connection === undefined) continue;
       const finding = {
         unacknowledgedBytes: Number.parseInt(bytes, 16),
         writtenBytes: connection.writtenBytes,
-        unansweredTries: Number.parseInt(again, 16) + Number(asked),
+        unansweredTries: Number.parseInt(again, 16) + Number(probes),
       };
       const last = before.get(connection);
-      const sinceMs = last !== undefined && standsStill(last, finding) ? last.sinceMs : nowMs;
+      const sinceMs = last !== undefined && isStalled(last, finding) ? last.sinceMs : nowMs;
       this.#findings.set(connection, { ...finding, sinceMs });
     }
     let endedCount = 0;
     for (const [connection, { unansweredTries, sinceMs }] of this.#findings) {
-      if (nowMs - sinceMs < (unansweredTries > 0 ? UNANSWERED_MS_MAX : UNREAD_MS_MAX)) continue;
+      if (nowMs - sinceMs < (unansweredTries > 0 ? UNACKED_MS_MAX : UNREAD_MS_MAX)) continue;
       endedCount += 1;
       connection.destroy();
     }
@@ -122,7 +122,7 @@ export function watchSocket(
 }
 
 /** True if the host stayed unresponsive between two checks, or accepted no data. */
-function standsStill(last: Finding, now: Omit<Finding, "sinceMs">): boolean {
+function isStalled(last: Finding, now: Omit<Finding, "sinceMs">): boolean {
   if (last.unansweredTries > 0) return now.unansweredTries >= last.unansweredTries;
   return now.unansweredTries === 0 && now.unacknowledgedBytes === last.unacknowledgedBytes &&
     now.writtenBytes === last.writtenBytes;
@@ -137,7 +137,7 @@ export async function readConnectionTables(): Promise<string> {
 /** Matches a connection to its table row. The host has the format of {@linkcode hostOf}. */
 function keyOf({ localPort, remoteHost, remotePort }: AcceptedConnection): string {
   const host = remoteHost.replace(/^::ffff:(?=.*\.)/i, "").replace(/%.*/, "");
-  return `${localPort} ${remotePort} ${host.includes(":") ? shortest(host) : host}`;
+  return `${localPort} ${remotePort} ${host.includes(":") ? canonical(host) : host}`;
 }
 
 /** Converts an address in a table row, which uses hexadecimal little-endian 32-bit words. */
@@ -147,9 +147,9 @@ function hostOf(digits: string): string {
   );
   const isVersion4 = bytes.length === 4 || /^0{20}F{4}/i.test(bytes.join(""));
   if (isVersion4) return bytes.slice(-4).map((byte) => Number.parseInt(byte, 16)).join(".");
-  return shortest((bytes.join("").match(/.{4}/g) ?? []).join(":"));
+  return canonical((bytes.join("").match(/.{4}/g) ?? []).join(":"));
 }
 
-function shortest(host: string): string {
+function canonical(host: string): string {
   return new URL(`http://[${host}]`).hostname;
 }

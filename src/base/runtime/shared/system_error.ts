@@ -100,13 +100,13 @@ function lacksInodes(path: string, error: unknown): boolean {
   if (systemErrorCode(error) !== "ENOSPC") return false;
   // A write or a sync needs no new inode, because the file is already open.
   if (/write|sync/.test(String((error as SystemErrorParts).syscall))) return false;
-  for (let place = path;; place = dirname(place)) {
+  for (let folder = path;; folder = dirname(folder)) {
     try {
-      const { files, ffree, bavail } = statfsSync(place);
+      const { files, ffree, bavail } = statfsSync(folder);
       // File systems that allocate inodes dynamically report zero for both `files` and `ffree`.
       return files > 0 && ffree === 0 && bavail > 0;
     } catch {
-      if (dirname(place) === place) return false;
+      if (dirname(folder) === folder) return false;
     }
   }
 }

@@ -19,7 +19,7 @@ import { readOwners } from "./directory_owners.ts";
 import { acquireFileLock, findLockHolder, type KernelLock } from "./file_lock.ts";
 import { createFile, createFolders } from "./owned_folder.ts";
 import { explain, fileError, systemErrorCode } from "./system_error.ts";
-import { mayGiveAway } from "./this_user.ts";
+import { mayChown } from "./this_user.ts";
 import { checkReachable } from "./working_directory.ts";
 
 /** Owner-only access, because the files contain user data. */
@@ -40,7 +40,7 @@ const closeFile = promisify(fs.close);
 const truncateFile = promisify(fs.ftruncate);
 const readStatus = promisify(fs.fstat);
 
-const NOWHERE: readonly string[] = ["ENOENT", "ENOTDIR"];
+const NOT_FOUND: readonly string[] = ["ENOENT", "ENOTDIR"];
 /** Device and inode numbers can have 64 bits. */
 const EXACT = { bigint: true } as const;
 
@@ -58,8 +58,8 @@ export interface SystemFileCalls {
   /** Resolves to null if the runtime has no flock(2). */
   readonly loadKernelLock: () => Promise<KernelLock | null>;
   /** Resolves to false on any failure. */
-  readonly reserveRoom?: (descriptor: number, bytes: number) => Promise<boolean>;
-  readonly forgetPages?: (descriptor: number, start: number, bytes: number) => void;
+  readonly preallocate?: (descriptor: number, bytes: number) => Promise<boolean>;
+  readonly dropPages?: (descriptor: number, start: number, bytes: number) => void;
   /** Replaces fsync and fdatasync on a runtime whose own calls do not flush the drive's cache. */
   readonly sync?: SyncCall;
 }
@@ -77,7 +77,7 @@ export class SystemFileSystem implements FileSystem {
     { staysOwn = false, isForGroup = false } = {},
   ): Promise<File> {
     const open = async (): Promise<number> => {
-      if (mode !== "read" && !staysOwn && mayGiveAway()) {
+      if (mode !== "read" && !staysOwn && mayChown()) {
         try {
           return await createFile(path, FILE_MODE, { isForGroup });
         } catch (error) {
@@ -213,14 +213,14 @@ export function writeEach(
   if (first === undefined) return 0;
   let at = position + first.length;
   for (const part of others) {
-    writeWhole(descriptor, part, at);
+    writeAll(descriptor, part, at);
     at += part.length;
   }
-  writeWhole(descriptor, first, position);
+  writeAll(descriptor, first, position);
   return at - position;
 }
 
-function writeWhole(descriptor: number, bytes: Uint8Array, position: number): void {
+function writeAll(descriptor: number, bytes: Uint8Array, position: number): void {
   for (let done = 0; done < bytes.length;) {
     const count = fs.writeSync(descriptor, bytes, done, bytes.length - done, position + done);
     if (count === 0) throw Object.assign(new Error("the system wrote 0 bytes"), { code: "EIO" });
@@ -297,11 +297,11 @@ export class SystemFile implements File {
 
   /** The system call blocks the calling thread. */
   async reserve(bytes: number): Promise<boolean> {
-    return await this.#calls.reserveRoom?.(this.#descriptor, bytes) ?? false;
+    return await this.#calls.preallocate?.(this.#descriptor, bytes) ?? false;
   }
 
   forget(start: number, bytes: number): void {
-    this.#calls.forgetPages?.(this.#descriptor, start, bytes);
+    this.#calls.dropPages?.(this.#descriptor, start, bytes);
   }
 
   /**
@@ -315,7 +315,7 @@ export class SystemFile implements File {
       if (this.#own.ino === 0n) return null;
       return this.#own.ino === ino && this.#own.dev === dev;
     } catch (error) {
-      return NOWHERE.includes(systemErrorCode(error)) ? false : null;
+      return NOT_FOUND.includes(systemErrorCode(error)) ? false : null;
     }
   }
 

@@ -27,7 +27,7 @@ export function isAtTerminal(): boolean {
 }
 
 interface Member extends NamedProcess {
-  readonly works: boolean;
+  readonly isLive: boolean;
   readonly parent: number;
   readonly group: number;
   readonly session: number;
@@ -57,7 +57,7 @@ function findMembers(id: string): Member[] | null {
 function readProcesses(): Member[] {
   return fs.readdirSync("/proc")
     .flatMap((name) => /^\d+$/.test(name) ? readProcess(name) ?? [] : [])
-    .filter(({ works }) => works);
+    .filter(({ isLive }) => isLive);
 }
 
 function withDescendants(some: readonly Member[], others: readonly Member[]): Member[] {
@@ -80,7 +80,7 @@ function readProcess(name: string): Member | null {
     return {
       pid: parseInt(text),
       name: text.slice(text.indexOf("(") + 1, end),
-      works: !/[ZX]/.test(state!),
+      isLive: !/[ZX]/.test(state!),
       parent: Number(parent),
       group: Number(group),
       session: Number(session),
@@ -125,25 +125,25 @@ function isGroupAlive(id: string): boolean {
 }
 
 export function startSystemGroup(options: GroupOptions): ProcessGroup {
-  const { command: [program = "", ...words], environment, input } = options;
-  const staysHere = input === "inherit" && isAtTerminal();
+  const { command: [program = "", ...args], environment, input } = options;
+  const isAttached = input === "inherit" && isAtTerminal();
   const value = `${process.pid}-${Math.floor(performance.timeOrigin + performance.now())}`;
   let child: ChildProcess;
   try {
-    child = spawn(program, words, {
-      detached: !staysHere,
-      env: { ...process.env, ...environment, ...(staysHere ? { [MARK]: value } : {}) },
+    child = spawn(program, args, {
+      detached: !isAttached,
+      env: { ...process.env, ...environment, ...(isAttached ? { [MARK]: value } : {}) },
       stdio: [input === "inherit" ? "inherit" : "pipe", "inherit", "inherit"],
     });
   } catch (error) {
     // Run a script that has no `#!` line with /bin/sh, as shells do.
     if (systemErrorCode(error) === "ENOEXEC" && program.includes("/")) {
-      return startSystemGroup({ ...options, command: ["/bin/sh", program, ...words] });
+      return startSystemGroup({ ...options, command: ["/bin/sh", program, ...args] });
     }
     const ended = Promise.reject(fileError({ verb: "run", path: program, error }));
-    return { id: "", ended, isAlive: () => false, signal: () => {}, outOfReach: () => [] };
+    return { id: "", ended, isAlive: () => false, signal: () => {}, foreignProcesses: () => [] };
   }
-  const id = child.pid === undefined ? "" : staysHere ? `${MARK}=${value}` : String(child.pid);
+  const id = child.pid === undefined ? "" : isAttached ? `${MARK}=${value}` : String(child.pid);
   const ended = new Promise<number>((resolve, reject) => {
     child.once("error", (error) => reject(fileError({ verb: "run", path: program, error })));
     child.once("exit", (code, signal) => resolve(code ?? 128 + constants.signals[signal!]));
@@ -156,13 +156,14 @@ export function startSystemGroup(options: GroupOptions): ProcessGroup {
     ended,
     isAlive: () => isGroupAlive(id),
     signal: (name) => signalGroup(id, name),
-    outOfReach: () => {
-      const works = child.pid !== undefined && child.exitCode === null && child.signalCode === null;
+    foreignProcesses: () => {
+      const isLive = child.pid !== undefined && child.exitCode === null &&
+        child.signalCode === null;
       const members = id === "" ? null : findMembers(id);
       // On a terminal, `sudo` runs its command in a new session, so search all sessions.
       const others = members === null ? [] : withDescendants(members, readProcesses());
       // Some systems hide the processes of other users.
-      const isHidden = works && !others.some(({ pid }) => pid === child.pid);
+      const isHidden = isLive && !others.some(({ pid }) => pid === child.pid);
       return [...(isHidden ? [{ pid: child.pid!, name: program }] : []), ...others]
         .filter(({ pid }) => send(pid, 0) === "refused");
     },

@@ -5,7 +5,7 @@
  */
 import { readFile, stat, statfs } from "node:fs/promises";
 import process from "node:process";
-import type { MachineFacts } from "../process.ts";
+import type { HostResources } from "../process.ts";
 
 const MODE_BITS = 0o777;
 
@@ -17,7 +17,7 @@ async function orNull<Result>(read: () => Promise<Result>): Promise<Result | nul
   }
 }
 
-export const systemMachine: MachineFacts = {
+export const systemMachine: HostResources = {
   diskSpace: (path) =>
     orNull(async () => {
       const { bavail, blocks, bsize, ffree, files } = await statfs(path);

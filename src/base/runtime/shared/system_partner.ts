@@ -11,35 +11,35 @@ import * as fs from "node:fs";
 import type { Duplex } from "node:stream";
 import process from "node:process";
 import { plainBytes } from "../../bytes.ts";
-import type { Partner, PartnerLine } from "../process.ts";
+import type { HelperPipe, HelperProcess } from "../process.ts";
 import { isCompiled } from "./engine_settings.ts";
 import { isAtTerminal } from "./system_group.ts";
 
 /** File descriptors in the helper process. */
-const FROM_PARTNER = 3;
-const TO_PARTNER = 4;
+const FROM_HELPER = 3;
+const TO_HELPER = 4;
 
-export function startSystemPartner(
-  [program = "", ...firstWords]: readonly string[],
-  words: readonly string[],
-): Partner {
+export function startSystemHelper(
+  [program = "", ...firstArgs]: readonly string[],
+  args: readonly string[],
+): HelperProcess {
   // /proc/self/exe runs the same binary even if the file has been replaced. It also gives the
   // helper a different process name, so `killall raft` does not kill it.
   const isOnLinux = isCompiled() && process.platform === "linux";
-  const child = spawn(isOnLinux ? "/proc/self/exe" : program, [...firstWords, ...words], {
+  const child = spawn(isOnLinux ? "/proc/self/exe" : program, [...firstArgs, ...args], {
     // In interactive use, the command that the helper runs needs the terminal.
     detached: !isAtTerminal(),
     stdio: ["inherit", "inherit", "inherit", "pipe", "pipe"],
   });
-  const heard = child.stdio[FROM_PARTNER] as Duplex;
-  const told = child.stdio[TO_PARTNER] as Duplex;
+  const inbound = child.stdio[FROM_HELPER] as Duplex;
+  const outbound = child.stdio[TO_HELPER] as Duplex;
   // The helper may have exited.
-  for (const stream of [heard, told]) stream.on("error", () => {});
+  for (const stream of [inbound, outbound]) stream.on("error", () => {});
   return {
     line: {
-      write: (text) => void told.write(text),
-      chunks: () => readChunks(heard),
-      close: () => [heard, told].forEach((stream) => stream.destroy()),
+      write: (text) => void outbound.write(text),
+      chunks: () => readChunks(inbound),
+      close: () => [inbound, outbound].forEach((stream) => stream.destroy()),
     },
     ended: new Promise((resolve) => {
       child.once("error", () => resolve());
@@ -48,17 +48,17 @@ export function startSystemPartner(
   };
 }
 
-export function ownPartnerLine(): PartnerLine {
+export function openParentPipe(): HelperPipe {
   return {
     write(text): void {
       try {
-        fs.writeSync(FROM_PARTNER, text);
+        fs.writeSync(FROM_HELPER, text);
       } catch {
         // The parent process has exited.
       }
     },
-    chunks: () => readChunks(fs.createReadStream("", { fd: TO_PARTNER, autoClose: false })),
-    close: () => [FROM_PARTNER, TO_PARTNER].forEach((file) => fs.closeSync(file)),
+    chunks: () => readChunks(fs.createReadStream("", { fd: TO_HELPER, autoClose: false })),
+    close: () => [FROM_HELPER, TO_HELPER].forEach((file) => fs.closeSync(file)),
   };
 }
 

@@ -12,18 +12,18 @@ import type {
   ChildExit,
   ChildProcess,
   GroupOptions,
+  HelperPipe,
+  HelperProcess,
   HostProcess,
+  HostResources,
   HttpReply,
   HttpRequestOptions,
   InputStream,
   LineEditor,
   LineEditorOptions,
   LinePipe,
-  MachineFacts,
   ModuleSum,
   OutputStream,
-  Partner,
-  PartnerLine,
   ProcessGroup,
   ProcessUsage,
   SignalName,
@@ -34,7 +34,7 @@ import type {
 import { isCompiled } from "./engine_settings.ts";
 import { exactArguments, exactEnvironment } from "./exact_words.ts";
 import { isAtTerminal, signalGroup, startSystemGroup } from "./system_group.ts";
-import { ownPartnerLine, startSystemPartner } from "./system_partner.ts";
+import { openParentPipe, startSystemHelper } from "./system_partner.ts";
 import { fileError } from "./system_error.ts";
 import { systemMachine } from "./system_machine.ts";
 import { SystemInput, SystemOutput } from "./system_streams.ts";
@@ -56,9 +56,9 @@ export class SystemProcess implements HostProcess {
   readonly standardOutput: OutputStream = this.#output;
   readonly standardError: OutputStream = this.#errors;
   readonly files: UserFiles = new SystemUserFiles();
-  readonly machine: MachineFacts = systemMachine;
+  readonly machine: HostResources = systemMachine;
   readonly pid = process.pid;
-  readonly machineName: string = hostname();
+  readonly hostname: string = hostname();
   readonly isAtTerminal: boolean = isAtTerminal();
   readonly arguments = exactArguments();
   readonly environment = exactEnvironment();
@@ -86,7 +86,7 @@ export class SystemProcess implements HostProcess {
     process.exit(code);
   }
 
-  endWithin(delayMs: number): void {
+  exitWithin(delayMs: number): void {
     setTimeout(() => process.exit(process.exitCode ?? 1), delayMs).unref();
   }
 
@@ -97,7 +97,7 @@ export class SystemProcess implements HostProcess {
     await notifyServiceManager(socketPath, state);
   }
 
-  endOnceWritten(): void {
+  exitAfterFlush(): void {
     setInterval(() => {
       if (!this.#output.isWriting && !this.#errors.isWriting) process.exit();
     }, OUTPUT_CHECK_MS).unref();
@@ -139,12 +139,12 @@ export class SystemProcess implements HostProcess {
     signalGroup(id, "SIGKILL");
   }
 
-  startPartner(words: readonly string[]): Partner {
-    return startSystemPartner(this.ownCommand, words);
+  startHelper(words: readonly string[]): HelperProcess {
+    return startSystemHelper(this.ownCommand, words);
   }
 
-  partnerLine(): PartnerLine {
-    return ownPartnerLine();
+  parentPipe(): HelperPipe {
+    return openParentPipe();
   }
 
   uptimeMs(): number {
@@ -205,7 +205,7 @@ function spawnChild(options: SpawnOptions): ChildProcess {
           // The child has already exited.
         }
       },
-      tell: (text) => void child.stdin?.write(text),
+      send: (text) => void child.stdin?.write(text),
     };
   } catch (error) {
     throw fileError({ verb: "start", path: program, error });

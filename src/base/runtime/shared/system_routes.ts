@@ -37,10 +37,10 @@ async function sourceFor(address: string): Promise<string | null> {
     });
   }).finally(() => socket.close()).catch(() => null);
   // Deno does not actually connect the socket. Fall back to a subnet match.
-  return source === "0.0.0.0" || source === "::" ? neighbourOf(address) : source;
+  return source === "0.0.0.0" || source === "::" ? localInSubnet(address) : source;
 }
 
-function neighbourOf(address: string): string | null {
+function localInSubnet(address: string): string | null {
   const family = isIP(address) === 6 ? "ipv6" : "ipv4";
   for (const own of Object.values(networkInterfaces()).flatMap((list) => list ?? [])) {
     if (own.cidr === null || isIP(own.address) !== isIP(address)) continue;

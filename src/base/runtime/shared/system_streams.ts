@@ -42,8 +42,8 @@ const CLOSE_ON_EXECUTION = 0o2000000;
 function wasClosed(descriptor: number): boolean {
   try {
     if (fs.readlinkSync(`/proc/self/fd/${descriptor}`) !== "/dev/null") return false;
-    const facts = fs.readFileSync(`/proc/self/fdinfo/${descriptor}`, "utf8");
-    const flags = parseInt(/^flags:\s*([0-7]+)/m.exec(facts)?.[1] ?? "0", 8);
+    const info = fs.readFileSync(`/proc/self/fdinfo/${descriptor}`, "utf8");
+    const flags = parseInt(/^flags:\s*([0-7]+)/m.exec(info)?.[1] ?? "0", 8);
     const isMarked = "bun" in process.versions ? (flags & CLOSE_ON_EXECUTION) !== 0 : true;
     return (flags & ACCESS_MODE) === READ_AND_WRITE && isMarked;
   } catch {
@@ -55,10 +55,10 @@ function wasClosed(descriptor: number): boolean {
 export class SystemOutput implements OutputStream {
   readonly #descriptor: 1 | 2;
   /** If set, this writer is used instead of `#stream`. */
-  #patientOutput: DenoOutput | TerminalOutput | null = null;
+  #asyncOutput: DenoOutput | TerminalOutput | null = null;
   #stream: NodeJS.WriteStream | null = null;
   #readerIsGone = false;
-  #writes = 0;
+  #pendingWrites = 0;
 
   constructor(descriptor: 1 | 2) {
     this.#descriptor = descriptor;
@@ -79,19 +79,19 @@ export class SystemOutput implements OutputStream {
   }
 
   get isWriting(): boolean {
-    return this.#writes > 0;
+    return this.#pendingWrites > 0;
   }
 
   write(bytes: Uint8Array | string): Promise<void> {
     if (this.readerIsGone || bytes.length === 0) return Promise.resolve();
-    this.#writes += 1;
+    this.#pendingWrites += 1;
     return new Promise((resolve, reject) => {
       const done = (error?: Error | null): void => {
-        this.#writes -= 1;
+        this.#pendingWrites -= 1;
         if (!error || this.#isReaderGone(error)) resolve();
         else reject(fileError({ verb: "write", path: this.#name, error }));
       };
-      (this.#patientOutput ?? this.#get()).write(bytes, done);
+      (this.#asyncOutput ?? this.#get()).write(bytes, done);
     });
   }
 
@@ -126,9 +126,9 @@ export class SystemOutput implements OutputStream {
     if (this.#stream !== null) return this.#stream;
     this.#readerIsGone = wasClosed(this.#descriptor);
     this.#stream = this.#descriptor === 1 ? process.stdout : process.stderr;
-    if ("deno" in process.versions) this.#patientOutput = new DenoOutput(this.#descriptor);
+    if ("deno" in process.versions) this.#asyncOutput = new DenoOutput(this.#descriptor);
     else if (this.#descriptor === 2 && this.#stream.isTTY) {
-      this.#patientOutput = TerminalOutput.open(2);
+      this.#asyncOutput = TerminalOutput.open(2);
     }
     // Without a listener, a closed pipe would crash the program. The write callback gets other
     // errors.
@@ -148,8 +148,8 @@ export class SystemInput implements InputStream {
 
   get isPipe(): boolean {
     try {
-      const facts = fs.fstatSync(0);
-      return facts.isFIFO() || facts.isSocket();
+      const info = fs.fstatSync(0);
+      return info.isFIFO() || info.isSocket();
     } catch {
       return false;
     }
@@ -178,7 +178,7 @@ export class SystemInput implements InputStream {
 
 const RETRY_MS = 20;
 
-interface Waiting {
+interface QueuedWrite {
   readonly bytes: Uint8Array;
   readonly done: (error?: Error) => void;
 }
@@ -186,7 +186,7 @@ interface Waiting {
 /** Queues the data that a terminal does not accept yet. */
 class TerminalOutput {
   readonly #descriptor: number;
-  readonly #queue: Waiting[] = [];
+  readonly #queue: QueuedWrite[] = [];
 
   private constructor(descriptor: number) {
     this.#descriptor = descriptor;
@@ -208,10 +208,10 @@ class TerminalOutput {
 
   write(data: Uint8Array | string, done: (error?: Error) => void): void {
     this.#queue.push({ bytes: typeof data === "string" ? Buffer.from(data) : data, done });
-    if (this.#queue.length === 1) this.#writeOn();
+    if (this.#queue.length === 1) this.#flush();
   }
 
-  #writeOn(): void {
+  #flush(): void {
     for (let first = this.#queue[0]; first !== undefined; first = this.#queue[0]) {
       const { bytes, done } = first;
       try {
@@ -224,7 +224,7 @@ class TerminalOutput {
         done();
       } catch (error) {
         if (systemErrorCode(error) === "EAGAIN") {
-          setTimeout(() => this.#writeOn(), RETRY_MS);
+          setTimeout(() => this.#flush(), RETRY_MS);
           return;
         }
         this.#queue.shift();

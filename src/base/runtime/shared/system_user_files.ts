@@ -11,7 +11,7 @@ import { promisify } from "node:util";
 import { plainBytes } from "../../bytes.ts";
 import { orElse } from "../../or_else.ts";
 import type { AppendFile, FileStream, UserFiles } from "../process.ts";
-import { createFolders, createSuccessor } from "./owned_folder.ts";
+import { createFolders, createReplacement } from "./owned_folder.ts";
 import { explain, fileError } from "./system_error.ts";
 import { checkReachable } from "./working_directory.ts";
 
@@ -62,8 +62,8 @@ export class SystemUserFiles implements UserFiles {
   }
 
   async isStream(path: string): Promise<boolean> {
-    const facts = await fs.promises.stat(path).catch(() => null);
-    return facts !== null && !facts.isFile() && !facts.isDirectory();
+    const stats = await fs.promises.stat(path).catch(() => null);
+    return stats !== null && !stats.isFile() && !stats.isDirectory();
   }
 
   async openStream(path: string): Promise<FileStream> {
@@ -99,7 +99,7 @@ export class SystemUserFiles implements UserFiles {
         await fs.promises.rm(fresh, { force: true });
         const descriptor = staysOwn
           ? await openFile(fresh, "wx", mode)
-          : await createSuccessor(fresh, { of: path, mode });
+          : await createReplacement(fresh, { of: path, mode });
         await writeFile(descriptor, text).finally(() => closeFile(descriptor));
         await fs.promises.rename(fresh, path);
       } catch (error) {

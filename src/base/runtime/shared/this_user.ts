@@ -30,7 +30,7 @@ let isCapable: boolean | undefined;
  * True for root with its usual capabilities. Also true if the user is unknown: the caller then
  * checks the owner of a new file.
  */
-export function mayGiveAway(): boolean {
+export function mayChown(): boolean {
   if (process.platform === "win32") return false;
   const user = thisUser();
   return user === null || user.userId === ROOT_ID && (isCapable ??= hasCapabilities());

@@ -26,11 +26,11 @@ import type {
   TlsOptions,
 } from "../runtime.ts";
 import { beginsWithTls } from "../tls_start.ts";
-import { OpeningStream, SPEAKS_NO_TLS } from "./opening_stream.ts";
+import { OpeningStream, TLS_REQUIRED } from "./opening_stream.ts";
 import { type Dialing, SocketStream, watchAccepted } from "./socket_stream.ts";
 import { networkError } from "./system_error.ts";
 import { readAuthorities, readTlsFacts } from "./tls_facts.ts";
-import { type Handshake, isFailure, judgeHandshake, type TlsFailure } from "./tls_reasons.ts";
+import { checkHandshake, type Handshake, isFailure, type TlsFailure } from "./tls_reasons.ts";
 import { type TrustAnchors, trustAnchors } from "./trust_anchors.ts";
 
 export interface SecureOptions extends TrustAnchors {
@@ -61,7 +61,7 @@ function serverOptions(options: TlsOptions): tls.TlsOptions {
  * A per-connection object whose prototype is the shared TLS server. Event handlers receive it as
  * `this`, which identifies the connection of an event.
  */
-interface Entrance extends tls.Server {
+interface ServerView extends tls.Server {
   readonly opening: OpeningStream;
   /** The server reads this property for each connection. */
   readonly ALPNProtocols: Buffer | undefined;
@@ -117,15 +117,15 @@ export class TlsAcceptor {
     this.#options = options;
     this.#server = tls.createServer(serverOptions(options.tls));
     this.#authorities = readAuthorities(options.tls.ca);
-    const judge = (socket: tls.TLSSocket): PeerCertificate | TlsFailure =>
-      judgeSocket(socket, { side: "dialer", authorities: this.#authorities });
-    this.#server.on("secureConnection", function (this: Entrance, socket) {
+    const check = (socket: tls.TLSSocket): PeerCertificate | TlsFailure =>
+      checkSocket(socket, { side: "dialer", authorities: this.#authorities });
+    this.#server.on("secureConnection", function (this: ServerView, socket) {
       watchAccepted(socket);
-      const judgement = judge(socket);
-      if (isFailure(judgement)) this.opening.refuse(new EncryptedStream(socket, null), judgement);
-      else this.opening.become(new EncryptedStream(socket, judgement));
+      const result = check(socket);
+      if (isFailure(result)) this.opening.refuse(new EncryptedStream(socket, null), result);
+      else this.opening.attach(new EncryptedStream(socket, result));
     });
-    this.#server.on("tlsClientError", function (this: Entrance, error, socket) {
+    this.#server.on("tlsClientError", function (this: ServerView, error, socket) {
       const { remoteAddress } = this.opening;
       this.opening.lost(networkError(`TLS handshake with "${remoteAddress}" failed`, error));
       socket.destroy();
@@ -155,8 +155,8 @@ export class TlsAcceptor {
         return void beforeHandshake().then(() => this.#encrypt(socket, opening));
       }
       watchAccepted(socket);
-      if (this.#options.isTlsOptional === true) opening.become(new SocketStream(socket));
-      else opening.refuse(new SocketStream(socket), SPEAKS_NO_TLS);
+      if (this.#options.isTlsOptional === true) opening.attach(new SocketStream(socket));
+      else opening.refuse(new SocketStream(socket), TLS_REQUIRED);
     });
     this.#options.onConnection(opening);
   }
@@ -164,8 +164,8 @@ export class TlsAcceptor {
   #encrypt(socket: Socket, opening: OpeningStream): void {
     if (socket.destroyed) return;
     const own = { opening, ALPNProtocols: this.#protocols() };
-    const entrance: Entrance = Object.assign(Object.create(this.#server), own);
-    entrance.emit("connection", socket);
+    const view: ServerView = Object.assign(Object.create(this.#server), own);
+    view.emit("connection", socket);
   }
 
   /** Returns the ALPN list in the TLS wire format. */
@@ -193,9 +193,9 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
   return () => {
     const socket = tls.connect(secure);
     const open = (): ByteStream => {
-      const judgement = judgeSocket(socket, { side: "listener", authorities, host: serverName });
-      if (!isFailure(judgement)) return new EncryptedStream(socket, judgement);
-      const { code, reason, reasonCode } = judgement;
+      const result = checkSocket(socket, { side: "listener", authorities, host: serverName });
+      if (!isFailure(result)) return new EncryptedStream(socket, result);
+      const { code, reason, reasonCode } = result;
       const stream = new SocketStream(socket);
       stream.start({ data: () => {}, closed: () => {} });
       if (refusal !== undefined) stream.write(refusal(reason, reasonCode));
@@ -206,12 +206,12 @@ export function tlsDialler(options: ConnectOptions & { readonly tls: TlsOptions 
   };
 }
 
-function judgeSocket(
+function checkSocket(
   socket: tls.TLSSocket,
   options: Pick<Handshake, "side" | "authorities" | "host">,
 ): PeerCertificate | TlsFailure {
   const { authorized, authorizationError: error } = socket;
-  return judgeHandshake({
+  return checkHandshake({
     ...options,
     shown: socket.getPeerCertificate(true),
     verdict: authorized ? null : String((error as { code?: string } | null)?.code ?? error),

@@ -27,14 +27,14 @@ export function readTlsFacts({ ca, certificate, key }: TlsOptions): TlsFacts {
   // issuer may be an intermediate CA, so the certificate file may continue above it.
   const issuers = chain.map((below) => authorities.filter((one) => below.checkIssued(one)))
     .findLast(({ length }) => length > 0) ?? [];
-  const way = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs: Date.now() });
+  const path = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs: Date.now() });
   const ends = (issuers.length > 0 ? issuers : authorities).map(factsOf);
   return {
     own: factsOf(own),
     expiresAtMs: Math.min(...chain.map((one) => Date.parse(one.validTo))),
     authority: ends.reduce((last, one) => one.expiresAtMs > last.expiresAtMs ? one : last),
     isTrusted: issuers.length > 0,
-    signers: (way?.signers ?? chain.slice(1)).map(factsOf),
+    signers: (path?.signers ?? chain.slice(1)).map(factsOf),
   };
 }
 

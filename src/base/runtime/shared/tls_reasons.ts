@@ -14,15 +14,15 @@ import type { RefusalCode } from "../../reason_codes.ts";
 import type { PeerCertificate } from "../runtime.ts";
 import { chainValidity, type Validity } from "./chain_validity.ts";
 import {
+  allowsSide,
   chainOf,
   commonNameOf,
   hasExtensions,
-  isFor,
   type RawCertificate,
   readPeerCertificate,
   type Side,
 } from "./peer_certificate.ts";
-import { noteVerified, wasVerified, wasVerifiedAlike } from "./verified_certificates.ts";
+import { noteVerified, wasVerified, wasVerifiedByCas } from "./verified_certificates.ts";
 
 export interface TlsFailure {
   readonly code: string;
@@ -50,7 +50,7 @@ export interface Handshake {
   readonly host?: string;
 }
 
-export function judgeHandshake(handshake: Handshake): PeerCertificate | TlsFailure {
+export function checkHandshake(handshake: Handshake): PeerCertificate | TlsFailure {
   const { verdict, side, isResumed, authorities } = handshake;
   const chain = chainOf(handshake.shown);
   const [shown] = chain;
@@ -75,22 +75,22 @@ export function judgeHandshake(handshake: Handshake): PeerCertificate | TlsFailu
   if (authorities.length === 0) return refuseFor("UNABLE_TO_VERIFY");
   const nowMs = Date.now();
   const found = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
-  const showing = { raw: shown.raw, side, authorities };
+  const peer = { raw: shown.raw, side, authorities };
   // Deno's crypto API cannot verify some signatures that its TLS handshake accepts, such as
   // RSA-PSS. If `chainValidity` finds no trusted chain, rely on a full handshake with the same CAs.
-  const validity = found ?? (!isResumed || wasVerifiedAlike(showing) ? validityOfAll(chain) : null);
+  const validity = found ?? (!isResumed || wasVerifiedByCas(peer) ? validityOfAll(chain) : null);
   if (validity === null) return refuseFor("UNABLE_TO_VERIFY");
   if (validity.expiresAtMs <= nowMs) return refuseFor("EXPIRED");
   if (validity.startsAtMs > nowMs) return refuseFor("NOT_YET_VALID");
-  if (isResumed && !wasVerified(showing)) {
+  if (isResumed && !wasVerified(peer)) {
     return refuseFor("unknown TLS session: connect without session resumption");
   }
-  noteVerified(showing);
+  noteVerified(peer);
   return { ...certificate, expiresAtMs: validity.expiresAtMs };
 }
 
-export function isFailure(judgement: PeerCertificate | TlsFailure): judgement is TlsFailure {
-  return "reason" in judgement;
+export function isFailure(result: PeerCertificate | TlsFailure): result is TlsFailure {
+  return "reason" in result;
 }
 
 function validityOfAll(chain: readonly RawCertificate[]): Validity {
@@ -119,7 +119,7 @@ function whyRefused(
       "certificate_not_yet_valid",
     ];
   }
-  if (!isFor(side, shown.raw)) {
+  if (!allowsSide(side, shown.raw)) {
     const use = side === "dialer" ? "clientAuth" : "serverAuth";
     return [
       `is not valid for a ${side === "dialer" ? "client" : side}: its extended key usage ` +
@@ -130,11 +130,11 @@ function whyRefused(
     return [`is not valid for "${host}": it lists ${hosts.join(", ") || "no host"}`];
   }
   // A runtime may report an expired or not yet valid CA as unknown, so check the dates.
-  const way = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
-  if (way === null ? /EXPIRED/.test(verdict) : way.expiresAtMs <= nowMs) {
+  const path = chainValidity(chain.map(({ raw }) => raw), { authorities, nowMs });
+  if (path === null ? /EXPIRED/.test(verdict) : path.expiresAtMs <= nowMs) {
     return ["comes from an authority whose own certificate has expired", "authority_expired"];
   }
-  if (way === null ? /NOT_YET_VALID/.test(verdict) : way.startsAtMs > nowMs) {
+  if (path === null ? /NOT_YET_VALID/.test(verdict) : path.startsAtMs > nowMs) {
     return [
       `comes from an authority that is not valid yet: ${CLOCK_QUESTION}`,
       "certificate_not_yet_valid",
@@ -142,7 +142,7 @@ function whyRefused(
   }
   if (/ISSUER|SELF_SIGNED|UNABLE_TO_VERIFY|SIGNATURE/.test(verdict)) {
     const text = `comes from "${commonNameOf(shown.issuer)}", which is none of the trusted ` +
-      `authorities; ${whatIsMissing(chain, authorities)}`;
+      `authorities; ${issuerAdvice(chain, authorities)}`;
     return [text, "untrusted_authority"];
   }
   const text = `was rejected (${verdict})`;
@@ -150,7 +150,7 @@ function whyRefused(
 }
 
 /** Suggests appending the intermediate CA only if that could complete a trusted chain. */
-function whatIsMissing(
+function issuerAdvice(
   chain: readonly RawCertificate[],
   trusted: Handshake["authorities"],
 ): string {

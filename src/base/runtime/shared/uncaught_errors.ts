@@ -9,7 +9,7 @@
  */
 import process from "node:process";
 
-export function endAtUncaughtErrors(): void {
+export function exitOnUncaughtErrors(): void {
   if (process.versions["bun"] === undefined) return;
   process.on("uncaughtException", (error) => {
     console.error(error);

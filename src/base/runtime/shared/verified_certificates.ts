@@ -12,7 +12,7 @@ import { createHash, type X509Certificate } from "node:crypto";
 import { VERIFIED_CERTIFICATES_MAX } from "../../limits.ts";
 import type { Side } from "./peer_certificate.ts";
 
-export interface Showing {
+export interface PresentedCert {
   /** DER encoding. */
   readonly raw: Uint8Array;
   readonly side: Side;
@@ -26,28 +26,28 @@ export interface Showing {
  */
 const verified = new Map<string, string>();
 
-export function noteVerified(showing: Showing): void {
-  const key = keyOf(showing);
+export function noteVerified(cert: PresentedCert): void {
+  const key = keyOf(cert);
   verified.delete(key);
-  verified.set(key, authoritiesOf(showing));
+  verified.set(key, authoritiesOf(cert));
   if (verified.size > VERIFIED_CERTIFICATES_MAX) verified.delete(verified.keys().next().value!);
 }
 
 /** True if the certificate was verified before, with any set of CAs. */
-export function wasVerified(showing: Showing): boolean {
-  return verified.has(keyOf(showing));
+export function wasVerified(cert: PresentedCert): boolean {
+  return verified.has(keyOf(cert));
 }
 
 /** True if the last verification of the certificate used the same set of CAs. */
-export function wasVerifiedAlike(showing: Showing): boolean {
-  return verified.get(keyOf(showing)) === authoritiesOf(showing);
+export function wasVerifiedByCas(cert: PresentedCert): boolean {
+  return verified.get(keyOf(cert)) === authoritiesOf(cert);
 }
 
-function keyOf({ side, raw }: Showing): string {
+function keyOf({ side, raw }: PresentedCert): string {
   return createHash("sha256").update(side).update(raw).digest("base64");
 }
 
-function authoritiesOf({ authorities }: Showing): string {
+function authoritiesOf({ authorities }: PresentedCert): string {
   const sum = createHash("sha256");
   for (const { raw } of authorities) sum.update(raw);
   return sum.digest("base64");

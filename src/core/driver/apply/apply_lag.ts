@@ -18,10 +18,10 @@ import type { Input } from "../../consensus/input.ts";
 import { APPLY_LAG_ELECTION_TIMEOUTS } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { Facts, Inbox } from "../inbox.ts";
+import type { DriverView, Inbox } from "../inbox.ts";
 
 type ApplyLagOptions = Pick<DriverOptions, "clock" | "consensus" | "electionTimeoutMs">;
-type ApplyLagDriver = Pick<Facts, "appliedIndex" | "isRestoring"> & Pick<Inbox, "wake">;
+type ApplyLagDriver = Pick<DriverView, "appliedIndex" | "isRestoring"> & Pick<Inbox, "wake">;
 
 /** Not used on a witness, which applies nothing. */
 export class ApplyLag {

@@ -32,7 +32,10 @@ import {
   STATE_HASH_INTERVAL_MS,
 } from "../../../base/limits.ts";
 import type { ApplyOutcome, CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
-import { COMMAND_ID_BYTES, describeSender } from "../../state_machine/exactly_once/command_id.ts";
+import {
+  COMMAND_ID_BYTES,
+  describeCommandId,
+} from "../../state_machine/exactly_once/command_id.ts";
 import { COMMANDS_AHEAD_MAX } from "../../state_machine/hooked_state_machine.ts";
 import type { RecordBatch } from "../../storage/log/log.ts";
 import {
@@ -79,9 +82,9 @@ export const NOTHING_APPLIED: AppliedPosition = {
   applyMs: 0,
 };
 
-export interface ApplyFollower extends Pick<Inbox, "fail"> {
-  /** Called after each entry at which all nodes hash their state. See `AgreedEntries`. */
-  agreed(index: Index): void;
+export interface ApplyListener extends Pick<Inbox, "fail"> {
+  /** Called after each entry at which all nodes hash their state. See `HashSchedule`. */
+  hashDue(index: Index): void;
   ticked(logTimeMs: LogTimeMs): void;
   /** Called after each batch of entries is applied. */
   applied(position: AppliedPosition): void;
@@ -111,7 +114,7 @@ export class ApplyLoop {
   /** Entries up to this index come from a snapshot, or were in the log when the node started. */
   #replayedIndex: Index = 0;
   readonly #options: ApplyLoopOptions;
-  readonly #follower: ApplyFollower;
+  readonly #listener: ApplyListener;
   readonly #cache: TailCache;
   readonly #proposals: Proposals;
   #appliedIndex: Index = 0;
@@ -122,11 +125,11 @@ export class ApplyLoop {
   readonly #clockMask: number;
   #configuration: IndexedConfiguration | null = null;
   #appliableIndex: Index;
-  readonly #agreed = new AgreedEntries();
-  readonly #ahead: CommandsAheadOf;
+  readonly #hashPoints = new HashSchedule();
+  readonly #ahead: Prefetcher;
   #running = false;
   #stopped = false;
-  #isWithin = false;
+  #isPartial = false;
   /** The number of readers that have paused the loop with `hold`. */
   #holderCount = 0;
   #isRestoring = false;
@@ -141,19 +144,19 @@ export class ApplyLoop {
   /** The loop applies nothing until {@linkcode ApplyLoop.advance} is called. */
   constructor(
     options: ApplyLoopOptions,
-    follower: ApplyFollower,
+    listener: ApplyListener,
     { cache, proposals }: { readonly cache: TailCache; readonly proposals: Proposals },
   ) {
     this.#options = options;
-    this.#follower = follower;
+    this.#listener = listener;
     this.#cache = cache;
     this.#proposals = proposals;
-    this.#ahead = new CommandsAheadOf(options.gate);
+    this.#ahead = new Prefetcher(options.gate);
     this.#appliedBytes = options.appliedPosition.appliedBytes;
     this.#applyMs = options.appliedPosition.applyMs;
     this.#clockMask = options.gate.appliesInParts ? CLOCK_STRIDE_ENTRIES - 1 : 0;
     this.#replayedIndex = options.log.lastIndex;
-    this.#standAt(options.appliedPosition);
+    this.#setPosition(options.appliedPosition);
     this.#appliableIndex = this.#appliedIndex;
   }
 
@@ -193,8 +196,8 @@ export class ApplyLoop {
   }
 
   /** True if the state corresponds exactly to `appliedIndex`. Only then may it be queried. */
-  get isWhole(): boolean {
-    return !this.#isRestoring && !this.#isWithin;
+  get isReadable(): boolean {
+    return !this.#isRestoring && !this.#isPartial;
   }
 
   /** Replaces the state with a snapshot. If a restore is already running, this one runs next. */
@@ -233,7 +236,7 @@ export class ApplyLoop {
     };
   }
 
-  #standAt({ index, term, logTimeMs, configuration }: AppliedPosition): void {
+  #setPosition({ index, term, logTimeMs, configuration }: AppliedPosition): void {
     this.#appliedIndex = index;
     this.#appliedTerm = term;
     this.#appliedLogTimeMs = logTimeMs;
@@ -241,8 +244,8 @@ export class ApplyLoop {
     this.#lastWriteAtMs = this.#options.clock.nowMs();
     this.#replayedIndex = Math.max(this.#replayedIndex, index);
     this.#configuration = configuration;
-    this.#agreed.startAfter(index, logTimeMs);
-    this.#isWithin = false;
+    this.#hashPoints.startAfter(index, logTimeMs);
+    this.#isPartial = false;
   }
 
   #run(): void {
@@ -268,7 +271,7 @@ export class ApplyLoop {
       // the time needed to replay the log.
       this.#applyMs += clock.nowMs() - nowMs;
       if (!mayContinue) return;
-      this.#follower.applied(this.#position);
+      this.#listener.applied(this.#position);
       if (this.#appliedIndex >= this.#appliableIndex) break;
       nowMs = clock.nowMs();
       budget = nowMs < endMs ? budget - (this.#appliedIndex - before) : 0;
@@ -328,10 +331,10 @@ export class ApplyLoop {
       this.#nextRestore = null;
       await next.run();
       if (this.#stopped) return;
-      this.#standAt(next.position);
+      this.#setPosition(next.position);
     }
     this.#isRestoring = false;
-    this.#follower.restored(this.#position);
+    this.#listener.restored(this.#position);
     if (!this.#running) this.#run();
   }
 
@@ -344,11 +347,13 @@ export class ApplyLoop {
     let offset = offsetOf(batch, index);
     this.#appliedBytes -= offset;
     try {
-      for (let told = index; index <= last && this.#holderCount === 0; index += 1) {
-        if (index === told) told = this.#ahead.tell(batch.bytes, { offset, index, last });
-        const wasWithin = this.#isWithin;
-        this.#isWithin = !this.#applyRecord(batch.bytes, offset);
-        if (this.#isWithin) {
+      for (let groupEnd = index; index <= last && this.#holderCount === 0; index += 1) {
+        if (index === groupEnd) {
+          groupEnd = this.#ahead.prefetch(batch.bytes, { offset, index, last });
+        }
+        const wasPartial = this.#isPartial;
+        this.#isPartial = !this.#applyRecord(batch.bytes, offset);
+        if (this.#isPartial) {
           // Do not report the preceding entries yet. The state is inconsistent until this entry is
           // complete.
           this.#appliedBytes += offset;
@@ -356,11 +361,11 @@ export class ApplyLoop {
           return false;
         }
         this.#appliedIndex = index;
-        if (this.#agreed.isNext(index, this.#appliedLogTimeMs)) this.#follower.agreed(index);
+        if (this.#hashPoints.isNext(index, this.#appliedLogTimeMs)) this.#listener.hashDue(index);
         offset = recordEnd(batch.bytes, offset);
         // Stop after a long entry or at the end of the time slice, so that the changes so far are
         // reported before more entries are applied.
-        if (wasWithin || ((index & clockMask) === 0 && clock.nowMs() >= endMs)) break;
+        if (wasPartial || ((index & clockMask) === 0 && clock.nowMs() >= endMs)) break;
       }
       this.#appliedBytes += offset;
     } catch (error) {
@@ -374,7 +379,7 @@ export class ApplyLoop {
   #applyRecord(bytes: Uint8Array, offset: number): boolean {
     const header = recordHeader(bytes, offset);
     assert(header.index === this.#appliedIndex + 1, "entry {} out of order", header.index);
-    if (!this.#isWithin) this.#options.observer?.applying(header, recordPayload(bytes, offset));
+    if (!this.#isPartial) this.#options.observer?.applying(header, recordPayload(bytes, offset));
     const context = this.#context;
     context.index = header.index;
     context.term = header.term;
@@ -388,7 +393,7 @@ export class ApplyLoop {
       this.hasFedMachine = true;
       if (header.kind === EntryKind.tick) {
         this.#options.gate.tick(context);
-        this.#follower.ticked(context.logTimeMs);
+        this.#listener.ticked(context.logTimeMs);
       } else if (!this.#applyCommand(bytes, offset)) return false;
     }
     this.#appliedTerm = header.term;
@@ -405,7 +410,7 @@ export class ApplyLoop {
     this.#lastWriteIndex = context.index;
     this.#lastWriteAtMs = this.#runAtMs;
     const proposal = this.#proposals.takeLogged(context.index);
-    if (proposal !== null) answer(proposal, outcome, context);
+    if (proposal !== null) respond(proposal, outcome, context);
     return true;
   }
 
@@ -424,15 +429,15 @@ export class ApplyLoop {
     const client = this.#proposals.loggedAt(index)?.sink.clientName;
     const entry = describeEntry(bytes, offset) + (client === undefined ? "" : `, from ${client}`);
     // The failed entry may be partially applied, so the state must not be read.
-    this.#isWithin = true;
+    this.#isPartial = true;
     this.#stopped = true;
-    this.#follower.stuck(new StateMachineError(index, `${thrown} (${entry})`, { cause: error }));
+    this.#listener.stuck(new StateMachineError(index, `${thrown} (${entry})`, { cause: error }));
   }
 
   #fail(error: unknown): void {
     if (this.#stopped) return;
     this.#stopped = true;
-    this.#follower.fail(
+    this.#listener.fail(
       error instanceof Error ? error : new Error("Cannot apply an entry", { cause: error }),
     );
   }
@@ -445,10 +450,10 @@ function describeEntry(bytes: Uint8Array, offset: number): string {
   if (kind !== EntryKind.command) return "a state machine version upgrade from the leader";
   const payload = recordPayload(bytes, offset);
   const size = counted(payload.length - COMMAND_ID_BYTES, "byte");
-  return `a command of ${size}, ${describeSender(payload.subarray(0, COMMAND_ID_BYTES))}`;
+  return `a command of ${size}, ${describeCommandId(payload.subarray(0, COMMAND_ID_BYTES))}`;
 }
 
-function answer(
+function respond(
   { sink, requestId }: Proposal,
   outcome: ApplyOutcome,
   { index, term }: { readonly index: Index; readonly term: Term },
@@ -458,10 +463,10 @@ function answer(
   } else if (outcome.type === "duplicate") {
     const { index, term, result } = outcome;
     sink.proposalApplied(requestId, { index, term, duplicate: true, result });
-  } else sink.proposalFailed(requestId, answerError(outcome));
+  } else sink.proposalFailed(requestId, outcomeError(outcome));
 }
 
-function answerError(
+function outcomeError(
   outcome: Exclude<ApplyOutcome, { readonly type: "applied" | "duplicate" }>,
 ): RaftError {
   switch (outcome.type) {
@@ -492,7 +497,7 @@ function answerError(
  * and the first entry in each `STATE_HASH_INTERVAL_MS` of log time. The selection depends only on
  * the log, so it needs no coordination.
  */
-export class AgreedEntries {
+export class HashSchedule {
   #nextIndex: Index = STATE_HASH_ENTRIES;
   #nextLogTimeMs: LogTimeMs = STATE_HASH_INTERVAL_MS;
 
@@ -512,13 +517,13 @@ export class AgreedEntries {
 }
 
 /** With fewer entries, too few memory reads overlap for a prefetch to give a speedup. */
-const ENTRIES_MIN = 4;
+const PREFETCH_MIN = 4;
 
 /**
  * Passes upcoming commands to the state machine in small groups, so that it can prefetch their data
  * into the CPU cache. See {@linkcode HookedStateMachine.prepare}.
  */
-export class CommandsAheadOf {
+export class Prefetcher {
   readonly #gate: CommandGate;
   /** Reused for every call, to avoid allocations. */
   readonly #ahead = {
@@ -536,7 +541,7 @@ export class CommandsAheadOf {
    * Prefetches for a group of entries that starts with the record at `offset`. Returns the index
    * after the group, which is at most `last + 1`.
    */
-  tell(
+  prefetch(
     bytes: Uint8Array,
     { offset, index, last }: {
       readonly offset: number;
@@ -545,7 +550,7 @@ export class CommandsAheadOf {
     },
   ): Index {
     const end = Math.min(last + 1, index + COMMANDS_AHEAD_MAX);
-    if (end - index < ENTRIES_MIN) return end;
+    if (end - index < PREFETCH_MIN) return end;
     const ahead = this.#ahead;
     ahead.bytes = bytes;
     ahead.count = 0;

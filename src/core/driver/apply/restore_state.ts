@@ -33,7 +33,7 @@ import { Proposals } from "../requests/proposals.ts";
 import { TailCache } from "../tail_cache.ts";
 import { ApplyLoop, NOTHING_APPLIED } from "./apply_loop.ts";
 
-interface Restored {
+interface RestoreParts {
   readonly gate: CommandGate;
   readonly logger: Logger;
 }
@@ -47,7 +47,7 @@ interface Restored {
 export async function restoreState(
   runtime: Runtime,
   storage: RaftStorage,
-  parts: Restored,
+  parts: RestoreParts,
 ): Promise<AppliedPosition> {
   const { directory } = storage;
   const { renumberTo } = directory.identity;
@@ -64,7 +64,7 @@ export async function restoreState(
  */
 async function readSnapshot(
   { log, snapshots }: RaftStorage,
-  { gate, logger }: Restored,
+  { gate, logger }: RestoreParts,
 ): Promise<AppliedPosition> {
   const snapshot = snapshots.latest;
   if (snapshot === null) return NOTHING_APPLIED;
@@ -111,7 +111,7 @@ function isUntouched({ log, directory: { identity } }: RaftStorage): boolean {
 async function renumber(
   runtime: Runtime,
   storage: RaftStorage,
-  options: Restored & { readonly position: AppliedPosition },
+  options: RestoreParts & { readonly position: AppliedPosition },
 ): Promise<AppliedPosition> {
   const { log, snapshots, directory: { identity } } = storage;
   const { index: from, term, logTimeMs, configuration } = await applyAll(runtime, storage, options);
@@ -145,8 +145,8 @@ function applyAll(
 ): Promise<AppliedPosition> {
   return new Promise((resolve, reject) => {
     if (position.index === log.lastIndex) return resolve(position);
-    const follower = {
-      agreed: () => {},
+    const listener = {
+      hashDue: () => {},
       ticked: () => {},
       applied: (reached: AppliedPosition) => reached.index === log.lastIndex && resolve(reached),
       restored: () => {},
@@ -154,7 +154,7 @@ function applyAll(
       fail: reject,
     };
     const parts = { cache: new TailCache(TAIL_CACHE_BYTES_MAX), proposals: new Proposals() };
-    const loop = new ApplyLoop({ clock, log, gate, appliedPosition: position }, follower, parts);
+    const loop = new ApplyLoop({ clock, log, gate, appliedPosition: position }, listener, parts);
     loop.advance(log.lastIndex);
   });
 }

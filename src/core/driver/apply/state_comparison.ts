@@ -2,7 +2,7 @@
  * Detects divergence by comparing state hashes between nodes. Possible causes are a
  * non-deterministic command, a wrongly restored snapshot and memory corruption.
  *
- * A node hashes its state after each entry that `AgreedEntries` selects (apply_loop.ts), and after
+ * A node hashes its state after each entry that `HashSchedule` selects (apply_loop.ts), and after
  * an idle period. It sends the hashes to all other servers. Each node compares the hashes itself,
  * so the leader has no special role.
  *
@@ -19,7 +19,7 @@
  *
  * @module
  */
-import { deviatingRead, deviationMessage, UNDECIDED_DEVIATION_FIX } from "../driver_advice.ts";
+import { divergedRead, divergenceMessage, UNDECIDED_STATE_FIX } from "../driver_advice.ts";
 import type { Consensus } from "../../consensus/consensus.ts";
 import { allMembers, majority } from "../../consensus/quorum.ts";
 import { votingServers } from "../../consensus/witness_quorum.ts";
@@ -29,11 +29,11 @@ import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import type { Transport } from "../../transport/transport.ts";
 import type { Index, InstanceId, NodeId } from "../../../base/types.ts";
-import type { ToldAlarm } from "../../wire/messages/node_status.ts";
+import type { WireAlarm } from "../../wire/messages/node_status.ts";
 import { STATE_HASH_PROTOCOL } from "../../wire/messages/hello.ts";
 import type { StateHashes, StateHashMessage } from "../../wire/messages/peer_codec.ts";
 import type { DriverNode, DriverOptions } from "../driver_options.ts";
-import type { Facts, Inbox } from "../inbox.ts";
+import type { DriverView, Inbox } from "../inbox.ts";
 import type { Reads } from "../requests/reads.ts";
 import { namedNodes } from "../../../base/counted.ts";
 
@@ -41,7 +41,7 @@ import { namedNodes } from "../../../base/counted.ts";
 const TABLES_VERSION = 1;
 
 /** The node id of an alarm for which no majority exists, so the diverged node is unknown. */
-const NOBODY: NodeId = 0;
+const UNDECIDED: NodeId = 0;
 
 type StateComparisonOptions =
   & Pick<DriverOptions, "clock" | "logger" | "observer" | "deviatesSince">
@@ -49,12 +49,12 @@ type StateComparisonOptions =
     readonly transport: Pick<Transport, "send" | "peerReply" | "isConnected" | "flush">;
     readonly consensus: Pick<Consensus, "nodeId" | "configuration">;
     readonly gate: Pick<CommandGate, "stateHash">;
-    readonly node: Pick<DriverNode, "deviates" | "alarmed">;
+    readonly node: Pick<DriverNode, "diverged" | "alarmed">;
     /** This node's software version, for alarm messages. */
     readonly version?: string;
   };
 
-interface RaisedAlarm extends ToldAlarm {
+interface RaisedAlarm extends WireAlarm {
   /**
    * The affected nodes and their data directories. The alarm ends when any of these directories is
    * replaced.
@@ -66,18 +66,18 @@ export class StateComparison {
   /** True if the idle timer is not running. Only then must the driver call `applied`. */
   awaitsEntries = true;
   readonly #options: StateComparisonOptions;
-  readonly #driver: Pick<Facts & Inbox, "push" | "readableIndex" | "term">;
+  readonly #driver: Pick<DriverView & Inbox, "push" | "readableIndex" | "term">;
   readonly #reads: Pick<Reads, "refuse">;
   readonly #nodeId: NodeId;
   /** The known state hashes by log index and node, including this node's own hashes. */
-  readonly #told = new Map<Index, Map<NodeId, StateHashes>>();
-  /** The active alarms, keyed by the id of the diverged node or by `NOBODY`. */
+  readonly #hashes = new Map<Index, Map<NodeId, StateHashes>>();
+  /** The active alarms, keyed by the id of the diverged node or by `UNDECIDED`. */
   readonly #alarms = new Map<NodeId, RaisedAlarm>();
   /** The data directory of each member. Hashes from a directory that was replaced are discarded. */
   #instances: ReadonlyMap<NodeId, InstanceId | ""> = new Map();
-  #deviatesSince: Index;
+  #divergedSince: Index;
   /** The index at which this node last hashed its state. */
-  #takenIndex: Index = 0;
+  #hashedIndex: Index = 0;
   /** The applied index when the idle timer was started. */
   #armedIndex: Index = 0;
   #timer: TimerHandle | null = null;
@@ -86,7 +86,7 @@ export class StateComparison {
   /** Raises an alarm immediately if a divergence of this node was detected before the restart. */
   constructor(
     options: StateComparisonOptions,
-    driver: Pick<Facts & Inbox, "push" | "readableIndex" | "term">,
+    driver: Pick<DriverView & Inbox, "push" | "readableIndex" | "term">,
     reads: Pick<Reads, "refuse">,
   ) {
     this.#options = options;
@@ -94,31 +94,31 @@ export class StateComparison {
     this.#reads = reads;
     this.#nodeId = options.consensus.nodeId;
     const { deviatesSince } = options;
-    this.#deviatesSince = deviatesSince;
-    this.#noteInstances();
-    if (deviatesSince > 0) this.#add(this.#alarmAbout(this.#nodeId, deviatesSince));
+    this.#divergedSince = deviatesSince;
+    this.#loadInstances();
+    if (deviatesSince > 0) this.#add(this.#alarmFor(this.#nodeId, deviatesSince));
   }
 
   start(): void {
-    if (this.#deviatesSince > 0) this.#stopServing(this.#deviatesSince);
+    if (this.#divergedSince > 0) this.#stopServing(this.#divergedSince);
   }
 
-  get alarms(): readonly ToldAlarm[] {
+  get alarms(): readonly WireAlarm[] {
     const alarms = [...this.#alarms.values()];
     return alarms.map(({ nodeId, index, message }) => ({ nodeId, index, message }));
   }
 
   /** The index at which this node's divergence was detected, or 0. */
   get deviatesSince(): Index {
-    return this.#deviatesSince;
+    return this.#divergedSince;
   }
 
   /**
    * Hashes the state, sends the hashes and compares them. `index` must be the last applied entry.
    */
-  take(index: Index): void {
+  hashAt(index: Index): void {
     if (this.#isClosed) return;
-    this.#takenIndex = index;
+    this.#hashedIndex = index;
     const { gate, consensus, transport } = this.#options;
     const nodeId = this.#nodeId;
     const { tables, machine } = gate.stateHash();
@@ -128,20 +128,20 @@ export class StateComparison {
       machine: machine?.value ?? 0,
       machineVersion: machine?.version ?? 0,
     };
-    this.#note(index, nodeId, own);
+    this.#record(index, nodeId, own);
     for (const { id } of allMembers(consensus.configuration)) {
-      if (id !== nodeId) this.#tell(id, index, own);
+      if (id !== nodeId) this.#send(id, index, own);
     }
     transport.flush();
     // Also compare the earlier indexes, without waiting any longer for missing hashes.
-    for (const told of [...this.#told.keys()]) this.#compare(told);
+    for (const known of [...this.#hashes.keys()]) this.#compare(known);
   }
 
   /**
    * Starts the idle timer. If no more entries are applied before it expires, the state is hashed.
    */
   applied(index: Index): void {
-    if (!this.awaitsEntries || this.#isClosed || index <= this.#takenIndex) return;
+    if (!this.awaitsEntries || this.#isClosed || index <= this.#hashedIndex) return;
     this.awaitsEntries = false;
     this.#armedIndex = index;
     this.#timer = this.#options.clock.setTimer(() => this.#expired(), STATE_HASH_INTERVAL_MS);
@@ -151,44 +151,44 @@ export class StateComparison {
    * Called if a peer is stuck at `index`. If this node has applied that entry, it sends a newer
    * hash as proof.
    */
-  tellPast(index: Index): void {
+  sendPast(index: Index): void {
     const { readableIndex } = this.#driver;
-    if (this.#takenIndex < index && readableIndex >= index) this.take(readableIndex);
+    if (this.#hashedIndex < index && readableIndex >= index) this.hashAt(readableIndex);
   }
 
   restored(): void {
-    for (const told of this.#told.values()) told.delete(this.#nodeId);
-    this.#takenIndex = 0;
+    for (const known of this.#hashes.values()) known.delete(this.#nodeId);
+    this.#hashedIndex = 0;
   }
 
   connected(peer: NodeId): void {
-    for (const [index, told] of this.#told) {
-      const own = told.get(this.#nodeId);
-      if (own !== undefined) this.#tell(peer, index, own);
+    for (const [index, known] of this.#hashes) {
+      const own = known.get(this.#nodeId);
+      if (own !== undefined) this.#send(peer, index, own);
     }
   }
 
-  heard(from: NodeId, message: StateHashMessage): void {
+  receive(from: NodeId, message: StateHashMessage): void {
     const { index, tables, tablesVersion, machine, machineVersion, deviatesSince } = message;
     if (this.#isClosed || !this.#instances.has(from)) return;
     if (deviatesSince > 0) this.#raise(from, deviatesSince);
-    this.#note(index, from, { tables, tablesVersion, machine, machineVersion });
+    this.#record(index, from, { tables, tablesVersion, machine, machineVersion });
     // If this node is at the same index, as in an idle cluster, hash the state now for comparison.
-    if (index === this.#driver.readableIndex && index !== this.#takenIndex) this.take(index);
+    if (index === this.#driver.readableIndex && index !== this.#hashedIndex) this.hashAt(index);
     else this.#compare(index);
   }
 
   /** Clears the alarms and hashes of data directories that were removed or replaced. */
   membersChanged(): void {
     const before = this.#instances;
-    this.#noteInstances();
+    this.#loadInstances();
     for (const [about, { nodes }] of this.#alarms) {
       const isOver = [...nodes].some(([id, instanceId]) => this.#instanceOf(id) !== instanceId);
       if (isOver && about !== this.#nodeId) this.#alarms.delete(about);
     }
     for (const [id, instanceId] of before) {
       if (this.#instances.get(id) === instanceId) continue;
-      for (const told of this.#told.values()) told.delete(id);
+      for (const known of this.#hashes.values()) known.delete(id);
     }
   }
 
@@ -202,48 +202,48 @@ export class StateComparison {
     this.awaitsEntries = true;
     const index = this.#driver.readableIndex;
     if (index < 0) return;
-    if (index === this.#armedIndex) this.take(index);
+    if (index === this.#armedIndex) this.hashAt(index);
     else this.applied(index);
   }
 
-  #tell(peer: NodeId, index: Index, hashes: StateHashes): void {
+  #send(peer: NodeId, index: Index, hashes: StateHashes): void {
     const { transport } = this.#options;
     const protocol = transport.peerReply(peer)?.protocol ?? 0;
     if (protocol < STATE_HASH_PROTOCOL || !transport.isConnected(peer)) return;
     if (peer === this.#options.consensus.configuration.witness) return;
     const { term } = this.#driver;
-    const deviatesSince = this.#deviatesSince;
+    const deviatesSince = this.#divergedSince;
     transport.send(peer, { type: "stateHash", term, index, ...hashes, deviatesSince }, []);
   }
 
-  #note(index: Index, from: NodeId, hashes: StateHashes): void {
-    const told = this.#told.get(index) ?? new Map<NodeId, StateHashes>();
-    told.set(from, hashes);
-    this.#told.set(index, told);
-    if (this.#told.size <= STATE_HASHES_KEPT) return;
-    this.#told.delete([...this.#told.keys()].reduce((least, one) => Math.min(least, one)));
+  #record(index: Index, from: NodeId, hashes: StateHashes): void {
+    const known = this.#hashes.get(index) ?? new Map<NodeId, StateHashes>();
+    known.set(from, hashes);
+    this.#hashes.set(index, known);
+    if (this.#hashes.size <= STATE_HASHES_KEPT) return;
+    this.#hashes.delete([...this.#hashes.keys()].reduce((least, one) => Math.min(least, one)));
   }
 
   #compare(index: Index): void {
-    const told = this.#told.get(index);
-    const own = told?.get(this.#nodeId);
-    if (told === undefined || own === undefined) return;
-    const comparable = [...told].filter(([, hashes]) => isComparable(hashes, own));
+    const known = this.#hashes.get(index);
+    const own = known?.get(this.#nodeId);
+    if (known === undefined || own === undefined) return;
+    const comparable = [...known].filter(([, hashes]) => isComparable(hashes, own));
     const differing = comparable.filter(([, hashes]) => !isSame(hashes, own));
     if (differing.length === 0) return;
     const { consensus, transport } = this.#options;
     const voters = votingServers(consensus.configuration);
     const isRight = (hashes: StateHashes) => {
       const same = voters.filter(({ id }) => {
-        const other = told.get(id);
+        const other = known.get(id);
         return other !== undefined && isComparable(other, own) && isSame(other, hashes);
       });
       return same.length >= majority(voters.length);
     };
     const right = comparable.find(([, hashes]) => isRight(hashes))?.[1];
     if (right === undefined) {
-      const isPending = voters.some(({ id }) => !told.has(id) && transport.isConnected(id));
-      if (isPending && index === this.#takenIndex) return;
+      const isPending = voters.some(({ id }) => !known.has(id) && transport.isConnected(id));
+      if (isPending && index === this.#hashedIndex) return;
       this.#raiseUndecided(index, comparable.map(([id]) => id));
       return;
     }
@@ -252,24 +252,24 @@ export class StateComparison {
 
   #raise(id: NodeId, index: Index): void {
     if (this.#alarms.has(id)) return;
-    this.#alarms.delete(NOBODY);
-    this.#add(this.#alarmAbout(id, index));
+    this.#alarms.delete(UNDECIDED);
+    this.#add(this.#alarmFor(id, index));
     if (id !== this.#nodeId) return;
-    this.#deviatesSince = index;
+    this.#divergedSince = index;
     this.#stopServing(index);
   }
 
   #stopServing(index: Index): void {
-    this.#reads.refuse(new NoQuorumError(deviatingRead(this.#nodeId, index)));
-    this.#options.node.deviates(index);
+    this.#reads.refuse(new NoQuorumError(divergedRead(this.#nodeId, index)));
+    this.#options.node.diverged(index);
     this.#driver.push({ type: "stateDeviates" });
   }
 
-  #alarmAbout(id: NodeId, index: Index): RaisedAlarm {
+  #alarmFor(id: NodeId, index: Index): RaisedAlarm {
     return {
       nodeId: id,
       index,
-      message: deviationMessage(id, index, this.#whatRuns),
+      message: divergenceMessage(id, index, this.#versionsText),
       nodes: new Map([[id, this.#instanceOf(id)]]),
     };
   }
@@ -278,11 +278,11 @@ export class StateComparison {
     if (this.#alarms.size > 0) return;
     const nodes = [...ids].sort((a, b) => a - b);
     this.#add({
-      nodeId: NOBODY,
+      nodeId: UNDECIDED,
       index,
       message: `The states of nodes ${nodes.join(", ")} have diverged since entry ${index}, and ` +
-        `no majority of the voters agrees on one state${this.#whatRuns}: ` +
-        `${UNDECIDED_DEVIATION_FIX}`,
+        `no majority of the voters agrees on one state${this.#versionsText}: ` +
+        `${UNDECIDED_STATE_FIX}`,
       nodes: new Map(nodes.map((id) => [id, this.#instanceOf(id)])),
     });
   }
@@ -297,7 +297,7 @@ export class StateComparison {
   }
 
   /** Lists each node's software version for an alarm. Empty if fewer than two are known. */
-  get #whatRuns(): string {
+  get #versionsText(): string {
     const { transport, version: own } = this.#options;
     const runners = new Map<string, NodeId[]>();
     for (const id of this.#instances.keys()) {
@@ -310,7 +310,7 @@ export class StateComparison {
     })`;
   }
 
-  #noteInstances(): void {
+  #loadInstances(): void {
     const members = allMembers(this.#options.consensus.configuration);
     this.#instances = new Map(members.map(({ id, instanceId }) => [id, instanceId]));
   }

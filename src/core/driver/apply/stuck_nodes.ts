@@ -25,32 +25,32 @@ import {
 import { allMembers } from "../../consensus/quorum.ts";
 import {
   NoQuorumError,
-  placesOf,
   type RaftError,
   RefusedError,
   type StateMachineError,
+  topFrames,
 } from "../../../base/errors.ts";
 import { STUCK_REASON_LENGTH_MAX } from "../../../base/limits.ts";
 import type { CodedReason } from "../../../base/reason_codes.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Index, NodeId } from "../../../base/types.ts";
 import { STUCK_PROTOCOL } from "../../wire/messages/hello.ts";
-import type { StuckNode, ToldAlarm } from "../../wire/messages/node_status.ts";
+import type { StuckNode, WireAlarm } from "../../wire/messages/node_status.ts";
 import type { StuckMessage } from "../../wire/messages/peer_codec.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { Facts } from "../inbox.ts";
+import type { DriverView } from "../inbox.ts";
 
-const TELLS_PER_TIMEOUT = 4;
+const NOTICES_PER_TIMEOUT = 4;
 
 /** Number of election timeouts after which a peer's "stuck" message expires. */
-const BELIEVED_TIMEOUTS = 3;
+const EXPIRY_TIMEOUTS = 3;
 
 type StuckNodesOptions = Pick<
   DriverOptions,
   "clock" | "logger" | "observer" | "consensus" | "transport" | "electionTimeoutMs" | "node"
 >;
 
-interface StuckDriver extends Pick<Facts, "appliedIndex" | "isLeader" | "term"> {
+interface StuckDriver extends Pick<DriverView, "appliedIndex" | "isLeader" | "term"> {
   transferLeadership(target: NodeId): Promise<unknown>;
   /** Rejects all pending and future client requests with this error. */
   refuseRequests(error: RaftError): void;
@@ -61,15 +61,15 @@ type Stuck = Pick<StuckMessage, "index" | "reason">;
 export class StuckNodes {
   readonly #options: StuckNodesOptions;
   readonly #driver: StuckDriver;
-  readonly #peers = new Map<NodeId, Stuck & { readonly heardMs: number }>();
+  readonly #peers = new Map<NodeId, Stuck & { readonly receivedMs: number }>();
   /** The highest index that each peer is known to have applied, even before a restart. */
   readonly #applied = new Map<NodeId, Index>();
   /** The highest index that some node has applied, as relayed by stuck peers. */
-  #hearsay: { readonly id: NodeId; readonly index: Index } = { id: 0, index: 0 };
+  #relayed: { readonly id: NodeId; readonly index: Index } = { id: 0, index: 0 };
   #own: Stuck | null = null;
   /** The last logged alarm about this node, kept to avoid duplicate log lines. */
   #logged = "";
-  #isHandingOver = false;
+  #isTransferring = false;
   #timer: TimerHandle | null = null;
 
   constructor(options: StuckNodesOptions, driver: StuckDriver) {
@@ -90,8 +90,8 @@ export class StuckNodes {
     });
   }
 
-  get alarms(): ToldAlarm[] {
-    return this.all.map((stuck) => this.#alarmAbout(stuck.nodeId, stuck));
+  get alarms(): WireAlarm[] {
+    return this.all.map((stuck) => this.#alarmFor(stuck.nodeId, stuck));
   }
 
   /** Marks this node as stuck, and starts notifying the peers. */
@@ -103,17 +103,17 @@ export class StuckNodes {
       node: consensus.nodeId,
       ...this.#own,
       stuck: true,
-      thrown: placesOf(cause).join(", ").slice(0, STUCK_REASON_LENGTH_MAX),
+      thrown: topFrames(cause).join(", ").slice(0, STUCK_REASON_LENGTH_MAX),
     });
-    this.#tell(this.#own);
+    this.#notify(this.#own);
     node.alarmed?.();
   }
 
-  heard(from: NodeId, { index, reason, passedBy }: StuckMessage): void {
+  receive(from: NodeId, { index, reason, passedBy }: StuckMessage): void {
     if (!this.#memberIds.includes(from)) return;
     if (this.#stuckOf(from)?.index !== index) this.#options.node.alarmed?.();
-    if (passedBy > 0 && index > this.#hearsay.index) this.#hearsay = { id: passedBy, index };
-    this.#peers.set(from, { index, reason, heardMs: this.#options.clock.nowMs() });
+    if (passedBy > 0 && index > this.#relayed.index) this.#relayed = { id: passedBy, index };
+    this.#peers.set(from, { index, reason, receivedMs: this.#options.clock.nowMs() });
     this.applied(from, index - 1);
   }
 
@@ -121,7 +121,7 @@ export class StuckNodes {
     if (!this.#memberIds.includes(from)) return;
     this.#applied.set(from, Math.max(index, this.#applied.get(from) ?? 0));
     if (index >= (this.#peers.get(from)?.index ?? Infinity)) this.#peers.delete(from);
-    if (this.#own !== null && this.#timer !== null) this.#act(this.#own);
+    if (this.#own !== null && this.#timer !== null) this.#update(this.#own);
   }
 
   close(): void {
@@ -129,9 +129,9 @@ export class StuckNodes {
     this.#timer = null;
   }
 
-  #tell(own: Stuck): void {
+  #notify(own: Stuck): void {
     const { clock, electionTimeoutMs, transport } = this.#options;
-    this.#timer = clock.setTimer(() => this.#tell(own), electionTimeoutMs / TELLS_PER_TIMEOUT);
+    this.#timer = clock.setTimer(() => this.#notify(own), electionTimeoutMs / NOTICES_PER_TIMEOUT);
     const [passedBy = 0] = this.#passed(this.#options.consensus.nodeId, own.index);
     for (const id of this.#memberIds) {
       const isUnderstood = (transport.peerReply(id)?.protocol ?? 0) >= STUCK_PROTOCOL;
@@ -139,16 +139,16 @@ export class StuckNodes {
       transport.send(id, { type: "stuck", term: this.#driver.term, ...own, passedBy }, []);
     }
     transport.flush();
-    this.#act(own);
+    this.#update(own);
   }
 
   /**
    * Updates the alarm and the error that clients receive. If this node is the leader, it transfers
    * leadership to a voter that has applied the failed entry.
    */
-  #act(own: Stuck): void {
+  #update(own: Stuck): void {
     const { consensus, logger, observer, transport } = this.#options;
-    const alarm = this.#alarmAbout(consensus.nodeId, own);
+    const alarm = this.#alarmFor(consensus.nodeId, own);
     const able = this.#memberIds.filter((id) =>
       this.#stuckOf(id) === null && transport.isConnected(id)
     );
@@ -169,18 +169,18 @@ export class StuckNodes {
       );
       observer?.alarmed?.(alarm, "stuck");
     }
-    const heir = consensus.configuration.voters.find(({ id }) =>
+    const target = consensus.configuration.voters.find(({ id }) =>
       able.includes(id) && this.#appliedAt(id) >= own.index
     );
-    if (heir === undefined || !this.#driver.isLeader || this.#isHandingOver) return;
-    this.#isHandingOver = true;
+    if (target === undefined || !this.#driver.isLeader || this.#isTransferring) return;
+    this.#isTransferring = true;
     // A failed transfer is retried at the next periodic notification or peer message.
-    void this.#driver.transferLeadership(heir.id).catch(() => {}).then(() => {
-      this.#isHandingOver = false;
+    void this.#driver.transferLeadership(target.id).catch(() => {}).then(() => {
+      this.#isTransferring = false;
     });
   }
 
-  #alarmAbout(nodeId: NodeId, { index, reason }: Stuck): ToldAlarm {
+  #alarmFor(nodeId: NodeId, { index, reason }: Stuck): WireAlarm {
     const message = stuckMessage([nodeId], { reason, ...this.#past(nodeId, index) });
     return { nodeId, index, message };
   }
@@ -199,7 +199,7 @@ export class StuckNodes {
    */
   #passed(nodeId: NodeId, index: Index): NodeId[] {
     const seen = this.#memberIds.filter((id) => id !== nodeId && this.#appliedAt(id) >= index);
-    return seen.length === 0 && this.#hearsay.index >= index ? [this.#hearsay.id] : seen;
+    return seen.length === 0 && this.#relayed.index >= index ? [this.#relayed.id] : seen;
   }
 
   #appliedAt(id: NodeId): Index {
@@ -212,8 +212,8 @@ export class StuckNodes {
     const { clock, consensus, electionTimeoutMs } = this.#options;
     if (id === consensus.nodeId) return this.#own;
     const stuck = this.#peers.get(id);
-    const sinceMs = clock.nowMs() - BELIEVED_TIMEOUTS * electionTimeoutMs;
-    return stuck !== undefined && stuck.heardMs >= sinceMs ? stuck : null;
+    const sinceMs = clock.nowMs() - EXPIRY_TIMEOUTS * electionTimeoutMs;
+    return stuck !== undefined && stuck.receivedMs >= sinceMs ? stuck : null;
   }
 
   /** Excludes the witness, which applies no entries and serves no clients. */

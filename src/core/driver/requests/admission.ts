@@ -31,7 +31,7 @@ import { ENTRY_BYTES_MAX } from "../../../base/limits.ts";
 import { COMMAND_ID_BYTES } from "../../state_machine/exactly_once/command_id.ts";
 import { FORMAT_MAX, type MachineVersion, machineVersionOf } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { Facts } from "../inbox.ts";
+import type { DriverView } from "../inbox.ts";
 import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
 import type { Proposal } from "./proposals.ts";
@@ -39,7 +39,7 @@ import { describeWait } from "./upgrade_advice.ts";
 
 const COMMAND_BYTES_MAX = ENTRY_BYTES_MAX - COMMAND_ID_BYTES;
 
-const RAISING = "Cannot validate the command while the state machine version is being upgraded";
+const UPGRADING = "Cannot validate the command while the state machine version is being upgraded";
 
 type AdmissionOptions = Pick<DriverOptions, "consensus" | "gate" | "limitReports">;
 
@@ -52,11 +52,11 @@ export class Admission {
   /** Set if the node is stuck. A leader then rejects every command with this error. */
   refusal: RaftError | null = null;
   readonly #options: AdmissionOptions;
-  readonly #driver: Facts;
+  readonly #driver: DriverView;
   readonly #contact: LeaderContact;
   readonly #shares: ClientShares;
 
-  constructor(options: AdmissionOptions, driver: Facts, { contact, shares }: AdmissionParts) {
+  constructor(options: AdmissionOptions, driver: DriverView, { contact, shares }: AdmissionParts) {
     this.#options = options;
     this.#driver = driver;
     this.#contact = contact;
@@ -64,7 +64,7 @@ export class Admission {
   }
 
   /** Returns the proposal to queue, or the error that rejects it. */
-  judge(proposal: Proposal): Proposal | RaftError {
+  check(proposal: Proposal): Proposal | RaftError {
     const { commandId, command } = proposal;
     if (command.length > COMMAND_BYTES_MAX) {
       return new TooLargeError(
@@ -76,7 +76,7 @@ export class Admission {
     const { gate, consensus } = this.#options;
     const { isLeader, configuration: { format } } = consensus;
     if (this.refusal !== null) return isLeader ? this.refusal : this.#contact.notLeader();
-    const early = gate.inForce.isTold ? this.#earlyError(proposal) : null;
+    const early = gate.inForce.isVersioned ? this.#earlyError(proposal) : null;
     if (early !== null) return isLeader ? early : this.#contact.notLeader();
     // Skip inspecting the command if the cluster already uses the newest format.
     if (format < FORMAT_MAX && isLeader && gate.formatOf(command) > format) {
@@ -88,7 +88,7 @@ export class Admission {
     if (refusal !== null) {
       return isLeader ? this.#refusedError(refusal) : this.#contact.notLeader();
     }
-    return this.#denialOf(proposal) ?? (isLeader ? this.#shortageFor(proposal) : null) ??
+    return this.#denialOf(proposal) ?? (isLeader ? this.#quotaError(proposal) : null) ??
       (isLeader ? this.#withinShare(proposal) : proposal);
   }
 
@@ -111,7 +111,7 @@ export class Admission {
     // Return a retryable error if the upgrade is imminent. A new cluster upgrades its version as
     // soon as the last member connects.
     const isSoon = error === null || gate.inForce.isTooOld;
-    return isSoon ? new OverloadedError(error?.message ?? RAISING) : error;
+    return isSoon ? new OverloadedError(error?.message ?? UPGRADING) : error;
   }
 
   /** Accounts for a pending upgrade, because the next version may accept the command. */
@@ -120,8 +120,8 @@ export class Admission {
     const { version, versions } = inForce;
     const waits = versionError(consensus, version + 1)?.why.join("; ");
     if (waits === undefined) {
-      const isRaising = version < versions.newest;
-      return isRaising ? new OverloadedError(RAISING) : new InvalidRequestError(refusal);
+      const isUpgrading = version < versions.newest;
+      return isUpgrading ? new OverloadedError(UPGRADING) : new InvalidRequestError(refusal);
     }
     return new InvalidRequestError(
       `${refusal} (version ${version} is active, and the upgrade to the next version is waiting ` +
@@ -130,20 +130,20 @@ export class Admission {
   }
 
   #denialOf({ sink, commandId, command }: Proposal): RaftError | null {
-    const { judge = null } = sink;
-    if (judge === null) return null;
+    const { judge: check = null } = sink;
+    if (check === null) return null;
     const { isLeader } = this.#driver;
-    if (judge.isByRules && isLeader && !this.#hasAppliedAll) {
+    if (check.isByRules && isLeader && !this.#hasAppliedAll) {
       return new OverloadedError(
         "Cannot check the command's permissions until the new leader has applied its log",
       );
     }
-    const denied = judge.commandError(commandId, command);
+    const denied = check.commandError(commandId, command);
     // A follower redirects instead of denying, because it may not have applied the permission yet.
     return denied === null || isLeader ? denied : this.#contact.notLeader();
   }
 
-  #shortageFor({ commandId, command }: Proposal): RaftError | null {
+  #quotaError({ commandId, command }: Proposal): RaftError | null {
     const { gate, limitReports } = this.#options;
     const error = gate.shortage(commandId, command);
     if (error === null) return null;
@@ -165,8 +165,8 @@ export class Admission {
     if (sink.clientName === undefined) return proposal;
     const grant = this.#options.gate.grantOf(commandId, command);
     if (grant === null) return proposal;
-    const answered = this.#shares.ask(grant, sink.clientName, sink);
-    return answered instanceof RaftError ? answered : { ...proposal, sink: answered };
+    const counting = this.#shares.reserve(grant, sink.clientName, sink);
+    return counting instanceof RaftError ? counting : { ...proposal, sink: counting };
   }
 
   /** True if this leader has applied all entries from earlier terms. */
@@ -200,10 +200,10 @@ export function tooEarlyError(consensus: Consensus): RaftError {
         : describeWait(wait).reason
     }`
   );
-  const nobody = consensus.isLeader
+  const fallback = consensus.isLeader
     ? "try again"
     : "the leader reports which nodes are not upgraded";
-  const why = waits.length === 0 ? nobody : waits.join("; ");
+  const why = waits.length === 0 ? fallback : waits.join("; ");
   return new RefusedError(
     "Cannot accept the request yet: it needs a newer data format, but the cluster stays at " +
       `format ${format} until every node is upgraded (${why})`,

@@ -9,7 +9,7 @@
  *
  * @module
  */
-import { commandWords } from "../../../base/advice.ts";
+import { cliText } from "../../../base/advice.ts";
 import { allowMoreFix } from "../driver_advice.ts";
 import { type RaftError, RefusedError } from "../../../base/errors.ts";
 import { CLIENT_SHARE, LEASES_MAX, SESSIONS_MAX, WATCHES_MAX } from "../../../base/limits.ts";
@@ -21,43 +21,43 @@ import type { ProposalOutcome } from "../../wire/messages/client_messages.ts";
 import type { ClientBounds } from "../driver_options.ts";
 import type { ProposalSink } from "./requests.ts";
 
-type IsThere = (id: Index) => boolean;
+type Exists = (id: Index) => boolean;
 
 /** Ended sessions or leases are first pruned at this many ids, and again at each doubling. */
-const LOOKED_THROUGH_MIN = 64;
+const PRUNE_IDS_MIN = 64;
 /** The maximum number of ids scanned per millisecond for a client that is at its limit. */
-const LOOKED_THROUGH_PER_MS = 1000;
+const SCAN_IDS_PER_MS = 1000;
 
 /** Tracks either the sessions or the leases of one client. */
 class Holding {
   readonly #ids = new Set<Index>();
-  #lookAt = LOOKED_THROUGH_MIN;
-  #lookedAtMs = -Infinity;
+  #pruneAt = PRUNE_IDS_MIN;
+  #prunedAtMs = -Infinity;
   /** The number of pending commands that would each create another session or lease. */
-  askedCount = 0;
+  pendingCount = 0;
 
   get count(): number {
-    return this.#ids.size + this.askedCount;
+    return this.#ids.size + this.pendingCount;
   }
 
-  add(id: Index, isThere: IsThere): void {
+  add(id: Index, exists: Exists): void {
     this.#ids.add(id);
-    if (this.#ids.size >= this.#lookAt) this.#forgetGone(isThere);
+    if (this.#ids.size >= this.#pruneAt) this.#prune(exists);
   }
 
   /** At the limit, first prunes ids that no longer exist, subject to a rate limit. */
-  hasRoom(max: number, { nowMs, isThere }: { nowMs: number; isThere: IsThere }): boolean {
+  isBelow(max: number, { nowMs, exists }: { nowMs: number; exists: Exists }): boolean {
     if (this.count < max) return true;
-    const restMs = nowMs - this.#lookedAtMs + 1;
-    if (restMs * LOOKED_THROUGH_PER_MS < this.#ids.size) return false;
-    this.#lookedAtMs = nowMs;
-    this.#forgetGone(isThere);
+    const elapsedMs = nowMs - this.#prunedAtMs + 1;
+    if (elapsedMs * SCAN_IDS_PER_MS < this.#ids.size) return false;
+    this.#prunedAtMs = nowMs;
+    this.#prune(exists);
     return this.count < max;
   }
 
-  #forgetGone(isThere: IsThere): void {
-    for (const id of this.#ids) if (!isThere(id)) this.#ids.delete(id);
-    this.#lookAt = Math.max(LOOKED_THROUGH_MIN, 2 * this.#ids.size);
+  #prune(exists: Exists): void {
+    for (const id of this.#ids) if (!exists(id)) this.#ids.delete(id);
+    this.#pruneAt = Math.max(PRUNE_IDS_MIN, 2 * this.#ids.size);
   }
 }
 
@@ -72,18 +72,18 @@ class ClientShare {
 }
 
 /** Clients without resources are first pruned at this many clients, and again at each doubling. */
-const CLIENTS_KNOWN_MIN = 1024;
+const PRUNE_CLIENTS_MIN = 1024;
 
 export interface ClientSharesOptions extends ClientBounds {
   readonly clock: Clock;
   readonly limitReports: LimitReports;
-  readonly isThere: (grant: Grant, id: Index) => boolean;
+  readonly exists: (grant: Grant, id: Index) => boolean;
 }
 
 export class ClientShares {
   readonly #options: ClientSharesOptions;
   readonly #clients = new Map<string, ClientShare>();
-  #clientsMax = CLIENTS_KNOWN_MIN;
+  #clientsMax = PRUNE_CLIENTS_MIN;
 
   constructor(options: ClientSharesOptions) {
     this.#options = options;
@@ -93,7 +93,7 @@ export class ClientShares {
   beginWatch(client: string): RaftError | null {
     const max = this.#options.watchesPerClient ?? WATCHES_MAX * CLIENT_SHARE;
     const share = this.#shareOf(client);
-    if (share.watchCount >= max) return this.#refusal(client, WATCH_WORDS, max);
+    if (share.watchCount >= max) return this.#refusal(client, WATCH_TEXT, max);
     share.watchCount += 1;
     return null;
   }
@@ -106,26 +106,26 @@ export class ClientShares {
    * Counts a command that creates a session or a lease against the client's limit. Returns an
    * error, or a sink that the caller must use instead of `sink`.
    */
-  ask(grant: Grant, client: string, sink: ProposalSink): ProposalSink | RaftError {
-    const { clock, isThere, sessionsPerClient, leasesPerClient } = this.#options;
+  reserve(grant: Grant, client: string, sink: ProposalSink): ProposalSink | RaftError {
+    const { clock, exists, sessionsPerClient, leasesPerClient } = this.#options;
     const max = grant === "session"
       ? sessionsPerClient ?? SESSIONS_MAX * CLIENT_SHARE
       : leasesPerClient ?? LEASES_MAX * CLIENT_SHARE;
     const holding = this.#shareOf(client)[grant];
-    const isGranted = (id: Index): boolean => isThere(grant, id);
-    if (!holding.hasRoom(max, { nowMs: clock.nowMs(), isThere: isGranted })) {
-      return this.#refusal(client, GRANT_WORDS[grant], max);
+    const isGranted = (id: Index): boolean => exists(grant, id);
+    if (!holding.isBelow(max, { nowMs: clock.nowMs(), exists: isGranted })) {
+      return this.#refusal(client, GRANT_TEXT[grant], max);
     }
-    holding.askedCount += 1;
+    holding.pendingCount += 1;
     return {
       client: sink.client ?? sink,
       proposalApplied: (requestId: number, outcome: ProposalOutcome) => {
-        holding.askedCount -= 1;
+        holding.pendingCount -= 1;
         holding.add(outcome.index, isGranted);
         sink.proposalApplied(requestId, outcome);
       },
       proposalFailed: (requestId: number, error: RaftError) => {
-        holding.askedCount -= 1;
+        holding.pendingCount -= 1;
         sink.proposalFailed(requestId, error);
       },
     };
@@ -136,17 +136,17 @@ export class ClientShares {
     if (share !== undefined) return share;
     if (this.#clients.size >= this.#clientsMax) {
       for (const [name, { isEmpty }] of this.#clients) if (isEmpty) this.#clients.delete(name);
-      this.#clientsMax = Math.max(CLIENTS_KNOWN_MIN, 2 * this.#clients.size);
+      this.#clientsMax = Math.max(PRUNE_CLIENTS_MIN, 2 * this.#clients.size);
     }
     share = new ClientShare();
     this.#clients.set(client, share);
     return share;
   }
 
-  #refusal(client: string, { limit, option, what, fix }: BoundWords, max: number): RaftError {
+  #refusal(client: string, { limit, option, what, fix }: LimitText, max: number): RaftError {
     const reason = `${client} has reached the per-client limit for ${what}: ${max}`;
     const fixes = [fix, allowMoreFix(option)];
-    const report = { client, reason, fix: fixes.map(commandWords).join(", ") };
+    const report = { client, reason, fix: fixes.map(cliText).join(", ") };
     this.#options.limitReports.refused(limit, report);
     return new RefusedError(`Cannot accept the request: ${reason}`, [], {
       fix: fixes,
@@ -155,21 +155,21 @@ export class ClientShares {
   }
 }
 
-interface BoundWords {
+interface LimitText {
   readonly limit: LimitName;
   readonly option: keyof ClientBounds;
   readonly what: string;
   readonly fix: string;
 }
 
-const WATCH_WORDS: BoundWords = {
+const WATCH_TEXT: LimitText = {
   limit: "watches_per_client",
   option: "watchesPerClient",
   what: "watches on this node",
   fix: "close some watches, or watch one prefix instead of many keys",
 };
 
-const GRANT_WORDS: Readonly<Record<Grant, BoundWords>> = {
+const GRANT_TEXT: Readonly<Record<Grant, LimitText>> = {
   session: {
     limit: "sessions_per_client",
     option: "sessionsPerClient",

@@ -30,7 +30,7 @@ import { AGE_TOKEN_MS, AGE_TOKENS_KEPT } from "../../../base/limits.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Index, Term } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { Facts } from "../inbox.ts";
+import type { DriverView } from "../inbox.ts";
 import type { LeaderHint } from "./requests.ts";
 
 type LeaderContactOptions = Pick<DriverOptions, "clock" | "consensus" | "random" | "logger">;
@@ -38,10 +38,10 @@ type LeaderContactOptions = Pick<DriverOptions, "clock" | "consensus" | "random"
 /** Tracks a follower's contact with its leader, or a leader's contact with a quorum. */
 export class LeaderContact {
   readonly #options: LeaderContactOptions;
-  readonly #driver: Facts;
+  readonly #driver: DriverView;
   readonly #tokens: AgeTokens;
   readonly #freshness: Freshness;
-  #heardAtMs = -Infinity;
+  #contactAtMs = -Infinity;
   /** The age token in the core's responses, and the latest token that the leader has confirmed. */
   #token = 0;
   #provenToken = 0;
@@ -49,7 +49,7 @@ export class LeaderContact {
   #lastTerm: Term = 0;
   #changesCount = 0;
 
-  constructor(options: LeaderContactOptions, driver: Facts) {
+  constructor(options: LeaderContactOptions, driver: DriverView) {
     this.#options = options;
     this.#driver = driver;
     this.#tokens = new AgeTokens(options.clock, options.random.uint32());
@@ -59,7 +59,7 @@ export class LeaderContact {
   /** Time since the last message from a leader. Always 0 on the leader. */
   get ageMs(): number {
     if (this.#options.consensus.isLeader) return 0;
-    return this.#options.clock.nowMs() - this.#heardAtMs;
+    return this.#options.clock.nowMs() - this.#contactAtMs;
   }
 
   /** Time since the state was last known to include all committed entries, or `Infinity`. */
@@ -69,7 +69,7 @@ export class LeaderContact {
       const now = { atMs: clock.nowMs(), wallMs: clock.wallMs() };
       this.#freshness.proven(now, consensus.term, consensus.commitIndex);
     }
-    this.#noteApplied();
+    this.#trackApplied();
     return this.#freshness.ageMs;
   }
 
@@ -114,21 +114,21 @@ export class LeaderContact {
     const isRequest = input.type === "message" && input.message.type === "appendEntriesRequest";
     // Take the timestamp first, so that it precedes everything that the core learns in this step.
     if (isRequest || (input.type === "timer" && input.timer === "heartbeat")) {
-      this.#tellToken(clock.nowMs());
+      this.#updateToken(clock.nowMs());
     }
     consensus.step(input);
     if (consensus.isLeader) {
       this.#proven(consensus.provenToken, consensus.term, consensus.commitIndex);
     }
     if (ledTerm !== null && (!consensus.isLeader || consensus.term !== ledTerm)) {
-      this.#heardAtMs = clock.nowMs();
+      this.#contactAtMs = clock.nowMs();
     }
     if (input.type !== "message" || input.message.term !== consensus.term) return;
     const { message } = input;
     if (message.type === "appendEntriesRequest") {
-      this.#heardAtMs = clock.nowMs();
+      this.#contactAtMs = clock.nowMs();
       this.#proven(message.provenToken, message.term, message.leaderCommit);
-    } else if (message.type === "installSnapshotRequest") this.#heardAtMs = clock.nowMs();
+    } else if (message.type === "installSnapshotRequest") this.#contactAtMs = clock.nowMs();
   }
 
   /** If this node alone is a quorum, no entry can be committed without it. */
@@ -137,7 +137,7 @@ export class LeaderContact {
     return hasQuorum(configuration, (id) => id === nodeId);
   }
 
-  #tellToken(nowMs: number): void {
+  #updateToken(nowMs: number): void {
     const token = this.#tokens.at(nowMs);
     if (token === this.#token) return;
     this.#token = token;
@@ -150,11 +150,11 @@ export class LeaderContact {
     this.#provenToken = token;
     const moment = this.#tokens.momentOf(token);
     if (moment === null) return;
-    this.#noteApplied();
+    this.#trackApplied();
     this.#freshness.proven(moment, term, commitIndex);
   }
 
-  #noteApplied(): void {
+  #trackApplied(): void {
     if (this.#driver.isRestoring) return;
     this.#freshness.applied(this.#driver.appliedIndex, this.#driver.appliedTerm);
   }
@@ -187,10 +187,10 @@ export class AgeTokens {
     const step = this.#latest === 0xffffffff ? 2 : 1;
     this.#latest = (this.#latest + step) >>> 0;
     this.#count += step;
-    const place = this.#latest % AGE_TOKENS_KEPT;
+    const slot = this.#latest % AGE_TOKENS_KEPT;
     this.#latestAtMs = nowMs;
-    this.#atMs[place] = nowMs;
-    this.#wallMs[place] = this.#clock.wallMs();
+    this.#atMs[slot] = nowMs;
+    this.#wallMs[slot] = this.#clock.wallMs();
     return this.#latest;
   }
 
@@ -198,8 +198,8 @@ export class AgeTokens {
   momentOf(token: number): Moment | null {
     const distance = (this.#latest - token) >>> 0;
     if (token === 0 || distance >= Math.min(this.#count, AGE_TOKENS_KEPT)) return null;
-    const place = token % AGE_TOKENS_KEPT;
-    return { atMs: this.#atMs[place]!, wallMs: this.#wallMs[place]! };
+    const slot = token % AGE_TOKENS_KEPT;
+    return { atMs: this.#atMs[slot]!, wallMs: this.#wallMs[slot]! };
   }
 }
 

@@ -35,9 +35,9 @@ interface Transfer {
 }
 
 /** The transfer failures after which this node is still the leader. */
-type KeptOffice = Exclude<TransferFailure, "not_leader" | "leader_unknown">;
+type StillLeader = Exclude<TransferFailure, "not_leader" | "leader_unknown">;
 
-const KEPT_OFFICE: Readonly<Record<KeptOffice, string>> = {
+const REASONS: Readonly<Record<StillLeader, string>> = {
   "not_a_voter": "it is not a voter",
   "is_witness": "it is the witness, which has no data to serve",
   "no_other_voter": "there is no other voter",
@@ -50,8 +50,8 @@ const KEPT_OFFICE: Readonly<Record<KeptOffice, string>> = {
 };
 
 /** The reasons for a transfer without a specific target. */
-const KEPT_OFFICE_OF_ANY: Readonly<Record<KeptOffice, string>> = {
-  ...KEPT_OFFICE,
+const UNTARGETED_REASONS: Readonly<Record<StillLeader, string>> = {
+  ...REASONS,
   "target_down": "no other voter is connected to the leader",
   "target_behind": "no other voter has applied the log yet",
 };
@@ -150,13 +150,13 @@ export class LeaderRequests {
 
   #transferError(failure: TransferFailure, target: NodeId | null): RaftError {
     if (failure === "not_leader") return this.#contact.notLeader();
-    const whom = target === null ? "" : ` to node ${target}`;
+    const suffix = target === null ? "" : ` to node ${target}`;
     if (failure === "leader_unknown") {
       return new LeadershipLostError(
-        `Transferred leadership${whom}, but no new leader was seen within an election timeout`,
+        `Transferred leadership${suffix}, but no new leader was seen within an election timeout`,
       );
     }
-    const why = (target === null ? KEPT_OFFICE_OF_ANY : KEPT_OFFICE)[failure];
-    return new RefusedError(`Cannot transfer leadership${whom}: ${why}`, []);
+    const why = (target === null ? UNTARGETED_REASONS : REASONS)[failure];
+    return new RefusedError(`Cannot transfer leadership${suffix}: ${why}`, []);
   }
 }

@@ -260,8 +260,8 @@ export class Backlog {
   }
 
   get #isFull(): boolean {
-    const onTheirWay = PROPOSALS_PER_MS_MAX * this.#commitMs;
-    return this.#proposals.inLogCount >= Math.max(PROPOSALS_BATCH_MAX, onTheirWay);
+    const inFlightMax = PROPOSALS_PER_MS_MAX * this.#commitMs;
+    return this.#proposals.inLogCount >= Math.max(PROPOSALS_BATCH_MAX, inFlightMax);
   }
 }
 

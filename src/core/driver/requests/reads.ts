@@ -30,7 +30,7 @@ import type { LongWork } from "../../state_machine/long_work.ts";
 import type { Index } from "../../../base/types.ts";
 import type { QueryFreshness } from "../../wire/messages/client_messages.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { Facts, Inbox } from "../inbox.ts";
+import type { DriverView, Inbox } from "../inbox.ts";
 import { FairQueue } from "../../../base/collections/fair_queue.ts";
 import type { QuerySink } from "./requests.ts";
 
@@ -88,15 +88,15 @@ export class Reads {
   /** The number of queued queries that belong to starting watches. `Watches` maintains it. */
   watchCount = 0;
   readonly #options: ReadsOptions;
-  readonly #driver: Facts & Inbox;
+  readonly #driver: DriverView & Inbox;
   readonly #parts: ReadsParts;
   #refusal: RaftError | null = null;
   #confirmedCount = 0;
   #nextReadId: number;
   /** The number of queries that shared the last ReadIndex confirmation. */
-  #askedCount = 0;
+  #batchSize = 0;
   #waiting: Query[] = [];
-  #asked: { readonly readId: number; readonly queries: Query[]; readonly atMs: number } | null =
+  #inFlight: { readonly readId: number; readonly queries: Query[]; readonly atMs: number } | null =
     null;
   /** Stale reads that wait until the state is readable. */
   #stale: { readonly query: Query; readonly maxAgeMs: number }[] = [];
@@ -115,7 +115,7 @@ export class Reads {
   /** Other multi-step queries. Each one starts over after pending entries have been applied. */
   #nextLong: { readonly query: Query; readonly ageMs: number }[] = [];
 
-  constructor(options: ReadsOptions, driver: Facts & Inbox, parts: ReadsParts) {
+  constructor(options: ReadsOptions, driver: DriverView & Inbox, parts: ReadsParts) {
     this.#options = options;
     this.#driver = driver;
     this.#parts = parts;
@@ -124,7 +124,7 @@ export class Reads {
   }
 
   get isDue(): boolean {
-    return this.#asked === null && this.#waiting.length > 0;
+    return this.#inFlight === null && this.#waiting.length > 0;
   }
 
   get waitingCount(): number {
@@ -133,11 +133,11 @@ export class Reads {
 
   /** Estimates the number of concurrent readers. */
   get pendingCount(): number {
-    return Math.max(this.#waiting.length, this.#askedCount);
+    return Math.max(this.#waiting.length, this.#batchSize);
   }
 
   get isEmpty(): boolean {
-    return this.#asked === null && this.#waiting.length === 0 && this.#confirmed.length === 0 &&
+    return this.#inFlight === null && this.#waiting.length === 0 && this.#confirmed.length === 0 &&
       this.#stale.length === 0 && this.#ready.size === 0 && this.#long === null &&
       this.#nextLong.length === 0;
   }
@@ -182,28 +182,28 @@ export class Reads {
   }
 
   /** Starts a confirmation for all waiting queries. Returns the read id to pass to the core. */
-  ask(): number {
+  startBatch(): number {
     const readId = this.#nextReadId;
     this.#nextReadId += 1;
-    this.#asked = { readId, queries: this.#waiting, atMs: this.#options.clock.nowMs() };
-    this.#askedCount = this.#waiting.length;
+    this.#inFlight = { readId, queries: this.#waiting, atMs: this.#options.clock.nowMs() };
+    this.#batchSize = this.#waiting.length;
     this.#waiting = [];
     return readId;
   }
 
   outcome(outcome: ReadOutcome): void {
-    const asked = this.#asked;
-    if (asked === null || asked.readId !== outcome.readId) return;
-    this.#asked = null;
+    const inFlight = this.#inFlight;
+    if (inFlight === null || inFlight.readId !== outcome.readId) return;
+    this.#inFlight = null;
     if (outcome.readIndex !== null) {
-      this.#confirm(outcome.readIndex, asked.queries);
+      this.#confirm(outcome.readIndex, inFlight.queries);
       this.applied();
       if (this.#waiting.length > 0) this.#driver.wake();
     } else if (outcome.reason === "no_leader") {
-      fail(asked.queries, "this node has no leader");
+      fail(inFlight.queries, "this node has no leader");
     } else {
       // Leadership changed during the confirmation. Retry with the new leader.
-      this.#waiting = [...asked.queries, ...this.#waiting];
+      this.#waiting = [...inFlight.queries, ...this.#waiting];
     }
   }
 
@@ -288,9 +288,9 @@ export class Reads {
   expire(): void {
     const { clock, electionTimeoutMs } = this.#options;
     const nowMs = clock.nowMs();
-    if (this.#asked !== null && nowMs - this.#asked.atMs >= electionTimeoutMs) {
-      this.#waiting = [...this.#asked.queries, ...this.#waiting];
-      this.#asked = null;
+    if (this.#inFlight !== null && nowMs - this.#inFlight.atMs >= electionTimeoutMs) {
+      this.#waiting = [...this.#inFlight.queries, ...this.#waiting];
+      this.#inFlight = null;
     }
     this.#expireConfirmed(nowMs);
     const isOld = (query: Query) => nowMs - query.askedAtMs >= 2 * electionTimeoutMs;
@@ -304,7 +304,7 @@ export class Reads {
     const queries = [
       ...this.#ready.takeAll(),
       ...this.#confirmed.flatMap((read) => read.queries),
-      ...(this.#asked?.queries ?? []),
+      ...(this.#inFlight?.queries ?? []),
       ...this.#waiting,
       ...this.#stale.map(({ query }) => query),
       ...this.#nextLong.map(({ query }) => query),
@@ -315,7 +315,7 @@ export class Reads {
     this.#stale = [];
     this.#confirmed = [];
     this.#confirmedCount = 0;
-    this.#asked = null;
+    this.#inFlight = null;
     this.#waiting = [];
     for (const query of queries) query.sink.queryFailed(query.requestId, error());
   }
@@ -368,7 +368,7 @@ export class Reads {
         return;
       }
     }
-    this.#answer({ query, ageMs, index: this.#driver.appliedIndex }, result);
+    this.#respond({ query, ageMs, index: this.#driver.appliedIndex }, result);
   }
 
   /** Times one in `stride` queries, and counts its duration `stride` times against the slice. */
@@ -386,7 +386,7 @@ export class Reads {
     }
   }
 
-  #answer({ query, ageMs, index }: Omit<LongRead, "work">, result: Uint8Array): void {
+  #respond({ query, ageMs, index }: Omit<LongRead, "work">, result: Uint8Array): void {
     this.#servedBytes += result.length;
     const servedBy = this.#options.consensus.nodeId;
     query.sink.queryAnswered(query.requestId, { servedBy, index, ageMs, result });
@@ -401,10 +401,10 @@ export class Reads {
     }
     this.#long = { query, ageMs, index: this.#driver.appliedIndex, work };
     this.#parts.hold(true);
-    this.#options.clock.defer(() => this.#goOn());
+    this.#options.clock.defer(() => this.#stepLong());
   }
 
-  #goOn(): void {
+  #stepLong(): void {
     const long = this.#long;
     if (long === null) return;
     let step: IteratorResult<void, Uint8Array>;
@@ -413,9 +413,9 @@ export class Reads {
     } catch (error) {
       return this.#driver.fail(error);
     }
-    if (step.done !== true) return this.#options.clock.defer(() => this.#goOn());
+    if (step.done !== true) return this.#options.clock.defer(() => this.#stepLong());
     this.#long = null;
-    this.#answer(long, step.value);
+    this.#respond(long, step.value);
     // Resume applying later, so that an immediate follow-up query sees the same state.
     this.#options.clock.defer(() => {
       this.#parts.hold(false);

@@ -27,11 +27,11 @@ import type {
   ProposalOutcome,
   QueryFreshness,
   QueryOutcome,
-  StatusAnswer,
-  ToldEvent,
+  StatusResponse,
+  WireEvent,
 } from "../../wire/messages/client_messages.ts";
 import type { NodeActivity } from "../../wire/messages/node_activity.ts";
-import type { WatchLine } from "./unread_news.ts";
+import type { WatchConnection } from "./unread_news.ts";
 
 export interface LeaderHint {
   readonly id: NodeId;
@@ -43,7 +43,7 @@ export interface LeaderHint {
  * Checks a client's permissions against the applied state, before a command is appended and just
  * before a query's response. Each check returns an error, or null if the request is allowed.
  */
-export interface RequestJudge {
+export interface Authorizer {
   /** True if access rules apply to this client. Unapplied entries may change those rules. */
   readonly isByRules: boolean;
   /** Returns the command id to log. For a new session, the id includes the client's identity. */
@@ -56,7 +56,7 @@ export interface RequestJudge {
 
 interface Sink {
   /** If omitted or null, the client may do everything. */
-  readonly judge?: RequestJudge | null;
+  readonly judge?: Authorizer | null;
 }
 
 /**
@@ -97,18 +97,18 @@ export interface WatchSink extends Sink {
   /** False applies backpressure. Withheld events follow later, if the history still has them. */
   readonly takesMore: boolean;
   /** The connection that buffers this sink's unread events, if any. */
-  readonly line?: WatchLine | undefined;
+  readonly line?: WatchConnection | undefined;
   /**
    * Delivers one result of the state machine to several watches of this sink. It may be their final
    * result. The node may reuse `watches` after this call. The sink may keep `result` but must not
    * modify it, because other sinks receive the same object.
    */
-  watchTold(watches: readonly NamedWatch[], result: Uint8Array): void;
+  watchEvent(watches: readonly NamedWatch[], result: Uint8Array): void;
   /**
    * Notifies all started watches of this sink of progress. Returns false if the sink needs an
    * explicit list of watches instead.
    */
-  watchesTold?(result: Uint8Array): boolean;
+  allProgress?(result: Uint8Array): boolean;
   watchFailed(requestId: number, error: RaftError): void;
 }
 
@@ -165,7 +165,7 @@ export interface RecordingReader {
 }
 
 /** The status response without its wire protocol fields. */
-export type RaftStatus = Omit<StatusAnswer, "type" | "requestId">;
+export type RaftStatus = Omit<StatusResponse, "type" | "requestId">;
 
 /** The operations that a running node offers to its callers. No method throws or blocks. */
 export interface Requests {
@@ -226,5 +226,5 @@ export interface Requests {
    * Returns the events with a number greater than `after`. If there are none, waits up to `waitMs`
    * for one.
    */
-  eventsSince(after: number, waitMs: number): Promise<readonly ToldEvent[]>;
+  eventsSince(after: number, waitMs: number): Promise<readonly WireEvent[]>;
 }

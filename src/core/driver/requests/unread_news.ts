@@ -22,18 +22,18 @@ const COUNT_MS = 5;
 const COUNT_BYTES: number = WATCHES_UNREAD_BYTES_MAX / 8;
 
 /** The number of tracked connections at which closed and idle connections are first pruned. */
-const LINES_MIN = 100;
+const PRUNE_MIN = 100;
 
 /** A client connection. Several watches may share one. */
-export interface WatchLine {
+export interface WatchConnection {
   readonly unreadBytes: number;
 }
 
-export class UnreadNews {
+export class UnreadEvents {
   readonly #clock: Pick<Clock, "nowMs">;
   /** The connections that were sent events since their buffer was last seen empty. */
-  readonly #lines = new Set<WatchLine>();
-  #linesMax = LINES_MIN;
+  readonly #conns = new Set<WatchConnection>();
+  #pruneAt = PRUNE_MIN;
   /** An upper bound on the unread bytes of all connections. */
   #bytes = 0;
   #bytesSinceCount = 0;
@@ -43,21 +43,21 @@ export class UnreadNews {
     this.#clock = clock;
   }
 
-  get lineCount(): number {
-    return this.#lines.size;
+  get connCount(): number {
+    return this.#conns.size;
   }
 
-  mayTell(line: WatchLine): boolean {
+  maySend(conn: WatchConnection): boolean {
     if (this.#bytes < WATCHES_UNREAD_BYTES_MAX) return true;
     const isOld = this.#bytesSinceCount >= COUNT_BYTES ||
       this.#clock.nowMs() - this.#countedAtMs >= COUNT_MS;
     if (isOld) this.#count();
-    return this.#bytes < WATCHES_UNREAD_BYTES_MAX || line.unreadBytes === 0;
+    return this.#bytes < WATCHES_UNREAD_BYTES_MAX || conn.unreadBytes === 0;
   }
 
-  told(line: WatchLine, bytes: number): void {
-    if (this.#lines.size >= this.#linesMax) this.#count();
-    this.#lines.add(line);
+  sent(conn: WatchConnection, bytes: number): void {
+    if (this.#conns.size >= this.#pruneAt) this.#count();
+    this.#conns.add(conn);
     this.#bytes += bytes;
     this.#bytesSinceCount += bytes;
   }
@@ -66,11 +66,11 @@ export class UnreadNews {
     this.#bytes = 0;
     this.#bytesSinceCount = 0;
     this.#countedAtMs = this.#clock.nowMs();
-    for (const line of this.#lines) {
-      const { unreadBytes } = line;
-      if (unreadBytes === 0) this.#lines.delete(line);
+    for (const conn of this.#conns) {
+      const { unreadBytes } = conn;
+      if (unreadBytes === 0) this.#conns.delete(conn);
       this.#bytes += unreadBytes;
     }
-    this.#linesMax = Math.max(LINES_MIN, 2 * this.#lines.size);
+    this.#pruneAt = Math.max(PRUNE_MIN, 2 * this.#conns.size);
   }
 }

@@ -8,7 +8,7 @@ import type { UpgradeWait } from "../../consensus/change_refusal.ts";
 import type { FormatWait } from "../../wire/messages/node_status.ts";
 
 const HOLDS_FORMAT = "it was started with --hold-format: restart it without that setting";
-export const UNREACHED = "it is not connected: start it; remove it only if it is gone for good";
+export const UNREACHABLE = "it is not connected: start it; remove it only if it is gone for good";
 const HOLDS_VERSION =
   "it was started with --hold-version (holdVersion in a program): restart it without that setting";
 
@@ -16,7 +16,7 @@ export function describeWait(wait: UpgradeWait): FormatWait {
   const { id } = wait;
   switch (wait.cause) {
     case "unreachable":
-      return { id, reason: UNREACHED, code: "unreachable" };
+      return { id, reason: UNREACHABLE, code: "unreachable" };
     case "older_release":
       return { id, reason: "it runs an older raft release: upgrade it" };
     case "holds_format":

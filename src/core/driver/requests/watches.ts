@@ -11,18 +11,18 @@
  * @module
  */
 import { NoQuorumError, OverloadedError, RaftError } from "../../../base/errors.ts";
-import { WATCH_PROGRESS_MS, WATCHES_BEGINNING_MAX } from "../../../base/limits.ts";
+import { WATCH_PROGRESS_MS, WATCHES_STARTING_MAX } from "../../../base/limits.ts";
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { CommandGate } from "../../state_machine/exactly_once/command_gate.ts";
 import type { NamedWatch, WatchHandle, WatchReader } from "../../state_machine/machine_watches.ts";
 import type { QueryFreshness } from "../../wire/messages/client_messages.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { Facts } from "../inbox.ts";
+import type { DriverView } from "../inbox.ts";
 import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
 import { type Query, READ_POINT, type Reads, staleReadError } from "./reads.ts";
 import type { WatchSink } from "./requests.ts";
-import { UnreadNews } from "./unread_news.ts";
+import { UnreadEvents } from "./unread_news.ts";
 
 /** How long lagging watches may catch up before other events are processed. */
 const CATCH_UP_SLICE_MS = 2;
@@ -42,9 +42,9 @@ class Reader implements WatchReader {
   readonly sink: WatchSink;
   readonly watches = new Map<number, OpenWatch>();
   readonly #shares: ClientShares;
-  readonly #unread: UnreadNews;
+  readonly #unread: UnreadEvents;
 
-  constructor(sink: WatchSink, shares: ClientShares, unread: UnreadNews) {
+  constructor(sink: WatchSink, shares: ClientShares, unread: UnreadEvents) {
     this.sink = sink;
     this.#shares = shares;
     this.#unread = unread;
@@ -66,22 +66,22 @@ class Reader implements WatchReader {
 
   get takesMore(): boolean {
     const { line, takesMore } = this.sink;
-    return takesMore && (line === undefined || this.#unread.mayTell(line));
+    return takesMore && (line === undefined || this.#unread.maySend(line));
   }
 
   told(watches: readonly NamedWatch[], result: Uint8Array): void {
     const { line } = this.sink;
-    if (line !== undefined) this.#unread.told(line, result.length);
-    this.sink.watchTold(watches, result);
+    if (line !== undefined) this.#unread.sent(line, result.length);
+    this.sink.watchEvent(watches, result);
   }
 
   toldAll(result: Uint8Array): boolean {
-    return this.sink.watchesTold?.(result) ?? false;
+    return this.sink.allProgress?.(result) ?? false;
   }
 
   ended(watches: readonly NamedWatch[], result: Uint8Array): void {
     for (const { requestId } of watches) this.remove(requestId);
-    this.sink.watchTold(watches, result);
+    this.sink.watchEvent(watches, result);
   }
 }
 
@@ -94,7 +94,7 @@ interface WatchesParts {
   readonly contact: LeaderContact;
   readonly reads: Reads;
   /** Submits a query, which is served as soon as the state is fresh enough. */
-  readonly ask: (query: Query, freshness: QueryFreshness) => void;
+  readonly submit: (query: Query, freshness: QueryFreshness) => void;
   readonly tooEarly: () => RaftError;
   readonly hold: (isHeld: boolean) => void;
 }
@@ -103,10 +103,10 @@ export class Watches {
   /** True if any watch may be open. If false, the driver does not call `applied`. */
   hasReaders = false;
   readonly #options: WatchesOptions;
-  readonly #driver: Facts;
+  readonly #driver: DriverView;
   readonly #parts: WatchesParts;
   readonly #readers = new Map<WatchSink, Reader>();
-  readonly #unread: UnreadNews;
+  readonly #unread: UnreadEvents;
   /** True while applying is paused for `#follow`. */
   #isFollowing = false;
   #isCatchingUp = false;
@@ -114,17 +114,17 @@ export class Watches {
   #timer: TimerHandle | null = null;
   #progressAtMs = 0;
   /** True if some watch may have a maximum state age. Otherwise one check covers all watches. */
-  #isAgeAsked = false;
+  #hasMaxAge = false;
 
-  constructor(options: WatchesOptions, driver: Facts, parts: WatchesParts) {
+  constructor(options: WatchesOptions, driver: DriverView, parts: WatchesParts) {
     this.#options = options;
     this.#driver = driver;
     this.#parts = parts;
-    this.#unread = new UnreadNews(options.clock);
+    this.#unread = new UnreadEvents(options.clock);
     // Recheck permissions synchronously, so that no change made under the new access rules is
     // delivered under the old ones.
     const { access } = options.gate;
-    if (access !== null) access.rulesChanged = () => this.#judgeAll();
+    if (access !== null) access.rulesChanged = () => this.#recheckAccess();
   }
 
   open(
@@ -135,7 +135,7 @@ export class Watches {
   ): void {
     this.cancel(sink, requestId);
     const { reads } = this.#parts;
-    if (reads.watchCount >= WATCHES_BEGINNING_MAX) {
+    if (reads.watchCount >= WATCHES_STARTING_MAX) {
       const message = `Cannot accept the watch because ${reads.watchCount} watches are waiting ` +
         "to start on this node";
       return sink.watchFailed(requestId, new OverloadedError(message));
@@ -144,21 +144,21 @@ export class Watches {
     this.#readers.set(sink, reader);
     this.hasReaders = true;
     const { consistency, maxAgeMs } = freshness;
-    const isJudged = (sink.judge ?? null) !== null;
-    const kept = isJudged ? request.slice() : null;
+    const isChecked = (sink.judge ?? null) !== null;
+    const kept = isChecked ? request.slice() : null;
     const watch: OpenWatch = { consistency, maxAgeMs, request: kept, handle: null };
     this.#arm();
     const refusal = reader.add(requestId, watch);
     if (refusal !== null) return sink.watchFailed(requestId, refusal);
-    const isThere = (): boolean => reader.watches.get(requestId) === watch;
+    const isOpen = (): boolean => reader.watches.get(requestId) === watch;
     const fail = (error: RaftError): void => {
-      if (isThere()) this.#fail(reader, requestId, error);
+      if (isOpen()) this.#fail(reader, requestId, error);
     };
-    const begun = {
+    const startSink = {
       client: sink,
       queryAnswered: () => {
         reads.watchCount -= 1;
-        if (!isThere()) return;
+        if (!isOpen()) return;
         if (!this.#options.gate.watches!.isOn) return fail(this.#parts.tooEarly());
         const denied = sink.judge?.watchError(request) ?? null;
         if (denied !== null) return fail(denied);
@@ -170,7 +170,7 @@ export class Watches {
           if (!(error instanceof RaftError)) throw error;
           return fail(error);
         }
-        this.#goOn();
+        this.#deferCatchUp();
       },
       queryFailed: (_: number, error: RaftError) => {
         reads.watchCount -= 1;
@@ -178,9 +178,9 @@ export class Watches {
       },
     };
     reads.watchCount += 1;
-    this.#isAgeAsked ||= consistency === "stale" && maxAgeMs > 0;
+    this.#hasMaxAge ||= consistency === "stale" && maxAgeMs > 0;
     const askedAtMs = this.#options.clock.nowMs();
-    this.#parts.ask({ query: READ_POINT, sink: begun, requestId, askedAtMs }, freshness);
+    this.#parts.submit({ query: READ_POINT, sink: startSink, requestId, askedAtMs }, freshness);
   }
 
   cancel(sink: WatchSink, requestId: number | null): void {
@@ -206,7 +206,7 @@ export class Watches {
     const { refusal } = this.#parts.reads;
     if (refusal !== null) return this.failAll(() => refusal);
     this.#follow();
-    this.#goOn();
+    this.#deferCatchUp();
   }
 
   /**
@@ -241,7 +241,7 @@ export class Watches {
   }
 
   /** A watch that has not started is checked when it starts. */
-  #judgeAll(): void {
+  #recheckAccess(): void {
     for (const reader of [...this.#readers.values()]) {
       for (const [requestId, { request, handle }] of [...reader.watches]) {
         if (request === null || handle === null) continue;
@@ -256,7 +256,7 @@ export class Watches {
     reader.sink.watchFailed(requestId, error);
   }
 
-  #goOn(): void {
+  #deferCatchUp(): void {
     if (this.#isCatchingUp || !(this.#options.gate.watches?.isBehind ?? false)) return;
     this.#isCatchingUp = true;
     this.#options.clock.defer(() => this.#catchUp());
@@ -267,11 +267,11 @@ export class Watches {
     this.#isCatchingUp = false;
     if (this.#driver.readableIndex < 0 || this.#readers.size === 0) return;
     const endMs = clock.nowMs() + CATCH_UP_SLICE_MS;
-    while (gate.watches!.catchUp()) if (clock.nowMs() >= endMs) return this.#goOn();
+    while (gate.watches!.catchUp()) if (clock.nowMs() >= endMs) return this.#deferCatchUp();
     if (!gate.watches!.isBehind || this.#slowTimer !== null) return;
     this.#slowTimer = clock.setTimer(() => {
       this.#slowTimer = null;
-      this.#goOn();
+      this.#deferCatchUp();
     }, SLOW_READER_CHECK_MS);
   }
 
@@ -280,11 +280,13 @@ export class Watches {
     const { clock, electionTimeoutMs } = this.#options;
     this.#timer ??= clock.setTimer(() => {
       this.#timer = null;
-      if (this.#isAgeAsked || this.#doubt({ consistency: "linearizable", maxAgeMs: 0 }) !== null) {
-        this.#isAgeAsked = false;
+      if (
+        this.#hasMaxAge || this.#staleError({ consistency: "linearizable", maxAgeMs: 0 }) !== null
+      ) {
+        this.#hasMaxAge = false;
         this.failAll((watch) => {
-          this.#isAgeAsked ||= watch.consistency === "stale" && watch.maxAgeMs > 0;
-          return this.#doubt(watch);
+          this.#hasMaxAge ||= watch.consistency === "stale" && watch.maxAgeMs > 0;
+          return this.#staleError(watch);
         });
       }
       for (const [sink, { watches }] of this.#readers) {
@@ -299,17 +301,17 @@ export class Watches {
     }, electionTimeoutMs);
   }
 
-  #doubt({ consistency, maxAgeMs }: QueryFreshness): RaftError | null {
+  #staleError({ consistency, maxAgeMs }: QueryFreshness): RaftError | null {
     const { contact, reads } = this.#parts;
     if (reads.refusal !== null) return reads.refusal;
     if (consistency === "stale") {
       const ageMs = maxAgeMs === 0 ? 0 : Math.ceil(this.#driver.stateAgeMs);
       return ageMs > maxAgeMs ? staleReadError(ageMs, maxAgeMs) : null;
     }
-    const silenceMs = 2 * this.#options.electionTimeoutMs;
-    if (contact.ageMs < silenceMs) return null;
+    const timeoutMs = 2 * this.#options.electionTimeoutMs;
+    if (contact.ageMs < timeoutMs) return null;
     return new NoQuorumError(
-      `Cannot continue the watch: this node has had no contact with a leader for ${silenceMs} ms`,
+      `Cannot continue the watch: this node has had no contact with a leader for ${timeoutMs} ms`,
     );
   }
 }

@@ -19,8 +19,8 @@ import type {
 } from "../../storage/snapshots/snapshot_store.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { Facts, Inbox } from "../inbox.ts";
-import type { SnapshotTrouble } from "./snapshot_trouble.ts";
+import type { DriverView, Inbox } from "../inbox.ts";
+import type { SnapshotFaults } from "./snapshot_trouble.ts";
 
 type SnapshotIntakeOptions = Pick<DriverOptions, "clock" | "transport" | "logger"> & {
   readonly snapshots: Pick<SnapshotStore, "receive"> & Partial<Pick<SnapshotStore, "latest">>;
@@ -38,8 +38,8 @@ export interface ReceivedSnapshot {
 
 export class SnapshotIntake {
   readonly #options: SnapshotIntakeOptions;
-  readonly #driver: Inbox & Facts;
-  readonly #trouble: Pick<SnapshotTrouble, "received" | "notReceived">;
+  readonly #driver: Inbox & DriverView;
+  readonly #faults: Pick<SnapshotFaults, "received" | "notReceived">;
   #queue: SnapshotChunk[] = [];
   #queuedBytes = 0;
   #receiver: SnapshotReceiver | null = null;
@@ -49,15 +49,15 @@ export class SnapshotIntake {
 
   constructor(
     options: SnapshotIntakeOptions,
-    driver: Inbox & Facts,
-    trouble: Pick<SnapshotTrouble, "received" | "notReceived">,
+    driver: Inbox & DriverView,
+    faults: Pick<SnapshotFaults, "received" | "notReceived">,
   ) {
     this.#options = options;
     this.#driver = driver;
-    this.#trouble = trouble;
+    this.#faults = faults;
   }
 
-  take(chunk: SnapshotChunk): void {
+  enqueue(chunk: SnapshotChunk): void {
     const { data: { length: bytes }, lastIncludedIndex } = chunk.request;
     // The leader resends a base (a witness's snapshot) until it is acknowledged. Ignore duplicates,
     // because each would cost fsyncs on the witness's small disk.
@@ -92,8 +92,8 @@ export class SnapshotIntake {
       } catch (error) {
         this.#receiver = null;
         if (this.#stopped) break;
-        this.#trouble.notReceived(error);
-        this.#answer(chunk, { status: "refused", storedBytes: 0 });
+        this.#faults.notReceived(error);
+        this.#respond(chunk, { status: "refused", storedBytes: 0 });
       }
     }
     this.#isBusy = false;
@@ -109,14 +109,14 @@ export class SnapshotIntake {
     if (offset === receiver.storedBytes && data.length > 0) await receiver.append(offset, data);
     if (this.#stopped) return;
     if (receiver.storedBytes < totalBytes) {
-      this.#answer(chunk, { status: "receiving", storedBytes: receiver.storedBytes });
+      this.#respond(chunk, { status: "receiving", storedBytes: receiver.storedBytes });
       return;
     }
     this.#receiver = null;
     const stored = await receiver.finish();
     if (this.#stopped) return;
     const source: ReceivedSnapshot = { stored, from: chunk.from, startMs: this.#startMs };
-    this.#trouble.received();
+    this.#faults.received();
     // The core sends the final response to the leader.
     this.#driver.push({ type: "snapshotReceived", snapshot: stored.meta, source });
   }
@@ -138,7 +138,7 @@ export class SnapshotIntake {
     return receiver;
   }
 
-  #answer(
+  #respond(
     { from, request }: SnapshotChunk,
     outcome: { readonly status: SnapshotStatus; readonly storedBytes: number },
   ): void {

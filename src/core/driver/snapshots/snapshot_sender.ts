@@ -29,10 +29,10 @@ import type {
 } from "../../storage/snapshots/snapshot_store.ts";
 import type { NodeId } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { Facts, Inbox } from "../inbox.ts";
-import type { SnapshotTrouble } from "./snapshot_trouble.ts";
+import type { DriverView, Inbox } from "../inbox.ts";
+import type { SnapshotFaults } from "./snapshot_trouble.ts";
 
-const ASKED_AGAIN_MAX = 5;
+const PROBE_RETRIES_MAX = 5;
 
 /** How long the file stays open for the next attempt. */
 const KEPT_ELECTION_TIMEOUTS = 10;
@@ -55,7 +55,7 @@ interface Transfer {
   /** The number of bytes that the follower has acknowledged as stored. */
   storedBytes: number;
   reading: boolean;
-  askedAgain: number;
+  retries: number;
   isRefused: boolean;
   timer: TimerHandle | null;
 }
@@ -64,20 +64,20 @@ const NO_BYTES = new Uint8Array(0);
 
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
-  readonly #driver: Inbox & Facts;
-  readonly #trouble: Pick<SnapshotTrouble, "unusable" | "refused">;
+  readonly #driver: Inbox & DriverView;
+  readonly #faults: Pick<SnapshotFaults, "unusable" | "refused">;
   readonly #transfers = new Map<NodeId, Transfer>();
   /** Backoff timers that delay reporting the end of a failed attempt to the core. */
   readonly #pauses = new Set<TimerHandle>();
 
   constructor(
     options: SnapshotSenderOptions,
-    driver: Inbox & Facts,
-    trouble: Pick<SnapshotTrouble, "unusable" | "refused">,
+    driver: Inbox & DriverView,
+    faults: Pick<SnapshotFaults, "unusable" | "refused">,
   ) {
     this.#options = options;
     this.#driver = driver;
-    this.#trouble = trouble;
+    this.#faults = faults;
   }
 
   send(effect: SendSnapshot): void {
@@ -92,11 +92,11 @@ export class SnapshotSender {
     this.#clearTimer(transfer);
     transfer.effect = effect;
     transfer.started = false;
-    transfer.askedAgain = 0;
-    this.#ask(effect.to, transfer);
+    transfer.retries = 0;
+    this.#probe(effect.to, transfer);
   }
 
-  answered(from: NodeId, response: InstallSnapshotResponse): void {
+  onResponse(from: NodeId, response: InstallSnapshotResponse): void {
     const transfer = this.#transfers.get(from);
     const effect = transfer?.effect ?? null;
     if (transfer === undefined || effect === null) return;
@@ -105,9 +105,9 @@ export class SnapshotSender {
     if (response.snapshotId !== snapshotId) return;
     if (response.status === "refused") return this.#refused(from, transfer);
     if (response.status === "installed") {
-      this.#tellInstalled(from, transfer);
+      this.#logInstalled(from, transfer);
       this.#end(from, transfer);
-      this.#forget(from, transfer);
+      this.#close(from, transfer);
       return;
     }
     const { storedBytes } = response;
@@ -118,12 +118,12 @@ export class SnapshotSender {
       // The follower has lost stored bytes. End this attempt, so that the next one probes again.
       this.#end(from, transfer);
       return;
-    } else if (transfer.askedAgain > 0) {
+    } else if (transfer.retries > 0) {
       // This responds to a retried probe. Chunks that were sent before the probe and are not stored
       // were lost, so rewind.
       transfer.offset = storedBytes;
     }
-    transfer.askedAgain = 0;
+    transfer.retries = 0;
     transfer.storedBytes = storedBytes;
     transfer.offset = Math.max(transfer.offset, storedBytes);
     this.#armTimer(from, transfer);
@@ -140,7 +140,7 @@ export class SnapshotSender {
   stop(): void {
     for (const [peer, transfer] of this.#transfers) {
       this.#end(peer, transfer);
-      this.#forget(peer, transfer);
+      this.#close(peer, transfer);
     }
     for (const timer of this.#pauses) this.#options.clock.clearTimer(timer);
     this.#pauses.clear();
@@ -151,11 +151,11 @@ export class SnapshotSender {
     if (transfer === undefined) return null;
     // The follower can continue from the snapshot only if the log has all entries after it.
     const isUsable = transfer.snapshot.meta.lastIncludedIndex >= this.#options.log.firstIndex - 1;
-    if (!isUsable) this.#forget(to, transfer);
+    if (!isUsable) this.#close(to, transfer);
     return isUsable ? transfer : null;
   }
 
-  #tellInstalled(to: NodeId, { snapshot, startMs }: Transfer): void {
+  #logInstalled(to: NodeId, { snapshot, startMs }: Transfer): void {
     const { clock, logger } = this.#options;
     logger.info("A follower received the snapshot", {
       index: snapshot.meta.lastIncludedIndex,
@@ -178,17 +178,17 @@ export class SnapshotSender {
       offset: 0,
       storedBytes: 0,
       reading: false,
-      askedAgain: 0,
+      retries: 0,
       isRefused: false,
       timer: null,
     };
     this.#transfers.set(to, transfer);
-    transfer.reader.catch((error) => this.#broken(to, transfer, error));
+    transfer.reader.catch((error) => this.#readFailed(to, transfer, error));
     return transfer;
   }
 
   /** The follower responds to an empty chunk with the number of bytes that it has stored. */
-  #ask(to: NodeId, transfer: Transfer): void {
+  #probe(to: NodeId, transfer: Transfer): void {
     this.#sendChunk(to, transfer, { offset: 0, data: NO_BYTES });
     this.#armTimer(to, transfer);
   }
@@ -209,7 +209,7 @@ export class SnapshotSender {
           transfer.offset = offset + data.length;
         }
         this.#pump(to, transfer);
-      }, (error) => this.#broken(to, transfer, error));
+      }, (error) => this.#readFailed(to, transfer, error));
   }
 
   /** Returns false if the attempt has ended. */
@@ -248,12 +248,12 @@ export class SnapshotSender {
     const { clock, electionTimeoutMs } = this.#options;
     transfer.timer = clock.setTimer(() => {
       transfer.timer = null;
-      this.#forget(peer, transfer);
+      this.#close(peer, transfer);
     }, KEPT_ELECTION_TIMEOUTS * electionTimeoutMs);
     if (effect !== null && this.#transfers.get(peer) === transfer) this.#report(effect);
   }
 
-  #forget(peer: NodeId, transfer: Transfer): void {
+  #close(peer: NodeId, transfer: Transfer): void {
     this.#clearTimer(transfer);
     transfer.effect = null;
     if (this.#transfers.get(peer) === transfer) this.#transfers.delete(peer);
@@ -263,12 +263,12 @@ export class SnapshotSender {
   }
 
   /** After a read error, the next attempt opens whichever snapshot is then the newest. */
-  #broken(peer: NodeId, transfer: Transfer, error: unknown): void {
+  #readFailed(peer: NodeId, transfer: Transfer, error: unknown): void {
     const isCurrent = this.#transfers.get(peer) === transfer;
     const { effect, snapshot } = transfer;
     if (!isCurrent) return;
-    this.#forget(peer, transfer);
-    this.#reportAfter(effect, this.#trouble.unusable(snapshot, error));
+    this.#close(peer, transfer);
+    this.#reportAfter(effect, this.#faults.unusable(snapshot, error));
   }
 
   /**
@@ -287,8 +287,8 @@ export class SnapshotSender {
       );
       transfer.isRefused = true;
     }
-    if (snapshots.latest?.meta.snapshotId !== meta.snapshotId) this.#forget(peer, transfer);
-    const settled = [this.#pause(), this.#trouble.refused(transfer.snapshot)];
+    if (snapshots.latest?.meta.snapshotId !== meta.snapshotId) this.#close(peer, transfer);
+    const settled = [this.#pause(), this.#faults.refused(transfer.snapshot)];
     this.#reportAfter(effect, Promise.all(settled));
   }
 
@@ -319,9 +319,9 @@ export class SnapshotSender {
     this.#clearTimer(transfer);
     transfer.timer = clock.setTimer(() => {
       transfer.timer = null;
-      transfer.askedAgain += 1;
-      if (transfer.askedAgain > ASKED_AGAIN_MAX) this.#end(to, transfer);
-      else this.#ask(to, transfer);
+      transfer.retries += 1;
+      if (transfer.retries > PROBE_RETRIES_MAX) this.#end(to, transfer);
+      else this.#probe(to, transfer);
     }, electionTimeoutMs);
   }
 

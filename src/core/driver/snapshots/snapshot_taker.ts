@@ -23,20 +23,20 @@
 import { assert } from "../../../base/assert.ts";
 import { InvalidRequestError, ShutdownError, StorageError } from "../../../base/errors.ts";
 import {
-  ROOM_CHECK_BYTES,
-  ROOM_RESERVE_BYTES,
   SNAPSHOT_BYTES_APART_MIN,
   SNAPSHOT_BYTES_DEFAULT,
   SNAPSHOT_BYTES_LARGE,
   SNAPSHOT_EVERY_DEFAULT,
   SNAPSHOT_REPLAY_MS,
+  SPACE_CHECK_BYTES,
+  SPACE_RESERVE_BYTES,
   TRAILING_BYTES_DEFAULT,
   TRAILING_ENTRIES_DEFAULT,
 } from "../../../base/limits.ts";
 import type { SnapshotReadings } from "../../observability/node_readings.ts";
 import { randomHexId, type TimerHandle } from "../../../base/runtime/runtime.ts";
-import { type KeptPast, pastWithin } from "../../storage/snapshots/older_snapshots.ts";
-import { openPassingSnapshot } from "../../storage/snapshots/passing_snapshot.ts";
+import { historyWithin, type RetainedHistory } from "../../storage/snapshots/older_snapshots.ts";
+import { openStreamedSnapshot } from "../../storage/snapshots/passing_snapshot.ts";
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
 import type {
   SnapshotReader,
@@ -45,7 +45,7 @@ import type {
 } from "../../storage/snapshots/snapshot_store.ts";
 import type { Index } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
-import type { AppliedPosition, Facts, Inbox } from "../inbox.ts";
+import type { AppliedPosition, DriverView, Inbox } from "../inbox.ts";
 import { lastUnsentIndex } from "../log_contents.ts";
 
 /** The maximum expected growth of the log while a snapshot is being written. */
@@ -69,7 +69,7 @@ type SnapshotTakerOptions = Pick<
  * The maximum jitter of the interval after a large snapshot, as a fraction of that interval.
  * Without jitter, all nodes would write a large snapshot and be slow at the same time.
  */
-const SPREAD_SHARE = 0.25;
+const JITTER_SHARE = 0.25;
 
 /** Replay time triggers a snapshot only at this multiple of the last snapshot's duration. */
 const REPLAY_PER_SNAPSHOT_COST = 10;
@@ -83,7 +83,7 @@ interface Waiter {
 }
 
 /** The applied position at the start of the last snapshot that did not fail. */
-interface Since {
+interface Baseline {
   readonly index: Index;
   readonly appliedBytes: number;
   readonly applyMs: number;
@@ -93,7 +93,7 @@ interface Since {
 
 export class SnapshotTaker {
   readonly #options: SnapshotTakerOptions;
-  readonly #driver: Inbox & Facts;
+  readonly #driver: Inbox & DriverView;
   readonly #everyEntries: number;
   readonly #everyBytes: number;
   /** The minimum replay time that triggers a snapshot. */
@@ -101,9 +101,9 @@ export class SnapshotTaker {
   readonly #trailingEntries: number;
   readonly #trailingBytes: number;
   #position: AppliedPosition;
-  #since: Since;
+  #since: Baseline;
   /** The random fraction by which the next snapshot is delayed. */
-  #spread = 0;
+  #jitter = 0;
   /** The duration of the last snapshot, excluding the time spent applying entries meanwhile. */
   #costMs = 0;
   #isTaking = false;
@@ -112,17 +112,17 @@ export class SnapshotTaker {
   #refusal: Error | null = null;
   #unusable: StoredSnapshot | null = null;
   /** The value of `appliedBytes` at the last check of free disk space. */
-  #lookedAtBytes = 0;
-  #isMakingRoom = false;
+  #checkedAtBytes = 0;
+  #isReclaiming = false;
   #notBeforeMs = -Infinity;
   #retry: TimerHandle | null = null;
   /** The last time that a snapshot was considered while the disk was too full for the log. */
-  #desperateMs = -Infinity;
+  #fullAttemptMs = -Infinity;
   /** The callers that need a snapshot that starts after their request. */
   #waiters: Waiter[] = [];
   readonly #counts = { taken: 0, takenSeconds: 0, failed: 0, lastFailed: false };
 
-  constructor(options: SnapshotTakerOptions, driver: Inbox & Facts) {
+  constructor(options: SnapshotTakerOptions, driver: Inbox & DriverView) {
     this.#options = options;
     this.#driver = driver;
     this.#everyEntries = options.snapshotEvery ?? SNAPSHOT_EVERY_DEFAULT;
@@ -135,8 +135,8 @@ export class SnapshotTaker {
     assert(this.#everyEntries >= 1, () => `a snapshot every ${this.#everyEntries} entries`);
     assert(this.#trailingEntries >= 0, () => `${this.#trailingEntries} trailing entries`);
     this.#position = options.appliedPosition;
-    this.#since = this.#from(this.#position);
-    this.#lookedAtBytes = this.#position.appliedBytes;
+    this.#since = this.#baseline(this.#position);
+    this.#checkedAtBytes = this.#position.appliedBytes;
   }
 
   get readings(): Pick<SnapshotReadings, "taken" | "takenSeconds" | "failed" | "lastFailed"> {
@@ -149,20 +149,20 @@ export class SnapshotTaker {
     this.#beginForWaiters();
     if (this.#isTaking || this.#isStopped) return;
     if (this.#isDue(position)) this.#begin();
-    else if (position.appliedBytes - this.#lookedAtBytes >= ROOM_CHECK_BYTES) this.makeRoom();
+    else if (position.appliedBytes - this.#checkedAtBytes >= SPACE_CHECK_BYTES) this.reclaim();
   }
 
   /** If disk space is low, deletes old snapshots, compacts the log or takes a snapshot. */
-  makeRoom(): void {
-    if (this.#isMakingRoom || this.#isStopped || this.#driver.isRestoring) return;
-    this.#isMakingRoom = true;
-    this.#lookedAtBytes = this.#position.appliedBytes;
-    void this.#makeRoom().finally(() => this.#isMakingRoom = false);
+  reclaim(): void {
+    if (this.#isReclaiming || this.#isStopped || this.#driver.isRestoring) return;
+    this.#isReclaiming = true;
+    this.#checkedAtBytes = this.#position.appliedBytes;
+    void this.#reclaim().finally(() => this.#isReclaiming = false);
   }
 
   restored(position: AppliedPosition): void {
     this.#position = position;
-    this.#since = this.#from(position);
+    this.#since = this.#baseline(position);
     this.#beginForWaiters();
   }
 
@@ -206,10 +206,10 @@ export class SnapshotTaker {
    *
    * @throws {StorageError} If an entry is applied before the state is captured.
    */
-  openPassing(): Promise<SnapshotReader> {
+  openStreamed(): Promise<SnapshotReader> {
     const { clock, gate } = this.#options;
     const position = this.#position;
-    return openPassingSnapshot({
+    return openStreamedSnapshot({
       clock,
       meta: this.#metaOf(position),
       takeChunks: () => {
@@ -237,7 +237,7 @@ export class SnapshotTaker {
   }
 
   /** The newest snapshot, if any, must be at this position. */
-  #from({ index, appliedBytes, applyMs }: AppliedPosition): Since {
+  #baseline({ index, appliedBytes, applyMs }: AppliedPosition): Baseline {
     const stateBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     return { index, appliedBytes, applyMs, stateBytes };
   }
@@ -245,7 +245,7 @@ export class SnapshotTaker {
   #isDue({ index, appliedBytes, applyMs }: AppliedPosition): boolean {
     const isLong = index - this.#since.index >= this.#everyEntries ||
       appliedBytes - this.#since.appliedBytes >= this.#everyBytes;
-    const isDue = (isLong && this.#pays(appliedBytes)) || this.#isReplaySlow(applyMs);
+    const isDue = (isLong && this.#isWorthwhile(appliedBytes)) || this.#isReplaySlow(applyMs);
     return isDue && this.#options.clock.nowMs() >= this.#notBeforeMs;
   }
 
@@ -255,7 +255,7 @@ export class SnapshotTaker {
     const bytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     const costMs = Math.max(this.#costMs, bytes / SNAPSHOT_BYTES_PER_MS);
     const limitMs = Math.max(this.#everyReplayMs, REPLAY_PER_SNAPSHOT_COST * costMs);
-    return replayMs >= limitMs * (1 + this.#spread);
+    return replayMs >= limitMs * (1 + this.#jitter);
   }
 
   /**
@@ -263,14 +263,14 @@ export class SnapshotTaker {
    * must grow by at least the snapshot's size, so that snapshots at most double the bytes written.
    * It must also grow by `SNAPSHOT_BYTES_APART_MIN`, because a log of that size is cheap to keep.
    */
-  #pays(appliedBytes: number): boolean {
+  #isWorthwhile(appliedBytes: number): boolean {
     const bytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     if (bytes < SNAPSHOT_BYTES_LARGE) return true;
-    const apart = Math.max(bytes, SNAPSHOT_BYTES_APART_MIN) * (1 + this.#spread);
+    const apart = Math.max(bytes, SNAPSHOT_BYTES_APART_MIN) * (1 + this.#jitter);
     return appliedBytes - this.#since.appliedBytes >= apart;
   }
 
-  async #makeRoom(): Promise<void> {
+  async #reclaim(): Promise<void> {
     const { log, snapshots: store } = this.#options;
     // Always reserve enough disk space for the next snapshot.
     if (!this.#isTaking) log.keepFree?.(this.#laterBytes);
@@ -282,33 +282,33 @@ export class SnapshotTaker {
     // followers would then need a snapshot.
     for (const index of [Math.min(covered, this.#driver.compactableIndex), covered]) {
       if (!this.#isShort(await store.freeBytes())) return;
-      await this.#forget(index);
+      await this.#truncate(index);
     }
     const freeBytes = await store.freeBytes();
     if (this.#isTaking || this.#isStopped || this.#driver.isRestoring) return;
     if (this.#driver.readableIndex < 0) {
       // An entry is only partly applied. Check the disk space again after it completes.
-      this.#lookedAtBytes = -Infinity;
+      this.#checkedAtBytes = -Infinity;
       return;
     }
     if (!this.#isShort(freeBytes)) return;
     if (this.#helps(freeBytes)) this.#begin();
-    else if (log.shortage?.isDisk === true) this.#lookAgain();
+    else if (log.shortage?.isDisk === true) this.#recheckLater();
   }
 
   /** On a full disk no entries are applied, so nothing else would trigger another check. */
-  #lookAgain(): void {
+  #recheckLater(): void {
     this.#retry ??= this.#options.clock.setTimer(() => {
       this.#retry = null;
-      this.makeRoom();
+      this.reclaim();
     }, RETRY_AFTER_MS);
   }
 
   /** True if the log may soon use up the disk space that the next snapshot needs. */
   #isShort(freeBytes: number | null): boolean {
     if (this.#options.log.shortage?.isDisk === true) return true;
-    const growthBytes = ROOM_RESERVE_BYTES + Math.min(this.#nextBytes, LOG_GROWTH_BYTES_MAX);
-    return freeBytes !== null && freeBytes < this.#keptBytes(this.#nextBytes) + growthBytes;
+    const growthBytes = SPACE_RESERVE_BYTES + Math.min(this.#nextBytes, LOG_GROWTH_BYTES_MAX);
+    return freeBytes !== null && freeBytes < this.#reserveBytes(this.#nextBytes) + growthBytes;
   }
 
   /** True if a snapshot would fit on the disk, and would allow enough compaction. */
@@ -321,13 +321,13 @@ export class SnapshotTaker {
       // The log already rejects writes, so an attempt cannot make things worse. Retry early only if
       // much more has been applied since the last attempt. That happens when a node starts on a
       // full disk, because it detects the shortage before it has replayed its log.
-      const isSoon = clock.nowMs() < this.#desperateMs + RETRY_AFTER_MS;
-      if (isSoon && appliedBytes - this.#since.appliedBytes < ROOM_CHECK_BYTES) return false;
-      this.#desperateMs = clock.nowMs();
+      const isSoon = clock.nowMs() < this.#fullAttemptMs + RETRY_AFTER_MS;
+      if (isSoon && appliedBytes - this.#since.appliedBytes < SPACE_CHECK_BYTES) return false;
+      this.#fullAttemptMs = clock.nowMs();
       return freeBytes === null || freeBytes >= latestBytes;
     }
-    const forgets = appliedBytes - this.#since.appliedBytes;
-    if (forgets < Math.max(ROOM_CHECK_BYTES, latestBytes / 4)) return false;
+    const grownBytes = appliedBytes - this.#since.appliedBytes;
+    if (grownBytes < Math.max(SPACE_CHECK_BYTES, latestBytes / 4)) return false;
     return freeBytes === null || freeBytes >= this.#nextBytes;
   }
 
@@ -338,7 +338,7 @@ export class SnapshotTaker {
 
   /** Like `#nextBytes`, but after the log has also used the space that it may have reserved. */
   get #laterBytes(): number {
-    return this.#stateBytesWith(ROOM_RESERVE_BYTES);
+    return this.#stateBytesWith(SPACE_RESERVE_BYTES);
   }
 
   #stateBytesWith(moreBytes: number): number {
@@ -353,22 +353,22 @@ export class SnapshotTaker {
    * previous snapshot frees. Otherwise the log could grow so much that no snapshot fits and
    * compaction becomes impossible.
    */
-  #keptBytes(leftBytes: number): number {
+  #reserveBytes(leftBytes: number): number {
     const latestBytes = this.#options.snapshots.latest?.totalBytes ?? 0;
     return leftBytes + Math.max(0, this.#laterBytes - latestBytes);
   }
 
   /** Makes the log leave space for the unwritten chunks, whose total size is at most `bytesMax`. */
-  #inKeptRoom(chunks: StateChunks, bytesMax: number): StateChunks {
+  #reserving(chunks: StateChunks, bytesMax: number): StateChunks {
     const { log } = this.#options;
     let leftBytes = bytesMax;
-    log.keepFree?.(this.#keptBytes(leftBytes));
+    log.keepFree?.(this.#reserveBytes(leftBytes));
     return {
       ...chunks,
       next: () => {
         const next = chunks.next();
         if (next.done !== true) leftBytes = Math.max(0, leftBytes - next.value.length);
-        log.keepFree?.(this.#keptBytes(leftBytes));
+        log.keepFree?.(this.#reserveBytes(leftBytes));
         return next;
       },
     };
@@ -394,7 +394,7 @@ export class SnapshotTaker {
     }).then(() => {
       this.#isTaking = false;
       this.#beginForWaiters();
-      this.makeRoom();
+      this.reclaim();
     });
   }
 
@@ -424,7 +424,7 @@ export class SnapshotTaker {
     const past = this.#pastAt(index);
     let snapshot: StoredSnapshot;
     try {
-      const chunks = this.#inKeptRoom(gate.takeSnapshot(), stateBytes);
+      const chunks = this.#reserving(gate.takeSnapshot(), stateBytes);
       snapshot = await store.write(meta, chunks, past?.snapshots);
     } catch (error) {
       // The failure does not matter if a newer snapshot has arrived from the leader meanwhile.
@@ -437,7 +437,7 @@ export class SnapshotTaker {
     begun.stateBytes = snapshot.totalBytes;
     const wasReplaySlow = applyMs - since.applyMs >= this.#everyReplayMs;
     if (snapshot.totalBytes >= SNAPSHOT_BYTES_LARGE || wasReplaySlow) {
-      this.#spread = SPREAD_SHARE * random.uint32() / 2 ** 32;
+      this.#jitter = JITTER_SHARE * random.uint32() / 2 ** 32;
     }
     const durationMs = Math.round(clock.nowMs() - startMs);
     this.#costMs = durationMs - (this.#position.applyMs - applyMs);
@@ -453,10 +453,14 @@ export class SnapshotTaker {
   }
 
   /** Returns the older snapshots and the log range to retain for rehearsals. */
-  #pastAt(index: Index): KeptPast | null {
+  #pastAt(index: Index): RetainedHistory | null {
     const { log, snapshots: { older = [], latest }, rehearsalBytes: bytesMax = 0 } = this.#options;
     const snapshots = [...older, ...latest === null ? [] : [latest]];
-    return pastWithin(snapshots.filter((one) => one !== this.#unusable), { log, index, bytesMax });
+    return historyWithin(snapshots.filter((one) => one !== this.#unusable), {
+      log,
+      index,
+      bytesMax,
+    });
   }
 
   #metaOf({ index, term, logTimeMs, configuration }: AppliedPosition): SnapshotMeta {
@@ -475,28 +479,28 @@ export class SnapshotTaker {
   }
 
   /** Retains the trailing entries, and the entries in `past` that rehearsals need. */
-  async #compact(index: Index, past: KeptPast | null): Promise<void> {
+  async #compact(index: Index, past: RetainedHistory | null): Promise<void> {
     const { log } = this.#options;
     /**
      * Returns the last index to remove so that at most this many entries and bytes are retained.
      */
-    const behind = (entries: number, bytes: number): Index =>
+    const cutoff = (entries: number, bytes: number): Index =>
       Math.max(index - entries, (log.firstIndexWithin?.(index, bytes) ?? 1) - 1);
-    const patience = behind(
+    const retentionLimit = cutoff(
       SLOW_FOLLOWER_SNAPSHOTS * this.#everyEntries,
       SLOW_FOLLOWER_SNAPSHOTS * this.#everyBytes,
     );
-    const allowed = Math.max(this.#driver.compactableIndex, patience);
-    const needless = Math.min(behind(this.#trailingEntries, this.#trailingBytes), allowed);
-    await this.#forget(Math.min(needless, past?.index ?? needless));
-    if (past === null || past.index >= needless || this.#isStopped) return;
+    const allowed = Math.max(this.#driver.compactableIndex, retentionLimit);
+    const removable = Math.min(cutoff(this.#trailingEntries, this.#trailingBytes), allowed);
+    await this.#truncate(Math.min(removable, past?.index ?? removable));
+    if (past === null || past.index >= removable || this.#isStopped) return;
     // Do not send followers the entries that are retained only for rehearsals.
-    const unsent = (log.firstIndexWithin?.(needless + 1, 0) ?? 1) - 1;
-    if (unsent > 0) this.#driver.push({ type: "compacted", index: Math.min(unsent, needless) });
+    const unsent = (log.firstIndexWithin?.(removable + 1, 0) ?? 1) - 1;
+    if (unsent > 0) this.#driver.push({ type: "compacted", index: Math.min(unsent, removable) });
   }
 
   /** Removes the log entries up to `index`. A durable snapshot must cover them. */
-  async #forget(index: Index): Promise<void> {
+  async #truncate(index: Index): Promise<void> {
     const { log } = this.#options;
     const before = log.firstIndex;
     if (this.#isStopped || index < before) return;

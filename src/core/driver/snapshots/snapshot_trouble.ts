@@ -18,7 +18,7 @@
  */
 import { AssertionError } from "../../../base/assert.ts";
 import { ShutdownError, StorageError } from "../../../base/errors.ts";
-import { ROOM_RETRY_MS_MAX } from "../../../base/limits.ts";
+import { SPACE_RETRY_MS_MAX } from "../../../base/limits.ts";
 import type { SnapshotReadings } from "../../observability/node_readings.ts";
 import { FileError, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import type {
@@ -41,7 +41,7 @@ const UNUSABLE_MS = 60 * 60_000;
 /** An attempt to open a snapshot fails if a newer snapshot has just replaced the file. */
 const OPEN_ATTEMPTS_MAX = 5;
 
-type SnapshotTroubleOptions = Pick<DriverOptions, "clock" | "logger"> & {
+type SnapshotFaultsOptions = Pick<DriverOptions, "clock" | "logger"> & {
   readonly snapshots: Pick<SnapshotStore, "latest" | "state" | "openReader">;
 };
 
@@ -50,14 +50,14 @@ interface Fault {
   readonly atMs: number;
 }
 
-export class SnapshotTrouble {
-  readonly #options: SnapshotTroubleOptions;
+export class SnapshotFaults {
+  readonly #options: SnapshotFaultsOptions;
   readonly #driver: Pick<Inbox, "fail">;
-  readonly #taker: Pick<SnapshotTaker, "replace" | "trigger" | "openPassing">;
+  readonly #taker: Pick<SnapshotTaker, "replace" | "trigger" | "openStreamed">;
   /** The latest failure to store a snapshot from the leader. Null after a success. */
   #receptionFault: Fault | null = null;
   /** The id of the last snapshot that was verified after a follower rejected it. */
-  #readId = "";
+  #verifiedId = "";
   /** Set while a replacement for the newest snapshot is being taken. */
   #replacing: Promise<void> | null = null;
   #timer: TimerHandle | null = null;
@@ -66,9 +66,9 @@ export class SnapshotTrouble {
   #receivedCount = 0;
 
   constructor(
-    options: SnapshotTroubleOptions,
+    options: SnapshotFaultsOptions,
     driver: Pick<Inbox, "fail">,
-    taker: Pick<SnapshotTaker, "replace" | "trigger" | "openPassing">,
+    taker: Pick<SnapshotTaker, "replace" | "trigger" | "openStreamed">,
   ) {
     this.#options = options;
     this.#driver = driver;
@@ -123,8 +123,8 @@ export class SnapshotTrouble {
    */
   async refused(snapshot: StoredSnapshot): Promise<void> {
     const { snapshotId } = snapshot.meta;
-    if (!this.#isLatest(snapshot) || this.#readId === snapshotId) return;
-    this.#readId = snapshotId;
+    if (!this.#isLatest(snapshot) || this.#verifiedId === snapshotId) return;
+    this.#verifiedId = snapshotId;
     // Ignore the error, because `#verified` has already logged and handled it.
     await this.#verified(snapshot).catch(() => {});
   }
@@ -139,7 +139,7 @@ export class SnapshotTrouble {
       while (!(await chunks.next()).done);
       return snapshot;
     } catch (error) {
-      if (isLost(error)) throw error;
+      if (isDirectoryLost(error)) throw error;
       await this.unusable(snapshot, error);
       const { latest } = this.#options.snapshots;
       if (latest === null || this.#isLatest(snapshot)) throw error;
@@ -160,7 +160,7 @@ export class SnapshotTrouble {
       return await this.#openStored();
     } catch (error) {
       if (!(error instanceof StorageError)) throw error;
-      return await this.#taker.openPassing().catch(() => {
+      return await this.#taker.openStreamed().catch(() => {
         throw error;
       });
     }
@@ -214,7 +214,7 @@ export class SnapshotTrouble {
   }
 
   async #replace(snapshot: StoredSnapshot, error: Error): Promise<void> {
-    if (isLost(error)) return await this.#pause();
+    if (isDirectoryLost(error)) return await this.#pause();
     const { clock, logger } = this.#options;
     const { message: reason } = error;
     this.#unusable = { reason, atMs: clock.nowMs() };
@@ -227,15 +227,15 @@ export class SnapshotTrouble {
       await this.#taker.replace(snapshot);
     } catch (failure) {
       if (failure instanceof ShutdownError) return;
-      const isHopeless = failure instanceof StorageError && !isShortage(failure.cause);
-      if (isHopeless) return this.#driver.fail(failure);
+      const isFatal = failure instanceof StorageError && !isShortage(failure.cause);
+      if (isFatal) return this.#driver.fail(failure);
       await this.#pause();
     }
   }
 
   #pause(): Promise<void> {
     return new Promise((resolve) => {
-      this.#timer = this.#options.clock.setTimer(resolve, ROOM_RETRY_MS_MAX);
+      this.#timer = this.#options.clock.setTimer(resolve, SPACE_RETRY_MS_MAX);
     });
   }
 
@@ -262,7 +262,7 @@ export class SnapshotTrouble {
   }
 }
 
-function isLost(error: unknown): boolean {
+function isDirectoryLost(error: unknown): boolean {
   return error instanceof Error && error.cause instanceof LostDirectoryError;
 }
 

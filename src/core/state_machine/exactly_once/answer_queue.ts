@@ -21,7 +21,7 @@
  * Pages are append-only and are not reused while a view refers to them. A view for a snapshot
  * therefore copies no records.
  *
- * A position is `page number * PAGE_ANSWERS + slot`, modulo 2^32. Far fewer than 2^20 pages exist
+ * A position is `page number * PAGE_SLOTS + slot`, modulo 2^32. Far fewer than 2^20 pages exist
  * at a time, so positions in the queue are unique.
  *
  * @module
@@ -32,8 +32,8 @@ import { finishHash, hashBytes, hashInteger } from "../content_hash.ts";
 import { requestIssueTimeMs } from "./command_id.ts";
 
 const PAGE_BITS = 12;
-export const PAGE_ANSWERS = 1 << PAGE_BITS;
-const PLACE_MASK = PAGE_ANSWERS - 1;
+export const PAGE_SLOTS = 1 << PAGE_BITS;
+const SLOT_MASK = PAGE_SLOTS - 1;
 
 /** A page is full once its long results exceed this size. */
 const PAGE_BYTES_FULL = 256 * 1024;
@@ -42,10 +42,10 @@ const PAGE_BYTES_INITIAL = 4 * 1024;
 const SPARE_PAGES_MAX = 2;
 
 const RECORD_BYTES = 64;
-const SHORT_ANSWER_BYTES = 24;
+const INLINE_BYTES = 24;
 /** The record of a user-chosen id has less space, because it also stores a timestamp. */
-const SHORT_ANSWER_OF_CHOSEN_BYTES = 16;
-const FORGOTTEN = -1;
+const CHOSEN_ID_INLINE_BYTES = 16;
+const NOT_STORED = -1;
 
 // Field offsets within a record, in elements of the typed array that reads the field.
 const CONTENT_HASH = 4;
@@ -55,11 +55,11 @@ const TERM_LOW = 8;
 const DIGEST = 9;
 const SINCE_MS = 7;
 const TWO_POW_32 = 4294967296;
-const ANSWER_WORD = 10;
-const ANSWER_BYTE = 4 * ANSWER_WORD;
+const RESULT_WORD = 10;
+const RESULT_BYTE = 4 * RESULT_WORD;
 
-export class AnswerPage {
-  readonly bytes: Uint8Array = new Uint8Array(RECORD_BYTES * PAGE_ANSWERS);
+export class ResultPage {
+  readonly bytes: Uint8Array = new Uint8Array(RECORD_BYTES * PAGE_SLOTS);
   readonly words: Int32Array = new Int32Array(this.bytes.buffer);
   readonly numbers: Float64Array = new Float64Array(this.bytes.buffer);
   /** Results that do not fit in their record. */
@@ -69,84 +69,84 @@ export class AnswerPage {
   termHigh = 0;
   viewCount = 0;
 
-  idStart(place: number): number {
-    return RECORD_BYTES * place;
+  idStart(slot: number): number {
+    return RECORD_BYTES * slot;
   }
 
-  index(place: number): Index {
-    return this.numbers[8 * place + INDEX]!;
+  index(slot: number): Index {
+    return this.numbers[8 * slot + INDEX]!;
   }
 
-  term(place: number): Term {
-    return this.termHigh * TWO_POW_32 + (this.words[16 * place + TERM_LOW]! >>> 0);
+  term(slot: number): Term {
+    return this.termHigh * TWO_POW_32 + (this.words[16 * slot + TERM_LOW]! >>> 0);
   }
 
   /** Returns 0 if the digest is unknown. */
-  digest(place: number): number {
-    return this.words[16 * place + DIGEST]!;
+  digest(slot: number): number {
+    return this.words[16 * slot + DIGEST]!;
   }
 
-  sinceMs(place: number): LogTimeMs {
-    const issueTimeMs = requestIssueTimeMs(this.bytes, RECORD_BYTES * place);
-    return issueTimeMs === 0 ? this.numbers[8 * place + SINCE_MS]! : issueTimeMs;
+  sinceMs(slot: number): LogTimeMs {
+    const issueTimeMs = requestIssueTimeMs(this.bytes, RECORD_BYTES * slot);
+    return issueTimeMs === 0 ? this.numbers[8 * slot + SINCE_MS]! : issueTimeMs;
   }
 
-  idHash(place: number): number {
-    return hashRequestId(this.bytes, RECORD_BYTES * place);
+  idHash(slot: number): number {
+    return hashRequestId(this.bytes, RECORD_BYTES * slot);
   }
 
-  contentHash(place: number): number {
-    return this.words[16 * place + CONTENT_HASH]!;
+  contentHash(slot: number): number {
+    return this.words[16 * slot + CONTENT_HASH]!;
   }
 
   /** Returns 0 if the result was too large to store. */
-  answerBytes(place: number): number {
-    return Math.max(0, this.words[16 * place + LENGTH]!);
+  resultBytes(slot: number): number {
+    return Math.max(0, this.words[16 * slot + LENGTH]!);
   }
 
-  isForgotten(place: number): boolean {
-    return this.words[16 * place + LENGTH] === FORGOTTEN;
+  isNotStored(slot: number): boolean {
+    return this.words[16 * slot + LENGTH] === NOT_STORED;
   }
 
   /** Returns the result without copying it, or null if it was too large to store. */
-  answer(place: number): Uint8Array | null {
-    if (this.isForgotten(place)) return null;
-    const start = this.answerStart(place);
-    return this.answerSource(place).subarray(start, start + this.answerBytes(place));
+  answer(slot: number): Uint8Array | null {
+    if (this.isNotStored(slot)) return null;
+    const start = this.resultStart(slot);
+    return this.resultBuffer(slot).subarray(start, start + this.resultBytes(slot));
   }
 
-  /** Returns the buffer that contains the result, at offset `answerStart`. */
-  answerSource(place: number): Uint8Array {
-    return this.#isLong(place, this.answerBytes(place)) ? this.longBytes : this.bytes;
+  /** Returns the buffer that contains the result, at offset `resultStart`. */
+  resultBuffer(slot: number): Uint8Array {
+    return this.#isLong(slot, this.resultBytes(slot)) ? this.longBytes : this.bytes;
   }
 
-  answerStart(place: number): number {
-    return this.#isLong(place, this.answerBytes(place))
-      ? this.words[16 * place + ANSWER_WORD]!
-      : RECORD_BYTES * place + ANSWER_BYTE;
+  resultStart(slot: number): number {
+    return this.#isLong(slot, this.resultBytes(slot))
+      ? this.words[16 * slot + RESULT_WORD]!
+      : RECORD_BYTES * slot + RESULT_BYTE;
   }
 
   /** The request id must already be in the slot. */
-  writeAnswer(place: number, answer: Uint8Array | null, sinceMs: LogTimeMs): void {
-    const word = 16 * place;
-    const length = answer === null ? FORGOTTEN : answer.length;
+  writeResult(slot: number, answer: Uint8Array | null, sinceMs: LogTimeMs): void {
+    const word = 16 * slot;
+    const length = answer === null ? NOT_STORED : answer.length;
     this.words[word + LENGTH] = length;
     if (answer !== null) {
-      if (this.#isLong(place, length)) {
-        const start = this.words[word + ANSWER_WORD] = this.#reserve(length);
+      if (this.#isLong(slot, length)) {
+        const start = this.words[word + RESULT_WORD] = this.#reserve(length);
         copyBytes(answer, this.longBytes, start);
-      } else copyBytes(answer, this.bytes, 4 * word + ANSWER_BYTE);
+      } else copyBytes(answer, this.bytes, 4 * word + RESULT_BYTE);
     }
-    if (this.#isChosen(place)) this.numbers[8 * place + SINCE_MS] = sinceMs;
+    if (this.#hasChosenId(slot)) this.numbers[8 * slot + SINCE_MS] = sinceMs;
   }
 
-  #isLong(place: number, length: number): boolean {
-    if (length <= SHORT_ANSWER_OF_CHOSEN_BYTES) return false;
-    return length > SHORT_ANSWER_BYTES || this.#isChosen(place);
+  #isLong(slot: number, length: number): boolean {
+    if (length <= CHOSEN_ID_INLINE_BYTES) return false;
+    return length > INLINE_BYTES || this.#hasChosenId(slot);
   }
 
-  #isChosen(place: number): boolean {
-    return requestIssueTimeMs(this.bytes, RECORD_BYTES * place) === 0;
+  #hasChosenId(slot: number): boolean {
+    return requestIssueTimeMs(this.bytes, RECORD_BYTES * slot) === 0;
   }
 
   #reserve(length: number): number {
@@ -163,7 +163,7 @@ export class AnswerPage {
   }
 }
 
-interface RememberedAnswer {
+interface ResultMetadata {
   /** The hash of the request id. */
   readonly hash: number;
   readonly index: Index;
@@ -174,24 +174,24 @@ interface RememberedAnswer {
   readonly digest: number;
 }
 
-export interface AnswerQueueView {
+export interface ResultQueueView {
   readonly count: number;
-  readonly pages: readonly AnswerPage[];
+  readonly pages: readonly ResultPage[];
   /** The number of used slots in each page. */
   readonly pageCounts: readonly number[];
   /** The slot of the oldest result in the first page. */
-  readonly firstPlace: number;
+  readonly firstSlot: number;
   /** Allows the view's pages to be reused. Call it at most once. */
   release(): void;
 }
 
-export class AnswerQueue {
-  #pages: AnswerPage[] = [new AnswerPage()];
-  readonly #spares: AnswerPage[] = [];
+export class ResultQueue {
+  #pages: ResultPage[] = [new ResultPage()];
+  readonly #spares: ResultPage[] = [];
   #firstPageNumber = 0;
-  #firstPlace = 0;
+  #firstSlot = 0;
   #count = 0;
-  #answerBytes = 0;
+  #resultBytes = 0;
   #contentHash = 0;
 
   get contentHash(): number {
@@ -202,8 +202,8 @@ export class AnswerQueue {
     return this.#count;
   }
 
-  get answerBytes(): number {
-    return this.#answerBytes;
+  get resultBytes(): number {
+    return this.#resultBytes;
   }
 
   /** Like `first`, but the queue must not be empty. */
@@ -214,16 +214,16 @@ export class AnswerQueue {
 
   /** The position of the oldest result or, in an empty queue, the end position. */
   get first(): number {
-    return ((this.#firstPageNumber << PAGE_BITS) + this.#firstPlace) >>> 0;
+    return ((this.#firstPageNumber << PAGE_BITS) + this.#firstSlot) >>> 0;
   }
 
   /** The distance from `first` to the end. It exceeds `count` if pages have unused slots. */
   get span(): number {
     const pages = this.#pages;
-    return PAGE_ANSWERS * (pages.length - 1) + pages[pages.length - 1]!.count - this.#firstPlace;
+    return PAGE_SLOTS * (pages.length - 1) + pages[pages.length - 1]!.count - this.#firstSlot;
   }
 
-  pageAt(position: number): AnswerPage {
+  pageAt(position: number): ResultPage {
     const number = position >>> PAGE_BITS;
     const first = this.#firstPageNumber & (0xffffffff >>> PAGE_BITS);
     const page = this.#pages[(number - first) & (0xffffffff >>> PAGE_BITS)];
@@ -236,50 +236,50 @@ export class AnswerQueue {
   /** Appends a result and returns its position. `id` contains the request id at `offset`. */
   push(
     id: Uint8Array,
-    options: RememberedAnswer & { readonly answer: Uint8Array | null },
+    options: ResultMetadata & { readonly answer: Uint8Array | null },
     offset = 0,
   ): number {
     const termHigh = options.term < TWO_POW_32 ? 0 : Math.floor(options.term / TWO_POW_32);
     const page = this.#pageForPush(termHigh);
-    const place = page.count;
+    const slot = page.count;
     const { bytes, numbers, words } = page;
     const { answer, index, term, sinceMs, digest } = options;
-    const start = RECORD_BYTES * place;
+    const start = RECORD_BYTES * slot;
     for (let i = 0; i < 16; i += 1) bytes[start + i] = id[offset + i]!;
-    numbers[8 * place + INDEX] = index;
-    words[16 * place + TERM_LOW] = term;
-    words[16 * place + DIGEST] = digest;
-    page.writeAnswer(place, answer, sinceMs);
+    numbers[8 * slot + INDEX] = index;
+    words[16 * slot + TERM_LOW] = term;
+    words[16 * slot + DIGEST] = digest;
+    page.writeResult(slot, answer, sinceMs);
     const contentHash = hashOf(options);
-    words[16 * place + CONTENT_HASH] = contentHash;
+    words[16 * slot + CONTENT_HASH] = contentHash;
     this.#contentHash = (this.#contentHash + contentHash) | 0;
-    page.count = place + 1;
+    page.count = slot + 1;
     this.#count += 1;
-    this.#answerBytes += page.answerBytes(place);
+    this.#resultBytes += page.resultBytes(slot);
     const number = this.#firstPageNumber + this.#pages.length - 1;
-    return ((number << PAGE_BITS) | place) >>> 0;
+    return ((number << PAGE_BITS) | slot) >>> 0;
   }
 
   /** Removes the oldest result. Bytes that were read from it stay valid until the next `push`. */
   shift(): void {
     assert(this.#count > 0, "the queue of answers is empty");
     const page = this.#pages[0]!;
-    const place = this.#firstPlace;
-    this.#answerBytes -= page.answerBytes(place);
-    this.#contentHash = (this.#contentHash - page.contentHash(place)) | 0;
+    const slot = this.#firstSlot;
+    this.#resultBytes -= page.resultBytes(slot);
+    this.#contentHash = (this.#contentHash - page.contentHash(slot)) | 0;
     this.#count -= 1;
-    this.#firstPlace = place + 1;
-    if (this.#firstPlace === page.count && this.#pages.length > 1) this.#releaseFirstPage();
+    this.#firstSlot = slot + 1;
+    if (this.#firstSlot === page.count && this.#pages.length > 1) this.#releaseFirstPage();
   }
 
-  view(): AnswerQueueView {
+  view(): ResultQueueView {
     const pages = this.#pages.slice();
     for (const page of pages) page.viewCount += 1;
     return {
       count: this.#count,
       pages,
       pageCounts: this.#pages.map((page) => page.count),
-      firstPlace: this.#firstPlace,
+      firstSlot: this.#firstSlot,
       release: () => {
         for (const page of pages) {
           page.viewCount -= 1;
@@ -289,22 +289,22 @@ export class AnswerQueue {
     };
   }
 
-  #pageForPush(termHigh: number): AnswerPage {
+  #pageForPush(termHigh: number): ResultPage {
     const last = this.#pages[this.#pages.length - 1]!;
-    const hasRoom = last.count < PAGE_ANSWERS && last.longEnd <= PAGE_BYTES_FULL;
-    if (hasRoom && last.termHigh === termHigh) return last;
-    const page = this.#spares.pop() ?? new AnswerPage();
+    const hasSpace = last.count < PAGE_SLOTS && last.longEnd <= PAGE_BYTES_FULL;
+    if (hasSpace && last.termHigh === termHigh) return last;
+    const page = this.#spares.pop() ?? new ResultPage();
     page.termHigh = termHigh;
     this.#pages.push(page);
     // `shift` keeps the last page even if it is empty, so release that page here.
-    if (this.#firstPlace === this.#pages[0]!.count) this.#releaseFirstPage();
+    if (this.#firstSlot === this.#pages[0]!.count) this.#releaseFirstPage();
     return page;
   }
 
   #releaseFirstPage(): void {
     const page = this.#pages.shift()!;
     this.#firstPageNumber = (this.#firstPageNumber + 1) & (0xffffffff >>> PAGE_BITS);
-    this.#firstPlace = 0;
+    this.#firstSlot = 0;
     const reusable = page.viewCount === 0 && page.longBytes.length <= 2 * PAGE_BYTES_FULL;
     if (!reusable || this.#spares.length === SPARE_PAGES_MAX) return;
     page.count = 0;
@@ -313,11 +313,11 @@ export class AnswerQueue {
   }
 }
 
-export function placeOf(position: number): number {
-  return position & PLACE_MASK;
+export function slotOf(position: number): number {
+  return position & SLOT_MASK;
 }
 
-function hashOf(options: RememberedAnswer & { readonly answer: Uint8Array | null }): number {
+function hashOf(options: ResultMetadata & { readonly answer: Uint8Array | null }): number {
   const { hash: idHash, index, term, sinceMs, digest, answer } = options;
   let hash = hashInteger(idHash, index);
   hash = hashInteger(hash, term);
@@ -407,7 +407,7 @@ export class RequestIdIndex {
    * Prefetches buckets into the CPU cache. The return value only prevents the compiler from
    * removing the reads.
    */
-  touch(hashes: Int32Array, count: number): number {
+  prefetch(hashes: Int32Array, count: number): number {
     const words = this.#words;
     const mask = this.#bucketMask;
     let sum = 0;
@@ -421,12 +421,12 @@ export class RequestIdIndex {
   }
 
   /** Returns the next slot with this hash, or -1. */
-  next(place: number, hash: number): number {
-    return this.#scan(place + 2, hash);
+  next(slot: number, hash: number): number {
+    return this.#scan(slot + 2, hash);
   }
 
-  positionAt(place: number): number {
-    return this.#words[place + 1]! >>> 0;
+  positionAt(slot: number): number {
+    return this.#words[slot + 1]! >>> 0;
   }
 
   /** `position` must be in the live range, and the id must not be in the table yet. */
@@ -436,8 +436,8 @@ export class RequestIdIndex {
     this.#put(hash, position);
   }
 
-  remove(place: number): void {
-    this.#words[place] = 0;
+  remove(slot: number): void {
+    this.#words[slot] = 0;
   }
 
   /** Positions must be inserted in queue order, so that each bucket records its newest overflow. */
@@ -447,10 +447,10 @@ export class RequestIdIndex {
     const home = (hash & this.#bucketMask) << BUCKET_BITS;
     let start = home;
     do {
-      for (let place = start; place < start + OVERFLOW; place += 2) {
-        if (words[place] !== 0 && ((words[place + 1]! - first) >>> 0) < span) continue;
-        words[place] = hash;
-        words[place + 1] = position;
+      for (let slot = start; slot < start + OVERFLOW; slot += 2) {
+        if (words[slot] !== 0 && ((words[slot + 1]! - first) >>> 0) < span) continue;
+        words[slot] = hash;
+        words[slot + 1] = position;
         return;
       }
       words[start + OVERFLOW] = position;
@@ -461,19 +461,19 @@ export class RequestIdIndex {
   }
 
   #grow(): void {
-    const outgrown = this.#words;
+    const old = this.#words;
     this.#words = new Int32Array(this.#fullBuckets << BUCKET_BITS);
     this.#bucketMask = this.#fullBuckets - 1;
     const { first, span } = this.#range;
-    const age = (place: number) => (outgrown[place + 1]! - first) >>> 0;
+    const age = (slot: number) => (old[slot + 1]! - first) >>> 0;
     const held: number[] = [];
-    for (let start = 0; start < outgrown.length; start += BUCKET_WORDS) {
-      for (let place = start; place < start + OVERFLOW; place += 2) {
-        if (outgrown[place] !== 0 && age(place) < span) held.push(place);
+    for (let start = 0; start < old.length; start += BUCKET_WORDS) {
+      for (let slot = start; slot < start + OVERFLOW; slot += 2) {
+        if (old[slot] !== 0 && age(slot) < span) held.push(slot);
       }
     }
     held.sort((one, other) => age(one) - age(other));
-    for (const place of held) this.#put(outgrown[place]!, outgrown[place + 1]!);
+    for (const slot of held) this.#put(old[slot]!, old[slot + 1]!);
   }
 
   #scan(from: number, hash: number): number {
@@ -481,15 +481,15 @@ export class RequestIdIndex {
     const { first, span } = this.#range;
     const home = (hash & this.#bucketMask) << BUCKET_BITS;
     let start = from & ~BUCKET_MASK;
-    let place = from;
+    let slot = from;
     do {
-      for (; place < start + OVERFLOW; place += 2) {
-        if (words[place] === hash && ((words[place + 1]! - first) >>> 0) < span) return place;
+      for (; slot < start + OVERFLOW; slot += 2) {
+        if (words[slot] === hash && ((words[slot + 1]! - first) >>> 0) < span) return slot;
       }
-      const isOverflown = words[start + HAS_OVERFLOW] === 1 &&
+      const hasOverflow = words[start + HAS_OVERFLOW] === 1 &&
         ((words[start + OVERFLOW]! - first) >>> 0) < span;
-      if (!isOverflown) return -1;
-      start = place = (start + BUCKET_WORDS) & (words.length - 1);
+      if (!hasOverflow) return -1;
+      start = slot = (start + BUCKET_WORDS) & (words.length - 1);
     } while (start !== home);
     return -1;
   }

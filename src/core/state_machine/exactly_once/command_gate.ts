@@ -44,7 +44,7 @@ import {
   type StateHash,
   type StateMachine,
 } from "../state_machine.ts";
-import { VersionInForce } from "../version_in_force.ts";
+import { ActiveVersion } from "../version_in_force.ts";
 import {
   COMMAND_ID_BYTES,
   decodeOpenSession,
@@ -56,9 +56,9 @@ import {
 } from "./command_id.ts";
 import {
   type Admission,
+  type CachedResult,
   Deduplication,
   type DeduplicationLimits,
-  type FirstAnswer,
 } from "./deduplication.ts";
 import { encodeDeduplication, restoreDeduplication } from "./deduplication_snapshot.ts";
 import { encodeSessions, restoreSessions } from "./session_snapshot.ts";
@@ -67,7 +67,7 @@ import { type SessionLimits, SessionTable } from "./session_table.ts";
 export { COMMAND_ID_BYTES };
 
 /** The estimated overhead of one cached result in a snapshot. */
-const ANSWER_BYTES = 32;
+const RESULT_OVERHEAD = 32;
 
 /** The first cluster format in which the deduplication cache stores command digests. */
 const DIGEST_FORMAT: Format = 2;
@@ -77,7 +77,7 @@ function messageOf(error: unknown): string {
 }
 
 /** Describes an invalid return value. If it is a promise, also prevents an unhandled rejection. */
-function ignored(result: unknown): string {
+function badResult(result: unknown): string {
   Promise.resolve(result).catch(() => {});
   return describeValue(result);
 }
@@ -154,7 +154,7 @@ interface GateHash {
   readonly machine: StateHash | null;
 }
 
-function repeated({ result, index, term }: FirstAnswer): ApplyOutcome {
+function retryOutcome({ result, index, term }: CachedResult): ApplyOutcome {
   if (result === null) return { type: "answerForgotten", index, term };
   return { type: "duplicate", result, index, term };
 }
@@ -178,21 +178,21 @@ interface CommandGateOptions {
 }
 
 export class CommandGate {
-  readonly inForce: VersionInForce;
+  readonly inForce: ActiveVersion;
   readonly #machine: HookedStateMachine;
   #table: Deduplication;
   /** The size of the deduplication cache, if it was discarded for a restore. */
-  #dropped: Pick<Deduplication, "count" | "answerBytes"> | null = null;
+  #dropped: Pick<Deduplication, "count" | "resultBytes"> | null = null;
   #sessions: SessionTable;
   readonly #frameMemory = new SnapshotFrameMemory();
   #format: Format = FORMAT_MIN;
   readonly #appliesInParts: boolean;
   /** True while a long command is partially applied (see `applyPart`). */
-  #isWithin = false;
+  #isPartial = false;
 
   constructor(machine: StateMachine, options: CommandGateOptions = {}) {
     this.#machine = machine;
-    this.inForce = new VersionInForce(machine);
+    this.inForce = new ActiveVersion(machine);
     this.#appliesInParts = this.#machine.appliesInParts === true;
     this.#table = new Deduplication(options.limits);
     this.#sessions = new SessionTable(options.sessionLimits);
@@ -252,13 +252,13 @@ export class CommandGate {
   }
 
   /** Includes the results in the session table. */
-  get answerCount(): number {
-    return (this.#dropped ?? this.#table).count + this.#sessions.answerCount;
+  get resultCount(): number {
+    return (this.#dropped ?? this.#table).count + this.#sessions.resultCount;
   }
 
   /** Includes the results in the session table. */
-  get answerBytes(): number {
-    return (this.#dropped ?? this.#table).answerBytes + this.#sessions.answerBytes;
+  get resultBytes(): number {
+    return (this.#dropped ?? this.#table).resultBytes + this.#sessions.resultBytes;
   }
 
   get sessionCount(): number {
@@ -291,12 +291,12 @@ export class CommandGate {
     start: number,
     end: number,
   ): ApplyOutcome | null {
-    if (this.inForce.isTold) context = this.inForce.ofEntry(context);
+    if (this.inForce.isVersioned) context = this.inForce.ofEntry(context);
     if (end - start < COMMAND_ID_BYTES) return TOO_SHORT;
     if (isSessionCommand(bytes, start)) {
       return this.#applySession(bytes.subarray(start, end), context);
     }
-    const admission = this.#isWithin ? "new" : this.#table.admit(bytes, context.logTimeMs, start);
+    const admission = this.#isPartial ? "new" : this.#table.admit(bytes, context.logTimeMs, start);
     if (admission === "new") {
       const { index, term } = context;
       const machine = this.#machine;
@@ -306,7 +306,7 @@ export class CommandGate {
         : machine.applyAt === undefined
         ? this.#apply(bytes.subarray(from, end), context)
         : machine.applyAt(bytes, from, end, context);
-      this.#isWithin = result === null;
+      this.#isPartial = result === null;
       if (result === null) return null;
       const digest = this.#format < DIGEST_FORMAT
         ? 0
@@ -332,11 +332,11 @@ export class CommandGate {
   #outcomeOf(admission: Exclude<Admission, "new">, command: Uint8Array): ApplyOutcome {
     switch (admission) {
       case "duplicate": {
-        const { result, index, term, digest } = this.#table.firstAnswer();
+        const { result, index, term, digest } = this.#table.cachedResult();
         if (digest !== 0 && digest !== this.#digestOf(command)) {
           return { type: "otherCommand", index };
         }
-        return repeated({ result, index, term });
+        return retryOutcome({ result, index, term });
       }
       case "expired":
         return EXPIRED;
@@ -375,7 +375,7 @@ export class CommandGate {
     if (numbers !== null && numbers.session * numbers.sequence === 0) return null;
     const shortage = this.#machine.shortage?.(command) ?? null;
     if (shortage === null) return null;
-    const isKnown = numbers === null ? this.#table.knows(id) : this.#sessions.knows(numbers);
+    const isKnown = numbers === null ? this.#table.has(id) : this.#sessions.hasResult(numbers);
     return isKnown ? null : shortage;
   }
 
@@ -402,14 +402,14 @@ export class CommandGate {
   #refusalOf(command: Uint8Array): string | null {
     let refusal: unknown;
     try {
-      refusal = this.#machine.refusal!(command, ...this.inForce.told);
+      refusal = this.#machine.refusal!(command, ...this.inForce.args);
     } catch (error) {
       return `The state machine failed on the command: ${messageOf(error)}`;
     }
     if (refusal === null || typeof refusal === "string") return refusal;
     if (refusal === undefined) return null;
     return `The state machine's refusal method returned ${
-      ignored(refusal)
+      badResult(refusal)
     }, expected a string or null`;
   }
 
@@ -419,10 +419,10 @@ export class CommandGate {
    */
   #apply(command: Uint8Array, context: ApplyContext): Uint8Array {
     const { index, term, logTimeMs } = context;
-    const own = this.inForce.isTold ? { ...context } : { index, term, logTimeMs };
+    const own = this.inForce.isVersioned ? { ...context } : { index, term, logTimeMs };
     const result: unknown = this.#machine.apply(command.slice(), own);
     if (isBytes(result)) return plainBytes(result);
-    const found = ignored(result);
+    const found = badResult(result);
     throw new TypeError(`the state machine's apply returned ${found}, expected a Uint8Array`);
   }
 
@@ -443,14 +443,14 @@ export class CommandGate {
 
   /** Applies a tick entry. */
   tick(context: ApplyContext): void {
-    if (this.inForce.isTold) context = this.inForce.ofEntry(context);
+    if (this.inForce.isVersioned) context = this.inForce.ofEntry(context);
     this.#sessions.expire(context.logTimeMs);
     this.#machine.tick?.(context);
   }
 
   stateHash(): GateHash {
     const tables = finishHash(hashInteger(this.#table.hash, this.#sessions.hash)) >>> 0;
-    return { tables, machine: this.#machine.stateHash?.(...this.inForce.told) ?? null };
+    return { tables, machine: this.#machine.stateHash?.(...this.inForce.args) ?? null };
   }
 
   /** @throws {InvalidRequestError} If the state machine throws or does not return bytes. */
@@ -463,7 +463,7 @@ export class CommandGate {
     }
     if (isBytes(result)) return plainBytes(result);
     throw new InvalidRequestError(
-      `The state machine's query method returned ${ignored(result)}, expected a Uint8Array`,
+      `The state machine's query method returned ${badResult(result)}, expected a Uint8Array`,
     );
   }
 
@@ -483,10 +483,10 @@ export class CommandGate {
    * chunks with `giveBack`.
    */
   takeSnapshot(): Iterator<Uint8Array, void> & { giveBack(chunk: Uint8Array): void } {
-    const told = this.inForce.ofSnapshot();
+    const version = this.inForce.ofSnapshot();
     const memory = this.#frameMemory;
     const parts = this.#machine.takeSnapshotInParts?.(memory);
-    const machine = parts?.main ?? beginSnapshot(this.#machine, ...told);
+    const machine = parts?.main ?? beginSnapshot(this.#machine, ...version);
     const sessions = encodeSessions(this.#sessions.view());
     const table = encodeDeduplication(this.#table.view(), parts?.apart, memory);
     // A generator that was never started would not forward `return` to the inner iterators.
@@ -514,8 +514,8 @@ export class CommandGate {
   get snapshotBytes(): number | null {
     const { snapshotBytes } = this.#machine;
     if (snapshotBytes === undefined) return null;
-    const { count, answerBytes } = this.#dropped ?? this.#table;
-    return snapshotBytes + ANSWER_BYTES * count + answerBytes;
+    const { count, resultBytes } = this.#dropped ?? this.#table;
+    return snapshotBytes + RESULT_OVERHEAD * count + resultBytes;
   }
 
   /**
@@ -543,7 +543,7 @@ export class CommandGate {
       this.#sessions = sessions;
       this.#table = table;
       this.#dropped = null;
-      this.#isWithin = false;
+      this.#isPartial = false;
     } finally {
       await source.close();
     }
@@ -551,8 +551,8 @@ export class CommandGate {
 
   /** Keeps the sessions, because incoming requests are still checked against their owners. */
   #dropState(): void {
-    const { count, answerBytes, limits } = this.#table;
-    this.#dropped = { count, answerBytes };
+    const { count, resultBytes, limits } = this.#table;
+    this.#dropped = { count, resultBytes };
     this.#table = new Deduplication(limits);
     this.#machine.dropState!();
   }
@@ -563,8 +563,8 @@ export class CommandGate {
    */
   async #restoreMachine(source: ByteSource, apart: Uint8Array[]): Promise<void> {
     try {
-      const chunks = apart.length === 0 ? source : inOne(source, apart);
-      await this.#machine.restoreSnapshot(chunks, ...this.inForce.told);
+      const chunks = apart.length === 0 ? source : concatChunks(source, apart);
+      await this.#machine.restoreSnapshot(chunks, ...this.inForce.args);
       await source.finish();
     } catch (error) {
       await source.finish();
@@ -583,14 +583,14 @@ export class CommandGate {
       return this.#openSession(toByteString(nonce), command, context);
     }
     if (id.sequence === 0) return this.#controlSession(id.session, command, context);
-    const admission = this.#isWithin ? "new" : this.#sessions.admit(id, context.logTimeMs);
-    if (admission === "duplicate") return repeated(this.#sessions.firstAnswer());
+    const admission = this.#isPartial ? "new" : this.#sessions.admit(id, context.logTimeMs);
+    if (admission === "duplicate") return retryOutcome(this.#sessions.cachedResult());
     if (admission !== "new") return SESSION_REFUSALS[admission];
     const { index, term } = context;
     const result = this.#appliesInParts
       ? this.#machine.applyPart!(command, 0, command.length, context)
       : this.#apply(command, context);
-    this.#isWithin = result === null;
+    this.#isPartial = result === null;
     if (result === null) return null;
     this.#sessions.remember({ index, term, result });
     return { type: "applied", result };
@@ -614,16 +614,19 @@ export class CommandGate {
     const { index, logTimeMs } = context;
     const control = decodeSessionControl(command);
     if (control === null) throw newerCommandError(index, UNKNOWN_CONTROL);
-    const isThere = control === SessionControl.close
+    const exists = control === SessionControl.close
       ? this.#sessions.close(number, logTimeMs)
       : this.#sessions.keepAlive(number, logTimeMs);
-    return isThere ? { type: "applied", result: NO_RESULT } : SESSION_EXPIRED;
+    return exists ? { type: "applied", result: NO_RESULT } : SESSION_EXPIRED;
   }
 }
 
 /** Removes each chunk from the array as it is yielded, so that its memory can be freed. */
-async function* inOne(source: ByteSource, behind: Uint8Array[]): AsyncGenerator<Uint8Array, void> {
+async function* concatChunks(
+  source: ByteSource,
+  extra: Uint8Array[],
+): AsyncGenerator<Uint8Array, void> {
   yield* source;
-  behind.reverse();
-  while (behind.length > 0) yield behind.pop()!;
+  extra.reverse();
+  while (extra.length > 0) yield extra.pop()!;
 }

@@ -151,7 +151,7 @@ export const SessionControl = {
 export type SessionControl = (typeof SessionControl)[keyof typeof SessionControl];
 
 /** The format version of the command that opens a session. */
-const OPEN_FORM = 1;
+const OPEN_VERSION = 1;
 const OPEN_BYTES = 8;
 
 const SESSION_FLAG = 0x80;
@@ -222,13 +222,13 @@ export function encodeOpenSession(timeoutMs: number): Uint8Array {
   const bytes = new Uint8Array(OPEN_BYTES);
   putUint32BigEndian(bytes, 0, Math.floor(timeoutMs / TWO_POW_32));
   putUint32BigEndian(bytes, 4, timeoutMs % TWO_POW_32);
-  bytes[0] = OPEN_FORM;
+  bytes[0] = OPEN_VERSION;
   return bytes;
 }
 
 /** Returns the timeout, or null if this build does not support the command's format. */
 export function decodeOpenSession(command: Uint8Array): number | null {
-  if (command.length !== OPEN_BYTES || command[0] !== OPEN_FORM) return null;
+  if (command.length !== OPEN_BYTES || command[0] !== OPEN_VERSION) return null;
   return (getUint32BigEndian(command, 0) & 0xffffff) * TWO_POW_32 + getUint32BigEndian(command, 4);
 }
 
@@ -239,14 +239,14 @@ export function decodeSessionControl(command: Uint8Array): SessionControl | null
   return control === SessionControl.keepAlive || control === SessionControl.close ? control : null;
 }
 
-export function describeSender(id: Uint8Array): string {
+export function describeCommandId(id: Uint8Array): string {
   if (!isSessionCommand(id)) return `request ${formatRequestId(id)}`;
   const numbers = readSessionCommandId(id);
   return `command ${numbers?.sequence} of session ${numbers?.session}`;
 }
 
 /** Random bytes are generated in batches, because the overhead per call dominates the cost. */
-const IDS_AT_ONCE = 256;
+const IDS_PER_BATCH = 256;
 
 export class RequestIds {
   readonly #random: Random;
@@ -259,7 +259,7 @@ export class RequestIds {
 
   next(logTimeMs: LogTimeMs): Uint8Array {
     if (this.#usedBytes === this.#pool.length) {
-      this.#pool = this.#random.fill(new Uint8Array(IDS_AT_ONCE * REQUEST_ID_RANDOM_BYTES));
+      this.#pool = this.#random.fill(new Uint8Array(IDS_PER_BATCH * REQUEST_ID_RANDOM_BYTES));
       this.#usedBytes = 0;
     }
     const id = makeRequestId(logTimeMs, this.#pool, this.#usedBytes);

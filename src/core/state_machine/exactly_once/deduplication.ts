@@ -29,8 +29,8 @@
  */
 import { assert } from "../../../base/assert.ts";
 import {
-  REQUEST_ANSWER_BYTES_MAX,
-  REQUEST_ANSWER_KEPT_BYTES_MAX,
+  DEDUP_CACHE_BYTES_MAX,
+  DEDUP_RESULT_BYTES_MAX,
   REQUEST_IDS_MAX,
   REQUEST_WINDOW_MS,
 } from "../../../base/limits.ts";
@@ -39,15 +39,15 @@ import { HASH_SEED, hashInteger } from "../content_hash.ts";
 import { COMMANDS_AHEAD_MAX } from "../hooked_state_machine.ts";
 import type { CommandsAhead } from "../state_machine.ts";
 import {
-  AnswerQueue,
-  type AnswerQueueView,
   hashRequestId,
-  placeOf,
   RequestIdIndex,
+  ResultQueue,
+  type ResultQueueView,
+  slotOf,
 } from "./answer_queue.ts";
 import { requestIssueTimeMs } from "./command_id.ts";
 
-export const DROPS_PER_COMMAND_MAX = 16;
+export const STALE_EVICTIONS_MAX = 16;
 
 /**
  * The amount that each new command adds to the carry budget. A carry moves a result to the back of
@@ -71,22 +71,22 @@ export interface DeduplicationLimits {
 
 export const DEDUPLICATION_LIMITS: DeduplicationLimits = {
   idsMax: REQUEST_IDS_MAX,
-  answerBytesMax: REQUEST_ANSWER_BYTES_MAX,
-  answerKeptBytesMax: REQUEST_ANSWER_KEPT_BYTES_MAX,
+  answerBytesMax: DEDUP_CACHE_BYTES_MAX,
+  answerKeptBytesMax: DEDUP_RESULT_BYTES_MAX,
   windowMs: REQUEST_WINDOW_MS,
 };
 
 export type Admission = "new" | "duplicate" | "expired" | "invalid";
 
 /** The result of a command, and the log position at which it was applied. */
-export interface FirstAnswer {
+export interface CachedResult {
   readonly index: Index;
   readonly term: Term;
   /** A copy of the result, or null if it was too large to cache. */
   readonly result: Uint8Array | null;
 }
 
-interface AnsweredCommand extends FirstAnswer {
+interface DigestedResult extends CachedResult {
   /** The digest of the command, or 0 if it is unknown. */
   readonly digest: number;
 }
@@ -99,12 +99,12 @@ interface DeduplicationCounters {
 }
 
 export interface DeduplicationView extends DeduplicationCounters {
-  readonly queue: AnswerQueueView;
+  readonly queue: ResultQueueView;
 }
 
 export class Deduplication {
   readonly limits: DeduplicationLimits;
-  readonly #queue = new AnswerQueue();
+  readonly #queue = new ResultQueue();
   readonly #index: RequestIdIndex;
   #nowMs: LogTimeMs = 0;
   #floorMs: LogTimeMs = 0;
@@ -113,7 +113,7 @@ export class Deduplication {
   #hash = 0;
   #issueTimeMs: LogTimeMs = 0;
   readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
-  #touched = 0;
+  #prefetched = 0;
   /** The queue position of the duplicate that the last `admit` call found. */
   #duplicateAt = 0;
 
@@ -135,11 +135,11 @@ export class Deduplication {
     return hashInteger(hash, this.#queue.contentHash);
   }
 
-  get answerBytes(): number {
-    return this.#queue.answerBytes;
+  get resultBytes(): number {
+    return this.#queue.resultBytes;
   }
 
-  knows(id: Uint8Array): boolean {
+  has(id: Uint8Array): boolean {
     return this.#find(id, hashRequestId(id, 0), 0) >= 0;
   }
 
@@ -149,18 +149,18 @@ export class Deduplication {
    */
   admit(id: Uint8Array, logTimeMs: LogTimeMs, offset = 0): Admission {
     const nowMs = this.#nowMs = Math.max(this.#nowMs, logTimeMs);
-    this.#dropPast();
+    this.#evictStale();
     const issueTimeMs = this.#issueTimeMs = requestIssueTimeMs(id, offset);
     const hash = this.#hash = hashRequestId(id, offset);
-    const place = this.#find(id, hash, offset);
-    if (place >= 0) {
-      const position = this.#index.positionAt(place);
-      if (issueTimeMs !== 0 || !this.#isPast(position)) {
+    const slot = this.#find(id, hash, offset);
+    if (slot >= 0) {
+      const position = this.#index.positionAt(slot);
+      if (issueTimeMs !== 0 || !this.#isStale(position)) {
         this.#duplicateAt = position;
         return "duplicate";
       }
       // The stale result stays in the queue until it is evicted, but lookups cannot find it.
-      this.#index.remove(place);
+      this.#index.remove(slot);
       return "new";
     }
     if (issueTimeMs === 0) return "new";
@@ -184,32 +184,32 @@ export class Deduplication {
     const sinceMs = this.#issueTimeMs === 0 ? this.#nowMs : this.#issueTimeMs;
     const kept = result.length <= this.limits.answerKeptBytesMax ? result : null;
     const hash = this.#hash;
-    const remembered = { hash, index, term, sinceMs, digest, answer: kept };
-    this.#index.add(hash, this.#queue.push(id, remembered, offset));
+    const record = { hash, index, term, sinceMs, digest, answer: kept };
+    this.#index.add(hash, this.#queue.push(id, record, offset));
     if (this.#carriesSaved < CARRIES_SAVED_MAX) this.#carriesSaved += CARRIES_PER_COMMAND;
     while (
       this.#queue.count > this.limits.idsMax ||
-      (this.#queue.answerBytes > this.limits.answerBytesMax && this.#queue.count > 1)
+      (this.#queue.resultBytes > this.limits.answerBytesMax && this.#queue.count > 1)
     ) {
-      this.#dropForBounds();
+      this.#evictOldest();
     }
   }
 
   prepare({ bytes, starts, count }: CommandsAhead): void {
     const hashes = this.#hashesAhead;
     for (let at = 0; at < count; at += 1) hashes[at] = hashRequestId(bytes, starts[at]!);
-    this.#touched = this.#index.touch(hashes, count);
+    this.#prefetched = this.#index.prefetch(hashes, count);
   }
 
   /** Returns the result of the duplicate that the last `admit` call found. */
-  firstAnswer(): AnsweredCommand {
+  cachedResult(): DigestedResult {
     const page = this.#queue.pageAt(this.#duplicateAt);
-    const place = placeOf(this.#duplicateAt);
+    const slot = slotOf(this.#duplicateAt);
     return {
-      index: page.index(place),
-      term: page.term(place),
-      result: page.answer(place)?.slice() ?? null,
-      digest: page.digest(place),
+      index: page.index(slot),
+      term: page.term(slot),
+      result: page.answer(slot)?.slice() ?? null,
+      digest: page.digest(slot),
     };
   }
 
@@ -231,60 +231,60 @@ export class Deduplication {
   }
 
   /** Results must be restored oldest first. */
-  restoreAnswer(
+  restoreResult(
     id: Uint8Array,
-    answer: AnsweredCommand & { readonly sinceMs: LogTimeMs },
+    answer: DigestedResult & { readonly sinceMs: LogTimeMs },
   ): void {
     assert(this.#queue.count < this.limits.idsMax, () => `the table is full: ${this.#queue.count}`);
     const { index, term, sinceMs, result, digest } = answer;
     const hash = hashRequestId(id, 0);
     // A user-chosen id appears twice if it was reused after the window. The later result wins.
-    const place = this.#find(id, hash);
-    if (place >= 0) this.#index.remove(place);
+    const slot = this.#find(id, hash);
+    if (slot >= 0) this.#index.remove(slot);
     const position = this.#queue.push(id, { hash, index, term, sinceMs, digest, answer: result });
     this.#index.add(hash, position);
   }
 
   #find(id: Uint8Array, hash: number, offset = 0): number {
-    let place = this.#index.first(hash);
-    while (place >= 0 && !this.#isIdAt(this.#index.positionAt(place), id, offset)) {
-      place = this.#index.next(place, hash);
+    let slot = this.#index.first(hash);
+    while (slot >= 0 && !this.#isIdAt(this.#index.positionAt(slot), id, offset)) {
+      slot = this.#index.next(slot, hash);
     }
-    return place;
+    return slot;
   }
 
   #isIdAt(position: number, id: Uint8Array, offset: number): boolean {
     const page = this.#queue.pageAt(position);
-    const place = placeOf(position);
+    const slot = slotOf(position);
     // Positions wrap around, so an old index entry can point to an unused slot.
-    if (place >= page.count) return false;
-    const start = page.idStart(place);
+    if (slot >= page.count) return false;
+    const start = page.idStart(slot);
     for (let i = 0; i < 16; i += 1) {
       if (page.bytes[start + i] !== id[offset + i]) return false;
     }
     return true;
   }
 
-  #isPast(position: number): boolean {
-    const sinceMs = this.#queue.pageAt(position).sinceMs(placeOf(position));
+  #isStale(position: number): boolean {
+    const sinceMs = this.#queue.pageAt(position).sinceMs(slotOf(position));
     return sinceMs < this.#nowMs - this.limits.windowMs;
   }
 
-  #dropPast(): void {
-    for (let i = 0; i < DROPS_PER_COMMAND_MAX; i += 1) {
-      if (this.#queue.count === 0 || !this.#isPast(this.#queue.head)) return;
+  #evictStale(): void {
+    for (let i = 0; i < STALE_EVICTIONS_MAX; i += 1) {
+      if (this.#queue.count === 0 || !this.#isStale(this.#queue.head)) return;
       this.#queue.shift();
     }
   }
 
   /** Evicts or carries the oldest result. See rule 5 at the top of this file. */
-  #dropForBounds(): void {
+  #evictOldest(): void {
     const position = this.#queue.head;
     const page = this.#queue.pageAt(position);
-    const place = placeOf(position);
-    const sinceMs = page.sinceMs(place);
-    const isChosen = requestIssueTimeMs(page.bytes, page.idStart(place)) === 0;
-    const isCarried = isChosen ? !this.#isPast(position) : sinceMs > this.#nowMs;
+    const slot = slotOf(position);
+    const sinceMs = page.sinceMs(slot);
+    const isChosen = requestIssueTimeMs(page.bytes, page.idStart(slot)) === 0;
+    const isCarried = isChosen ? !this.#isStale(position) : sinceMs > this.#nowMs;
     if (isCarried && this.#carriesSaved > 0) {
       this.#carriesSaved -= 1;
       this.#carryHead(position);
@@ -296,17 +296,17 @@ export class Deduplication {
 
   #carryHead(position: number): void {
     const page = this.#queue.pageAt(position);
-    const place = placeOf(position);
-    const hash = page.idHash(place);
-    const remembered = {
+    const slot = slotOf(position);
+    const hash = page.idHash(slot);
+    const record = {
       hash,
-      index: page.index(place),
-      term: page.term(place),
-      sinceMs: page.sinceMs(place),
-      digest: page.digest(place),
-      answer: page.answer(place),
+      index: page.index(slot),
+      term: page.term(slot),
+      sinceMs: page.sinceMs(slot),
+      digest: page.digest(slot),
+      answer: page.answer(slot),
     };
-    const moved = this.#queue.push(page.bytes, remembered, page.idStart(place));
+    const moved = this.#queue.push(page.bytes, record, page.idStart(slot));
     this.#queue.shift();
     this.#index.add(hash, moved);
   }

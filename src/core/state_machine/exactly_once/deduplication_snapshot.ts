@@ -37,7 +37,7 @@ import {
   SnapshotFrameMemory,
   SnapshotFrameWriter,
   SnapshotRecordReader,
-  withEnd,
+  withCleanup,
 } from "../snapshot_frames.ts";
 import { COMMAND_ID_BYTES, requestIssueTimeMs } from "./command_id.ts";
 import {
@@ -48,9 +48,9 @@ import {
   type DeduplicationView,
 } from "./deduplication.ts";
 
-export const ANSWERS_FORMAT: SnapshotFormat = { name: "deduplication cache", kind: 1, version: 1 };
+export const DEDUP_FORMAT: SnapshotFormat = { name: "deduplication cache", kind: 1, version: 1 };
 
-const FLAG_FORGOTTEN = 1;
+const FLAG_NOT_STORED = 1;
 const FLAG_INDEX_FALLS = 2;
 const FLAG_TERM_FALLS = 4;
 const FLAG_DIGEST = 8;
@@ -58,26 +58,26 @@ const FLAGS_MAX = 15;
 const DIGEST_BYTES = 4;
 
 /**
- * Equal caches give identical bytes. The view is released when the iteration ends. `apart` is extra
+ * Equal caches give identical bytes. The view is released when the iteration ends. `extra` is extra
  * state machine data to write after the results.
  */
 export function encodeDeduplication(
   view: DeduplicationView,
-  apart: Iterator<Uint8Array, void> | null = null,
+  extra: Iterator<Uint8Array, void> | null = null,
   memory: SnapshotFrameMemory = new SnapshotFrameMemory(),
 ): SnapshotChunks {
-  return withEnd(encodeFrames(view, apart, memory), () => {
+  return withCleanup(encodeFrames(view, extra, memory), () => {
     view.queue.release();
-    apart?.return?.();
+    extra?.return?.();
   });
 }
 
 function* encodeFrames(
   view: DeduplicationView,
-  apart: Iterator<Uint8Array, void> | null,
+  extra: Iterator<Uint8Array, void> | null,
   memory: SnapshotFrameMemory,
 ): Generator<Uint8Array, void> {
-  const writer = new SnapshotFrameWriter(ANSWERS_FORMAT, memory);
+  const writer = new SnapshotFrameWriter(DEDUP_FORMAT, memory);
   const digestBytes = new Uint8Array(DIGEST_BYTES);
   writer.putInteger(view.nowMs);
   writer.putInteger(view.floorMs);
@@ -87,35 +87,35 @@ function* encodeFrames(
   let term = 0;
   for (const [number, page] of view.queue.pages.entries()) {
     const count = view.queue.pageCounts[number]!;
-    for (let place = number === 0 ? view.queue.firstPlace : 0; place < count; place += 1) {
-      const indexStep = page.index(place) - index;
-      const termStep = page.term(place) - term;
+    for (let slot = number === 0 ? view.queue.firstSlot : 0; slot < count; slot += 1) {
+      const indexDelta = page.index(slot) - index;
+      const termDelta = page.term(slot) - term;
       // Avoid a subarray per result, because there are hundreds of thousands.
-      const answerBytes = page.answerBytes(place);
-      const digest = page.digest(place);
+      const resultBytes = page.resultBytes(slot);
+      const digest = page.digest(slot);
       writer.putInteger(
-        (page.isForgotten(place) ? FLAG_FORGOTTEN : 0) |
-          (indexStep < 0 ? FLAG_INDEX_FALLS : 0) | (termStep < 0 ? FLAG_TERM_FALLS : 0) |
+        (page.isNotStored(slot) ? FLAG_NOT_STORED : 0) |
+          (indexDelta < 0 ? FLAG_INDEX_FALLS : 0) | (termDelta < 0 ? FLAG_TERM_FALLS : 0) |
           (digest === 0 ? 0 : FLAG_DIGEST),
       );
-      writer.putInteger(Math.abs(indexStep));
-      writer.putInteger(Math.abs(termStep));
-      const idStart = page.idStart(place);
-      writer.putInteger(requestIssueTimeMs(page.bytes, idStart) === 0 ? page.sinceMs(place) : 0);
-      writer.putInteger(answerBytes);
+      writer.putInteger(Math.abs(indexDelta));
+      writer.putInteger(Math.abs(termDelta));
+      const idStart = page.idStart(slot);
+      writer.putInteger(requestIssueTimeMs(page.bytes, idStart) === 0 ? page.sinceMs(slot) : 0);
+      writer.putInteger(resultBytes);
       writer.putPart(page.bytes, idStart, idStart + COMMAND_ID_BYTES);
       if (digest !== 0) {
         putUint32(digestBytes, 0, digest);
         writer.putBytes(digestBytes);
       }
-      const start = page.answerStart(place);
-      writer.putPart(page.answerSource(place), start, start + answerBytes);
-      index += indexStep;
-      term += termStep;
+      const start = page.resultStart(slot);
+      writer.putPart(page.resultBuffer(slot), start, start + resultBytes);
+      index += indexDelta;
+      term += termDelta;
       for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
     }
   }
-  for (let next = apart?.next(); next && next.done !== true; next = apart!.next()) {
+  for (let next = extra?.next(); next && next.done !== true; next = extra!.next()) {
     writer.putBytes(next.value);
     memory.giveBack(next.value);
     for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
@@ -125,7 +125,7 @@ function* encodeFrames(
 }
 
 /**
- * Reads `source` up to the end of the cache's frames. `apart` receives the extra data after the
+ * Reads `source` up to the end of the cache's frames. `extra` receives the extra data after the
  * results, in chunks that it may keep.
  *
  * @throws {BadDataError} If the bytes are not a valid cache, or exceed `limits`.
@@ -133,35 +133,35 @@ function* encodeFrames(
 export async function restoreDeduplication(
   source: ByteSource,
   limits: DeduplicationLimits,
-  apart: (bytes: Uint8Array) => void = () => {},
+  extra: (bytes: Uint8Array) => void = () => {},
 ): Promise<Deduplication> {
-  const restorer = new Restorer(limits, apart);
-  for await (const body of readSnapshotFrames(source, ANSWERS_FORMAT)) restorer.push(body);
+  const restorer = new Restorer(limits, extra);
+  for await (const body of readSnapshotFrames(source, DEDUP_FORMAT)) restorer.push(body);
   return restorer.finish();
 }
 
 class Restorer {
   readonly #table: Deduplication;
-  readonly #reader = new SnapshotRecordReader(ANSWERS_FORMAT);
+  readonly #reader = new SnapshotRecordReader(DEDUP_FORMAT);
   /** The expected number of results, or -1 before the header. */
   #count = -1;
   #index = 0;
   #term = 0;
   #nowMs: LogTimeMs = 0;
 
-  readonly #apart: (bytes: Uint8Array) => void;
+  readonly #onExtra: (bytes: Uint8Array) => void;
 
-  constructor(limits: DeduplicationLimits, apart: (bytes: Uint8Array) => void) {
+  constructor(limits: DeduplicationLimits, extra: (bytes: Uint8Array) => void) {
     this.#table = new Deduplication(limits);
-    this.#apart = apart;
+    this.#onExtra = extra;
   }
 
   push(body: Uint8Array): void {
     this.#reader.push(body);
     if (this.#count < 0 && !this.#readCounters()) return;
-    while (this.#table.count < this.#count && this.#readAnswer());
+    while (this.#table.count < this.#count && this.#readResult());
     if (this.#table.count < this.#count || this.#reader.isEmpty) return;
-    this.#apart(this.#reader.takeRest().slice());
+    this.#onExtra(this.#reader.takeRest().slice());
   }
 
   finish(): Deduplication {
@@ -195,10 +195,10 @@ class Restorer {
     return true;
   }
 
-  #readAnswer(): boolean {
+  #readResult(): boolean {
     const integers = this.#reader.peekIntegers(5);
     if (integers === null) return false;
-    const [flags = 0, indexStep = 0, termStep = 0, since = 0, length = 0] = integers;
+    const [flags = 0, indexDelta = 0, termDelta = 0, since = 0, length = 0] = integers;
     const { answerKeptBytesMax } = this.#table.limits;
     if (length > answerKeptBytesMax) {
       throw damaged(`a result has ${length} bytes, expected at most ${answerKeptBytesMax}`);
@@ -206,15 +206,15 @@ class Restorer {
     const resultStart = COMMAND_ID_BYTES + (flags & FLAG_DIGEST ? DIGEST_BYTES : 0);
     const bytes = this.#reader.takeBytes(resultStart + length);
     if (bytes === null) return false;
-    const index = this.#index + (flags & FLAG_INDEX_FALLS ? -indexStep : indexStep);
-    const term = this.#term + (flags & FLAG_TERM_FALLS ? -termStep : termStep);
+    const index = this.#index + (flags & FLAG_INDEX_FALLS ? -indexDelta : indexDelta);
+    const term = this.#term + (flags & FLAG_TERM_FALLS ? -termDelta : termDelta);
     const sinceMs = requestIssueTimeMs(bytes) || since;
     if (!isPosition(index) || !isPosition(term) || flags > FLAGS_MAX || since > this.#nowMs) {
       throw damaged(`result ${this.#table.count} has a field out of range`);
     }
-    const result = flags & FLAG_FORGOTTEN ? null : bytes.subarray(resultStart);
+    const result = flags & FLAG_NOT_STORED ? null : bytes.subarray(resultStart);
     const digest = flags & FLAG_DIGEST ? getUint32(bytes, COMMAND_ID_BYTES) | 0 : 0;
-    this.#table.restoreAnswer(bytes, { index, term, sinceMs, result, digest });
+    this.#table.restoreResult(bytes, { index, term, sinceMs, result, digest });
     this.#index = index;
     this.#term = term;
     return true;
@@ -226,5 +226,5 @@ function isPosition(value: number): boolean {
 }
 
 function damaged(fault: string): Error {
-  return badSnapshot(ANSWERS_FORMAT, fault);
+  return badSnapshot(DEDUP_FORMAT, fault);
 }

@@ -93,7 +93,7 @@ class Restorer {
   /** These three fields describe the session that is being read. */
   #number = 0;
   #lowestUnanswered = 0;
-  #answersLeft = 0;
+  #resultsLeft = 0;
 
   constructor(limits: SessionLimits) {
     this.#table = new SessionTable(limits);
@@ -103,15 +103,15 @@ class Restorer {
     this.#reader.push(body);
     if (this.#count < 0 && !this.#readHeader()) return;
     for (;;) {
-      if (this.#answersLeft > 0) {
-        if (!this.#readAnswer()) return;
+      if (this.#resultsLeft > 0) {
+        if (!this.#readResult()) return;
       } else if (this.#table.count === this.#count || !this.#readSession()) return;
     }
   }
 
   finish(): SessionTable {
-    const isWhole = this.#table.count === this.#count && this.#answersLeft === 0;
-    if (!isWhole || !this.#reader.isEmpty) {
+    const isComplete = this.#table.count === this.#count && this.#resultsLeft === 0;
+    if (!isComplete || !this.#reader.isEmpty) {
       throw damaged(
         `it ends after ${this.#table.count} sessions, expected ${Math.max(0, this.#count)}`,
       );
@@ -150,18 +150,18 @@ class Restorer {
     this.#table.restoreSession({ number, term, nonce, timeoutMs, deadlineMs, lowestUnanswered });
     this.#number = number;
     this.#lowestUnanswered = lowest;
-    this.#answersLeft = answers;
+    this.#resultsLeft = answers;
     return true;
   }
 
-  #readAnswer(): boolean {
+  #readResult(): boolean {
     const integers = this.#reader.peekIntegers(4);
     if (integers === null) return false;
     const [above = 0, age = 0, term = 0, size = 0] = integers;
     const { answersMax, answersTotalMax, answerBytesMax } = this.#table.limits;
     const index = this.#number + age;
     const isInRange = above < answersMax && index <= INTEGER_MAX && term >= 1 &&
-      size <= 1 + answerBytesMax && this.#table.answerCount < answersTotalMax;
+      size <= 1 + answerBytesMax && this.#table.resultCount < answersTotalMax;
     if (!isInRange) {
       throw damaged(`a result of session ${this.#number} has a field out of range`);
     }
@@ -169,10 +169,10 @@ class Restorer {
     if (bytes === null) return false;
     const result = size === 0 ? null : bytes.slice();
     const sequence = this.#lowestUnanswered + above;
-    if (!this.#table.restoreAnswer(this.#number, sequence, { index, term, result })) {
+    if (!this.#table.restoreResult(this.#number, sequence, { index, term, result })) {
       throw damaged(`command ${sequence} of session ${this.#number} appears twice`);
     }
-    this.#answersLeft -= 1;
+    this.#resultsLeft -= 1;
     return true;
   }
 }

@@ -26,10 +26,10 @@
  */
 import { assert } from "../../../base/assert.ts";
 import {
-  SESSION_ANSWER_BYTES_MAX,
-  SESSION_ANSWER_BYTES_TOTAL_MAX,
-  SESSION_ANSWERS_MAX,
-  SESSION_ANSWERS_TOTAL_MAX,
+  SESSION_RESULT_BYTES_MAX,
+  SESSION_RESULT_BYTES_TOTAL_MAX,
+  SESSION_RESULTS_MAX,
+  SESSION_RESULTS_TOTAL_MAX,
   SESSIONS_MAX,
 } from "../../../base/limits.ts";
 import type { Index, LogTimeMs, Term } from "../../../base/types.ts";
@@ -37,7 +37,7 @@ import { fromByteString } from "../byte_string.ts";
 import { finishHash, HASH_SEED, hashBytes, hashByteString, hashInteger } from "../content_hash.ts";
 import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/deadline_queue.ts";
 import type { SessionCommandId } from "./command_id.ts";
-import type { FirstAnswer } from "./deduplication.ts";
+import type { CachedResult } from "./deduplication.ts";
 import { ownerIn } from "./session_owner.ts";
 
 /** These limits must be the same on all replicas. */
@@ -53,10 +53,10 @@ export interface SessionLimits {
 
 export const SESSION_LIMITS: SessionLimits = {
   sessionsMax: SESSIONS_MAX,
-  answersMax: SESSION_ANSWERS_MAX,
-  answersTotalMax: SESSION_ANSWERS_TOTAL_MAX,
-  answerBytesMax: SESSION_ANSWER_BYTES_MAX,
-  answerBytesTotalMax: SESSION_ANSWER_BYTES_TOTAL_MAX,
+  answersMax: SESSION_RESULTS_MAX,
+  answersTotalMax: SESSION_RESULTS_TOTAL_MAX,
+  answerBytesMax: SESSION_RESULT_BYTES_MAX,
+  answerBytesTotalMax: SESSION_RESULT_BYTES_TOTAL_MAX,
 };
 
 export type SessionAdmission = "new" | "duplicate" | "expired" | "answered" | "tooMany" | "full";
@@ -75,7 +75,7 @@ interface SessionFields {
 }
 
 export interface SessionView extends SessionFields {
-  readonly answers: readonly (readonly [sequence: number, answer: FirstAnswer])[];
+  readonly answers: readonly (readonly [sequence: number, answer: CachedResult])[];
 }
 
 export interface SessionTableView {
@@ -88,11 +88,11 @@ export interface SessionTableView {
 interface Session extends SessionFields, QueuedDeadline {
   deadlineMs: LogTimeMs;
   lowestUnanswered: number;
-  answerBytes: number;
+  resultBytes: number;
   /** The sum of the hashes of the session's cached results. */
-  answersHash: number;
+  resultsHash: number;
   /** Keyed by sequence number. The results are immutable, so views can share them. */
-  readonly answers: Map<number, FirstAnswer>;
+  readonly answers: Map<number, CachedResult>;
 }
 
 export class SessionTable {
@@ -102,9 +102,9 @@ export class SessionTable {
   readonly #byNonce = new Map<string, Session>();
   readonly #queue = new DeadlineQueue<Session>((a, b) => a.number < b.number);
   #nowMs: LogTimeMs = 0;
-  #answerCount = 0;
-  #answerBytes = 0;
-  /** Saved by `admit` for `remember` and `firstAnswer`. */
+  #resultCount = 0;
+  #resultBytes = 0;
+  /** Saved by `admit` for `remember` and `cachedResult`. */
   #admitted: { readonly session: Session; readonly sequence: number } | null = null;
 
   constructor(limits: SessionLimits = SESSION_LIMITS) {
@@ -123,12 +123,12 @@ export class SessionTable {
     return hashInteger(hashInteger(hashInteger(HASH_SEED, this.#nowMs), this.count), sum);
   }
 
-  get answerCount(): number {
-    return this.#answerCount;
+  get resultCount(): number {
+    return this.#resultCount;
   }
 
-  get answerBytes(): number {
-    return this.#answerBytes;
+  get resultBytes(): number {
+    return this.#resultBytes;
   }
 
   get nextDeadlineMs(): LogTimeMs | null {
@@ -140,7 +140,7 @@ export class SessionTable {
     for (;;) {
       const session = this.#queue.first();
       if (session === undefined || session.deadlineMs > this.#nowMs) return;
-      this.#forget(session);
+      this.#remove(session);
     }
   }
 
@@ -196,7 +196,7 @@ export class SessionTable {
   }
 
   /** True if the command was applied and the client has not yet acknowledged its result. */
-  knows({ session, sequence }: SessionCommandId): boolean {
+  hasResult({ session, sequence }: SessionCommandId): boolean {
     return this.#sessions.get(session)?.answers.has(sequence) ?? false;
   }
 
@@ -205,7 +205,7 @@ export class SessionTable {
     this.expire(logTimeMs);
     const session = this.#sessions.get(number);
     if (session === undefined) return false;
-    this.#forget(session);
+    this.#remove(session);
     return true;
   }
 
@@ -220,11 +220,11 @@ export class SessionTable {
     const session = this.#sessions.get(id.session)!;
     const { sequence, lowestUnanswered } = id;
     if (sequence < session.lowestUnanswered) return "answered";
-    this.#dropAnswered(session, lowestUnanswered);
+    this.#dropAcked(session, lowestUnanswered);
     this.#admitted = { session, sequence };
     if (session.answers.has(sequence)) return "duplicate";
     if (sequence - session.lowestUnanswered >= this.limits.answersMax) return "tooMany";
-    return this.#answerCount >= this.limits.answersTotalMax ? "full" : "new";
+    return this.#resultCount >= this.limits.answersTotalMax ? "full" : "new";
   }
 
   /** Caches the result of the command that the last `admit` call reported as new. */
@@ -236,9 +236,9 @@ export class SessionTable {
     assert(this.#admitted !== null, "an answer is remembered of a command that was not admitted");
     const { session, sequence } = this.#admitted;
     const { index, term, result } = answer;
-    const isKept = session.answerBytes + result.length <= this.limits.answerBytesMax &&
-      this.#answerBytes + result.length <= this.limits.answerBytesTotalMax;
-    this.#addAnswer(session, sequence, { index, term, result: isKept ? result.slice() : null });
+    const isKept = session.resultBytes + result.length <= this.limits.answerBytesMax &&
+      this.#resultBytes + result.length <= this.limits.answerBytesTotalMax;
+    this.#addResult(session, sequence, { index, term, result: isKept ? result.slice() : null });
     assert(
       session.answers.size <= this.limits.answersMax,
       () => `session ${session.number} keeps ${session.answers.size} answers`,
@@ -246,7 +246,7 @@ export class SessionTable {
   }
 
   /** Returns the result of the duplicate that the last `admit` call found. */
-  firstAnswer(): FirstAnswer {
+  cachedResult(): CachedResult {
     assert(this.#admitted !== null, "the answer is asked of a command that was not admitted");
     const { session, sequence } = this.#admitted;
     return session.answers.get(sequence)!;
@@ -276,11 +276,11 @@ export class SessionTable {
   }
 
   /** Returns false if the session already has a result with this sequence number. */
-  restoreAnswer(number: Index, sequence: number, answer: FirstAnswer): boolean {
+  restoreResult(number: Index, sequence: number, answer: CachedResult): boolean {
     const session = this.#sessions.get(number);
     assert(session !== undefined, () => `session ${number} is not there to have an answer`);
     if (session.answers.has(sequence)) return false;
-    this.#addAnswer(session, sequence, answer);
+    this.#addResult(session, sequence, answer);
     return true;
   }
 
@@ -289,8 +289,8 @@ export class SessionTable {
     assert(!this.#sessions.has(number), () => `session ${number} is opened twice`);
     const session: Session = {
       ...fields,
-      answerBytes: 0,
-      answersHash: 0,
+      resultBytes: 0,
+      resultsHash: 0,
       answers: new Map(),
       queuedMs: 0,
       queuePlace: -1,
@@ -306,20 +306,20 @@ export class SessionTable {
     this.#queue.moved(session);
   }
 
-  #addAnswer(session: Session, sequence: number, answer: FirstAnswer): void {
+  #addResult(session: Session, sequence: number, answer: CachedResult): void {
     assert(!session.answers.has(sequence), () => `command ${sequence} is answered twice`);
     session.answers.set(sequence, answer);
-    session.answersHash = (session.answersHash + hashOfAnswer(sequence, answer)) | 0;
+    session.resultsHash = (session.resultsHash + hashOfResult(sequence, answer)) | 0;
     this.#count(session, 1, answer.result?.length ?? 0);
   }
 
   #count(session: Session, answers: number, bytes: number): void {
-    session.answerBytes += bytes;
-    this.#answerBytes += bytes;
-    this.#answerCount += answers;
+    session.resultBytes += bytes;
+    this.#resultBytes += bytes;
+    this.#resultCount += answers;
   }
 
-  #dropAnswered(session: Session, lowest: number): void {
+  #dropAcked(session: Session, lowest: number): void {
     const { answers } = session;
     const before = session.lowestUnanswered;
     if (lowest <= before) return;
@@ -338,12 +338,12 @@ export class SessionTable {
     const answer = session.answers.get(sequence);
     if (answer === undefined) return;
     session.answers.delete(sequence);
-    session.answersHash = (session.answersHash - hashOfAnswer(sequence, answer)) | 0;
+    session.resultsHash = (session.resultsHash - hashOfResult(sequence, answer)) | 0;
     this.#count(session, -1, -(answer.result?.length ?? 0));
   }
 
-  #forget(session: Session): void {
-    this.#count(session, -session.answers.size, -session.answerBytes);
+  #remove(session: Session): void {
+    this.#count(session, -session.answers.size, -session.resultBytes);
     this.#queue.remove(session);
     this.#sessions.delete(session.number);
     this.#byNonce.delete(session.nonce);
@@ -351,16 +351,16 @@ export class SessionTable {
 }
 
 function hashOfSession(session: Session): number {
-  const { number, term, nonce, timeoutMs, deadlineMs, lowestUnanswered, answersHash } = session;
+  const { number, term, nonce, timeoutMs, deadlineMs, lowestUnanswered, resultsHash } = session;
   let hash = hashInteger(hashByteString(HASH_SEED, nonce), number);
   hash = hashInteger(hash, term);
   hash = hashInteger(hash, timeoutMs);
   hash = hashInteger(hash, deadlineMs);
   hash = hashInteger(hash, lowestUnanswered);
-  return finishHash(hashInteger(hash, answersHash));
+  return finishHash(hashInteger(hash, resultsHash));
 }
 
-function hashOfAnswer(sequence: number, { index, term, result }: FirstAnswer): number {
+function hashOfResult(sequence: number, { index, term, result }: CachedResult): number {
   const hash = hashInteger(hashInteger(hashInteger(HASH_SEED, sequence), index), term);
   return finishHash(result === null ? hash : hashBytes(hash, result));
 }

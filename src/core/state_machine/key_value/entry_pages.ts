@@ -56,35 +56,35 @@ const FINE_BYTES_MAX = 512;
 const SLOT_SIZES: readonly number[] = slotSizes();
 
 /** Maps a size, in multiples of `UNIT_BYTES`, to the smallest size class that can hold it. */
-const SIZE_NUMBERS = sizeNumbers();
+const SIZE_CLASSES = sizeClasses();
 
-const PLACE_BITS = 14;
-const PLACE_MASK = (1 << PLACE_BITS) - 1;
-const PAGE_BYTES = UNIT_BYTES << PLACE_BITS;
-const OWN_BITS = 26;
-const OWN_MASK = (1 << OWN_BITS) - 1;
+const SLOT_BITS = 14;
+const SLOT_MASK = (1 << SLOT_BITS) - 1;
+const PAGE_BYTES = UNIT_BYTES << SLOT_BITS;
+const DEDICATED_BITS = 26;
+const DEDICATED_MASK = (1 << DEDICATED_BITS) - 1;
 /** For values of 16 KiB or more, these pages hold at least 1 TiB. */
-const OWN_PAGES_MAX = 1 << OWN_BITS;
+const DEDICATED_MAX = 1 << DEDICATED_BITS;
 /** These slot pages hold about 63 GiB. Higher page numbers mark dedicated pages. */
-const PAGES_MAX = 2 ** (32 - PLACE_BITS) - 2 ** (OWN_BITS - PLACE_BITS);
+const PAGES_MAX = 2 ** (32 - SLOT_BITS) - 2 ** (DEDICATED_BITS - SLOT_BITS);
 const HEADER_BYTES = 48;
 /** The offset of the value if the key were empty, in 4-byte words. */
 const VALUE_WORD = HEADER_BYTES / 4;
 
 /** The number of deferred frees per allocation, limited so that no command is slow. */
 const RELEASES_PER_ENTRY = 16;
-const OWN = -1;
+const DEDICATED = -1;
 const COPIES = -2;
 /** Page numbers start at 1. */
 const NO_PAGE = 0;
-const NO_PLACE = 0xffffffff;
+const NO_SLOT = 0xffffffff;
 
 /** Flag: the entry was removed, but `KeyOrder` may still list its id. */
 const DEAD = 1;
 /** Flag: the key has a lease or a TTL. */
 const ATTACHED = 2;
 /** Flag: the key was deleted, and only the history still uses the entry. */
-const GONE = 4;
+const DELETED = 4;
 const CHANGE_SHIFT = 3;
 
 // Field offsets within an entry, in elements of the typed array that reads the field.
@@ -102,12 +102,12 @@ interface Page {
   readonly bytes: Bytes;
   readonly words: Uint32Array;
   readonly numbers: Float64Array;
-  readonly sizeNumber: number;
+  readonly sizeClass: number;
   used: number;
   /** The byte offset of the never-used part of the page. */
   freshAt: number;
   /** The head of the free list. Each free slot stores the offset of the next one. */
-  freePlace: number;
+  freeSlot: number;
   /** True if the page is in its size class's list of pages with free slots. */
   isListed: boolean;
 }
@@ -131,25 +131,25 @@ interface EntryFields {
 }
 
 /** A placeholder that appears full, so that the first copy allocates a real page. */
-const NO_ROOM: Page = { ...makePage(0, COPIES), freshAt: PAGE_BYTES };
+const FULL_PAGE: Page = { ...makePage(0, COPIES), freshAt: PAGE_BYTES };
 
 export class EntryPages {
   /** The slot pages and copy pages, by page number. */
   readonly #pages: (Page | null)[] = [null];
   readonly #freeNumbers: number[] = [];
-  readonly #ownPages: (Page | null)[] = [];
-  readonly #freeOwnNumbers: number[] = [];
+  readonly #dedicated: (Page | null)[] = [];
+  readonly #freeDedicatedIds: number[] = [];
   readonly #pagesMax: number;
   /** For each size class, the numbers of the pages that have free slots. */
-  readonly #withRoom: number[][] = SLOT_SIZES.map(() => []);
+  readonly #available: number[][] = SLOT_SIZES.map(() => []);
   /** The page to which copies are appended. */
-  #copies = NO_ROOM;
+  #copies = FULL_PAGE;
   #copiesNumber = NO_PAGE;
   #spareCopies: Page | null = null;
   readonly #attachments = new Map<EntryId, KeyAttachment>();
   /** Entries whose free was deferred because the pages were pinned. */
   readonly #released: EntryId[] = [];
-  #holds = 0;
+  #pins = 0;
   #bytes = 0;
 
   /** `pagesMax` limits the number of slot pages. Only tests lower it. */
@@ -163,19 +163,19 @@ export class EntryPages {
 
   /** Pins the pages until {@linkcode EntryPages.letGo} is called. */
   hold(): void {
-    this.#holds += 1;
+    this.#pins += 1;
   }
 
   letGo(): void {
-    assert(this.#holds > 0, "pages are let go that nobody holds");
-    this.#holds -= 1;
+    assert(this.#pins > 0, "pages are let go that nobody holds");
+    this.#pins -= 1;
   }
 
   /** Initializes only the key and value lengths. */
   allocate(keyBytes: number, valueBytes: number): EntryId {
-    if (this.#released.length > 0 && this.#holds === 0) this.#releaseSome();
+    if (this.#released.length > 0 && this.#pins === 0) this.#releaseSome();
     const size = HEADER_BYTES + align4(keyBytes) + align4(valueBytes);
-    const id = size > SLOT_BYTES_MAX ? this.#ownPage(size) : this.#slot(sizeNumberOf(size));
+    const id = size > SLOT_BYTES_MAX ? this.#newDedicated(size) : this.#slot(sizeClassOf(size));
     const page = this.#pageOf(id);
     const word = wordOf(id);
     page.words[word + KEY_BYTES] = keyBytes;
@@ -185,28 +185,28 @@ export class EntryPages {
 
   /** Frees a removed entry. If the pages are pinned, this is deferred. */
   release(id: EntryId): void {
-    if (this.#holds > 0) this.#released.push(id);
+    if (this.#pins > 0) this.#released.push(id);
     else this.#release(id);
   }
 
   copy(id: EntryId): EntryId {
-    if (this.#released.length > 0 && this.#holds === 0) this.#releaseSome();
+    if (this.#released.length > 0 && this.#pins === 0) this.#releaseSome();
     const { words } = this.#pageOf(id);
     const word = wordOf(id);
     const size = HEADER_BYTES + align4(words[word + KEY_BYTES]!) +
       align4(words[word + VALUE_BYTES]!);
     let copy: EntryId;
     if (size > SLOT_BYTES_MAX) {
-      copy = this.#ownPage(size);
+      copy = this.#newDedicated(size);
       this.#pageOf(copy).words.set(words.subarray(word, word + (size >>> 2)));
     } else {
-      if (this.#copies.freshAt + size > PAGE_BYTES) this.#turnCopies();
+      if (this.#copies.freshAt + size > PAGE_BYTES) this.#nextCopyPage();
       const page = this.#copies;
       const start = page.freshAt;
       page.freshAt = start + ((size + UNIT_BYTES - 1) & -UNIT_BYTES);
       page.used += 1;
       copyWords(words, word, page.words, start >>> 2, size >>> 2);
-      copy = ((this.#copiesNumber << PLACE_BITS) | (start / UNIT_BYTES)) >>> 0;
+      copy = ((this.#copiesNumber << SLOT_BITS) | (start / UNIT_BYTES)) >>> 0;
     }
     if ((words[word + FLAGS]! & ATTACHED) !== 0) {
       this.#attachments.set(copy, this.#attachments.get(id)!);
@@ -216,7 +216,7 @@ export class EntryPages {
 
   /** Frees a copy. If the pages are pinned, this is deferred. */
   releaseCopy(copy: EntryId): void {
-    if (this.#holds === 0) return this.discard(copy);
+    if (this.#pins === 0) return this.discard(copy);
     this.markDead(copy);
     this.#released.push(copy);
   }
@@ -224,10 +224,10 @@ export class EntryPages {
   /** Frees a copy even if the pages are pinned. No reader may still hold its id. */
   discard(copy: EntryId): void {
     if (this.#attachments.size > 0) this.#attachments.delete(copy);
-    const number = copy >>> PLACE_BITS;
-    if (number >= PAGES_MAX) return this.#giveUpOwn(copy);
+    const number = copy >>> SLOT_BITS;
+    if (number >= PAGES_MAX) return this.#freeDedicated(copy);
     const page = this.#pages[number]!;
-    if (page.sizeNumber !== COPIES) {
+    if (page.sizeClass !== COPIES) {
       // Copies that were restored from a snapshot are stored in ordinary slots.
       this.markDead(copy);
       return this.#release(copy);
@@ -244,10 +244,10 @@ export class EntryPages {
 
   /** True if a value of this length can overwrite the entry in place. */
   fits(id: EntryId, valueBytes: number): boolean {
-    const { words, sizeNumber } = this.#pageOf(id);
+    const { words, sizeClass } = this.#pageOf(id);
     const size = HEADER_BYTES + align4(words[wordOf(id) + KEY_BYTES]!) + align4(valueBytes);
-    if (sizeNumber === OWN) return words[wordOf(id) + VALUE_BYTES] === valueBytes;
-    return size <= SLOT_BYTES_MAX && sizeNumberOf(size) === sizeNumber;
+    if (sizeClass === DEDICATED) return words[wordOf(id) + VALUE_BYTES] === valueBytes;
+    return size <= SLOT_BYTES_MAX && sizeClassOf(size) === sizeClass;
   }
 
   writeKey(id: EntryId, keyHash: number, bytes: Uint8Array, start = 0): void {
@@ -310,14 +310,14 @@ export class EntryPages {
     const { words } = this.#pageOf(id);
     const word = wordOf(id) + FLAGS;
     // A reader that has pinned the pages may still need the attachment.
-    if (this.#holds === 0 && (words[word]! & ATTACHED) !== 0) this.#detach(id);
+    if (this.#pins === 0 && (words[word]! & ATTACHED) !== 0) this.#detach(id);
     words[word]! |= DEAD;
   }
 
   /** Marks a key as deleted by history change number `change`. */
   markGone(id: EntryId, change: number): void {
     const { words } = this.#pageOf(id);
-    words[wordOf(id) + FLAGS]! |= GONE;
+    words[wordOf(id) + FLAGS]! |= DELETED;
     words[wordOf(id) + GENERATION] = change;
   }
 
@@ -326,12 +326,12 @@ export class EntryPages {
   }
 
   isGone(id: EntryId): boolean {
-    return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & GONE) !== 0;
+    return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & DELETED) !== 0;
   }
 
   /** True if the entry holds the current value of an existing key. */
   isThere(id: EntryId): boolean {
-    return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & (DEAD | GONE)) === 0;
+    return (this.#pageOf(id).words[wordOf(id) + FLAGS]! & (DEAD | DELETED)) === 0;
   }
 
   isAttached(id: EntryId): boolean {
@@ -493,8 +493,8 @@ export class EntryPages {
   }
 
   #pageOf(id: EntryId): Page {
-    const number = id >>> PLACE_BITS;
-    return number < PAGES_MAX ? this.#pages[number]! : this.#ownPages[id & OWN_MASK]!;
+    const number = id >>> SLOT_BITS;
+    return number < PAGES_MAX ? this.#pages[number]! : this.#dedicated[id & DEDICATED_MASK]!;
   }
 
   #releaseSome(): void {
@@ -502,7 +502,7 @@ export class EntryPages {
     while (this.#released.length > countMin) this.#release(this.#released.pop()!);
   }
 
-  #turnCopies(): void {
+  #nextCopyPage(): void {
     const number = this.#freeNumbers.pop() ?? this.#pages.length;
     assert(number < PAGES_MAX, () => `there are more than ${PAGES_MAX} pages`);
     if (this.#spareCopies === null) this.#bytes += PAGE_BYTES;
@@ -513,63 +513,63 @@ export class EntryPages {
   }
 
   #release(id: EntryId): void {
-    const number = id >>> PLACE_BITS;
+    const number = id >>> SLOT_BITS;
     const page = this.#pageOf(id);
     assert(this.isDead(id), () => `entry ${id} is given back and was not removed`);
     if (this.isAttached(id)) this.#detach(id);
-    if (page.sizeNumber === COPIES) return this.discard(id);
-    if (page.sizeNumber === OWN) return this.#giveUpOwn(id);
-    page.words[wordOf(id) + KEY_HASH] = page.freePlace;
-    page.freePlace = id & PLACE_MASK;
+    if (page.sizeClass === COPIES) return this.discard(id);
+    if (page.sizeClass === DEDICATED) return this.#freeDedicated(id);
+    page.words[wordOf(id) + KEY_HASH] = page.freeSlot;
+    page.freeSlot = id & SLOT_MASK;
     page.used -= 1;
     assert(page.used >= 0, () => `page ${number} has ${page.used} entries`);
-    if (page.used === 0) this.#giveUp(number);
+    if (page.used === 0) this.#freePage(number);
     else if (!page.isListed) this.#list(page, number);
   }
 
-  #slot(sizeNumber: number): EntryId {
-    const listed = this.#withRoom[sizeNumber]!;
-    const size = SLOT_SIZES[sizeNumber]!;
-    const number = listed[listed.length - 1] ?? this.#newPage(sizeNumber);
-    if (number === NO_PAGE) return this.#ownPage(size);
+  #slot(sizeClass: number): EntryId {
+    const listed = this.#available[sizeClass]!;
+    const size = SLOT_SIZES[sizeClass]!;
+    const number = listed[listed.length - 1] ?? this.#newPage(sizeClass);
+    if (number === NO_PAGE) return this.#newDedicated(size);
     const page = this.#pages[number]!;
-    let place = page.freePlace;
-    if (place === NO_PLACE) {
+    let place = page.freeSlot;
+    if (place === NO_SLOT) {
       place = page.freshAt / UNIT_BYTES;
       page.freshAt += size;
-    } else page.freePlace = page.words[(place * UNIT_BYTES) >>> 2]!;
+    } else page.freeSlot = page.words[(place * UNIT_BYTES) >>> 2]!;
     page.used += 1;
-    if (page.freePlace === NO_PLACE && page.freshAt + size > PAGE_BYTES) {
+    if (page.freeSlot === NO_SLOT && page.freshAt + size > PAGE_BYTES) {
       page.isListed = false;
       listed.pop();
     }
-    return ((number << PLACE_BITS) | place) >>> 0;
+    return ((number << SLOT_BITS) | place) >>> 0;
   }
 
-  #ownPage(size: number): EntryId {
-    const number = this.#freeOwnNumbers.pop() ?? this.#ownPages.length;
+  #newDedicated(size: number): EntryId {
+    const number = this.#freeDedicatedIds.pop() ?? this.#dedicated.length;
     assert(
-      number < OWN_PAGES_MAX,
-      () => `more than ${OWN_PAGES_MAX} entries have pages of their own`,
+      number < DEDICATED_MAX,
+      () => `more than ${DEDICATED_MAX} entries have pages of their own`,
     );
-    const page = makePage(Math.ceil(size / 8) * 8, OWN);
-    this.#ownPages[number] = page;
+    const page = makePage(Math.ceil(size / 8) * 8, DEDICATED);
+    this.#dedicated[number] = page;
     this.#bytes += page.bytes.length;
-    return ((PAGES_MAX << PLACE_BITS) | number) >>> 0;
+    return ((PAGES_MAX << SLOT_BITS) | number) >>> 0;
   }
 
-  #giveUpOwn(id: EntryId): void {
-    const number = id & OWN_MASK;
-    this.#bytes -= this.#ownPages[number]!.bytes.length;
-    this.#ownPages[number] = null;
-    this.#freeOwnNumbers.push(number);
+  #freeDedicated(id: EntryId): void {
+    const number = id & DEDICATED_MASK;
+    this.#bytes -= this.#dedicated[number]!.bytes.length;
+    this.#dedicated[number] = null;
+    this.#freeDedicatedIds.push(number);
   }
 
   /** Returns `NO_PAGE` if no page numbers are left. */
-  #newPage(sizeNumber: number): number {
+  #newPage(sizeClass: number): number {
     const number = this.#freeNumbers.pop() ?? this.#pages.length;
     if (number >= this.#pagesMax) return NO_PAGE;
-    const page = makePage(PAGE_BYTES, sizeNumber);
+    const page = makePage(PAGE_BYTES, sizeClass);
     this.#pages[number] = page;
     this.#bytes += PAGE_BYTES;
     this.#list(page, number);
@@ -578,13 +578,13 @@ export class EntryPages {
 
   #list(page: Page, number: number): void {
     page.isListed = true;
-    this.#withRoom[page.sizeNumber]!.push(number);
+    this.#available[page.sizeClass]!.push(number);
   }
 
-  #giveUp(number: number): void {
-    const { isListed, sizeNumber } = this.#pages[number]!;
+  #freePage(number: number): void {
+    const { isListed, sizeClass } = this.#pages[number]!;
     if (isListed) {
-      const listed = this.#withRoom[sizeNumber]!;
+      const listed = this.#available[sizeClass]!;
       // Keep the last available page, so that a single key does not repeatedly allocate and free
       // it.
       if (listed.length === 1) return;
@@ -617,16 +617,16 @@ function copyWords(
   for (let at = 0; at < count; at += 1) to[toWord + at] = from[fromWord + at]!;
 }
 
-function makePage(bytes: number, sizeNumber: number): Page {
+function makePage(bytes: number, sizeClass: number): Page {
   const buffer = new ArrayBuffer(bytes);
   return {
     bytes: new Uint8Array(buffer),
     words: new Uint32Array(buffer),
     numbers: new Float64Array(buffer),
-    sizeNumber,
+    sizeClass,
     used: 0,
     freshAt: 0,
-    freePlace: NO_PLACE,
+    freeSlot: NO_SLOT,
     isListed: false,
   };
 }
@@ -636,11 +636,11 @@ function align4(bytes: number): number {
 }
 
 function wordOf(id: EntryId): number {
-  return id >>> PLACE_BITS < PAGES_MAX ? (id & PLACE_MASK) << 2 : 0;
+  return id >>> SLOT_BITS < PAGES_MAX ? (id & SLOT_MASK) << 2 : 0;
 }
 
-function sizeNumberOf(bytes: number): number {
-  return SIZE_NUMBERS[(bytes + UNIT_BYTES - 1) >>> 4]!;
+function sizeClassOf(bytes: number): number {
+  return SIZE_CLASSES[(bytes + UNIT_BYTES - 1) >>> 4]!;
 }
 
 function slotSizes(): number[] {
@@ -653,7 +653,7 @@ function slotSizes(): number[] {
   return sizes;
 }
 
-function sizeNumbers(): Uint8Array {
+function sizeClasses(): Uint8Array {
   const numbers = new Uint8Array(SLOT_BYTES_MAX / UNIT_BYTES + 1);
   let number = 0;
   for (let units = 0; units < numbers.length; units += 1) {

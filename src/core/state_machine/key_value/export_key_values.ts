@@ -74,16 +74,16 @@ async function readEtcdIds(source: ByteSource): Promise<ReadonlyMap<Index, bigin
   const ids = new Map<Index, bigint>();
   const settings: Uint8Array[] = [];
   let bytes = 0;
-  await restoreDeduplication(source, DEDUPLICATION_LIMITS, (piece) => {
+  await restoreDeduplication(source, DEDUPLICATION_LIMITS, (chunk) => {
     // Limit the buffering, because a large history may follow the settings.
-    if (bytes < SETTINGS_BYTES_MAX) settings.push(piece);
-    bytes += piece.length;
+    if (bytes < SETTINGS_BYTES_MAX) settings.push(chunk);
+    bytes += chunk.length;
   });
   if (bytes === 0) return ids;
-  const pieces = (async function* (): AsyncGenerator<Uint8Array, void> {
+  const chunks = (async function* (): AsyncGenerator<Uint8Array, void> {
     yield* settings;
   })();
-  await restoreSettings(new ByteSource(pieces), {
+  await restoreSettings(new ByteSource(chunks), {
     restoreEtcdId: (id, etcdId) => void ids.set(id, etcdId),
   });
   return ids;

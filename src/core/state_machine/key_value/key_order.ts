@@ -19,7 +19,7 @@ import { bigEndianWord, type EntryId, type EntryPages, NO_ENTRY } from "./entry_
 const UNSORTED_MAX = 4096;
 /** Up to this many buffered keys, a reader sorts a copy and leaves the buffer unchanged. */
 const UNSORTED_FEW = 64;
-const AT_ONCE = 64;
+const BATCH_SIZE = 64;
 /** The entries that each level merges per new run: enough to keep up with insertions. */
 const STEP = 2 * UNSORTED_MAX;
 
@@ -36,12 +36,12 @@ export class KeyOrder {
   /** Level n holds runs of about 2^n * `UNSORTED_MAX` keys. */
   readonly #levels: Level[] = [];
   /** Buffered keys that were sorted early because a reader needed them. */
-  #young: KeyRun = EMPTY_RUN;
+  #presorted: KeyRun = EMPTY_RUN;
   #unsorted: EntryId[] = [];
   /** Includes removed entries. */
   #count = 0;
   #deadCount = 0;
-  #removedSinceWork = 0;
+  #recentRemovals = 0;
 
   constructor(pages: EntryPages) {
     this.#pages = pages;
@@ -50,37 +50,37 @@ export class KeyOrder {
   add(id: EntryId): void {
     this.#unsorted.push(id);
     this.#count += 1;
-    if (this.#unsorted.length + this.#young.count < UNSORTED_MAX) return;
+    if (this.#unsorted.length + this.#presorted.count < UNSORTED_MAX) return;
     this.#sort();
     // Sorting drops removed entries, so the run may be small. Keep a small run in the buffer.
-    if (this.#young.count >= UNSORTED_MAX / 2) {
-      this.#addRun(0, this.#young);
-      this.#young = EMPTY_RUN;
+    if (this.#presorted.count >= UNSORTED_MAX / 2) {
+      this.#addRun(0, this.#presorted);
+      this.#presorted = EMPTY_RUN;
     }
-    this.#work();
+    this.#advanceMerges();
   }
 
   /** The entry's memory is freed after a merge has dropped it. */
   remove(id: EntryId): void {
     this.#pages.markDead(id);
     this.#deadCount += 1;
-    this.#removedSinceWork += 1;
-    if (this.#removedSinceWork >= UNSORTED_MAX) this.#work();
+    this.#recentRemovals += 1;
+    if (this.#recentRemovals >= UNSORTED_MAX) this.#advanceMerges();
   }
 
   /** The runs may still contain removed entries. */
   runs(): KeyRun[] {
     if (this.#unsorted.length > UNSORTED_FEW) this.#sort();
     const last = sortedRun(this.#pages, this.#unsorted);
-    return [...this.#levels.flatMap(({ runs }) => runs), this.#young, last];
+    return [...this.#levels.flatMap(({ runs }) => runs), this.#presorted, last];
   }
 
   #sort(): void {
     const sorted = sortedRun(this.#pages, this.#unsorted);
     this.#unsorted = [];
-    const merge = new RunMerge(this.#pages, this.#young, sorted);
+    const merge = new RunMerge(this.#pages, this.#presorted, sorted);
     merge.step(Infinity, this.#deadCount > 0);
-    this.#young = merge.take();
+    this.#presorted = merge.take();
     this.#drop(merge.dropped);
   }
 
@@ -97,8 +97,8 @@ export class KeyOrder {
     if (run.count > 0) this.#levels[level]!.runs.push(run);
   }
 
-  #work(): void {
-    this.#removedSinceWork = 0;
+  #advanceMerges(): void {
+    this.#recentRemovals = 0;
     const isHalfDead = 2 * this.#deadCount > this.#count;
     for (let at = 0; at < this.#levels.length; at += 1) {
       const level = this.#levels[at]!;
@@ -127,7 +127,7 @@ export class KeyOrder {
   }
 }
 
-interface Walked {
+interface RunCursor {
   readonly run: KeyRun;
   place: number;
   readonly end: number;
@@ -137,7 +137,7 @@ interface Walked {
 export class KeyCursor {
   readonly #pages: EntryPages;
   /** The unfinished runs, sorted by their next key. */
-  readonly #walked: Walked[] = [];
+  readonly #cursors: RunCursor[] = [];
 
   /** `until` is exclusive. Null means no upper bound. */
   constructor(
@@ -148,44 +148,44 @@ export class KeyCursor {
   ) {
     this.#pages = pages;
     for (const run of runs) {
-      const place = placeInRun(pages, run, from);
-      const end = until === null ? run.count : placeInRun(pages, run, until);
-      if (place >= end) continue;
-      this.#walked.unshift({ run, place, end });
-      this.#putInOrder();
+      const pos = lowerBound(pages, run, from);
+      const end = until === null ? run.count : lowerBound(pages, run, until);
+      if (pos >= end) continue;
+      this.#cursors.unshift({ run, place: pos, end });
+      this.#reorderFirst();
     }
   }
 
   /** Returns the next entry, or `NO_ENTRY` at the end. */
   next(): EntryId {
-    const first = this.#walked[0];
+    const first = this.#cursors[0];
     if (first === undefined) return NO_ENTRY;
     const id = first.run.ids[first.place]!;
     first.place += 1;
-    if (first.place < first.end) this.#putInOrder();
-    else this.#walked.shift();
+    if (first.place < first.end) this.#reorderFirst();
+    else this.#cursors.shift();
     return id;
   }
 
   /** Yields all remaining entries in batches, not in key order. */
   *rest(): Generator<Uint32Array, void> {
-    for (const { run, place, end } of this.#walked) {
-      for (let at = place; at < end; at += AT_ONCE) {
-        yield run.ids.subarray(at, Math.min(at + AT_ONCE, end));
+    for (const { run, place, end } of this.#cursors) {
+      for (let at = place; at < end; at += BATCH_SIZE) {
+        yield run.ids.subarray(at, Math.min(at + BATCH_SIZE, end));
       }
     }
   }
 
-  #putInOrder(): void {
-    const walked = this.#walked;
-    const moved = walked[0]!;
+  #reorderFirst(): void {
+    const cursors = this.#cursors;
+    const moved = cursors[0]!;
     let at = 1;
-    for (; at < walked.length; at += 1) {
-      const other = walked[at]!;
+    for (; at < cursors.length; at += 1) {
+      const other = cursors[at]!;
       if (compareAt(this.#pages, moved.run, moved.place, other.run, other.place) <= 0) break;
-      walked[at - 1] = other;
+      cursors[at - 1] = other;
     }
-    walked[at - 1] = moved;
+    cursors[at - 1] = moved;
   }
 }
 
@@ -238,7 +238,7 @@ function compareAt(
 }
 
 /** Returns the position of the first key that is at least `key`. */
-function placeInRun(pages: EntryPages, run: KeyRun, key: Uint8Array): number {
+function lowerBound(pages: EntryPages, run: KeyRun, key: Uint8Array): number {
   const high = bigEndianWord(key, 0, key.length);
   const low = bigEndianWord(key, 4, key.length);
   let start = 0;
@@ -290,9 +290,9 @@ class RunMerge {
     const pages = this.#pages;
     if (this.#isInOrder && !hasDead) return this.#copy(countMax);
     for (let left = countMax; left > 0; left -= 1) {
-      const isOneOver = this.#at === one.count;
-      if (isOneOver && this.#otherAt === other.count) return;
-      const takesOne = !isOneOver && (this.#otherAt === other.count ||
+      const isOneDone = this.#at === one.count;
+      if (isOneDone && this.#otherAt === other.count) return;
+      const takesOne = !isOneDone && (this.#otherAt === other.count ||
         compareAt(pages, one, this.#at, other, this.#otherAt) <= 0);
       const from = takesOne ? one : other;
       const at = takesOne ? this.#at++ : this.#otherAt++;

@@ -44,17 +44,17 @@ export function isOneKey({ end }: KvKeys): boolean {
   return end.length === 0;
 }
 
-export function isWithoutEnd({ end }: KvKeys): boolean {
+export function isUnbounded({ end }: KvKeys): boolean {
   return end.length === 1 && end[0] === 0;
 }
 
 export function isEverything(range: KvKeys): boolean {
-  return range.key.length === 0 && isWithoutEnd(range);
+  return range.key.length === 0 && isUnbounded(range);
 }
 
 /** Returns the exclusive upper bound, or null if there is none. */
 export function endOfRange(range: KvKeys): Uint8Array | null {
-  if (isWithoutEnd(range)) return null;
+  if (isUnbounded(range)) return null;
   if (!isOneKey(range)) return range.end;
   const end = new Uint8Array(range.key.length + 1);
   end.set(range.key);
@@ -64,5 +64,5 @@ export function endOfRange(range: KvKeys): Uint8Array | null {
 export function isInRange(key: Uint8Array, range: KvKeys): boolean {
   if (comesBefore(key, range.key)) return false;
   if (isOneKey(range)) return !comesBefore(range.key, key);
-  return isWithoutEnd(range) || comesBefore(key, range.end);
+  return isUnbounded(range) || comesBefore(key, range.end);
 }

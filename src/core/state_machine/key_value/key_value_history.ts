@@ -39,7 +39,7 @@ export const CHANGE_BYTES = 80;
 const RELEASES_PER_CHANGE = 32;
 
 /** Must be a power of two. */
-const ROOM_FIRST = 256;
+const RING_INITIAL = 256;
 
 /**
  * Indexed by the code in snapshots. Code 3 is a put that follows an expiry of the same key in the
@@ -49,7 +49,7 @@ const OPS = ["put", "delete", "expire", "put"] as const;
 export type ChangeOp = typeof OPS[number];
 const PUT = 0;
 const DELETE = 1;
-const PUT_ANEW = 3;
+const PUT_AFTER_EXPIRY = 3;
 
 /** Only valid until the next command. */
 export interface Change {
@@ -120,7 +120,7 @@ export class KeyValueHistory {
    * The first change whose memory is not freed yet. Freeing is gradual, because one revision can
    * have a million changes.
    */
-  #heldFrom = 0;
+  #unfreedFrom = 0;
   #keptFrom: Index = 0;
   #lastRevision: Index = 0;
   /** The number of the first change of the latest revision. */
@@ -129,18 +129,18 @@ export class KeyValueHistory {
   #hash = 0;
 
   // A ring buffer of changes, stored as parallel arrays. A change's slot is `number & #mask`.
-  #mask = ROOM_FIRST - 1;
-  #revisions = new Float64Array(ROOM_FIRST);
-  #previous = new Uint32Array(ROOM_FIRST);
-  #written = new Uint32Array(ROOM_FIRST);
-  #hashes = new Int32Array(ROOM_FIRST);
-  #ops = new Uint8Array(ROOM_FIRST);
+  #mask = RING_INITIAL - 1;
+  #revisions = new Float64Array(RING_INITIAL);
+  #previous = new Uint32Array(RING_INITIAL);
+  #written = new Uint32Array(RING_INITIAL);
+  #hashes = new Int32Array(RING_INITIAL);
+  #ops = new Uint8Array(RING_INITIAL);
   /**
    * `#link` has processed the changes before this number. Links are updated lazily, because only
    * readers need them.
    */
   #linkedTo = 0;
-  #sizes = new Uint32Array(ROOM_FIRST);
+  #sizes = new Uint32Array(RING_INITIAL);
   #views: HistoryView[] = [];
 
   /** The history records nothing until `begin` is called. */
@@ -212,27 +212,27 @@ export class KeyValueHistory {
 
   /** The result is only valid until the next command. */
   change(number: number): Change {
-    const place = this.#placeOf(number);
+    const slot = this.#slotOf(number);
     this.#link();
     const pages = this.#pages;
-    const written = this.#written[place]!;
-    const previous = this.#previous[place]!;
+    const written = this.#written[slot]!;
+    const previous = this.#previous[slot]!;
     return {
-      op: OPS[this.#ops[place]!]!,
+      op: OPS[this.#ops[slot]!]!,
       key: pages.key(written === NO_ENTRY ? previous : written),
-      revision: this.#revisions[place]!,
+      revision: this.#revisions[slot]!,
       entry: written === NO_ENTRY ? null : pages.entry(written),
       previous: previous === NO_ENTRY ? null : pages.entry(previous),
     };
   }
 
   revisionOf(number: number): Index {
-    return this.#revisions[this.#placeOf(number)]!;
+    return this.#revisions[this.#slotOf(number)]!;
   }
 
   /** Does not copy. The bytes are valid until the next command. */
   keyOf(number: number): Bytes {
-    return this.#pages.key(this.#entryAt(this.#placeOf(number)));
+    return this.#pages.key(this.#entryAt(this.#slotOf(number)));
   }
 
   begin(revision: Index): void {
@@ -252,7 +252,7 @@ export class KeyValueHistory {
     // The current log entry changes no more keys, so watches may read all changes.
     this.#lastStart = this.#end;
     while (this.#start < this.#end && this.#revisions[this.#start & this.#mask]! < revision) {
-      this.#forgetRevision();
+      this.#compactOldest();
     }
     this.#keptFrom = Math.max(this.#keptFrom, revision);
   }
@@ -261,12 +261,12 @@ export class KeyValueHistory {
     this.#changesMax = changesMax;
     this.#bytesMax = bytesMax;
     this.#lastStart = this.#end;
-    while (this.#isBeyond(0, 0)) this.#forgetRevision();
+    while (this.#isOverLimit(0, 0)) this.#compactOldest();
   }
 
   /** Frees all compacted changes now, instead of gradually. */
   *giveBack(): LongWork<void> {
-    for (; this.#heldFrom < this.#start; yield) this.#release();
+    for (; this.#unfreedFrom < this.#start; yield) this.#release();
   }
 
   /**
@@ -277,8 +277,8 @@ export class KeyValueHistory {
     const pages = this.#pages;
     if (pages.createRevision(id) > revision) return NO_ENTRY;
     if (pages.isGone(id)) {
-      const goneAt = this.#revisions[pages.generation(id) & this.#mask]!;
-      if (goneAt <= revision) return NO_ENTRY;
+      const deletedAt = this.#revisions[pages.generation(id) & this.#mask]!;
+      if (deletedAt <= revision) return NO_ENTRY;
     }
     let version = id;
     while (pages.revision(version) > revision) {
@@ -293,7 +293,7 @@ export class KeyValueHistory {
       const number = this.#expiryOf(id);
       if (number !== null) return this.#revive(number, id);
     }
-    this.#makeRoom(revision, CHANGE_BYTES);
+    this.#makeSpace(revision, CHANGE_BYTES);
     return this.#add(revision, { previous: NO_ENTRY, written: id, op: PUT, bytes: CHANGE_BYTES });
   }
 
@@ -306,7 +306,7 @@ export class KeyValueHistory {
     const before = pages.revision(id);
     assert(before < revision, "a key is written twice at {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
-    this.#makeRoom(revision, bytes);
+    this.#makeSpace(revision, bytes);
     return this.#add(revision, { previous: pages.copy(id), written: id, op: PUT, bytes });
   }
 
@@ -323,7 +323,7 @@ export class KeyValueHistory {
     const before = pages.revision(id);
     assert(before < revision, "a key is written and removed at {}", revision);
     const bytes = CHANGE_BYTES + pages.contentBytes(id);
-    this.#makeRoom(revision, bytes);
+    this.#makeSpace(revision, bytes);
     const change = { previous: id, written: NO_ENTRY, op: OPS.indexOf(op), bytes };
     pages.markGone(id, this.#add(revision, change));
   }
@@ -379,7 +379,7 @@ export class KeyValueHistory {
   ): void {
     this.begin(lastRevision);
     this.#keptFrom = keptFrom;
-    this.#start = this.#end = this.#heldFrom = start;
+    this.#start = this.#end = this.#unfreedFrom = start;
     this.#changesMax = bounds.changesMax;
     this.#bytesMax = bounds.bytesMax;
   }
@@ -426,13 +426,13 @@ export class KeyValueHistory {
     this.#linkedTo = this.#end;
   }
 
-  #entryAt(place: number): EntryId {
+  #entryAt(slot: number): EntryId {
     this.#link();
-    const written = this.#written[place]!;
-    return written === NO_ENTRY ? this.#previous[place]! : written;
+    const written = this.#written[slot]!;
+    return written === NO_ENTRY ? this.#previous[slot]! : written;
   }
 
-  #placeOf(number: number): number {
+  #slotOf(number: number): number {
     assert(
       this.#start <= number && number < this.#end,
       () => `change ${number} is not among those from ${this.#start} to ${this.#end}`,
@@ -445,12 +445,12 @@ export class KeyValueHistory {
     const pages = this.#pages;
     const keyHash = pages.keyHash(id);
     for (let number = this.#lastStart; number < this.#end; number += 1) {
-      const place = number & this.#mask;
-      const op = this.#ops[place]!;
+      const slot = number & this.#mask;
+      const op = this.#ops[slot]!;
       // Expiries come first in a revision, so stop here.
       if (op === PUT || op === DELETE) return null;
-      if (this.#written[place] !== NO_ENTRY) continue;
-      const previous = this.#previous[place]!;
+      if (this.#written[slot] !== NO_ENTRY) continue;
+      const previous = this.#previous[slot]!;
       if (pages.keyHash(previous) === keyHash && pages.compareKeys(previous, id) === 0) {
         return number;
       }
@@ -460,10 +460,10 @@ export class KeyValueHistory {
 
   /** Turns the expiry of a key into a put, because the same revision wrote the key again. */
   #revive(number: number, id: EntryId): number {
-    const place = number & this.#mask;
-    this.#written[place] = id;
-    this.#ops[place] = PUT_ANEW;
-    this.#hash = (this.#hash - this.#hashes[place]!) | 0;
+    const slot = number & this.#mask;
+    this.#written[slot] = id;
+    this.#ops[slot] = PUT_AFTER_EXPIRY;
+    this.#hash = (this.#hash - this.#hashes[slot]!) | 0;
     this.#setHash(number);
     return number;
   }
@@ -478,13 +478,13 @@ export class KeyValueHistory {
     },
   ): number {
     const number = this.#end;
-    if (number - this.#heldFrom > this.#mask) this.#grow();
-    const place = number & this.#mask;
-    this.#revisions[place] = revision;
-    this.#previous[place] = previous;
-    this.#written[place] = written;
-    this.#ops[place] = op;
-    this.#sizes[place] = bytes;
+    if (number - this.#unfreedFrom > this.#mask) this.#grow();
+    const slot = number & this.#mask;
+    this.#revisions[slot] = revision;
+    this.#previous[slot] = previous;
+    this.#written[slot] = written;
+    this.#ops[slot] = op;
+    this.#sizes[slot] = bytes;
     this.#bytes += bytes;
     this.#setHash(number);
     this.#end = number + 1;
@@ -492,16 +492,16 @@ export class KeyValueHistory {
   }
 
   #setHash(number: number): void {
-    const place = number & this.#mask;
-    const previous = this.#previous[place]!;
+    const slot = number & this.#mask;
+    const previous = this.#previous[slot]!;
     const before = previous === NO_ENTRY ? 0 : this.#pages.hash(previous);
-    const op = this.#ops[place]!;
+    const op = this.#ops[slot]!;
     // The hash of the written entry already covers a put's revision. An odd factor loses no bits.
     const hash = Math.imul(
-      op === PUT ? before : finishHash(hashInteger(before + op, this.#revisions[place]!)),
+      op === PUT ? before : finishHash(hashInteger(before + op, this.#revisions[slot]!)),
       2 * number + 1,
     );
-    this.#hashes[place] = hash;
+    this.#hashes[slot] = hash;
     this.#hash = (this.#hash + hash) | 0;
   }
 
@@ -524,37 +524,37 @@ export class KeyValueHistory {
     this.#sizes = moved(this.#sizes, new Uint32Array(to + 1));
   }
 
-  #isBeyond(changes: number, bytes: number): boolean {
+  #isOverLimit(changes: number, bytes: number): boolean {
     return this.#end - this.#start + changes > this.#changesMax ||
       this.#bytes + bytes > this.#bytesMax;
   }
 
   /** Compacts earlier revisions until another change fits. */
-  #makeRoom(revision: Index, bytes: number): void {
+  #makeSpace(revision: Index, bytes: number): void {
     if (revision !== this.#lastRevision) {
       this.#lastRevision = revision;
       this.#lastStart = this.#end;
     }
-    while (this.#start < this.#lastStart && this.#isBeyond(1, bytes)) this.#forgetRevision();
-    for (let left = RELEASES_PER_CHANGE; left > 0 && this.#heldFrom < this.#start; left -= 1) {
+    while (this.#start < this.#lastStart && this.#isOverLimit(1, bytes)) this.#compactOldest();
+    for (let left = RELEASES_PER_CHANGE; left > 0 && this.#unfreedFrom < this.#start; left -= 1) {
       this.#release();
     }
   }
 
   #release(): void {
-    const place = this.#heldFrom & this.#mask;
-    const previous = this.#previous[place]!;
-    if (this.#ops[place] !== PUT) this.#order.remove(previous);
+    const slot = this.#unfreedFrom & this.#mask;
+    const previous = this.#previous[slot]!;
+    if (this.#ops[slot] !== PUT) this.#order.remove(previous);
     else if (previous !== NO_ENTRY) {
       // Only history views can refer to this copy, so ignore pins by key views and range reads.
-      if (this.#isToBeDrawn(this.#heldFrom)) this.#pages.releaseCopy(previous);
+      if (this.#isUnread(this.#unfreedFrom)) this.#pages.releaseCopy(previous);
       else this.#pages.discard(previous);
     }
-    this.#heldFrom += 1;
+    this.#unfreedFrom += 1;
   }
 
   /** True if an open view has not read this change yet. Later changes do not need its copy. */
-  #isToBeDrawn(number: number): boolean {
+  #isUnread(number: number): boolean {
     for (let at = 0; at < this.#views.length; at += 1) {
       const { end, ops, drawnCount } = this.#views[at]!;
       if (number < end && number >= end - ops.length + drawnCount) return true;
@@ -562,14 +562,14 @@ export class KeyValueHistory {
     return false;
   }
 
-  #forgetRevision(): void {
+  #compactOldest(): void {
     const revision = this.#revisions[this.#start & this.#mask]!;
     if (this.#start >= this.watchedFrom) this.beforeForget?.(this.#lastStart);
     let number = this.#start;
     do {
-      const place = number & this.#mask;
-      this.#hash = (this.#hash - this.#hashes[place]!) | 0;
-      this.#bytes -= this.#sizes[place]!;
+      const slot = number & this.#mask;
+      this.#hash = (this.#hash - this.#hashes[slot]!) | 0;
+      this.#bytes -= this.#sizes[slot]!;
       number += 1;
     } while (number < this.#end && this.#revisions[number & this.#mask] === revision);
     this.#start = number;

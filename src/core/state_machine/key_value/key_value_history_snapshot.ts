@@ -38,7 +38,7 @@ import { type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 export const HISTORY_FORMAT: SnapshotFormat = { name: "key history", kind: 4, version: 1 };
 
 const PUT = 0;
-const PUT_ANEW = 3;
+const PUT_AFTER_EXPIRY = 3;
 
 /** Equal histories give identical bytes. */
 export function* encodeHistory(
@@ -101,7 +101,7 @@ export class HistoryRestorer {
   /** @throws {BadDataError} If the frame body is invalid. */
   push(body: Uint8Array): void {
     this.#reader.push(body);
-    if (this.#left < 0 && !this.#readBeginning()) return;
+    if (this.#left < 0 && !this.#readHeader()) return;
     while (this.#left > 0 && this.#readChange()) this.#left -= 1;
   }
 
@@ -133,7 +133,7 @@ export class HistoryRestorer {
     this.#table.history.revisionOffset = offset;
   }
 
-  #readBeginning(): boolean {
+  #readHeader(): boolean {
     const integers = this.#reader.peekIntegers(6);
     if (integers === null) return false;
     this.#reader.takeBytes(0);
@@ -165,7 +165,7 @@ export class HistoryRestorer {
     const revision = this.#lastRevision + step;
     const { history } = this.#table;
     const isInOrder = revision >= history.keptFrom && revision <= history.lastRevision;
-    if (!isInOrder || op > PUT_ANEW || (version === 0 && op !== PUT)) {
+    if (!isInOrder || op > PUT_AFTER_EXPIRY || (version === 0 && op !== PUT)) {
       throw this.#bad(
         `the change at revision ${revision} is invalid: kind ${op}, version ${version}`,
       );
@@ -187,7 +187,7 @@ export class HistoryRestorer {
       if (writer !== undefined) history.wrote(writer, previous);
     }
     const number = history.restore(revision, op, previous);
-    if (op === PUT || op === PUT_ANEW) this.#lastOf.set(name, number);
+    if (op === PUT || op === PUT_AFTER_EXPIRY) this.#lastOf.set(name, number);
     else this.#lastOf.delete(name);
     return true;
   }

@@ -42,12 +42,12 @@ const BTree = unwrapClass();
 
 type OrderedMap<Value> = InstanceType<typeof BTree<string, Value>>;
 
-function compareTexts(a: string, b: string): number {
+function compareStrings(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
 function createOrderedMap<Value>(): OrderedMap<Value> {
-  return new BTree<string, Value>(undefined, compareTexts);
+  return new BTree<string, Value>(undefined, compareStrings);
 }
 
 /** The lease or TTL of a key. It is never modified, so snapshot views can share it. */
@@ -85,7 +85,7 @@ interface OwnedLease extends KeyLease, QueuedDeadline {
 /** Deletes a key from the table. Its attachment has already been removed. */
 type RemoveKey = (key: string) => void;
 
-const KEYS_AT_ONCE = 256;
+const KEYS_PER_BATCH = 256;
 
 /** Ids are padded to the hexadecimal length of 2^53 − 1, so that they sort numerically. */
 const ID_DIGITS = 14;
@@ -197,7 +197,7 @@ export class KeyValueLeases implements LeaseIds {
     },
   ): KeyLease {
     const lease = this.#insert({ id, ttlMs, deadlineMs: this.#nowMs + remainingMs });
-    if (etcdId !== 0n && etcdId !== BigInt(id)) this.#giveEtcdId(lease, etcdId);
+    if (etcdId !== 0n && etcdId !== BigInt(id)) this.#setEtcdId(lease, etcdId);
     return lease;
   }
 
@@ -216,7 +216,7 @@ export class KeyValueLeases implements LeaseIds {
     const count = lease.keyCount;
     this.#end(lease);
     while (lease.keyCount > 0) {
-      const countMax = Math.min(lease.keyCount, KEYS_AT_ONCE);
+      const countMax = Math.min(lease.keyCount, KEYS_PER_BATCH);
       yield* this.#removeKeysOf(lease, { countMax, removeKey });
     }
     return count;
@@ -238,7 +238,7 @@ export class KeyValueLeases implements LeaseIds {
   detachAll(): void {
     this.#keyQueue = createKeyQueue();
     this.#leaseKeys = createOrderedMap();
-    for (const lease of this.#ending.values()) this.#subtract(lease, true);
+    for (const lease of this.#ending.values()) this.#subtractHash(lease, true);
     this.#ending = createOrderedMap();
     for (const lease of this.#leases.values()) lease.keyCount = 0;
   }
@@ -294,11 +294,11 @@ export class KeyValueLeases implements LeaseIds {
   /** The lease may have been removed. */
   restoreEtcdId(id: Index, etcdId: bigint): void {
     const lease = this.#leases.get(id);
-    if (lease !== undefined) return this.#giveEtcdId(lease, etcdId);
+    if (lease !== undefined) return this.#setEtcdId(lease, etcdId);
     this.#formerIds.set(id, etcdId);
     const ending = this.#ending.get(idText(id));
     if (ending === undefined) return;
-    this.#subtract(ending, true);
+    this.#subtractHash(ending, true);
     ending.etcdId = etcdId;
     this.#hash = (this.#hash + hashOf(ending, true)) | 0;
   }
@@ -326,8 +326,8 @@ export class KeyValueLeases implements LeaseIds {
     return lease;
   }
 
-  #giveEtcdId(lease: OwnedLease, etcdId: bigint): void {
-    this.#subtract(lease, false);
+  #setEtcdId(lease: OwnedLease, etcdId: bigint): void {
+    this.#subtractHash(lease, false);
     lease.etcdId = etcdId;
     this.#hash = (this.#hash + hashOf(lease, false)) | 0;
     // This may take over the etcd id of an expired lease that is not removed yet.
@@ -347,21 +347,21 @@ export class KeyValueLeases implements LeaseIds {
     }
     const lease = this.#leaseOf(attachment);
     const id = idText(lease.id);
-    const wasThere = this.#leaseKeys.delete(id + attachment.key);
-    assert(wasThere, () => `key "${attachment.key}" is not among those of lease ${lease.id}`);
+    const existed = this.#leaseKeys.delete(id + attachment.key);
+    assert(existed, () => `key "${attachment.key}" is not among those of lease ${lease.id}`);
     lease.keyCount -= 1;
-    if (lease.keyCount === 0 && this.#ending.delete(id)) this.#subtract(lease, true);
+    if (lease.keyCount === 0 && this.#ending.delete(id)) this.#subtractHash(lease, true);
   }
 
   #end(lease: OwnedLease): void {
     this.#leases.delete(lease.id);
     this.#leaseQueue.remove(lease);
-    if (lease.etcdId !== 0n) this.#forgetEtcdId(lease);
+    if (lease.etcdId !== 0n) this.#retireEtcdId(lease);
     if (lease.keyCount > 0) this.#beginEnding(lease);
-    else this.#subtract(lease, false);
+    else this.#subtractHash(lease, false);
   }
 
-  #forgetEtcdId({ id, etcdId }: OwnedLease): void {
+  #retireEtcdId({ id, etcdId }: OwnedLease): void {
     if (this.#etcdIds.get(etcdId) === id) this.#etcdIds.delete(etcdId);
     this.#formerIds.set(id, etcdId);
     if (this.#formerIds.size <= LEASES_MAX) return;
@@ -370,12 +370,12 @@ export class KeyValueLeases implements LeaseIds {
   }
 
   #beginEnding(lease: OwnedLease): void {
-    this.#subtract(lease, false);
+    this.#subtractHash(lease, false);
     this.#ending.set(idText(lease.id), lease);
     this.#hash = (this.#hash + hashOf(lease, true)) | 0;
   }
 
-  #subtract(lease: OwnedLease, isEnding: boolean): void {
+  #subtractHash(lease: OwnedLease, isEnding: boolean): void {
     this.#hash = (this.#hash - hashOf(lease, isEnding)) | 0;
   }
 

@@ -33,18 +33,18 @@ import { rangeOfList } from "./key_range.ts";
 import { invalidResult, keyFault, type KeyValueData, prefixFault } from "./key_value_data.ts";
 import type { KeyLease } from "./key_value_leases.ts";
 import { quotaState } from "./key_value_quota.ts";
-import { answerRange, revisionRefusal } from "./key_value_range.ts";
+import { queryRange, revisionRefusal } from "./key_value_range.ts";
 import { type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
-import { answerTransaction } from "./key_value_transaction.ts";
+import { queryTransaction } from "./key_value_transaction.ts";
 import { keysFault } from "./transaction_fault.ts";
-import { revisionBehindUndone } from "./undone_revisions.ts";
+import { revisionAfterRollback } from "./undone_revisions.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const NO_HISTORY = invalidResult(
   "Transactions and history are unavailable until every node is upgraded: see the cluster status",
 );
 
-interface Moment {
+interface QueryPoint {
   /** The revision of the last applied command or tick. */
   readonly revision: Index;
   /** The serving node's estimate of the current log time. */
@@ -55,34 +55,34 @@ interface Moment {
  * Returns the result, or a generator for a long query. The result shares memory with the table, so
  * encode it before the table changes.
  */
-export function answerKeyValueQuery(
+export function runKeyValueQuery(
   data: KeyValueData,
   query: KvQuery,
-  { revision, nowMs }: Moment,
+  { revision, nowMs }: QueryPoint,
 ): KvResult | LongWork<KvResult> {
   const { table } = data;
   switch (query.type) {
     case "get":
-      return answerGet(table, query);
+      return queryGet(table, query);
     case "list":
-      return answerList(table, query, revision);
+      return queryList(table, query, revision);
     case "lease":
-      return answerLease(data, query, { revision, nowMs });
+      return queryLease(data, query, { revision, nowMs });
     case "leases":
-      return answerLeases(data, query, { revision, nowMs });
+      return queryLeases(data, query, { revision, nowMs });
     case "range":
     case "transaction":
     case "history":
     case "access":
     case "quota":
     case "copy":
-      return table.history.isOn ? answerLater(data, query, { revision, nowMs }) : NO_HISTORY;
+      return table.history.isOn ? queryHistory(data, query, { revision, nowMs }) : NO_HISTORY;
     default:
       return unreachable(query);
   }
 }
 
-function answerGet(table: KeyValueTable, query: KvGet): KvResult {
+function queryGet(table: KeyValueTable, query: KvGet): KvResult {
   const fault = keyFault(query.key);
   if (fault !== null) return invalidResult(fault);
   const found = table.find(query.key);
@@ -95,32 +95,32 @@ function answerGet(table: KeyValueTable, query: KvGet): KvResult {
 }
 
 /** A list is the older form of a range query, and needs no history. */
-function* answerList(table: KeyValueTable, query: KvList, revision: Index): LongWork<KvResult> {
+function* queryList(table: KeyValueTable, query: KvList, revision: Index): LongWork<KvResult> {
   const fault = prefixFault(query.prefix);
   if (fault !== null) return invalidResult(fault);
   // The page size of a list counts no overhead per entry.
-  const { entries, more } = yield* answerRange(table, rangeOfList(query), { entryBytes: 0 });
+  const { entries, more } = yield* queryRange(table, rangeOfList(query), { entryBytes: 0 });
   return { type: "list", revision, items: entries, more };
 }
 
-function answerLater(
+function queryHistory(
   data: KeyValueData,
   query: KvRange | KvTransaction | KvHistoryQuery | KvAccessQuery | KvQuotaQuery | KvCopyQuery,
-  { revision: lastIndex, nowMs }: Moment,
+  { revision: lastIndex, nowMs }: QueryPoint,
 ): KvResult | LongWork<KvResult> {
   const { table } = data;
   if (query.type === "history") return describeHistory(table);
   if (query.type === "access") return data.settings.access;
   if (query.type === "quota") return describeQuota(data, lastIndex);
-  if (query.type === "transaction") return answerTransaction(data, query, lastIndex);
+  if (query.type === "transaction") return queryTransaction(data, query, lastIndex);
   const fault = keysFault(query.keys);
   if (fault !== null) return invalidResult(fault);
   return revisionRefusal(table, query.revision, lastIndex) ??
-    undoneRefusal(table, query.revision, lastIndex) ??
-    (query.type === "copy" ? answerCopy(table, query, nowMs) : answerRange(table, query));
+    rollbackRefusal(table, query.revision, lastIndex) ??
+    (query.type === "copy" ? queryCopy(table, query, nowMs) : queryRange(table, query));
 }
 
-function* answerCopy(
+function* queryCopy(
   table: KeyValueTable,
   { keys, revision }: KvCopyQuery,
   logTimeMs: LogTimeMs,
@@ -145,23 +145,23 @@ function* answerCopy(
  * Rejects a query at a revision that a restore rolled back. Commands skip this check, because their
  * results must be the same on nodes that have not been upgraded.
  */
-function undoneRefusal(
+function rollbackRefusal(
   { history }: KeyValueTable,
   revision: Index,
   lastIndex: Index,
 ): KvCompacted | null {
   if (revision === 0) return null;
   const last = { index: lastIndex, command: lastIndex };
-  const behind = revisionBehindUndone(history, revision + 1, last);
-  if (behind === null) return null;
-  const keptFrom = Math.min(behind, lastIndex);
+  const resumeAt = revisionAfterRollback(history, revision + 1, last);
+  if (resumeAt === null) return null;
+  const keptFrom = Math.min(resumeAt, lastIndex);
   return { type: "compacted", revision: history.lastRevision, keptFrom };
 }
 
-function answerLease(
+function queryLease(
   { table, leases }: KeyValueData,
   query: KvLeaseQuery,
-  { revision, nowMs }: Moment,
+  { revision, nowMs }: QueryPoint,
 ): KvResult {
   const { leaseId } = query;
   const lease = leases.get(leaseId);
@@ -184,10 +184,10 @@ function answerLease(
   return { type: "lease", revision, lease: describeLease(lease, nowMs), items, more };
 }
 
-function answerLeases(
+function queryLeases(
   { leases }: KeyValueData,
   query: KvLeasesQuery,
-  { revision, nowMs }: Moment,
+  { revision, nowMs }: QueryPoint,
 ): KvResult {
   const found: KvLease[] = [];
   let more = false;

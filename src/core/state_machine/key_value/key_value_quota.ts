@@ -18,7 +18,7 @@ import type { KeyValueData } from "./key_value_data.ts";
 import type { Fullness } from "./key_value_settings.ts";
 import { NO_ENTRY } from "./key_value_table.ts";
 
-const ROOMY = 0;
+const NORMAL = 0;
 const NEARLY_FULL = 1;
 const FULL = 2;
 
@@ -34,7 +34,7 @@ const EXPIRY_BYTES = 256;
  * Until the store is full, a write may exceed the quota by this much, so small commands need no
  * decoding.
  */
-const LIGHT_BYTES = 64 * 1024;
+const SLACK_BYTES = 64 * 1024;
 
 export interface QuotaState {
   readonly usedBytes: number;
@@ -51,11 +51,11 @@ export function storeBytes({ table, leases }: KeyValueData): number {
 export function quotaState(data: KeyValueData): QuotaState {
   const { quotaBytes, fullness: before } = data.settings;
   const usedBytes = storeBytes(data);
-  if (quotaBytes === 0) return { usedBytes, quotaBytes, fullness: ROOMY };
+  if (quotaBytes === 0) return { usedBytes, quotaBytes, fullness: NORMAL };
   const share = usedBytes / quotaBytes;
   const isFull = share >= (before === FULL ? FULL_SHARE.until : FULL_SHARE.from);
-  const isNear = share >= (before === ROOMY ? NEAR_SHARE.from : NEAR_SHARE.until);
-  const fullness = isFull ? FULL : isNear ? NEARLY_FULL : ROOMY;
+  const isNear = share >= (before === NORMAL ? NEAR_SHARE.from : NEAR_SHARE.until);
+  const fullness = isFull ? FULL : isNear ? NEARLY_FULL : NORMAL;
   return { usedBytes, quotaBytes, fullness };
 }
 
@@ -64,10 +64,10 @@ export function quotaRefusal(data: KeyValueData, bytes: Uint8Array): RefusedErro
   const state = quotaState(data);
   const { usedBytes, quotaBytes, fullness } = state;
   const isFull = fullness === FULL;
-  const roomBytes = Math.max(0, quotaBytes - usedBytes) + LIGHT_BYTES;
-  if (!isFull && bytes.length <= roomBytes) return null;
+  const freeBytes = Math.max(0, quotaBytes - usedBytes) + SLACK_BYTES;
+  if (!isFull && bytes.length <= freeBytes) return null;
   const growth = growthBy(data, bytes);
-  if (growth === null || (!isFull && growth <= roomBytes)) return null;
+  if (growth === null || (!isFull && growth <= freeBytes)) return null;
   const why = isFull
     ? "the store is full"
     : `another ${counted(growth, "byte")} would exceed the storage quota`;
@@ -122,8 +122,8 @@ function growthBySteps(data: KeyValueData, steps: readonly KvOperation[]): numbe
     let growth: number | null = null;
     if (step.type === "put") growth = growthByPut(data, step);
     else if (step.type === "transaction") {
-      const ways = [step.then, step.else].map((way) => growthBySteps(data, way));
-      const growths = ways.filter((way) => way !== null);
+      const branches = [step.then, step.else].map((branch) => growthBySteps(data, branch));
+      const growths = branches.filter((branch) => branch !== null);
       if (growths.length > 0) growth = Math.max(...growths);
     }
     if (growth !== null) sum = (sum ?? 0) + growth;

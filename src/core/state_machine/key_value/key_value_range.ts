@@ -38,13 +38,13 @@ export function revisionRefusal(
 /** The overhead per entry in a response. */
 const ENTRY_BYTES = 64;
 
-export function answerBytesOf(
+export function responseBytes(
   { key, value }: Readonly<Record<"key" | "value", Uint8Array>>,
 ): number {
   return key.length + value.length + ENTRY_BYTES;
 }
 
-interface AnswerRoom {
+interface RangeLimits {
   /** A hard limit on the total size, which applies even to the first entry. */
   readonly bytesMax?: number;
   /** The overhead to count per entry, in addition to its key and value. Default: `ENTRY_BYTES`. */
@@ -55,10 +55,10 @@ interface AnswerRoom {
  * The caller must check that the revision is readable. The returned entries are only valid until
  * the table changes.
  */
-export function* answerRange(
+export function* queryRange(
   table: KeyValueTable,
   range: KvRange,
-  { bytesMax = Infinity, entryBytes = ENTRY_BYTES }: AnswerRoom = {},
+  { bytesMax = Infinity, entryBytes = ENTRY_BYTES }: RangeLimits = {},
 ): LongWork<KvRangeResult> {
   const { keys, revision, order, countOnly } = range;
   const withCount = countOnly || range.withCount;

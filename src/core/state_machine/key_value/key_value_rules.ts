@@ -11,7 +11,7 @@
  * @module
  */
 import { unreachable } from "../../../base/assert.ts";
-import { LEASE_KEYS_JUDGED_MAX, LIST_ITEMS_MAX } from "../../../base/limits.ts";
+import { LEASE_KEYS_CHECKED_MAX, LIST_ITEMS_MAX } from "../../../base/limits.ts";
 import { Command_Which } from "../../wire/format/generated/tags.ts";
 import type { Caller } from "../../wire/messages/hello.ts";
 import {
@@ -35,7 +35,7 @@ import { decodeKvCommand, decodeKvQuery } from "../../wire/messages/kv_request_d
 import { ProtocolError } from "../../../base/errors.ts";
 import { comesBefore, fromByteString, toByteString } from "../byte_string.ts";
 import type { MachineAccess, MachineJudge, Missing } from "../machine_access.ts";
-import { isEverything, isOneKey, isWithoutEnd, keyRange, prefixRange } from "./key_range.ts";
+import { isEverything, isOneKey, isUnbounded, keyRange, prefixRange } from "./key_range.ts";
 import type { KeyValueData } from "./key_value_data.ts";
 
 const plainPut: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
@@ -62,11 +62,11 @@ export class KeyValueRules implements MachineAccess {
   }
 
   judgeOf(caller: Caller | null): MachineJudge {
-    return new KeyValueJudge(caller, this.#data);
+    return new KeyValueAuthorizer(caller, this.#data);
   }
 }
 
-class KeyValueJudge implements MachineJudge {
+class KeyValueAuthorizer implements MachineJudge {
   readonly #caller: Caller | null;
   readonly #data: () => KeyValueData;
   /** The rule set from which `#own` was computed. */
@@ -81,24 +81,24 @@ class KeyValueJudge implements MachineJudge {
   command(bytes: Uint8Array): Missing | null {
     if (readPlainPut(bytes, plainPut)) return this.#key("write", bytes, plainPut);
     // Decode a copy, because decoding some old encodings modifies the buffer.
-    const command = decoded(() => decodeKvCommand(bytes.slice()));
+    const command = tryDecode(() => decodeKvCommand(bytes.slice()));
     return command === null ? this.#keys("write", EVERYTHING) : this.#command(command);
   }
 
   query(bytes: Uint8Array): Missing | null {
     if (readPlainGet(bytes, plainGet)) return this.#key("read", bytes, plainGet);
-    const query = decoded(() => decodeKvQuery(bytes.slice()));
+    const query = tryDecode(() => decodeKvQuery(bytes.slice()));
     return query === null ? this.#keys("read", EVERYTHING) : this.#query(query);
   }
 
   watch(bytes: Uint8Array): Missing | null {
-    const watch = decoded(() => decodeKvWatch(bytes));
+    const watch = tryDecode(() => decodeKvWatch(bytes));
     return this.#keys("read", watch === null ? EVERYTHING : watch.keys);
   }
 
   writeAnything(): Missing | null {
-    const isFree = this.#rules === null || this.#own.some(({ may }) => may === "write");
-    return isFree && this.#caller?.role !== "reader" ? null : { may: "write", what: "any key" };
+    const isAllowed = this.#rules === null || this.#own.some(({ may }) => may === "write");
+    return isAllowed && this.#caller?.role !== "reader" ? null : { may: "write", what: "any key" };
   }
 
   readEverything(): Missing | null {
@@ -195,7 +195,7 @@ class KeyValueJudge implements MachineJudge {
     const everything = this.#keys(may, EVERYTHING);
     const { leases } = this.#data();
     if (everything === null || leases.get(leaseId) === undefined) return null;
-    let left = may === "read" ? LIST_ITEMS_MAX : LEASE_KEYS_JUDGED_MAX;
+    let left = may === "read" ? LIST_ITEMS_MAX : LEASE_KEYS_CHECKED_MAX;
     let isAllowed = true;
     leases.visitKeys(leaseId, {
       after: toByteString(after),
@@ -210,8 +210,8 @@ class KeyValueJudge implements MachineJudge {
   }
 
   #operate(what: string): Missing | null {
-    const isFree = this.#rules === null && (this.#caller?.role ?? null) === null;
-    return isFree ? null : { may: "operate", what };
+    const isAllowed = this.#rules === null && (this.#caller?.role ?? null) === null;
+    return isAllowed ? null : { may: "operate", what };
   }
 
   #key(
@@ -223,11 +223,11 @@ class KeyValueJudge implements MachineJudge {
   }
 
   #keys(may: "read" | "write", keys: KvKeys): Missing | null {
-    const isKept = may === "write" && this.#caller?.role === "reader";
+    const isReadOnly = may === "write" && this.#caller?.role === "reader";
     const rules = this.#rules;
     const isAllowed = rules === null ||
       rules.some((rule) => (may === "read" || rule.may === "write") && covers(rule.prefix, keys));
-    return isAllowed && !isKept ? null : { may, what: shown(keys) };
+    return isAllowed && !isReadOnly ? null : { may, what: describeKeys(keys) };
   }
 
   /** The rules that apply to this client, or null if the store has no rules at all. */
@@ -245,7 +245,7 @@ class KeyValueJudge implements MachineJudge {
 }
 
 /** Returns null if decoding fails. Only clients with access to all keys may send such a request. */
-function decoded<Value>(decode: () => Value): Value | null {
+function tryDecode<Value>(decode: () => Value): Value | null {
   try {
     return decode();
   } catch (error) {
@@ -261,14 +261,14 @@ function covers(prefix: Uint8Array, keys: KvKeys): boolean {
   for (let at = 0; at < prefix.length; at += 1) if (key[at] !== prefix[at]) return false;
   if (isOneKey(keys)) return true;
   const all = prefixRange(prefix);
-  if (isWithoutEnd(all)) return true;
-  return !isWithoutEnd(keys) && !comesBefore(all.end, end);
+  if (isUnbounded(all)) return true;
+  return !isUnbounded(keys) && !comesBefore(all.end, end);
 }
 
-function shown(keys: KvKeys): string {
+function describeKeys(keys: KvKeys): string {
   if (isEverything(keys)) return "every key";
-  const isCut = keys.key.length > SHOWN_BYTES;
+  const isTruncated = keys.key.length > SHOWN_BYTES;
   const text = new TextDecoder().decode(keys.key.subarray(0, SHOWN_BYTES));
-  const key = JSON.stringify(isCut ? `${text}…` : text);
+  const key = JSON.stringify(isTruncated ? `${text}…` : text);
   return isOneKey(keys) ? key : `all keys from ${key} on`;
 }

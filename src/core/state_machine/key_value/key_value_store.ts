@@ -45,7 +45,7 @@ import type { LeaseIds } from "../lease_ids.ts";
 import { finish, type LongWork } from "../long_work.ts";
 import type { MachineAccess } from "../machine_access.ts";
 import type { MachineWatches } from "../machine_watches.ts";
-import { type SnapshotFrameMemory, withEnd } from "../snapshot_frames.ts";
+import { type SnapshotFrameMemory, withCleanup } from "../snapshot_frames.ts";
 import {
   type ApplyContext,
   type CommandsAhead,
@@ -62,16 +62,16 @@ import { encodeHistory } from "./key_value_history_snapshot.ts";
 import { KeyValueLeases } from "./key_value_leases.ts";
 import { encodeKeyValueStore, restoreKeyValueStore } from "./key_value_snapshot.ts";
 import { accessFault, encodeSettings, KeyValueSettings } from "./key_value_settings.ts";
-import { answerKeyValueQuery } from "./key_value_queries.ts";
+import { runKeyValueQuery } from "./key_value_queries.ts";
 import { quotaRefusal, type QuotaState, quotaState, storeBytes } from "./key_value_quota.ts";
 import { KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
 import { KeyValueWatches } from "./key_value_watches.ts";
 import { transactionFault } from "./transaction_fault.ts";
-import { isLeap } from "./undone_revisions.ts";
+import { isRestoreGap } from "./undone_revisions.ts";
 
 // Results are replicated state, so the message omits details that could differ between builds.
 const UNKNOWN_COMMAND: KvResult = invalidResult("The command cannot be decoded");
-const STEPS_AT_ONCE = 1024;
+const STEPS_PER_YIELD = 1024;
 /** Headroom in the snapshot size estimate, because the history can grow quickly. */
 const HISTORY_GROWTH_BYTES = 32 * 1024 * 1024;
 /** Increase this version if the same state gets a different hash. */
@@ -82,7 +82,7 @@ const HISTORY_FORMAT_MIN: Format = 3;
  * From this format on, the history's latest revision may jump after a restore, because all nodes
  * recognize the skipped revisions (see undone_revisions.ts).
  */
-const LEAP_FORMAT_MIN: Format = 5;
+const JUMP_FORMAT_MIN: Format = 5;
 const AT_LAST_ENTRY: QueryContext = { logTimeMs: 0 };
 
 /**
@@ -111,7 +111,7 @@ export class KeyValueStore implements HookedStateMachine {
    * @ignore
    */
   readonly watches: MachineWatches = new KeyValueWatches(() => this.history, {
-    assertWhole: () => this.#assertWhole(),
+    assertLoaded: () => this.#assertLoaded(),
     lastCommandOf: () => this.#revision,
   });
   /**
@@ -138,10 +138,10 @@ export class KeyValueStore implements HookedStateMachine {
   #revision: Index = 0;
   #format: Format = FORMAT_MIN;
   /** Reused for each put to avoid allocations. */
-  readonly #place: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
+  readonly #offsets: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
   readonly #hashesAhead = new Int32Array(COMMANDS_AHEAD_MAX);
   /** Stored only to prevent the compiler from removing the prefetch reads. */
-  #touched = 0;
+  #prefetched = 0;
   #lastDigest = 0;
   /** The remaining work of a partially applied command. */
   #work: LongWork<Uint8Array | KvResult> | null = null;
@@ -162,7 +162,7 @@ export class KeyValueStore implements HookedStateMachine {
    *
    * @ignore
    */
-  stepsAtOnce: number = STEPS_AT_ONCE;
+  stepsAtOnce: number = STEPS_PER_YIELD;
 
   /**
    * Enables {@linkcode HookedStateMachine.dropsState}. Only set it if the application does not read
@@ -218,7 +218,7 @@ export class KeyValueStore implements HookedStateMachine {
    * @ignore
    */
   leaseOf(key: Uint8Array): Index {
-    this.#assertWhole();
+    this.#assertLoaded();
     const { table, leases } = this.#data;
     const id = leases.attachmentCount === 0 ? NO_ENTRY : table.find(key);
     return id === NO_ENTRY ? 0 : table.attachmentOf(id)?.leaseId ?? 0;
@@ -268,9 +268,9 @@ export class KeyValueStore implements HookedStateMachine {
     end: number,
     context: ApplyContext,
   ): Uint8Array | null {
-    if (this.#work !== null) return this.#workOn(this.#work);
+    if (this.#work !== null) return this.#resume(this.#work);
     this.#revision = context.index + this.#data.table.history.revisionOffset;
-    this.#noteFullness();
+    this.#saveFullness();
     const answer = this.#data.leases.advance(context.logTimeMs)
       ? this.#expireAndApply(bytes, start, end)
       : this.#apply(bytes, start, end);
@@ -279,11 +279,11 @@ export class KeyValueStore implements HookedStateMachine {
     this.#countsBefore = { keys: table.count, leases: leases.count };
     this.#quotaBefore = quotaState(this.#data);
     this.#work = answer;
-    return this.#workOn(answer);
+    return this.#resume(answer);
   }
 
   /** Continues a long command. Returns null if the step budget runs out. */
-  #workOn(work: LongWork<Uint8Array | KvResult>): Uint8Array | null {
+  #resume(work: LongWork<Uint8Array | KvResult>): Uint8Array | null {
     for (; this.#steps < this.stepsAtOnce; this.#steps += 1) {
       const step = work.next();
       if (step.done !== true) continue;
@@ -305,7 +305,7 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   #apply(bytes: Uint8Array, start: number, end: number): Uint8Array | LongWork<KvResult> {
-    if (readPlainPut(bytes, this.#place, start, end)) {
+    if (readPlainPut(bytes, this.#offsets, start, end)) {
       const answer = this.#applyPlainPut(bytes);
       if (answer !== null) return answer;
     }
@@ -333,15 +333,15 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** The fast path for a put. Returns null, with no effect, if the put needs the general path. */
   #applyPlainPut(bytes: Uint8Array): Uint8Array | null {
-    const { keyStart, keyEnd, valueStart, valueEnd } = this.#place;
+    const { keyStart, keyEnd, valueStart, valueEnd } = this.#offsets;
     const keyBytes = keyEnd - keyStart;
     if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX || valueEnd - valueStart > VALUE_BYTES_MAX) {
       return null;
     }
     const { table } = this.#data;
-    const created = table.putPlain(bytes, this.#place, this.#revision);
+    const created = table.putPlain(bytes, this.#offsets, this.#revision);
     if (created === null) return null;
-    this.#lastDigest = toDigest(table.lastSum);
+    this.#lastDigest = toDigest(table.lastPutHash);
     return encodePutResult(this.#revision, created);
   }
 
@@ -362,20 +362,20 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** Prefetches the data for upcoming puts into the CPU cache. */
   prepare({ bytes, starts, ends, count }: CommandsAhead): void {
-    const place = this.#place;
+    const offsets = this.#offsets;
     const hashes = this.#hashesAhead;
     let puts = 0;
     for (let at = 0; at < count; at += 1) {
-      if (!readPlainPut(bytes, place, starts[at], ends[at])) continue;
-      hashes[puts] = hashKey(HASH_SEED, bytes, place.keyStart, place.keyEnd);
+      if (!readPlainPut(bytes, offsets, starts[at], ends[at])) continue;
+      hashes[puts] = hashKey(HASH_SEED, bytes, offsets.keyStart, offsets.keyEnd);
       puts += 1;
     }
-    this.#touched = this.#data.table.touch(hashes, puts);
+    this.#prefetched = this.#data.table.prefetch(hashes, puts);
   }
 
   /** Validates a command before it is appended to the log. Returns an error message or null. */
   refusal(bytes: Uint8Array): string | null {
-    if (readPlainPut(bytes, this.#place)) return null;
+    if (readPlainPut(bytes, this.#offsets)) return null;
     if (isNewerKvCommand(bytes)) return NEWER_COMMAND;
     if (formatOfKvCommand(bytes) === FORMAT_MIN) return null;
     try {
@@ -402,7 +402,7 @@ export class KeyValueStore implements HookedStateMachine {
     return this.#work === null ? quotaState(this.#data) : this.#quotaBefore;
   }
 
-  #noteFullness(): void {
+  #saveFullness(): void {
     const { settings } = this.#data;
     if (settings.quotaBytes > 0) settings.fullness = quotaState(this.#data).fullness;
   }
@@ -439,14 +439,14 @@ export class KeyValueStore implements HookedStateMachine {
   /** Removes expired keys and leases. See {@linkcode StateMachine.tick}. */
   tick(context: ApplyContext): void {
     this.#revision = context.index + this.history.revisionOffset;
-    this.#noteFullness();
+    this.#saveFullness();
     const { leases } = this.#data;
     if (leases.advance(context.logTimeMs)) finish(leases.expire(this.#removeKey));
   }
 
   /** Runs a query and returns its encoded result. See {@linkcode StateMachine.query}. */
   query(bytes: Uint8Array, context: QueryContext = AT_LAST_ENTRY): Uint8Array {
-    const answer = this.#answer(bytes, context);
+    const answer = this.#query(bytes, context);
     return encodeKvResult("type" in answer ? answer : finish(answer));
   }
 
@@ -469,14 +469,14 @@ export class KeyValueStore implements HookedStateMachine {
     context: QueryContext,
   ): Uint8Array | LongWork<Uint8Array> | null {
     if (!this.answersInParts) return null;
-    const answer = this.#answer(bytes, context);
+    const answer = this.#query(bytes, context);
     if ("type" in answer) return encodeKvResult(answer);
-    const work = this.#answerInParts(answer);
+    const work = this.#queryInSteps(answer);
     const step = work.next();
     return step.done === true ? step.value : work;
   }
 
-  *#answerInParts(answer: LongWork<KvResult>): LongWork<Uint8Array> {
+  *#queryInSteps(answer: LongWork<KvResult>): LongWork<Uint8Array> {
     try {
       for (let steps = 1;; steps += 1) {
         const step = answer.next();
@@ -489,8 +489,8 @@ export class KeyValueStore implements HookedStateMachine {
     }
   }
 
-  #answer(bytes: Uint8Array, context: QueryContext): KvResult | LongWork<KvResult> {
-    this.#assertWhole();
+  #query(bytes: Uint8Array, context: QueryContext): KvResult | LongWork<KvResult> {
+    this.#assertLoaded();
     let query: KvQuery;
     try {
       query = decodeKvQuery(bytes);
@@ -499,14 +499,14 @@ export class KeyValueStore implements HookedStateMachine {
       throw error;
     }
     const nowMs = Math.max(context.logTimeMs, this.#data.leases.nowMs);
-    return answerKeyValueQuery(this.#data, query, { revision: this.#revision, nowMs });
+    return runKeyValueQuery(this.#data, query, { revision: this.#revision, nowMs });
   }
 
   /** Sets the cluster format. From format 3 on, the store records a history of changes. */
   useFormat(format: Format): void {
     if (format >= HISTORY_FORMAT_MIN && !this.history.isOn) this.history.begin(this.#revision);
     this.#format = format;
-    this.#tellLeap();
+    this.#recordJump();
   }
 
   /**
@@ -519,24 +519,26 @@ export class KeyValueStore implements HookedStateMachine {
     const { history } = this;
     // Make revisions equal to log indexes again, unless an import has already raised them by more
     // than half of the jump.
-    if (isLeap(this.#revision, index)) history.revisionOffset = 0;
+    if (isRestoreGap(this.#revision, index)) history.revisionOffset = 0;
     this.#revision = index + history.revisionOffset;
-    this.#tellLeap();
+    this.#recordJump();
   }
 
   /**
    * Records the revision jump of a restore in the history. This waits for cluster format 5, because
    * older nodes would treat the skipped revisions as valid.
    */
-  #tellLeap(): void {
+  #recordJump(): void {
     const { history } = this;
-    if (this.#format < LEAP_FORMAT_MIN || !isLeap(history.lastRevision, this.#revision)) return;
+    if (this.#format < JUMP_FORMAT_MIN || !isRestoreGap(history.lastRevision, this.#revision)) {
+      return;
+    }
     history.leapTo(this.#revision);
   }
 
   /** Returns a hash of the store's whole state. See {@linkcode StateMachine.stateHash}. */
   stateHash(): StateHash {
-    this.#assertWhole();
+    this.#assertLoaded();
     const { table, leases } = this.#data;
     let hash = hashInteger(HASH_SEED, this.#revision);
     hash = hashInteger(hash, leases.nowMs);
@@ -579,19 +581,19 @@ export class KeyValueStore implements HookedStateMachine {
   }
 
   #snapshotParts(memory?: SnapshotFrameMemory): SnapshotParts {
-    this.#assertWhole();
+    this.#assertLoaded();
     const { table, leases, settings } = this.#data;
     const entries = table.view();
     const { nowMs } = leases;
     const state = { entries, leases: leases.view(), nowMs, revision: this.#revision };
-    const main = withEnd(encodeKeyValueStore(state, memory), () => entries.close());
+    const main = withCleanup(encodeKeyValueStore(state, memory), () => entries.close());
     if (!table.history.isOn) return { main, apart: null };
     const changes = table.history.view();
     const apart = withSettings(
       encodeSettings(settings, leases.etcdIds()),
       encodeHistory(changes, memory),
     );
-    return { main, apart: withEnd(apart, () => changes.close()) };
+    return { main, apart: withCleanup(apart, () => changes.close()) };
   }
 
   /**
@@ -612,11 +614,11 @@ export class KeyValueStore implements HookedStateMachine {
    * @ignore
    */
   dropState(): void {
-    this.#data = { ...this.#data, table: this.#data.table.outline() };
+    this.#data = { ...this.#data, table: this.#data.table.placeholder() };
     this.#isDropped = true;
   }
 
-  #assertWhole(): void {
+  #assertLoaded(): void {
     assert(!this.#isDropped, "the store is read while a snapshot replaces it");
   }
 

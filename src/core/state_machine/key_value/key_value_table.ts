@@ -24,7 +24,7 @@ export { type EntryId, type KeyValueEntry, NO_ENTRY };
 
 const PART_BITS = 8;
 const PARTS = 1 << PART_BITS;
-const PLACES_INITIAL = 8;
+const SLOTS_INITIAL = 8;
 
 interface KeyValueWrite {
   /** The result of {@linkcode KeyValueTable.find}, which must still be current. */
@@ -46,7 +46,7 @@ type EntryFields = Pick<
 
 type WrittenFields = EntryFields & { readonly change: number };
 
-interface BytesOfValue {
+interface ValueRange {
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly end: number;
@@ -65,11 +65,11 @@ export class KeyValueTable {
   #generation = 0;
   #hash = 0;
   #contentBytes = 0;
-  #lastSum = 0;
+  #lastPutHash = 0;
 
   /** The combined hash of the key and value that were written last. */
-  get lastSum(): number {
-    return this.#lastSum;
+  get lastPutHash(): number {
+    return this.#lastPutHash;
   }
 
   get hash(): number {
@@ -121,8 +121,8 @@ export class KeyValueTable {
    * @returns True if the key was created, and false if it was overwritten. Null, with no effect, if
    * the key has a lease or TTL.
    */
-  putPlain(bytes: Uint8Array, place: PlainPut, revision: Index): boolean | null {
-    const { keyStart, keyEnd, valueStart, valueEnd } = place;
+  putPlain(bytes: Uint8Array, pos: PlainPut, revision: Index): boolean | null {
+    const { keyStart, keyEnd, valueStart, valueEnd } = pos;
     const pages = this.#pages;
     const keyHash = hashKey(HASH_SEED, bytes, keyStart, keyEnd);
     const found = this.#index.find(keyHash, bytes, keyStart, keyEnd);
@@ -148,8 +148,8 @@ export class KeyValueTable {
    * Prefetches index slots and entries into the CPU cache, and overwrites `hashes`. The return
    * value only prevents the compiler from removing the reads.
    */
-  touch(hashes: Int32Array, count: number): number {
-    this.#index.touch(hashes, count);
+  prefetch(hashes: Int32Array, count: number): number {
+    this.#index.prefetch(hashes, count);
     return this.#pages.touch(hashes, count);
   }
 
@@ -173,7 +173,7 @@ export class KeyValueTable {
   }
 
   delete(id: EntryId, { op, revision }: KeyRemoval): void {
-    if (this.#views.length > 0) this.#keepForViews(id);
+    if (this.#views.length > 0) this.#copyForViews(id);
     const pages = this.#pages;
     this.#contentBytes -= pages.contentBytes(id);
     this.#hash = (this.#hash - pages.hash(id)) | 0;
@@ -196,12 +196,12 @@ export class KeyValueTable {
   }
 
   /** Returns an empty table that reports the same key count, size and revisions. */
-  outline(): KeyValueTable {
-    const outline = new KeyValueTable();
-    outline.#index = new KeyIndex(outline.#pages, this.count);
-    outline.#contentBytes = this.#contentBytes;
-    outline.history.standFor(this.history);
-    return outline;
+  placeholder(): KeyValueTable {
+    const placeholder = new KeyValueTable();
+    placeholder.#index = new KeyIndex(placeholder.#pages, this.count);
+    placeholder.#contentBytes = this.#contentBytes;
+    placeholder.history.standFor(this.history);
+    return placeholder;
   }
 
   /**
@@ -244,10 +244,10 @@ export class KeyValueTable {
     try {
       for (const ids of cursor.rest()) {
         for (const id of ids) {
-          const isThere = isNow
+          const exists = isNow
             ? pages.isThere(id)
             : !pages.isDead(id) && history.versionOf(id, revision) !== NO_ENTRY;
-          if (isThere) count += 1;
+          if (exists) count += 1;
         }
         yield;
       }
@@ -272,11 +272,11 @@ export class KeyValueTable {
 
   #overwrite(
     found: EntryId,
-    value: BytesOfValue,
+    value: ValueRange,
     { revision, attachment }: Pick<KeyValueEntry, "revision" | "attachment">,
   ): void {
     const pages = this.#pages;
-    if (this.#views.length > 0) this.#keepForViews(found);
+    if (this.#views.length > 0) this.#copyForViews(found);
     const createRevision = pages.createRevision(found);
     const version = pages.version(found) + 1;
     this.#contentBytes += value.end - value.start - pages.valueBytes(found);
@@ -301,7 +301,7 @@ export class KeyValueTable {
   }
 
   /** Reallocates an entry whose new value needs a different slot size. */
-  #move(from: EntryId, value: BytesOfValue, fields: WrittenFields): void {
+  #move(from: EntryId, value: ValueRange, fields: WrittenFields): void {
     const pages = this.#pages;
     const key = pages.key(from);
     const keyHash = pages.keyHash(from);
@@ -324,16 +324,16 @@ export class KeyValueTable {
     const generation = this.#generation;
     const pages = this.#pages;
     pages.writeFields(id, { createRevision, revision, version, attachment, generation, change });
-    this.#lastSum = sum;
+    this.#lastPutHash = sum;
     const hash = hashOfEntry(sum, fields);
     pages.setHash(id, hash);
     this.#hash = (this.#hash + hash) | 0;
   }
 
-  #keepForViews(id: EntryId): void {
+  #copyForViews(id: EntryId): void {
     const generation = this.#pages.generation(id);
     for (const view of this.#views) {
-      if (generation <= view.generation) view.keep(id);
+      if (generation <= view.generation) view.preserve(id);
     }
   }
 }
@@ -374,12 +374,12 @@ export class KeyValueView {
   readonly #options: KeyValueViewOptions;
   readonly #cursor: KeyCursor;
   /** Copies of entries that changed before the view read them, keyed by the original id. */
-  readonly #kept = new Map<EntryId, EntryId>();
+  readonly #copies = new Map<EntryId, EntryId>();
   /** The original id of the entry that `next` returned last. */
   #last: EntryId = NO_ENTRY;
   /** The copy that `next` returned last. The next call frees it. */
-  #drawnCopy: EntryId = NO_ENTRY;
-  #isOver = false;
+  #lastCopy: EntryId = NO_ENTRY;
+  #isClosed = false;
 
   /** Pins the pages. The caller must read the view to its end or close it. */
   constructor(options: KeyValueViewOptions) {
@@ -393,19 +393,19 @@ export class KeyValueView {
 
   /** Returns the next entry in key order, or `NO_ENTRY`. It is valid until the table changes. */
   next(): EntryId {
-    if (this.#isOver) return NO_ENTRY;
+    if (this.#isClosed) return NO_ENTRY;
     const { pages } = this;
-    this.#discardDrawn();
+    this.#freeLastCopy();
     for (let id = this.#cursor.next(); id !== NO_ENTRY; id = this.#cursor.next()) {
-      const copy = this.#kept.get(id);
+      const copy = this.#copies.get(id);
       if (copy !== undefined) {
-        this.#kept.delete(id);
+        this.#copies.delete(id);
         this.#last = id;
-        this.#drawnCopy = copy;
+        this.#lastCopy = copy;
         return copy;
       }
-      const isAsItWas = pages.isThere(id) && pages.generation(id) <= this.generation;
-      if (!isAsItWas) continue;
+      const isUnchanged = pages.isThere(id) && pages.generation(id) <= this.generation;
+      if (!isUnchanged) continue;
       this.#last = id;
       return id;
     }
@@ -418,27 +418,27 @@ export class KeyValueView {
   }
 
   /** Copies an entry that is about to change, unless the view has already read it. */
-  keep(id: EntryId): void {
+  preserve(id: EntryId): void {
     const { pages } = this;
     if (this.#last !== NO_ENTRY && pages.compareKeys(id, this.#last) <= 0) return;
-    this.#kept.set(id, pages.copy(id));
+    this.#copies.set(id, pages.copy(id));
   }
 
   /** Idempotent. */
   close(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    this.#discardDrawn();
-    for (const copy of this.#kept.values()) this.pages.discard(copy);
-    this.#kept.clear();
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#freeLastCopy();
+    for (const copy of this.#copies.values()) this.pages.discard(copy);
+    this.#copies.clear();
     this.pages.letGo();
     this.#options.ended(this);
   }
 
-  #discardDrawn(): void {
-    const copy = this.#drawnCopy;
+  #freeLastCopy(): void {
+    const copy = this.#lastCopy;
     if (copy === NO_ENTRY) return;
-    this.#drawnCopy = NO_ENTRY;
+    this.#lastCopy = NO_ENTRY;
     this.pages.discard(copy);
   }
 }
@@ -478,15 +478,15 @@ class KeyIndex {
     if (pairs === null) return NO_ENTRY;
     const mask = (pairs.length >>> 1) - 1;
     const wanted = hash | 0;
-    for (let place = (hash >>> PART_BITS) & mask;; place = (place + 1) & mask) {
-      const id = pairs[2 * place + 1]! >>> 0;
+    for (let pos = (hash >>> PART_BITS) & mask;; pos = (pos + 1) & mask) {
+      const id = pairs[2 * pos + 1]! >>> 0;
       if (id === NO_ENTRY) return NO_ENTRY;
-      if (pairs[2 * place] === wanted && this.#pages.hasKey(id, bytes, start, end)) return id;
+      if (pairs[2 * pos] === wanted && this.#pages.hasKey(id, bytes, start, end)) return id;
     }
   }
 
   /** Replaces each hash with the entry id in its first probe slot, which prefetches that slot. */
-  touch(hashes: Int32Array, count: number): void {
+  prefetch(hashes: Int32Array, count: number): void {
     const parts = this.#parts;
     for (let at = 0; at < count; at += 1) {
       const hash = hashes[at]!;
@@ -501,7 +501,7 @@ class KeyIndex {
   add(hash: number, id: EntryId): void {
     const part = hash & (PARTS - 1);
     let pairs = this.#parts[part]!;
-    if (pairs === null) this.#parts[part] = pairs = new Int32Array(2 * PLACES_INITIAL);
+    if (pairs === null) this.#parts[part] = pairs = new Int32Array(2 * SLOTS_INITIAL);
     // Keep the load factor at or below 3/4.
     if (8 * this.#counts[part]! >= 3 * pairs.length) {
       this.#parts[part] = pairs = grown(pairs);
@@ -513,7 +513,7 @@ class KeyIndex {
 
   replace(hash: number, change: { readonly from: EntryId; readonly to: EntryId }): void {
     const pairs = this.#parts[hash & (PARTS - 1)]!;
-    pairs[2 * placeOf(pairs, hash, change.from) + 1] = change.to;
+    pairs[2 * slotOf(pairs, hash, change.from) + 1] = change.to;
   }
 
   /** Shifts later entries back into the gap, so that lookups do not stop early. */
@@ -521,7 +521,7 @@ class KeyIndex {
     const part = hash & (PARTS - 1);
     const pairs = this.#parts[part]!;
     const mask = (pairs.length >>> 1) - 1;
-    let free = placeOf(pairs, hash, id);
+    let free = slotOf(pairs, hash, id);
     let scan = (free + 1) & mask;
     for (let next = pairs[2 * scan + 1]!; next !== NO_ENTRY; next = pairs[2 * scan + 1]!) {
       // An entry must not move before its first probe slot.
@@ -539,28 +539,28 @@ class KeyIndex {
   }
 }
 
-function placeOf(pairs: Int32Array, hash: number, id: EntryId): number {
+function slotOf(pairs: Int32Array, hash: number, id: EntryId): number {
   const mask = (pairs.length >>> 1) - 1;
-  let place = (hash >>> PART_BITS) & mask;
-  while (pairs[2 * place + 1] !== (id | 0)) {
-    assert(pairs[2 * place + 1] !== NO_ENTRY, "entry {} is not in the index", id);
-    place = (place + 1) & mask;
+  let pos = (hash >>> PART_BITS) & mask;
+  while (pairs[2 * pos + 1] !== (id | 0)) {
+    assert(pairs[2 * pos + 1] !== NO_ENTRY, "entry {} is not in the index", id);
+    pos = (pos + 1) & mask;
   }
-  return place;
+  return pos;
 }
 
 function put(pairs: Int32Array, hash: number, id: EntryId): void {
   const mask = (pairs.length >>> 1) - 1;
-  let place = (hash >>> PART_BITS) & mask;
-  while (pairs[2 * place + 1] !== NO_ENTRY) place = (place + 1) & mask;
-  pairs[2 * place] = hash;
-  pairs[2 * place + 1] = id;
+  let pos = (hash >>> PART_BITS) & mask;
+  while (pairs[2 * pos + 1] !== NO_ENTRY) pos = (pos + 1) & mask;
+  pairs[2 * pos] = hash;
+  pairs[2 * pos + 1] = id;
 }
 
-function grown(outgrown: Int32Array): Int32Array {
-  const pairs = new Int32Array(2 * outgrown.length);
-  for (let at = 0; at < outgrown.length; at += 2) {
-    if (outgrown[at + 1] !== NO_ENTRY) put(pairs, outgrown[at]!, outgrown[at + 1]!);
+function grown(old: Int32Array): Int32Array {
+  const pairs = new Int32Array(2 * old.length);
+  for (let at = 0; at < old.length; at += 2) {
+    if (old[at + 1] !== NO_ENTRY) put(pairs, old[at]!, old[at + 1]!);
   }
   return pairs;
 }

@@ -10,7 +10,7 @@
  * @module
  */
 import { unreachable } from "../../../base/assert.ts";
-import { TRANSACTION_ANSWER_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../../base/limits.ts";
+import { TRANSACTION_KEYS_MAX, TRANSACTION_RESULT_BYTES_MAX } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import type {
   KvCompare,
@@ -40,10 +40,10 @@ import {
   putKey,
 } from "./key_value_data.ts";
 import {
-  answerBytesOf,
-  answerRange,
   compareBytes,
   describeEntry,
+  queryRange,
+  responseBytes,
   revisionRefusal,
 } from "./key_value_range.ts";
 import { type KeyValueEntry, type KeyValueTable, NO_ENTRY } from "./key_value_table.ts";
@@ -51,7 +51,7 @@ import { transactionFault } from "./transaction_fault.ts";
 
 // Results are replicated state, so this message must be the same in all builds. The leader reports
 // the detailed error before it appends a transaction.
-const UNFIT = invalidResult("The transaction cannot be carried out");
+const INVALID = invalidResult("The transaction cannot be carried out");
 const TOO_LARGE = invalidResult("What the keys held is too large for an answer");
 const TOO_MANY = invalidResult("The transaction looks at too many keys");
 
@@ -61,17 +61,17 @@ export function* applyTransaction(
   revision: Index,
   keysMax: number = TRANSACTION_KEYS_MAX,
 ): LongWork<KvResult> {
-  if (transactionFault(transaction) !== null) return UNFIT;
+  if (transactionFault(transaction) !== null) return INVALID;
   const execution = new Execution(data, revision, keysMax);
   const plan = yield* execution.plan(transaction);
   if (execution.refusal !== null) return execution.refusal;
-  const result = yield* execution.carryOut(plan);
+  const result = yield* execution.execute(plan);
   // If the transaction wrote nothing, it reports the revision of the most recent change.
   return { ...result, revision: data.table.history.lastRevision };
 }
 
 /** Executes a read-only transaction as a query. */
-export function* answerTransaction(
+export function* queryTransaction(
   data: KeyValueData,
   transaction: KvTransaction,
   lastIndex: Index,
@@ -101,7 +101,7 @@ class Execution {
   refusal: KvResult | null = null;
   readonly #data: KeyValueData;
   readonly #revision: Index;
-  #bytesLeft = TRANSACTION_ANSWER_BYTES_MAX;
+  #bytesLeft = TRANSACTION_RESULT_BYTES_MAX;
   #keysLeft: number;
 
   constructor(data: KeyValueData, revision: Index, keysMax: number) {
@@ -112,7 +112,7 @@ class Execution {
 
   /** Evaluates the compares and validates the chosen steps, without modifying the store. */
   *plan({ compares, then, else: otherwise }: KvTransaction): LongWork<Plan> {
-    for (const { keys } of compares) yield* this.#lookAt(keys);
+    for (const { keys } of compares) yield* this.#chargeKeys(keys);
     let succeeded = this.refusal === null;
     for (const compare of compares) {
       if (succeeded) succeeded = yield* holds(this.#data.table, compare);
@@ -128,7 +128,7 @@ class Execution {
       case "transaction":
         return yield* this.plan(step);
       case "range": {
-        if (!isShort(step)) yield* this.#lookAt(step.keys);
+        if (!canStopEarly(step)) yield* this.#chargeKeys(step.keys);
         if (step.revision === 0) return step;
         this.#refuse(revisionRefusal(table, step.revision, this.#revision - 1));
         // Read an earlier revision now, because the transaction's own writes may compact it.
@@ -142,12 +142,12 @@ class Execution {
           const { lastRevision: revision } = table.history;
           this.#refuse({ type: "keyNotFound", revision, key: key.slice() });
         }
-        if (step.returnPrevious) yield* this.#makeRoom(keyRange(key));
+        if (step.returnPrevious) yield* this.#reserveBytes(keyRange(key));
         return step;
       }
       case "delete":
-        yield* this.#lookAt(step.keys);
-        if (step.returnPrevious) yield* this.#makeRoom(step.keys);
+        yield* this.#chargeKeys(step.keys);
+        if (step.returnPrevious) yield* this.#reserveBytes(step.keys);
         return step;
       default:
         return unreachable(step);
@@ -158,7 +158,7 @@ class Execution {
    * Counts keys against the limit during planning, because a transaction cannot abort after its
    * first write.
    */
-  *#lookAt(keys: KvKeys): LongWork<void> {
+  *#chargeKeys(keys: KvKeys): LongWork<void> {
     if (this.refusal !== null || isOneKey(keys)) return;
     for (const id of this.#data.table.walk(keys)) {
       yield;
@@ -170,12 +170,12 @@ class Execution {
    * Reserves space in the result for the previous values, or rejects the transaction. Otherwise the
    * write would destroy values that the client cannot receive.
    */
-  *#makeRoom(keys: KvKeys): LongWork<void> {
+  *#reserveBytes(keys: KvKeys): LongWork<void> {
     const { table } = this.#data;
     for (const id of table.walk(keys)) {
       yield;
       if (id === NO_ENTRY) continue;
-      this.#bytesLeft -= answerBytesOf(table.entryOf(id));
+      this.#bytesLeft -= responseBytes(table.entryOf(id));
       if (this.#bytesLeft < 0) return this.#refuse(TOO_LARGE);
     }
   }
@@ -185,16 +185,16 @@ class Execution {
   }
 
   /** No step can fail, because `plan` has checked them all. */
-  *carryOut({ type, succeeded, steps }: Plan): LongWork<KvTransactionResult> {
+  *execute({ type, succeeded, steps }: Plan): LongWork<KvTransactionResult> {
     const results: KvOperationResult[] = [];
-    for (const step of steps) results.push(yield* this.#carryOutStep(step));
+    for (const step of steps) results.push(yield* this.#executeStep(step));
     return { type, revision: this.#revision, succeeded, results };
   }
 
-  *#carryOutStep(step: Plan["steps"][number]): LongWork<KvOperationResult> {
+  *#executeStep(step: Plan["steps"][number]): LongWork<KvOperationResult> {
     switch (step.type) {
       case "transaction":
-        return yield* this.carryOut(step);
+        return yield* this.execute(step);
       case "found":
         return step.result;
       case "range":
@@ -209,8 +209,8 @@ class Execution {
   }
 
   *#read(range: KvRange): LongWork<KvRangeResult> {
-    const found = yield* answerRange(this.#data.table, range, { bytesMax: this.#bytesLeft });
-    for (const entry of found.entries) this.#bytesLeft -= answerBytesOf(entry);
+    const found = yield* queryRange(this.#data.table, range, { bytesMax: this.#bytesLeft });
+    for (const entry of found.entries) this.#bytesLeft -= responseBytes(entry);
     return { ...found, entries: found.entries.map(copyOf) };
   }
 
@@ -243,7 +243,7 @@ class Execution {
 }
 
 /** True if the scan can stop after the last returned entry. */
-function isShort({ order, countOnly, withCount, ...range }: KvRange): boolean {
+function canStopEarly({ order, countOnly, withCount, ...range }: KvRange): boolean {
   const { revisionMin, revisionMax, createRevisionMin, createRevisionMax } = range;
   const isFiltered = revisionMin + revisionMax + createRevisionMin + createRevisionMax > 0;
   return order.by === "key" && !order.descending && !countOnly && !withCount && !isFiltered;
@@ -259,7 +259,7 @@ function copyOf(entry: KvEntry): KvEntry {
 }
 
 /** The field values that a compare sees for a key that does not exist. */
-const NOTHING = {
+const ABSENT = {
   version: 0,
   createRevision: 0,
   revision: 0,
@@ -268,18 +268,18 @@ const NOTHING = {
 };
 
 function* holds(table: KeyValueTable, compare: KvCompare): LongWork<boolean> {
-  let isThere = false;
+  let exists = false;
   for (const id of table.walk(compare.keys)) {
     yield;
     if (id === NO_ENTRY) continue;
     if (!isRelated(table.entryOf(id), compare)) return false;
-    isThere = true;
+    exists = true;
   }
   // A compare on the value always fails for a missing key, even if the operand is empty.
-  return isThere || (compare.target !== "value" && isRelated(NOTHING, compare));
+  return exists || (compare.target !== "value" && isRelated(ABSENT, compare));
 }
 
-function isRelated(entry: typeof NOTHING, compare: KvCompare): boolean {
+function isRelated(entry: typeof ABSENT, compare: KvCompare): boolean {
   const order = orderOf(entry, compare);
   switch (compare.relation) {
     case "=":
@@ -295,7 +295,7 @@ function isRelated(entry: typeof NOTHING, compare: KvCompare): boolean {
   }
 }
 
-function orderOf(entry: typeof NOTHING, compare: KvCompare): number {
+function orderOf(entry: typeof ABSENT, compare: KvCompare): number {
   if (compare.target === "value") return compareBytes(entry.value, compare.operand);
   return entry[compare.target === "lease" ? "leaseId" : compare.target] - compare.operand;
 }

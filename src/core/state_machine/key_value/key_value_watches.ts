@@ -26,7 +26,7 @@ import { InvalidRequestError, OverloadedError, ProtocolError } from "../../../ba
 import {
   FRAME_BYTES_MAX,
   KEY_BYTES_MAX,
-  WATCH_ANSWER_BYTES,
+  WATCH_RESPONSE_BYTES,
   WATCHES_BYTES_MAX,
   WATCHES_MAX,
 } from "../../../base/limits.ts";
@@ -35,10 +35,10 @@ import { decodeKvWatch, encodeKvResult } from "../../wire/messages/kv_codec.ts";
 import type { KvChange, KvItem, KvWatch } from "../../wire/messages/kv_messages.ts";
 import { comesBefore, toByteString } from "../byte_string.ts";
 import type { MachineWatches, WatchHandle, WatchReader } from "../machine_watches.ts";
-import { isOneKey, isWithoutEnd } from "./key_range.ts";
+import { isOneKey, isUnbounded } from "./key_range.ts";
 import type { Change, KeyValueHistory } from "./key_value_history.ts";
-import { revisionBehindUndone } from "./undone_revisions.ts";
-import { WatchedKeys, type WatchedPlace } from "./watched_keys.ts";
+import { revisionAfterRollback } from "./undone_revisions.ts";
+import { WatchedKeys, type WatchedSlot } from "./watched_keys.ts";
 
 /** Approximate memory use of a watch, excluding its keys. */
 const WATCH_BYTES = 256;
@@ -59,14 +59,14 @@ const PAIR_BYTES_MAX: number = FRAME_BYTES_MAX - 4 * KEY_BYTES_MAX;
 
 const NO_BYTES: Bytes = new Uint8Array(0);
 
-interface Place {
+interface Cursor {
   /** This revision may be partly delivered. All earlier revisions are complete. */
   readonly revision: Index;
   /** The next change to deliver. Infinity for a future revision. */
   readonly number: number;
 }
 
-const NO_PLACE: Place = { revision: 0, number: 0 };
+const NO_CURSOR: Cursor = { revision: 0, number: 0 };
 const NO_CHANGES: number[] = [];
 
 /** A list item that stores its own index, so that removal takes constant time. */
@@ -93,9 +93,9 @@ class Topic {
   readonly #withoutPuts: boolean;
   readonly #withoutDeletes: boolean;
   /** The position of this topic in the `WatchedKeys` index. */
-  place: WatchedPlace | null = null;
-  readonly front: Party[] = [];
-  readonly behind: Party[] = [];
+  position: WatchedSlot | null = null;
+  readonly synced: WatchGroup[] = [];
+  readonly unsynced: WatchGroup[] = [];
   /** The numbers of the changes that are about to be delivered. */
   changes: number[] = NO_CHANGES;
 
@@ -119,15 +119,15 @@ class Topic {
 }
 
 /** Watches that have the same reader, the same topic and the same cursor. */
-class Party implements Listed {
+class WatchGroup implements Listed {
   readonly topic: Topic;
   readonly reader: WatchReader;
   readonly watches: Watch[] = [];
   at = 0;
   /** Null if the group is synced. */
-  place: Place | null = null;
+  position: Cursor | null = null;
   /** The last catch-up pass that included this group. */
-  lap = 0;
+  pass = 0;
 
   constructor(topic: Topic, reader: WatchReader) {
     this.topic = topic;
@@ -138,26 +138,26 @@ class Party implements Listed {
 class Watch implements WatchHandle, Listed {
   readonly requestId: number;
   /** Null after the watch has ended. */
-  party: Party | null = null;
+  group: WatchGroup | null = null;
   at = 0;
-  readonly #hub: KeyValueWatches;
+  readonly #owner: KeyValueWatches;
 
   constructor(hub: KeyValueWatches, requestId: number) {
-    this.#hub = hub;
+    this.#owner = hub;
     this.requestId = requestId;
   }
 
-  join(party: Party): void {
-    this.party = party;
-    addTo(party.watches, this);
+  join(group: WatchGroup): void {
+    this.group = group;
+    addTo(group.watches, this);
   }
 
   end(): void {
-    this.#hub.forget(this);
+    this.#owner.remove(this);
   }
 
   tellProgress(): void {
-    this.#hub.tellProgressOf(this);
+    this.#owner.sendProgressOf(this);
   }
 }
 
@@ -179,50 +179,50 @@ export type WatchedHistory = Pick<
 export class KeyValueWatches implements MachineWatches {
   readonly #historyOf: () => WatchedHistory;
   readonly #lastCommandOf: () => Index;
-  readonly #assertWhole: () => void;
+  readonly #assertLoaded: () => void;
   readonly #changesAtOnce: number;
   readonly #topics = new Map<string, Topic>();
   readonly #keys = new WatchedKeys<Topic>();
   #count = 0;
   readonly #countOf = new Map<WatchReader, number>();
   #bytes = 0;
-  #toldCount = 0;
+  #sentCount = 0;
   /** The cursor that all synced watches share. */
-  #front = NO_PLACE;
-  readonly #behind = new Map<WatchReader, Set<Party>>();
-  readonly #future = new Set<Party>();
+  #synced = NO_CURSOR;
+  readonly #unsynced = new Map<WatchReader, Set<WatchGroup>>();
+  readonly #future = new Set<WatchGroup>();
   /** The position of the running catch-up pass, if any. */
-  #lap: Place | null = null;
+  #pass: Cursor | null = null;
   /** The number of the current catch-up pass. */
-  #laps = 0;
+  #passNumber = 0;
   /** The position of the last progress notification to all synced watches. */
-  #progress = NO_PLACE;
+  #progress = NO_CURSOR;
   /** Cached because consecutive watches often get the same revision. */
-  #toldAlone: { readonly revision: Index; readonly result: Uint8Array } = {
+  #lastProgress: { readonly revision: Index; readonly result: Uint8Array } = {
     revision: -1,
     result: NO_BYTES,
   };
   /** Delivers the changes before `end`, which the history is about to discard. */
   readonly #beforeForget = (end: number): void => {
-    if (end === this.#front.number) return;
-    this.#tellFront({ revision: this.#historyOf().revisionOf(end - 1) + 1, number: end });
+    if (end === this.#synced.number) return;
+    this.#sendSynced({ revision: this.#historyOf().revisionOf(end - 1) + 1, number: end });
   };
 
   /**
    * `historyOf` is a function because a restore replaces the history. `lastCommandOf` returns the
-   * revision of the last applied command. `assertWhole` throws if the history must not be read.
+   * revision of the last applied command. `assertLoaded` throws if the history must not be read.
    */
   constructor(
     historyOf: () => WatchedHistory,
-    { lastCommandOf, assertWhole = () => {}, changesAtOnce = CATCH_UP_CHANGES }: {
+    { lastCommandOf, assertLoaded = () => {}, changesAtOnce = CATCH_UP_CHANGES }: {
       readonly lastCommandOf: () => Index;
-      readonly assertWhole?: () => void;
+      readonly assertLoaded?: () => void;
       readonly changesAtOnce?: number;
     },
   ) {
     this.#historyOf = historyOf;
     this.#lastCommandOf = lastCommandOf;
-    this.#assertWhole = assertWhole;
+    this.#assertLoaded = assertLoaded;
     this.#changesAtOnce = changesAtOnce;
   }
 
@@ -235,11 +235,11 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   get toldCount(): number {
-    return this.#toldCount;
+    return this.#sentCount;
   }
 
   get isBehind(): boolean {
-    return this.#behind.size > 0;
+    return this.#unsynced.size > 0;
   }
 
   open(
@@ -248,7 +248,7 @@ export class KeyValueWatches implements MachineWatches {
     requestId: number,
     lastIndex: Index = 0,
   ): WatchHandle | null {
-    this.#assertWhole();
+    this.#assertLoaded();
     const wanted = readWatch(request);
     const name = nameOf(wanted);
     const bytes = bytesOf(name);
@@ -263,14 +263,14 @@ export class KeyValueWatches implements MachineWatches {
     // If `follow` leaves a backlog, the new watch waits until the synced cursor reaches it.
     if (this.#count > 0) this.follow();
     else {
-      this.#frontIsAt({ revision: lastRevision + 1, number: end });
-      this.#progress = this.#front;
-      this.#lap = null;
+      this.#setSynced({ revision: lastRevision + 1, number: end });
+      this.#progress = this.#synced;
+      this.#pass = null;
     }
     const from = wanted.from === 0 ? lastRevision + 1 : wanted.from;
     const watch = new Watch(this, requestId);
     const last = { index: lastIndex, command: this.#lastCommandOf() };
-    const keptFrom = revisionBehindUndone(history, from, last) ?? history.keptFrom;
+    const keptFrom = revisionAfterRollback(history, from, last) ?? history.keptFrom;
     if (from < keptFrom) {
       reader.ended(
         [watch],
@@ -278,48 +278,48 @@ export class KeyValueWatches implements MachineWatches {
       );
       return null;
     }
-    watch.join(this.#partyFrom(from, this.#topicOf(name, wanted), reader));
+    watch.join(this.#groupFrom(from, this.#topicOf(name, wanted), reader));
     this.#count += 1;
     this.#countOf.set(reader, (this.#countOf.get(reader) ?? 0) + 1);
     this.#bytes += bytes;
-    this.#tellAlone(watch, reader, from - 1);
+    this.#sendProgress(watch, reader, from - 1);
     return watch;
   }
 
-  #tellAlone(watch: Watch, reader: WatchReader, revision: Index): void {
-    if (this.#toldAlone.revision !== revision) {
-      this.#toldAlone = { revision, result: encodeProgress(revision) };
+  #sendProgress(watch: Watch, reader: WatchReader, revision: Index): void {
+    if (this.#lastProgress.revision !== revision) {
+      this.#lastProgress = { revision, result: encodeProgress(revision) };
     }
-    reader.told([watch], this.#toldAlone.result);
+    reader.told([watch], this.#lastProgress.result);
   }
 
   /** Removes a watch without notifying its reader. */
-  forget(watch: Watch): void {
-    const { party } = watch;
-    if (party === null) return;
-    watch.party = null;
-    removeFrom(party.watches, watch);
+  remove(watch: Watch): void {
+    const { group } = watch;
+    if (group === null) return;
+    watch.group = null;
+    removeFrom(group.watches, watch);
     this.#count -= 1;
-    const leftCount = this.#countOf.get(party.reader)! - 1;
-    if (leftCount > 0) this.#countOf.set(party.reader, leftCount);
-    else this.#countOf.delete(party.reader);
-    this.#bytes -= bytesOf(party.topic.name);
-    if (party.watches.length === 0) this.#dissolve(party);
+    const leftCount = this.#countOf.get(group.reader)! - 1;
+    if (leftCount > 0) this.#countOf.set(group.reader, leftCount);
+    else this.#countOf.delete(group.reader);
+    this.#bytes -= bytesOf(group.topic.name);
+    if (group.watches.length === 0) this.#removeGroup(group);
     if (this.#count === 0) this.#historyOf().watchedFrom = Infinity;
   }
 
   follow(): boolean {
     if (this.#count === 0) return false;
-    this.#assertWhole();
+    this.#assertLoaded();
     const history = this.#historyOf();
     const { lastRevision, start, end } = history;
-    const { number } = this.#front;
+    const { number } = this.#synced;
     const next = number + FOLLOW_CHANGES;
     if (number >= start && next < end) {
-      this.#tellFront({ revision: history.revisionOf(next), number: next });
+      this.#sendSynced({ revision: history.revisionOf(next), number: next });
       return true;
     }
-    this.#tellFront({ revision: lastRevision + 1, number: end });
+    this.#sendSynced({ revision: lastRevision + 1, number: end });
     // Report progress before the last reported position is compacted, so that an idle watch can
     // resume on another node.
     if (start > 0 && this.#progress.number < (start + end) / 2) this.tellProgress();
@@ -327,121 +327,126 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   catchUp(): boolean {
-    this.#assertWhole();
+    this.#assertLoaded();
     const history = this.#historyOf();
     // Restart the pass if its position was compacted. This ends the watches that lost changes.
-    const isPassed = this.#lap !== null && this.#lap.number < history.start;
-    const lap = isPassed ? this.#beginLap(history) : this.#lap ?? this.#beginLap(history);
-    if (lap === null) return false;
-    const end = Math.min(lap.number + this.#changesAtOnce, this.#front.number);
-    const topics = this.#collect(lap.number, end, ({ behind }) => behind.length > 0);
-    const next = end === this.#front.number
-      ? this.#front
+    const isCompacted = this.#pass !== null && this.#pass.number < history.start;
+    const pass = isCompacted ? this.#beginPass(history) : this.#pass ?? this.#beginPass(history);
+    if (pass === null) return false;
+    const end = Math.min(pass.number + this.#changesAtOnce, this.#synced.number);
+    const topics = this.#collect(pass.number, end, ({ unsynced }) => unsynced.length > 0);
+    const next = end === this.#synced.number
+      ? this.#synced
       : { revision: history.revisionOf(end), number: end };
-    this.#lap = next;
-    for (const topic of topics) this.#tellBehind(topic, next.revision);
-    if (next === this.#front) this.#endLap();
+    this.#pass = next;
+    for (const topic of topics) this.#sendUnsynced(topic, next.revision);
+    if (next === this.#synced) this.#endPass();
     return true;
   }
 
-  tellProgressOf(watch: Watch): void {
-    const { party } = watch;
-    if (party?.place === null) this.#tellAlone(watch, party.reader, this.#front.revision - 1);
+  sendProgressOf(watch: Watch): void {
+    const { group } = watch;
+    if (group?.position === null) {
+      this.#sendProgress(watch, group.reader, this.#synced.revision - 1);
+    }
   }
 
   tellProgress(): void {
-    if (this.#count === 0 || this.#progress.revision === this.#front.revision) return;
-    this.#progress = this.#front;
-    const revision = this.#front.revision - 1;
+    if (this.#count === 0 || this.#progress.revision === this.#synced.revision) return;
+    this.#progress = this.#synced;
+    const revision = this.#synced.revision - 1;
     const result = encodeProgress(revision);
-    const named = new Set([...this.#behind.keys(), ...[...this.#future].map((one) => one.reader)]);
+    const named = new Set([
+      ...this.#unsynced.keys(),
+      ...[...this.#future].map((one) => one.reader),
+    ]);
     // If all watches of a reader are synced, the notification need not list them.
     for (const reader of [...this.#countOf.keys()]) {
       if (!named.has(reader) && reader.toldAll?.(result) !== true) named.add(reader);
     }
     if (named.size === 0) return;
-    const parties = [...this.#topics.values()].flatMap(({ front }) => front);
-    tellProgressTo(parties.filter(({ reader }) => named.has(reader)), revision);
+    const groups = [...this.#topics.values()].flatMap(({ synced }) => synced);
+    sendProgressTo(groups.filter(({ reader }) => named.has(reader)), revision);
   }
 
   /** Advances the synced cursor to `next`, and delivers the changes in between. */
-  #tellFront(next: Place): void {
+  #sendSynced(next: Cursor): void {
     const history = this.#historyOf();
-    const front = this.#front;
+    const synced = this.#synced;
     // The history can start after the synced cursor if a snapshot has replaced the state.
-    const isPassed = front.number < history.start;
-    const topics = isPassed
+    const isCompacted = synced.number < history.start;
+    const topics = isCompacted
       ? []
-      : this.#collect(front.number, next.number, ({ front }) => front.length > 0);
-    this.#frontIsAt(next);
+      : this.#collect(synced.number, next.number, ({ synced }) => synced.length > 0);
+    this.#setSynced(next);
     for (const topic of topics) {
-      this.#tell([...topic.front], topic.takeChanges(), next.revision);
+      this.#send([...topic.synced], topic.takeChanges(), next.revision);
     }
-    if (isPassed) {
+    if (isCompacted) {
       for (const topic of this.#topics.values()) {
-        for (const party of [...topic.front]) this.#fallBehind(party, front);
+        for (const group of [...topic.synced]) this.#markUnsynced(group, synced);
       }
     }
-    for (const party of this.#future) {
-      const { revision } = party.place!;
+    for (const group of this.#future) {
+      const { revision } = group.position!;
       const isNext = revision === next.revision && revision > history.lastRevision;
-      if (isNext) this.#join(party);
+      if (isNext) this.#markSynced(group);
       if (revision >= next.revision) continue;
       const isLost = revision < history.keptFrom;
-      if (isLost && !isPassed) {
+      if (isLost && !isCompacted) {
         // The awaited revision was compacted, or the store's revision was raised above it.
-        this.#endAsCompacted(party, history);
+        this.#endAsCompacted(group, history);
         continue;
       }
-      this.#takeFromBehind(party);
-      this.#putBehind(party, {
+      this.#removeUnsynced(group);
+      this.#addUnsynced(group, {
         revision,
-        number: isLost ? front.number : history.firstOf(revision),
+        number: isLost ? synced.number : history.firstOf(revision),
       });
     }
   }
 
-  #frontIsAt(place: Place): void {
-    this.#front = place;
+  #setSynced(position: Cursor): void {
+    this.#synced = position;
     const history = this.#historyOf();
-    history.watchedFrom = place.number;
+    history.watchedFrom = position.number;
     history.beforeForget = this.#beforeForget;
   }
 
   /** Includes the groups whose readers can accept messages. Returns null if there are none. */
-  #beginLap(history: WatchedHistory): Place | null {
-    this.#laps += 1;
-    let first: Place | null = null;
-    for (const [reader, parties] of this.#behind) {
+  #beginPass(history: WatchedHistory): Cursor | null {
+    this.#passNumber += 1;
+    let first: Cursor | null = null;
+    for (const [reader, groups] of this.#unsynced) {
       if (!reader.takesMore) continue;
-      for (const party of parties) {
-        const place = party.place!;
-        if (place.number < history.start) this.#endAsCompacted(party, history);
+      for (const group of groups) {
+        const position = group.position!;
+        if (position.number < history.start) this.#endAsCompacted(group, history);
         else {
-          party.lap = this.#laps;
-          if (first === null || place.number < first.number) first = place;
+          group.pass = this.#passNumber;
+          if (first === null || position.number < first.number) first = position;
         }
       }
     }
-    return this.#lap = first;
+    return this.#pass = first;
   }
 
   /** The groups that stayed in the pass until its end become synced. */
-  #endLap(): void {
-    this.#lap = null;
-    const caughtUp = [...this.#behind.values()].flatMap((parties) =>
-      [...parties].filter(({ lap }) => lap === this.#laps)
+  #endPass(): void {
+    this.#pass = null;
+    const caughtUp = [...this.#unsynced.values()].flatMap((groups) =>
+      [...groups].filter(({ pass }) => pass === this.#passNumber)
     );
-    tellProgressTo(caughtUp.map((party) => this.#join(party)), this.#front.revision - 1);
+    sendProgressTo(caughtUp.map((group) => this.#markSynced(group)), this.#synced.revision - 1);
   }
 
   /** Returns the topics that match changes in the range, and stores the matches in each topic. */
-  #collect(start: number, end: number, isHeard: (topic: Topic) => boolean): Topic[] {
+  #collect(start: number, end: number, isWatched: (topic: Topic) => boolean): Topic[] {
     const history = this.#historyOf();
     const topics: Topic[] = [];
     for (let number = start; number < end; number += 1) {
       this.#keys.visit(history.keyOf(number), (topic) => {
-        if (!isHeard(topic) || !topic.wants(history, number)) return;
+        if (!isWatched(topic) || !topic.wants(history, number)) return;
         if (topic.changes !== NO_CHANGES) return void topic.changes.push(number);
         topic.changes = [number];
         topics.push(topic);
@@ -451,16 +456,16 @@ export class KeyValueWatches implements MachineWatches {
   }
 
   /** Delivers the topic's changes to each group in the current pass, from the group's cursor on. */
-  #tellBehind(topic: Topic, revision: Index): void {
+  #sendUnsynced(topic: Topic, revision: Index): void {
     const changes = topic.takeChanges();
     const first = changes[0]!;
-    const parties = topic.behind.filter(({ lap }) => lap === this.#laps);
+    const groups = topic.unsynced.filter(({ pass }) => pass === this.#passNumber);
     // Select the late groups first, because backpressure during delivery also advances cursors.
-    const late = parties.filter(({ place }) => place!.number > first);
-    this.#tell(parties.filter(({ place }) => place!.number <= first), changes, revision);
-    for (const party of late) {
-      const { number } = party.place!;
-      this.#tell([party], changes.filter((one) => one >= number), revision);
+    const late = groups.filter(({ position }) => position!.number > first);
+    this.#send(groups.filter(({ position }) => position!.number <= first), changes, revision);
+    for (const group of late) {
+      const { number } = group.position!;
+      this.#send([group], changes.filter((one) => one >= number), revision);
     }
   }
 
@@ -468,24 +473,24 @@ export class KeyValueWatches implements MachineWatches {
    * Delivers everything before `revision` to groups of one topic. A group whose reader applies
    * backpressure becomes unsynced.
    */
-  #tell(parties: readonly Party[], numbers: readonly number[], revision: Index): void {
+  #send(groups: readonly WatchGroup[], numbers: readonly number[], revision: Index): void {
     const history = this.#historyOf();
-    let told = parties;
+    let active = groups;
     for (let at = 0; at < numbers.length;) {
       const number = numbers[at]!;
-      told = told.filter((party) => {
-        const { takesMore } = party.reader;
-        if (!takesMore) this.#fallBehind(party, { number, revision: history.revisionOf(number) });
+      active = active.filter((group) => {
+        const { takesMore } = group.reader;
+        if (!takesMore) this.#markUnsynced(group, { number, revision: history.revisionOf(number) });
         return takesMore;
       });
-      if (told.length === 0) return;
-      const changes = this.#changesFrom(numbers, at, told[0]!.topic.withPrevious);
+      if (active.length === 0) return;
+      const changes = this.#changesFrom(numbers, at, active[0]!.topic.withPrevious);
       at += changes.length;
       // A revision is reported as complete only with its last change.
       const before = at === numbers.length ? revision : history.revisionOf(numbers[at]!);
       const result = encodeKvResult({ type: "changes", revision: before - 1, changes });
-      for (const { reader, watches } of told) {
-        this.#toldCount += changes.length * watches.length;
+      for (const { reader, watches } of active) {
+        this.#sentCount += changes.length * watches.length;
         reader.told(watches, result);
       }
     }
@@ -497,10 +502,10 @@ export class KeyValueWatches implements MachineWatches {
     const changes: KvChange[] = [];
     let bytes = 0;
     for (let at = start; at < numbers.length; at += 1) {
-      const change = toldChange(history.change(numbers[at]!), withPrevious);
+      const change = toKvChange(history.change(numbers[at]!), withPrevious);
       bytes += CHANGE_BYTES + contentBytes(change) +
         (change.previous === null ? 0 : contentBytes(change.previous));
-      if (bytes > WATCH_ANSWER_BYTES && at > start) break;
+      if (bytes > WATCH_RESPONSE_BYTES && at > start) break;
       changes.push(change);
     }
     return changes;
@@ -510,89 +515,89 @@ export class KeyValueWatches implements MachineWatches {
     let topic = this.#topics.get(name);
     if (topic !== undefined) return topic;
     topic = new Topic(name, watch);
-    topic.place = this.#keys.add(watch.keys, topic);
+    topic.position = this.#keys.add(watch.keys, topic);
     this.#topics.set(name, topic);
     return topic;
   }
 
-  #partyFrom(revision: Index, topic: Topic, reader: WatchReader): Party {
-    const front = this.#front;
-    const number = revision > front.revision ? Infinity : this.#historyOf().firstOf(revision);
-    if (number === front.number) {
-      const found = topic.front.find((party) => party.reader === reader);
+  #groupFrom(revision: Index, topic: Topic, reader: WatchReader): WatchGroup {
+    const synced = this.#synced;
+    const number = revision > synced.revision ? Infinity : this.#historyOf().firstOf(revision);
+    if (number === synced.number) {
+      const found = topic.synced.find((group) => group.reader === reader);
       if (found !== undefined) return found;
-      const party = new Party(topic, reader);
-      addTo(topic.front, party);
-      return party;
+      const group = new WatchGroup(topic, reader);
+      addTo(topic.synced, group);
+      return group;
     }
     // A reconnecting client often resumes many watches at one revision, so try the last group.
-    const last = topic.behind.at(-1);
+    const last = topic.unsynced.at(-1);
     const isEqual = last !== undefined && last.reader === reader &&
-      last.place!.revision === revision && last.place!.number === number;
-    const isInTime = this.#lap !== null && this.#lap.number <= number;
-    if (isEqual && (last.lap !== this.#laps || isInTime)) return last;
-    const party = new Party(topic, reader);
-    this.#putBehind(party, { revision, number });
-    if (isInTime) party.lap = this.#laps;
-    return party;
+      last.position!.revision === revision && last.position!.number === number;
+    const isInTime = this.#pass !== null && this.#pass.number <= number;
+    if (isEqual && (last.pass !== this.#passNumber || isInTime)) return last;
+    const group = new WatchGroup(topic, reader);
+    this.#addUnsynced(group, { revision, number });
+    if (isInTime) group.pass = this.#passNumber;
+    return group;
   }
 
-  #fallBehind(party: Party, place: Place): void {
-    if (party.place === null) removeFrom(party.topic.front, party);
-    else this.#takeFromBehind(party);
-    this.#putBehind(party, place);
+  #markUnsynced(group: WatchGroup, position: Cursor): void {
+    if (group.position === null) removeFrom(group.topic.synced, group);
+    else this.#removeUnsynced(group);
+    this.#addUnsynced(group, position);
   }
 
   /** The group must not be in the synced or the unsynced list. */
-  #putBehind(party: Party, place: Place): void {
-    const { topic, reader } = party;
-    party.place = place;
-    party.lap = 0;
-    addTo(topic.behind, party);
-    const parties = this.#behind.get(reader);
-    if (place.number === Infinity) this.#future.add(party);
-    else if (parties === undefined) this.#behind.set(reader, new Set([party]));
-    else parties.add(party);
+  #addUnsynced(group: WatchGroup, position: Cursor): void {
+    const { topic, reader } = group;
+    group.position = position;
+    group.pass = 0;
+    addTo(topic.unsynced, group);
+    const groups = this.#unsynced.get(reader);
+    if (position.number === Infinity) this.#future.add(group);
+    else if (groups === undefined) this.#unsynced.set(reader, new Set([group]));
+    else groups.add(group);
   }
 
-  #takeFromBehind(party: Party): void {
-    const { topic, reader } = party;
-    removeFrom(topic.behind, party);
-    if (this.#future.delete(party)) return;
-    const parties = this.#behind.get(reader)!;
-    parties.delete(party);
-    if (parties.size === 0) this.#behind.delete(reader);
+  #removeUnsynced(group: WatchGroup): void {
+    const { topic, reader } = group;
+    removeFrom(topic.unsynced, group);
+    if (this.#future.delete(group)) return;
+    const groups = this.#unsynced.get(reader)!;
+    groups.delete(group);
+    if (groups.size === 0) this.#unsynced.delete(reader);
   }
 
   /**
    * Merges the group into its reader's synced group, if there is one. Returns the resulting group.
    */
-  #join(party: Party): Party {
-    const { topic, reader } = party;
-    this.#takeFromBehind(party);
-    const others = topic.front.find((other) => other.reader === reader);
+  #markSynced(group: WatchGroup): WatchGroup {
+    const { topic, reader } = group;
+    this.#removeUnsynced(group);
+    const others = topic.synced.find((other) => other.reader === reader);
     if (others !== undefined) {
-      for (const watch of party.watches) watch.join(others);
+      for (const watch of group.watches) watch.join(others);
       return others;
     }
-    party.place = null;
-    addTo(topic.front, party);
-    return party;
+    group.position = null;
+    addTo(topic.synced, group);
+    return group;
   }
 
-  #endAsCompacted(party: Party, { lastRevision, keptFrom }: WatchedHistory): void {
-    const watches = [...party.watches];
-    for (const watch of watches) this.forget(watch);
+  #endAsCompacted(group: WatchGroup, { lastRevision, keptFrom }: WatchedHistory): void {
+    const watches = [...group.watches];
+    for (const watch of watches) this.remove(watch);
     const result = encodeKvResult({ type: "compacted", revision: lastRevision, keptFrom });
-    party.reader.ended(watches, result);
+    group.reader.ended(watches, result);
   }
 
-  #dissolve(party: Party): void {
-    const { topic } = party;
-    if (party.place === null) removeFrom(topic.front, party);
-    else this.#takeFromBehind(party);
-    if (topic.front.length > 0 || topic.behind.length > 0) return;
-    this.#keys.remove(topic.place!, topic);
+  #removeGroup(group: WatchGroup): void {
+    const { topic } = group;
+    if (group.position === null) removeFrom(topic.synced, group);
+    else this.#removeUnsynced(group);
+    if (topic.synced.length > 0 || topic.unsynced.length > 0) return;
+    this.#keys.remove(topic.position!, topic);
     this.#topics.delete(topic.name);
   }
 }
@@ -612,7 +617,7 @@ function readWatch(request: Uint8Array): KvWatch {
     const message = `Cannot watch a key of ${length} bytes: expected at most ${KEY_BYTES_MAX}`;
     throw new InvalidRequestError(message);
   }
-  if (!isOneKey(watch.keys) && !isWithoutEnd(watch.keys) && !comesBefore(key, end)) {
+  if (!isOneKey(watch.keys) && !isUnbounded(watch.keys) && !comesBefore(key, end)) {
     throw new InvalidRequestError("Cannot watch a range that ends before its first key");
   }
   return watch;
@@ -627,7 +632,7 @@ function bytesOf(name: string): number {
   return WATCH_BYTES + 2 * name.length;
 }
 
-function toldChange(
+function toKvChange(
   { op, key, revision, entry, previous }: Change,
   withPrevious: boolean,
 ): KvChange {
@@ -652,9 +657,9 @@ function contentBytes({ key, value }: KvItem): number {
 }
 
 /** Reports that all changes through `revision` were delivered, in one message per reader. */
-function tellProgressTo(parties: Iterable<Party>, revision: Index): void {
+function sendProgressTo(groups: Iterable<WatchGroup>, revision: Index): void {
   const watchesOf = new Map<WatchReader, Watch[]>();
-  for (const { reader, watches } of new Set(parties)) {
+  for (const { reader, watches } of new Set(groups)) {
     const all = watchesOf.get(reader);
     if (all === undefined) watchesOf.set(reader, [...watches]);
     else for (const watch of watches) all.push(watch);

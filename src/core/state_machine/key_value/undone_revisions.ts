@@ -12,7 +12,7 @@ import { INDEX_LEAP, REVISION_LEAP } from "../../../base/limits.ts";
 import type { Index } from "../../../base/types.ts";
 import type { KeyValueHistory } from "./key_value_history.ts";
 
-type LookedAt = Pick<
+type HistoryReader = Pick<
   KeyValueHistory,
   "lastRevision" | "keptFrom" | "start" | "end" | "firstOf" | "revisionOf"
 >;
@@ -24,8 +24,8 @@ type LookedAt = Pick<
  * @param last The last applied entry and the last applied command. A list reports that command's
  * revision even if no key changed, and clients start watches after it.
  */
-export function revisionBehindUndone(
-  history: LookedAt,
+export function revisionAfterRollback(
+  history: HistoryReader,
   from: Index,
   last: { readonly index: Index; readonly command: Index },
 ): Index | null {
@@ -35,11 +35,11 @@ export function revisionBehindUndone(
   // The last case is for a history that does not record the restore, because of an older build.
   const next = !isLast
     ? history.revisionOf(number)
-    : isLeap(from, lastRevision)
+    : isRestoreGap(from, lastRevision)
     ? lastRevision
     : Math.max(last.index, last.command) + 1;
-  if (!isLeap(from, next)) return null;
-  const before = isLast && isLeap(last.command, next)
+  if (!isRestoreGap(from, next)) return null;
+  const before = isLast && isRestoreGap(last.command, next)
     ? last.command
     : number > history.start
     ? history.revisionOf(number - 1)
@@ -53,6 +53,6 @@ export function isFarAbove(revision: Index, other: Index): boolean {
 }
 
 /** True if the gap is so large that only a restore can have caused it. */
-export function isLeap(from: Index, to: Index): boolean {
+export function isRestoreGap(from: Index, to: Index): boolean {
   return to - from >= INDEX_LEAP / 2;
 }

@@ -10,12 +10,12 @@ import { OverloadedError } from "../../../base/errors.ts";
 import { RANGES_WATCHED_MAX } from "../../../base/limits.ts";
 import type { KvKeys } from "../../wire/messages/kv_messages.ts";
 import { toByteString } from "../byte_string.ts";
-import { isOneKey, isWithoutEnd, prefixRange } from "./key_range.ts";
+import { isOneKey, isUnbounded, prefixRange } from "./key_range.ts";
 
 type ByText<Value> = Map<string, Value[]>;
 
 /** Keys are byte strings. */
-export type WatchedPlace =
+export type WatchedSlot =
   | { readonly kind: "key" | "prefix"; readonly text: string }
   /** `end` is exclusive. Null means no upper bound. */
   | { readonly kind: "other"; readonly start: string; readonly end: string | null };
@@ -23,17 +23,17 @@ export type WatchedPlace =
 export class WatchedKeys<Value> {
   readonly #keys: ByText<Value> = new Map();
   readonly #prefixes = new Map<number, ByText<Value>>();
-  readonly #others: (WatchedPlace & { readonly kind: "other"; readonly value: Value })[] = [];
+  readonly #others: (WatchedSlot & { readonly kind: "other"; readonly value: Value })[] = [];
 
   /** Returns the slot to pass to `remove`. */
-  add(keys: KvKeys, value: Value): WatchedPlace {
-    const place = placeOf(keys);
-    if (place.kind !== "other") {
-      const texts = this.#textsOf(place);
-      const values = texts.get(place.text);
-      if (values === undefined) texts.set(place.text, [value]);
+  add(keys: KvKeys, value: Value): WatchedSlot {
+    const slot = slotOf(keys);
+    if (slot.kind !== "other") {
+      const texts = this.#textsOf(slot);
+      const values = texts.get(slot.text);
+      if (values === undefined) texts.set(slot.text, [value]);
       else values.push(value);
-    } else if (this.#others.length < RANGES_WATCHED_MAX) this.#others.push({ ...place, value });
+    } else if (this.#others.length < RANGES_WATCHED_MAX) this.#others.push({ ...slot, value });
     else {
       throw new OverloadedError(
         `Cannot watch another key range: the limit of ${RANGES_WATCHED_MAX} non-prefix ranges ` +
@@ -41,19 +41,19 @@ export class WatchedKeys<Value> {
         { fix: ["watch a prefix instead, close other range watches, or use another node"] },
       );
     }
-    return place;
+    return slot;
   }
 
-  remove(place: WatchedPlace, value: Value): void {
-    if (place.kind === "other") {
+  remove(slot: WatchedSlot, value: Value): void {
+    if (slot.kind === "other") {
       this.#others.splice(this.#others.findIndex((other) => other.value === value), 1);
       return;
     }
-    const texts = this.#textsOf(place);
-    const values = texts.get(place.text)!;
+    const texts = this.#textsOf(slot);
+    const values = texts.get(slot.text)!;
     if (values.length > 1) values.splice(values.indexOf(value), 1);
-    else texts.delete(place.text);
-    if (place.kind === "prefix" && texts.size === 0) this.#prefixes.delete(place.text.length);
+    else texts.delete(slot.text);
+    if (slot.kind === "prefix" && texts.size === 0) this.#prefixes.delete(slot.text.length);
   }
 
   /** Calls `visit` with the value of every range that contains `key`. */
@@ -68,7 +68,7 @@ export class WatchedKeys<Value> {
     }
   }
 
-  #textsOf({ kind, text: { length } }: WatchedPlace & { readonly text: string }): ByText<Value> {
+  #textsOf({ kind, text: { length } }: WatchedSlot & { readonly text: string }): ByText<Value> {
     if (kind === "key") return this.#keys;
     let texts = this.#prefixes.get(length);
     if (texts === undefined) this.#prefixes.set(length, texts = new Map());
@@ -76,10 +76,10 @@ export class WatchedKeys<Value> {
   }
 }
 
-function placeOf(range: KvKeys): WatchedPlace {
+function slotOf(range: KvKeys): WatchedSlot {
   const start = toByteString(range.key);
   if (isOneKey(range)) return { kind: "key", text: start };
   const end = toByteString(range.end);
   if (end === toByteString(prefixRange(range.key).end)) return { kind: "prefix", text: start };
-  return { kind: "other", start, end: isWithoutEnd(range) ? null : end };
+  return { kind: "other", start, end: isUnbounded(range) ? null : end };
 }

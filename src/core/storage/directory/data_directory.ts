@@ -41,9 +41,9 @@ import {
   DAMAGED_IDENTITY_FIX,
   otherClusterFix,
   otherNodeFix,
-  recoveryCutShort,
-  rejoinCutShort,
-  restoreCutShort,
+  recoveryInterrupted,
+  rejoinInterrupted,
+  restoreInterrupted,
 } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError, DeniedError } from "../../../base/errors.ts";
@@ -68,9 +68,9 @@ import {
   removeMark,
   RESTORING_MARK,
   setMark,
-  strangeNames,
   syncAncestors,
   takeLock,
+  unexpectedNames,
 } from "./directory_steps.ts";
 import { checkUsable } from "./foreign_files.ts";
 import { refuseEtcdDirectory } from "./etcd_directory.ts";
@@ -118,17 +118,17 @@ export async function openDataDirectory(
   await inspectDirectory(runtime.files, path);
   const lock = await takeLock(runtime.files, path);
   try {
-    const { hasIdentity, mark, wasNewcomer } = await inspectDirectory(runtime.files, path);
+    const { hasIdentity, mark, hasNewcomerFile } = await inspectDirectory(runtime.files, path);
     // Files left by a killed process may be visible but not yet durable.
     if (!hasIdentity || mark !== null) await syncAncestors(runtime.files, path);
     await runtime.files.syncDirectory(path);
     if (!hasIdentity) await create(runtime, options);
     else if (mark !== null) await removeMark(runtime.files, path, mark);
     const identity = await readIdentity(runtime, path);
-    if (wasNewcomer) await removeMark(runtime.files, path, NEWCOMER_FILE);
+    if (hasNewcomerFile) await removeMark(runtime.files, path, NEWCOMER_FILE);
     checkOwner(identity, options);
     if (identity.recovery !== null && options.isRecovering !== true) {
-      throw new BadDataError(...recoveryCutShort(path, identity.nodeId, identity.clusterId));
+      throw new BadDataError(...recoveryInterrupted(path, identity.nodeId, identity.clusterId));
     }
     const own = new OwnDirectory(runtime, path, identity.instanceId);
     return new DataDirectory(own, { path, lock, identity, isNew: !hasIdentity });
@@ -282,15 +282,15 @@ export class DataDirectory {
 export async function inspectDirectory(
   files: FileSystem,
   path: string,
-): Promise<{ hasIdentity: boolean; mark: string | null; wasNewcomer: boolean }> {
+): Promise<{ hasIdentity: boolean; mark: string | null; hasNewcomerFile: boolean }> {
   const names = await files.readDirectory(path);
   const hasIdentity = names.includes("identity");
   const mark = names.find((name) => name === CREATING_MARK || name === RESTORING_MARK) ?? null;
-  if (names.includes(REJOINING_MARK)) throw new BadDataError(...rejoinCutShort(path));
-  if (mark === RESTORING_MARK && !hasIdentity) throw new BadDataError(...restoreCutShort(path));
-  const others = strangeNames(names);
+  if (names.includes(REJOINING_MARK)) throw new BadDataError(...rejoinInterrupted(path));
+  if (mark === RESTORING_MARK && !hasIdentity) throw new BadDataError(...restoreInterrupted(path));
+  const others = unexpectedNames(names);
   if (hasIdentity || mark !== null || others.length === 0) {
-    return { hasIdentity, mark, wasNewcomer: names.includes(NEWCOMER_FILE) };
+    return { hasIdentity, mark, hasNewcomerFile: names.includes(NEWCOMER_FILE) };
   }
   if (others.some((name) => OWN_NAMES.has(name))) {
     throw new BadDataError(

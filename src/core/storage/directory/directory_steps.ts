@@ -47,7 +47,7 @@ export async function takeLock(files: FileSystem, path: string): Promise<FileLoc
 }
 
 /** Returns the names that prevent a directory from counting as empty. */
-export function strangeNames(names: readonly string[]): string[] {
+export function unexpectedNames(names: readonly string[]): string[] {
   return names.filter((name) =>
     !/^(?:lost\+found$|lock|newcomer(?:\.new)?$|black_box$)/.test(name)
   );
@@ -79,7 +79,7 @@ export async function makeSubdirectories(files: FileSystem, path: string): Promi
  * These codes mean that the directory is inaccessible, is read-only or cannot be synced. This
  * process cannot have changed such a directory.
  */
-const NOT_OURS_TO_SYNC: readonly string[] = ["EACCES", "EPERM", "EROFS", "EINVAL", "ENOTSUP"];
+const IGNORED_SYNC_CODES: readonly string[] = ["EACCES", "EPERM", "EROFS", "EINVAL", "ENOTSUP"];
 
 /** Syncs the ancestors of `path`, so that the path survives a crash. */
 export async function syncAncestors(files: FileSystem, path: string): Promise<void> {
@@ -89,7 +89,7 @@ export async function syncAncestors(files: FileSystem, path: string): Promise<vo
     try {
       await files.syncDirectory(parent);
     } catch (error) {
-      if (!(error instanceof FileError) || !NOT_OURS_TO_SYNC.includes(error.code)) throw error;
+      if (!(error instanceof FileError) || !IGNORED_SYNC_CODES.includes(error.code)) throw error;
     }
     directory = parent;
     parent = parentDirectory(directory);

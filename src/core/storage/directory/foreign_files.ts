@@ -65,7 +65,7 @@ export async function checkLinks(files: FileSystem, path: string): Promise<void>
   throw new FileError("EACCES", path, message, { fix: foreignLinksFix(userId) });
 }
 
-export async function isRoots(files: FileSystem, path: string): Promise<boolean> {
+export async function isRootOwned(files: FileSystem, path: string): Promise<boolean> {
   return (await files.owners?.(path, () => false))?.owner?.userId === ROOT_ID;
 }
 
@@ -90,7 +90,7 @@ function unusableError(owners: DirectoryOwners, path: string): FileError | null 
   const reason = closedAbove.length > 0
     ? `this user has no permission to enter "${closedAbove[0]}"`
     : `this user cannot access files owned by ${users}: ${listed(unusable)}`;
-  const isBehind = ({ name }: OwnedEntry, link: OwnedEntry) =>
+  const isUnder = ({ name }: OwnedEntry, link: OwnedEntry) =>
     `${name}/`.startsWith(`${link.name}/`);
   const ownerId = owners.owner?.userId ?? null;
   const message = `Cannot use "${path}" as ${userName(user.userId)}: ${reason}`;
@@ -100,7 +100,7 @@ function unusableError(owners: DirectoryOwners, path: string): FileError | null 
       user,
       owner: ownerId === user.userId ? null : userName(ownerId),
       closedAbove,
-      linked: entries.filter((link) => unusable.some((entry) => isBehind(entry, link)))
+      linked: entries.filter((link) => unusable.some((entry) => isUnder(entry, link)))
         .flatMap(({ leadsTo }) => leadsTo ?? []),
       hasHardLinks: unusable.some(({ hasOtherNames }) => hasOtherNames),
     }),

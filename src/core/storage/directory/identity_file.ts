@@ -32,7 +32,7 @@ export function identityPath(path: string): string {
 }
 
 /**
- * Atomic and durable. If the disk is full, throws a NoRoomError and leaves the old file unchanged.
+ * Atomic and durable. If the disk is full, throws a NoSpaceError and leaves the old file unchanged.
  */
 export async function writeIdentity(
   runtime: Runtime,
@@ -75,7 +75,7 @@ export async function readIdentityBytes(runtime: Runtime, path: string): Promise
   return bytes.subarray(0, count);
 }
 
-export interface KnownAs {
+export interface OwnMembership {
   readonly clusterId: string;
   readonly clusterName: string;
   /** The peer address. Null if the node was restored and has never been started. */
@@ -84,7 +84,10 @@ export interface KnownAs {
 }
 
 /** Returns null if the directory does not exist or belongs to no cluster yet. Takes no lock. */
-export async function readKnownAs(runtime: Runtime, path: string): Promise<KnownAs | null> {
+export async function readMembership(
+  runtime: Runtime,
+  path: string,
+): Promise<OwnMembership | null> {
   try {
     const identity = await readIdentity(runtime, path);
     const { born, clusterId, clusterName, members, nodeId, replaces, isWitness } = identity;

@@ -49,7 +49,7 @@ export class LogOwner {
   }
 
   /** Returns why the log is not proven to belong to this directory, or null if it is. */
-  objection(): string | null {
+  mismatch(): string | null {
     if (this.#fault !== null) return this.#fault;
     if (this.#latest === null) return "its log contains no membership configuration";
     const { binding, source } = this.#latest;
@@ -71,9 +71,9 @@ export function foreignInstance(
   { born, nodeId, instanceId, members, replaces, joinIndex }: Identity,
   configurations: readonly Configuration[],
 ): InstanceId | null {
-  const isFounder = born && replaces.length === 0 && joinIndex === 0 &&
+  const isInitialMember = born && replaces.length === 0 && joinIndex === 0 &&
     members.some((member) => member.id === nodeId && member.instanceId === instanceId);
-  if (!isFounder) return null;
+  if (!isInitialMember) return null;
   const found = configurations.flatMap((configuration) => instancesOf(nodeId, configuration));
   if (found.includes(instanceId)) return null;
   return found.findLast((instance) => instance !== "") ?? null;

@@ -12,11 +12,11 @@
 import { BadDataError, ProtocolError } from "../../../base/errors.ts";
 import type { FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
 import { FORMAT_MAX, SPARE_FORMAT } from "../../../base/types.ts";
-import type { Newcomer } from "../../wire/messages/newcomer.ts";
-import { decodeNewcomer, encodeNewcomer } from "../../wire/messages/storage_codec.ts";
+import type { BootstrapState } from "../../wire/messages/newcomer.ts";
+import { decodeStartupState, encodeStartupState } from "../../wire/messages/storage_codec.ts";
 import { decodeChecked, encodeChecked } from "../checked_message.ts";
 import { checkFormatVersion } from "../storage_errors.ts";
-import { openIfThere } from "../sync_file.ts";
+import { openIfExists } from "../sync_file.ts";
 import { replaceFile } from "./replace_file.ts";
 
 /** The file name, which is also the magic string in the file's header. */
@@ -27,17 +27,17 @@ const NEWCOMER_BYTES_MAX = 8 * 1024;
 export async function writeNewcomer(
   files: FileSystem,
   path: string,
-  newcomer: Newcomer,
+  newcomer: BootstrapState,
 ): Promise<void> {
   const header = { magic: NEWCOMER_FILE, formatVersion: SPARE_FORMAT, generation: 0 };
-  const bytes = encodeChecked(header, encodeNewcomer(newcomer));
+  const bytes = encodeChecked(header, encodeStartupState(newcomer));
   await replaceFile(files, path, { name: NEWCOMER_FILE, bytes });
 }
 
 /** Returns null if the file does not exist. Throws a BadDataError if it is corrupt or too new. */
-export async function readNewcomer(runtime: Runtime, path: string): Promise<Newcomer | null> {
+export async function readNewcomer(runtime: Runtime, path: string): Promise<BootstrapState | null> {
   const name = `${path}/${NEWCOMER_FILE}`;
-  const file = await openIfThere(runtime, name);
+  const file = await openIfExists(runtime, name);
   if (file === null) return null;
   const bytes = new Uint8Array(NEWCOMER_BYTES_MAX);
   const count = await file.read(bytes, 0).finally(() => file.close());
@@ -49,7 +49,7 @@ export async function readNewcomer(runtime: Runtime, path: string): Promise<Newc
   if (typeof checked === "string") throw damaged(checked);
   checkFormatVersion(path, checked.formatVersion, FORMAT_MAX);
   try {
-    const newcomer = decodeNewcomer(checked.message);
+    const newcomer = decodeStartupState(checked.message);
     if (newcomer.instanceId === "") throw damaged("its instance id is empty");
     return newcomer;
   } catch (error) {

@@ -21,7 +21,7 @@ import type { FileSystem, Runtime } from "../../../base/runtime/runtime.ts";
 import { isMissing, LostDirectoryError } from "../storage_errors.ts";
 import { identityPath, readIdentity } from "./identity_file.ts";
 
-interface Mark {
+interface Anchor {
   isInPlace(): Promise<boolean | null>;
 }
 
@@ -33,7 +33,7 @@ export class OwnDirectory {
   readonly #system: Runtime;
   readonly #path: string;
   readonly #instanceId: string;
-  #mark: Mark | null = null;
+  #anchor: Anchor | null = null;
   /**
    * The stamp of the identity file before the last read that found this directory's instance id.
    */
@@ -41,8 +41,8 @@ export class OwnDirectory {
   #isHeld = false;
   #loss: string | null = null;
   /** Checks can finish out of order. These numbers identify outdated results. */
-  #lookCount = 0;
-  #latestLook = 0;
+  #checkCount = 0;
+  #latestCheck = 0;
 
   constructor(runtime: Runtime, path: string, instanceId: string) {
     const { name, version, network, clock, random } = runtime;
@@ -55,18 +55,18 @@ export class OwnDirectory {
   /**
    * Enables the checks on file operations. `anchor` must be an open file that is never replaced.
    */
-  hold(mark: Mark | null): void {
+  hold(mark: Anchor | null): void {
     this.#isHeld = true;
-    this.#mark ??= mark;
+    this.#anchor ??= mark;
   }
 
   /** Returns what happened to the directory, or null if it is not known to have moved. */
   async look(): Promise<string | null> {
-    this.#lookCount += 1;
-    const number = this.#lookCount;
+    this.#checkCount += 1;
+    const number = this.#checkCount;
     const fault = await this.#fault();
-    if (number < this.#latestLook) return this.#loss;
-    this.#latestLook = number;
+    if (number < this.#latestCheck) return this.#loss;
+    this.#latestCheck = number;
     const loss = fault === null ? null : `the data directory "${this.#path}" ${fault}`;
     const hasChanged = (loss === null) !== (this.#loss === null);
     this.#loss = loss;
@@ -76,7 +76,7 @@ export class OwnDirectory {
 
   async #fault(): Promise<string | null> {
     const [isInPlace, stamp = null] = await Promise.all([
-      this.#mark?.isInPlace(),
+      this.#anchor?.isInPlace(),
       this.#system.files.stamp?.(identityPath(this.#path)),
     ]);
     if (isInPlace !== false && stamp !== null && stamp === this.#ownStamp) return null;
@@ -94,7 +94,7 @@ export class OwnDirectory {
 
   async #check(path: string): Promise<void> {
     if (!this.#isHeld) return;
-    const isInPlace = this.#loss === null ? await this.#mark?.isInPlace() ?? null : null;
+    const isInPlace = this.#loss === null ? await this.#anchor?.isInPlace() ?? null : null;
     if (isInPlace === true) return;
     const loss = await this.look();
     if (loss !== null) throw new LostDirectoryError(path, loss);

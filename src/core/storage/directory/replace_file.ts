@@ -1,9 +1,9 @@
 /** Replaces a small file atomically and durably. A crash leaves either the old or the new file. */
 import type { FileSystem } from "../../../base/runtime/runtime.ts";
-import { isShortage, NoRoomError } from "../storage_errors.ts";
+import { isShortage, NoSpaceError } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 
-/** If the disk is full, throws a NoRoomError and leaves the old file unchanged. */
+/** If the disk is full, throws a NoSpaceError and leaves the old file unchanged. */
 export async function replaceFile(
   files: FileSystem,
   path: string,
@@ -23,7 +23,7 @@ export async function replaceFile(
   } catch (error) {
     if (!isShortage(error)) throw error;
     await files.remove(temporary).catch(() => {});
-    throw new NoRoomError(bytes.length, error);
+    throw new NoSpaceError(bytes.length, error);
   }
   await files.syncDirectory(path);
 }

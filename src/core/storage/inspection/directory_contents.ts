@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { NEWCOMER_FIX, NO_DIRECTORY_FIX } from "../storage_advice.ts";
+import { NO_DIRECTORY_FIX, UNINITIALIZED_FIX } from "../storage_advice.ts";
 import { BadDataError } from "../../../base/errors.ts";
 import { sleep } from "../../../base/runtime/next_turn.ts";
 import {
@@ -22,7 +22,7 @@ import { readSnapshotEnds } from "../snapshots/snapshot_file.ts";
 import { parseSnapshotName, type SnapshotName } from "../snapshots/snapshot_format.ts";
 import type { StoredSnapshot } from "../snapshots/snapshot_store.ts";
 import { isMissing } from "../storage_errors.ts";
-import { openIfThere } from "../sync_file.ts";
+import { openIfExists } from "../sync_file.ts";
 import type { LogSummary, StoredConfiguration } from "./log_summary.ts";
 
 const READS_MAX = 5;
@@ -53,7 +53,7 @@ export async function readOwner(runtime: Runtime, path: string): Promise<Identit
       throw new BadDataError(
         `Cannot find any data in "${path}": its node has no id yet, and is waiting to join a ` +
           "cluster",
-        [NEWCOMER_FIX],
+        [UNINITIALIZED_FIX],
         { cause: error },
       );
     }
@@ -74,8 +74,8 @@ export async function readHardStateCopies(
   try {
     for (let count = 1;; count += 1) {
       const reading = await readHardState(file);
-      const isWhole = reading.copies.every(({ found }) => typeof found !== "string");
-      if (isWhole || count === READS_MAX) return reading;
+      const isIntact = reading.copies.every(({ found }) => typeof found !== "string");
+      if (isIntact || count === READS_MAX) return reading;
       await sleep(runtime.clock, READ_PAUSE_MS);
     }
   } finally {
@@ -90,7 +90,7 @@ export async function findSnapshots(runtime: Runtime, path: string): Promise<Fou
   for (const fileName of await namesIn(runtime, directory)) {
     const name = parseSnapshotName(fileName);
     if (name === null) continue;
-    const file = await openIfThere(runtime, `${directory}/${fileName}`);
+    const file = await openIfExists(runtime, `${directory}/${fileName}`);
     // A newer snapshot replaced this file after the directory was listed.
     if (file === null) continue;
     try {

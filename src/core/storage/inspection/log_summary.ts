@@ -70,19 +70,19 @@ export interface LogSummary {
 export interface SummarizeOptions {
   /** True to verify the checksum of each record, not only that of its write unit. */
   readonly checksRecords?: boolean;
-  readonly isAtRest?: boolean;
+  readonly isOffline?: boolean;
   /** Called after each write unit. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
 }
 
 export async function summarizeLog(
   view: LogView,
-  { checksRecords = false, isAtRest = false, onProgress = () => {} }: SummarizeOptions = {},
+  { checksRecords = false, isOffline = false, onProgress = () => {} }: SummarizeOptions = {},
 ): Promise<LogSummary> {
   const summarizer = new Summarizer();
   const totalBytes = view.segments.reduce((sum, { fileBytes }) => sum + fileBytes, 0);
   let before = 0;
-  for await (const event of walkLog(view, 0, isAtRest)) {
+  for await (const event of walkLog(view, 0, isOffline)) {
     if (event.type === "segment") summarizer.begin(event.segment);
     else if (event.type === "unit") {
       const { segment: { name }, unit } = event;
@@ -95,7 +95,7 @@ export async function summarizeLog(
       before += event.segment.fileBytes;
       summarizer.finish(event);
     } else if (event.type === "problem") summarizer.addProblem(event.problem);
-    else if (event.type === "compacted") summarizer.forgetStart();
+    else if (event.type === "compacted") summarizer.resetStart();
     else return { ...summarizer.result(), obsolete: view.obsolete, tail: event.tail };
   }
   throw new Error("the walk through the log has no end");
@@ -111,7 +111,7 @@ class Summarizer {
   #lastIndex: Index = 0;
   #lastTimestampMs: LogTimeMs = 0;
   #entries = 0;
-  #sound: { readonly index: Index; readonly term: Term } | null = null;
+  #intact: { readonly index: Index; readonly term: Term } | null = null;
   /** The terms in the current segment, or 0 before its first entry. */
   #firstTerm: Term = 0;
   #lastTerm: Term = 0;
@@ -145,30 +145,30 @@ class Summarizer {
   }
 
   /** Called if a running node has compacted segments during the read. */
-  forgetStart(): void {
+  resetStart(): void {
     this.#firstIndex = null;
   }
 
   addProblem(problem: Problem): void {
     this.#problems.push(problem);
     const { index = Infinity } = problem;
-    if (this.#sound !== null) return;
+    if (this.#intact !== null) return;
     const last = Math.min(this.#lastIndex, index - 1);
     const run = this.#termRuns.findLast(({ firstIndex }) => firstIndex <= last);
-    this.#sound = { index: last, term: run?.term ?? 0 };
+    this.#intact = { index: last, term: run?.term ?? 0 };
   }
 
   result(): Omit<LogSummary, "obsolete" | "tail"> {
     const firstIndex = this.#firstIndex ?? 1;
     const lastIndex = Math.max(this.#lastIndex, firstIndex - 1);
     const lastTerm = this.#termRuns.at(-1)?.term ?? 0;
-    const sound = this.#sound ?? { index: lastIndex, term: lastTerm };
+    const intact = this.#intact ?? { index: lastIndex, term: lastTerm };
     return {
       firstIndex,
       lastIndex,
-      lastSoundIndex: sound.index,
+      lastSoundIndex: intact.index,
       lastTerm,
-      lastSoundTerm: sound.term,
+      lastSoundTerm: intact.term,
       lastTimestampMs: this.#lastTimestampMs,
       entries: this.#entries,
       termRuns: this.#termRuns,

@@ -18,13 +18,13 @@ import { type File, FileError, type Runtime } from "../../../base/runtime/runtim
 import type { Index } from "../../../base/types.ts";
 import { type DecodedSegmentHeader, readSegmentHeader, segmentFirstIndex } from "../log/segment.ts";
 import { isSameLog, selectSegments } from "../log/segment_verdict.ts";
-import { openIfThere } from "../sync_file.ts";
+import { openIfExists } from "../sync_file.ts";
 import type { Problem } from "./problem.ts";
 
 const OPEN_SEGMENTS = 32;
 
 /** After this many scans, the view is accepted even if the directory is still changing. */
-const LOOKS_MAX = 1000;
+const SCANS_MAX = 1000;
 
 /** A live segment: it has a valid header and is not obsolete. */
 export interface ViewedSegment {
@@ -40,7 +40,7 @@ interface BadSegment {
 }
 
 /** Both lists are in ascending order of index. */
-interface Look {
+interface Scan {
   readonly good: readonly ViewedSegment[];
   readonly bad: readonly BadSegment[];
 }
@@ -69,12 +69,12 @@ export class LogView {
   /** Throws a FileError if the log directory is missing or unreadable. */
   static async open(runtime: Runtime, dataPath: string): Promise<LogView> {
     const directory = `${dataPath}/log`;
-    for (let look = 1;; look += 1) {
-      const first = await lookAt(runtime, directory);
+    for (let attempt = 1;; attempt += 1) {
+      const first = await scanDirectory(runtime, directory);
       const view = new LogView(runtime, directory, select(first));
       try {
         const isOpen = await view.#openLast();
-        if (isOpen && (look >= LOOKS_MAX || await view.#isUnchanged(first))) return view;
+        if (isOpen && (attempt >= SCANS_MAX || await view.#isUnchanged(first))) return view;
       } catch (error) {
         await view.close();
         throw error;
@@ -94,7 +94,7 @@ export class LogView {
     if (open !== undefined) return open;
     const file = await this.#tryOpen(segment.name);
     if (file === null) return null;
-    if (await isSegment(file, segment)) return file;
+    if (await isSameSegment(file, segment)) return file;
     await file.close();
     throw new StorageError(
       `Cannot read "${file.path}": the running node rewrote its log during the read`,
@@ -110,13 +110,13 @@ export class LogView {
    * True if `segment` was removed or replaced, or a segment at `nextIndex` was created. A successor
    * that is missing from the view is then not a sign of corruption.
    */
-  async hasMovedOn(segment: ViewedSegment, nextIndex: Index): Promise<boolean> {
+  async hasAdvanced(segment: ViewedSegment, nextIndex: Index): Promise<boolean> {
     const names = await this.runtime.files.readDirectory(this.#directory);
     if (names.some((name) => segmentFirstIndex(name) === nextIndex)) return true;
     const file = await this.#tryOpen(segment.name);
     if (file === null) return true;
     try {
-      return !await isSegment(file, segment);
+      return !await isSameSegment(file, segment);
     } finally {
       await file.close();
     }
@@ -135,13 +135,13 @@ export class LogView {
       // The second scan determines whether compaction or truncation removed the segment.
       if (file === null) continue;
       this.#open.set(segment.name, file);
-      if (!await isSegment(file, segment)) return false;
+      if (!await isSameSegment(file, segment)) return false;
     }
     return true;
   }
 
   /** Ignores segments that were compacted at the start or added at the end. */
-  async #isUnchanged(first: Look): Promise<boolean> {
+  async #isUnchanged(first: Scan): Promise<boolean> {
     const names = await this.runtime.files.readDirectory(this.#directory);
     const found = names.map(segmentFirstIndex).filter((index) => index !== null);
     const seen = [...first.good, ...first.bad].map(({ firstIndex }) => firstIndex);
@@ -156,7 +156,7 @@ export class LogView {
     for (const segment of first.good.slice(-2)) {
       const file = await this.#tryOpen(segment.name);
       if (file === null) return false;
-      const isSame = await isSegment(file, segment);
+      const isSame = await isSameSegment(file, segment);
       await file.close();
       if (!isSame) return false;
     }
@@ -164,17 +164,17 @@ export class LogView {
   }
 
   #tryOpen(name: string): Promise<File | null> {
-    return openIfThere(this.runtime, `${this.#directory}/${name}`);
+    return openIfExists(this.runtime, `${this.#directory}/${name}`);
   }
 }
 
-async function isSegment(file: File, segment: ViewedSegment): Promise<boolean> {
+async function isSameSegment(file: File, segment: ViewedSegment): Promise<boolean> {
   const header = await readSegmentHeader(file, segment.firstIndex);
   return "checksum" in header && header.checksum === segment.header.checksum;
 }
 
 /** Skips files that disappear during the scan. */
-async function lookAt(runtime: Runtime, directory: string): Promise<Look> {
+async function scanDirectory(runtime: Runtime, directory: string): Promise<Scan> {
   const good: ViewedSegment[] = [];
   const bad: BadSegment[] = [];
   for (const name of await runtime.files.readDirectory(directory)) {
@@ -205,17 +205,17 @@ async function lookAt(runtime: Runtime, directory: string): Promise<Look> {
 }
 
 /** Separates the live segments from obsolete segments and from segments of another log. */
-function select({ good, bad }: Look): Pick<LogView, "segments" | "bad" | "obsolete"> {
+function select({ good, bad }: Scan): Pick<LogView, "segments" | "bad" | "obsolete"> {
   const first = good[0];
   if (first === undefined) return { segments: [], bad, obsolete: [] };
   const own = good.filter(({ header }) => isSameLog(header, first.header));
   const foreign = good.filter(({ header }) => !isSameLog(header, first.header));
   const { segments, obsolete } = selectSegments(own);
-  const strangers = foreign.map(({ name, firstIndex }): BadSegment => {
+  const foreignFaults = foreign.map(({ name, firstIndex }): BadSegment => {
     const message = `the segment belongs to a different log than "${first.name}"`;
     const at = { segment: name, offset: 16, index: firstIndex };
     return { firstIndex, problem: { ...at, kind: "foreign_segment", message } };
   });
-  const all = [...bad, ...strangers].sort((one, other) => one.firstIndex - other.firstIndex);
+  const all = [...bad, ...foreignFaults].sort((one, other) => one.firstIndex - other.firstIndex);
   return { segments, bad: all, obsolete: obsolete.map(({ name }) => name) };
 }

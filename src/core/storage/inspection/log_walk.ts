@@ -19,7 +19,7 @@ import type { Index, Term } from "../../../base/types.ts";
 import type { EntryHeader } from "../log/log.ts";
 import { recordEnd, recordFault, recordHeader, recordPayload } from "../log/record.ts";
 import { Segment } from "../log/segment.ts";
-import { type EndVerdict, judgeEnd, successorFault, surveyRest } from "../log/segment_verdict.ts";
+import { classifyEnd, type EndVerdict, scanRest, successorFault } from "../log/segment_verdict.ts";
 import { UNIT_HEADER_BYTES, unitBytes, type UnitHeader } from "../log/unit.ts";
 import {
   type GoodUnit,
@@ -32,8 +32,8 @@ import type { LogView, ViewedSegment } from "./log_view.ts";
 import type { Problem, ProblemKind } from "./problem.ts";
 
 /** How often an invalid tail is read again. */
-const LOOKS = 3;
-const LOOK_PAUSE_MS = 10;
+const REREADS = 3;
+const REREAD_PAUSE_MS = 10;
 
 export interface LogTail {
   /**
@@ -86,7 +86,7 @@ export type LogEvent =
 export async function* walkLog(
   view: LogView,
   from: Index = 0,
-  isAtRest = false,
+  isOffline = false,
 ): AsyncGenerator<LogEvent, void> {
   const { segments, bad } = view;
   const after = segments.findLastIndex(({ firstIndex }) => firstIndex <= from);
@@ -108,11 +108,11 @@ export async function* walkLog(
     }
     // `next` cannot be checked against this segment if a bad segment lies in between.
     const next = segments[at + 1] ?? null;
-    const isNeighbour = next !== null &&
+    const isAdjacent = next !== null &&
       !bad.some(({ firstIndex }) =>
         firstIndex > segment.firstIndex && firstIndex < next.firstIndex
       );
-    const walk = new SegmentWalk(view, { segment, file, next, isNeighbour, isAtRest, term });
+    const walk = new SegmentWalk(view, { segment, file, next, isAdjacent, isOffline, term });
     try {
       yield* walk.events();
     } finally {
@@ -130,8 +130,8 @@ interface SegmentWalkOptions {
   readonly file: File;
   readonly next: ViewedSegment | null;
   /** True if `next` must directly continue this segment. */
-  readonly isNeighbour: boolean;
-  readonly isAtRest: boolean;
+  readonly isAdjacent: boolean;
+  readonly isOffline: boolean;
   /** The term of the last entry before this segment. */
   readonly term: Term;
 }
@@ -170,10 +170,10 @@ class SegmentWalk {
     yield { type: "segment", segment };
     let isSealed = false;
     try {
-      for (let goesOn = true; goesOn;) {
+      for (let hasMore = true; hasMore;) {
         const end = yield* this.#goodUnits();
         isSealed = end.stop === "seal";
-        goesOn = yield* this.#options.next === null ? this.#judgeLast(end) : this.#judgeInner(end);
+        hasMore = yield* this.#options.next === null ? this.#checkLast(end) : this.#checkInner(end);
       }
     } catch (error) {
       if (!(error instanceof FileError)) throw error;
@@ -203,16 +203,16 @@ class SegmentWalk {
           "bad_entries",
           `write unit ${header.sequence} was written incorrectly: ${fault}`,
         );
-        this.#passOver(header);
+        this.#skipUnit(header);
       }
     }
   }
 
   /** Returns true if reading can continue in this segment, which has a successor. */
-  async *#judgeInner(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
-    const { next, isNeighbour } = this.#options;
+  async *#checkInner(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
+    const { next, isAdjacent } = this.#options;
     assert(next !== null, "the segment is the last one");
-    const found = isNeighbour ? successorFault(this.#segment, next, end) : null;
+    const found = isAdjacent ? successorFault(this.#segment, next, end) : null;
     if (found === null) return false;
     if (found.isMissing) {
       const lastIndex = next.firstIndex - 1;
@@ -220,21 +220,21 @@ class SegmentWalk {
       yield this.#problem("missing_segment", found.fault, range);
       return false;
     }
-    const { laterUnit } = await surveyRest(this.#segment, end, this.#scanner);
+    const { laterUnit } = await scanRest(this.#segment, end, this.#scanner);
     yield* this.#damage(end, found.fault, (laterUnit ?? next).firstIndex - 1);
-    return this.#goOnBehind(end.stop, laterUnit);
+    return this.#skipDamage(end.stop, laterUnit);
   }
 
   /** Returns true if reading can continue in this segment, which is the last. */
-  async *#judgeLast(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
-    let verdict: EndVerdict = await judgeEnd(this.#segment, end, this.#scanner);
-    const looks = this.#options.isAtRest ? 0 : LOOKS;
-    for (let look = 1; look <= looks && verdict.state !== "clean"; look += 1) {
-      if (look > 1) await sleep(this.#view.runtime.clock, LOOK_PAUSE_MS);
-      const again = await this.#lookAgain();
+  async *#checkLast(end: ScanEnd): AsyncGenerator<LogEvent, boolean> {
+    let verdict: EndVerdict = await classifyEnd(this.#segment, end, this.#scanner);
+    const reads = this.#options.isOffline ? 0 : REREADS;
+    for (let read = 1; read <= reads && verdict.state !== "clean"; read += 1) {
+      if (read > 1) await sleep(this.#view.runtime.clock, REREAD_PAUSE_MS);
+      const again = await this.#rereadTail();
       if (again === null) return true;
       end = again;
-      verdict = await judgeEnd(this.#segment, end, this.#scanner);
+      verdict = await classifyEnd(this.#segment, end, this.#scanner);
     }
     if (verdict.state === "clean") return false;
     if (verdict.state === "torn") {
@@ -244,15 +244,15 @@ class SegmentWalk {
     }
     const { fault } = verdict;
     if (verdict.state === "missing segment") {
-      if (await this.#view.hasMovedOn(this.#options.segment, this.#nextIndex)) return false;
+      if (await this.#view.hasAdvanced(this.#options.segment, this.#nextIndex)) return false;
       yield this.#problem("missing_segment", fault);
       this.#tail = this.#tailOf("missing", { bytes: 0, fault });
       return false;
     }
     const { laterUnit } = verdict;
     yield* this.#damage(end, fault, laterUnit === null ? null : laterUnit.firstIndex - 1);
-    if (laterUnit !== null) return this.#goOnBehind(end.stop, laterUnit);
-    const rest = await surveyRest(this.#segment, end, this.#scanner);
+    if (laterUnit !== null) return this.#skipDamage(end.stop, laterUnit);
+    const rest = await scanRest(this.#segment, end, this.#scanner);
     const { stop } = end;
     const last = typeof stop === "object" ? stop.firstIndex + stop.recordCount - 1 : null;
     this.#tail = this.#tailOf("damaged", {
@@ -284,34 +284,34 @@ class SegmentWalk {
   }
 
   /** Returns false if no unit follows the corrupt data in this segment. */
-  #goOnBehind(stop: ScanEnd["stop"], laterUnit: UnitHeader | null): boolean {
+  #skipDamage(stop: ScanEnd["stop"], laterUnit: UnitHeader | null): boolean {
     if (typeof stop === "object" && this.#segment.end + unitBytes(stop) <= this.#scanner.end) {
-      this.#passOver(stop);
+      this.#skipUnit(stop);
       return true;
     }
     if (laterUnit === null || laterUnit.firstIndex < this.#nextIndex) return false;
     this.#segment.end = laterUnit.position;
     this.#segment.lastChecksum = laterUnit.previousChecksum;
-    this.#goOnFrom(laterUnit.firstIndex, laterUnit.sequence - 1);
+    this.#resumeAt(laterUnit.firstIndex, laterUnit.sequence - 1);
     return true;
   }
 
-  #passOver(header: UnitHeader): void {
+  #skipUnit(header: UnitHeader): void {
     const lastIndex = Math.max(this.#nextIndex, header.firstIndex + header.recordCount) - 1;
     this.#segment.end += unitBytes(header);
     this.#segment.lastChecksum = header.checksum;
-    this.#goOnFrom(lastIndex + 1, header.sequence);
+    this.#resumeAt(lastIndex + 1, header.sequence);
   }
 
-  #goOnFrom(index: Index, sequence: number): void {
+  #resumeAt(index: Index, sequence: number): void {
     this.#segment.lastIndex = index - 1;
     this.#entries = new RecoveredEntries(index, this.#entries.term);
     this.#cursor = new UnitCursor(this.#segment, this.#scanner, sequence);
   }
 
   /** Returns null if a valid unit has appeared at the end of the segment. */
-  async #lookAgain(): Promise<ScanEnd | null> {
-    this.#scanner.forget();
+  async #rereadTail(): Promise<ScanEnd | null> {
+    this.#scanner.invalidate();
     for (;;) {
       const step = this.#cursor.next();
       if (step.type === "unit") return null;
@@ -349,10 +349,10 @@ function unitProblems(
   },
 ): Problem[] {
   const { position: offset, firstIndex: index, recordCount } = header;
-  const whole = { segment, offset, index, lastIndex: index + recordCount - 1, message: fault };
-  if (unit.length < unitBytes(header)) return [{ ...whole, kind: "cut_unit" }];
+  const base = { segment, offset, index, lastIndex: index + recordCount - 1, message: fault };
+  if (unit.length < unitBytes(header)) return [{ ...base, kind: "cut_unit" }];
   const problems = [...badRecords(unit, header, segment)];
-  return problems.length > 0 ? problems : [{ ...whole, kind: "bad_unit" }];
+  return problems.length > 0 ? problems : [{ ...base, kind: "bad_unit" }];
 }
 
 /** Stops if the length of a corrupt record does not lead to a valid next record. */

@@ -20,8 +20,8 @@ import { foreignInstance } from "../directory/log_owner.ts";
 import type { HardState } from "../directory/hard_state_store.ts";
 import {
   decodeUnitHeader,
-  placeSeed,
   SEAL_BYTES,
+  segmentSeed,
   UNIT_HEADER_BYTES,
   unitBodyFault,
   unitBytes,
@@ -31,7 +31,7 @@ import { readSnapshotState } from "../snapshots/snapshot_file.ts";
 import { SnapshotFault } from "../snapshots/snapshot_format.ts";
 import { NewerFormatError } from "../storage_errors.ts";
 import { gapOf, staleTermOf } from "../stores.ts";
-import { openIfThere } from "../sync_file.ts";
+import { openIfExists } from "../sync_file.ts";
 import {
   directoryHolder,
   findSnapshots,
@@ -129,7 +129,7 @@ class Verifier {
       this.#doneBytes = logBytes;
       this.#totalBytes += logBytes;
       this.#problems.push(...log.problems);
-      if (this.#options.isThorough) this.#problems.push(...await idleByteProblems(view, log));
+      if (this.#options.isThorough) this.#problems.push(...await paddingProblems(view, log));
       const isRead = this.#problems.every(({ segment }) => segment !== "log");
       if (isRead && view.segments.length === 0 && view.bad.length === 0) {
         const message = "the log is missing: there is no segment file";
@@ -168,10 +168,10 @@ class Verifier {
     const isHarmless = reading.newest !== null;
     for (const { name, position, found, strayAt } of reading.copies) {
       if (typeof found === "string") {
-        const way = isHarmless
+        const outcome = isHarmless
           ? "the other copy is intact, and replaces it when the node starts"
           : "the other copy is also damaged";
-        const message = `copy ${name} is damaged: ${found}; ${way}`;
+        const message = `copy ${name} is damaged: ${found}; ${outcome}`;
         this.#add({ ...at, offset: position, isHarmless, message });
       }
       if (strayAt === null) continue;
@@ -218,8 +218,8 @@ class Verifier {
   ): void {
     const identity = this.#identity;
     // The configuration may be in a corrupt file.
-    const isSound = this.#problems.every(({ isHarmless }) => isHarmless === true);
-    if (identity === null || !isSound) return;
+    const isIntact = this.#problems.every(({ isHarmless }) => isHarmless === true);
+    if (identity === null || !isIntact) return;
     const all = configurations.map(({ configuration }) => configuration);
     if (inSnapshot !== null) all.unshift(inSnapshot);
     const at = { segment: segments[0]!.name, offset: 0 };
@@ -253,7 +253,7 @@ class Verifier {
     const segment = `snapshots/${fileName}`;
     const at = { segment, offset: 0, kind: "bad_snapshot" } as const;
     await this.#orProblem(at, async () => {
-      const file = await openIfThere(this.#runtime, `${this.#path}/${segment}`);
+      const file = await openIfExists(this.#runtime, `${this.#path}/${segment}`);
       if (file === null) return;
       try {
         for await (const chunk of readSnapshotState(file, totalBytes)) {
@@ -307,8 +307,8 @@ function fileErrorOf(error: Error): FileError | null {
 const WINDOW_BYTES = 256 * 1024;
 
 /** A seal is read several times, because a node may be writing it. */
-const LOOKS = 3;
-const LOOK_PAUSE_MS = 10;
+const SEAL_READS = 3;
+const READ_PAUSE_MS = 10;
 
 /** A closed segment whose data before the seal is valid. */
 interface ClosedSegment {
@@ -326,7 +326,7 @@ type Fault = Pick<Problem, "offset" | "kind" | "message">;
  * Checks the seal and the zeros after the last write unit of each closed segment. Problems there
  * are harmless, because the next segment proves that this segment is complete.
  */
-async function idleByteProblems(view: LogView, log: LogSummary): Promise<Problem[]> {
+async function paddingProblems(view: LogView, log: LogSummary): Promise<Problem[]> {
   const isBad = new Set(log.problems.map(({ segment }) => segment));
   const last = log.segments.at(-1);
   const isLastEmpty = last !== undefined && last.lastIndex < last.firstIndex;
@@ -340,7 +340,7 @@ async function idleByteProblems(view: LogView, log: LogSummary): Promise<Problem
     if (file === null) continue;
     try {
       const isSealedAgain = isLastEmpty && at === closed.length - 1;
-      const fault = await faultBehind({ view, segment, file, usedBytes, isSealedAgain });
+      const fault = await paddingFault({ view, segment, file, usedBytes, isSealedAgain });
       if (fault !== null) problems.push({ segment: name, ...fault, isHarmless: true });
     } finally {
       await view.closeSegment(segment, file);
@@ -349,15 +349,15 @@ async function idleByteProblems(view: LogView, log: LogSummary): Promise<Problem
   return problems;
 }
 
-async function faultBehind(closed: ClosedSegment): Promise<Fault | null> {
+async function paddingFault(closed: ClosedSegment): Promise<Fault | null> {
   const { view, segment, file, usedBytes, isSealedAgain } = closed;
-  for (let look = 1; !isSealedAgain; look += 1) {
+  for (let attempt = 1; !isSealedAgain; attempt += 1) {
     const fault = await sealFault(closed);
     if (fault === null) break;
     const message = `the seal (end marker) of the segment is damaged: ${fault}; the next ` +
       "segment confirms that no entry is missing";
-    if (look === LOOKS) return { offset: usedBytes, kind: "bad_seal", message };
-    await sleep(view.runtime.clock, LOOK_PAUSE_MS);
+    if (attempt === SEAL_READS) return { offset: usedBytes, kind: "bad_seal", message };
+    await sleep(view.runtime.clock, READ_PAUSE_MS);
   }
   const stray = await firstNonZero(file, usedBytes + SEAL_BYTES);
   if (stray !== null) {
@@ -378,7 +378,7 @@ async function sealFault({ segment, file, usedBytes }: ClosedSegment): Promise<s
   const bytes = new Uint8Array(SEAL_BYTES);
   const count = await file.read(bytes, usedBytes);
   if (count < SEAL_BYTES) return `the file ends at offset ${usedBytes + count}`;
-  const place = { seed: placeSeed(logId, firstIndex), position: usedBytes };
+  const place = { seed: segmentSeed(logId, firstIndex), position: usedBytes };
   const header = decodeUnitHeader(bytes, 0, place);
   if (header === "blank") {
     return isZero(bytes, UNIT_HEADER_BYTES, SEAL_BYTES) ? null : "it has no header";

@@ -51,7 +51,7 @@ import {
   segmentFirstIndex,
 } from "./segment.ts";
 import { SegmentStore } from "./segment_store.ts";
-import { isSameLog, judgeEnd, selectSegments, successorFault } from "./segment_verdict.ts";
+import { classifyEnd, isSameLog, selectSegments, successorFault } from "./segment_verdict.ts";
 import { RecoveredEntries, type ScanEnd, SegmentScanner, UnitCursor } from "./unit_cursor.ts";
 
 interface RecoveredLog {
@@ -136,12 +136,12 @@ async function readEntries(
     const next = segments[at + 1];
     if (next !== undefined) {
       const found = successorFault(segment, next, scan);
-      if (found !== null) throw damagedBehind(segment, found.fault);
+      if (found !== null) throw damageAfter(segment, found.fault);
       needsSeal = scan.stop !== "seal";
     } else if (!isNew) {
-      const verdict = await judgeEnd(segment, scan, scanner);
+      const verdict = await classifyEnd(segment, scan, scanner);
       if (verdict.state === "torn") tornTailBytes = verdict.end - segment.end;
-      else if (verdict.state !== "clean") throw damagedBehind(segment, verdict.fault);
+      else if (verdict.state !== "clean") throw damageAfter(segment, verdict.fault);
     }
     // Do not reuse the sequence number of a torn unit.
     const torn = typeof scan.stop === "object" ? scan.stop.sequence : 0;
@@ -171,7 +171,7 @@ async function scanSegment(
     const { header, bytes } = step.unit;
     const fault = entries.addUnit(bytes, { header, index: segment.index });
     if (fault !== null) {
-      throw damagedBehind(
+      throw damageAfter(
         segment,
         `write unit ${header.sequence} was written incorrectly: ${fault}`,
       );
@@ -180,7 +180,7 @@ async function scanSegment(
   }
 }
 
-function damagedBehind({ file, end, lastIndex }: Segment, fault: string): BadDataError {
+function damageAfter({ file, end, lastIndex }: Segment, fault: string): BadDataError {
   return corruptLogError(file, { offset: end, index: lastIndex + 1, fault });
 }
 

@@ -10,7 +10,7 @@ export interface Operation {
    * True if the operation needs no disk space and may free some. It may overtake syncs at any time,
    * and all other work while the disk is full.
    */
-  readonly makesRoom: boolean;
+  readonly freesSpace: boolean;
   readonly run: () => Promise<void>;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
@@ -42,7 +42,7 @@ export class WorkQueue {
   }
 
   /** Completes the syncs at the front of the queue whose entries are durable. */
-  answer(durableIndex: Index): void {
+  completeSyncs(durableIndex: Index): void {
     const waiting = this.#waiting;
     const first = waiting[0];
     // Fast path for the usual case.
@@ -52,7 +52,7 @@ export class WorkQueue {
       return first.done(null);
     }
     const blocked = waiting.findIndex((work) =>
-      isSync(work) ? work.target > durableIndex : !work.makesRoom
+      isSync(work) ? work.target > durableIndex : !work.freesSpace
     );
     const end = blocked < 0 ? waiting.length : blocked;
     if (end === 0) return;
@@ -62,18 +62,18 @@ export class WorkQueue {
   }
 
   /** Returns null if no operation can run, or if a sync must complete first. */
-  takeOperation(hasRoom: boolean): Operation | null {
-    const at = this.#waiting.findIndex((work) => !isSync(work) && (hasRoom || work.makesRoom));
+  takeOperation(hasSpace: boolean): Operation | null {
+    const at = this.#waiting.findIndex((work) => !isSync(work) && (hasSpace || work.freesSpace));
     const next = this.#waiting[at];
     if (next === undefined || isSync(next)) return null;
-    if (!next.makesRoom && this.#waiting.slice(0, at).some(isSync)) return null;
+    if (!next.freesSpace && this.#waiting.slice(0, at).some(isSync)) return null;
     this.#waiting.splice(at, 1);
     return next;
   }
 
   /** The failed attempt to run `operation` must not have changed anything. */
-  putBack(operation: Operation): void {
-    assert(!operation.makesRoom, "what makes room lacks none");
+  requeue(operation: Operation): void {
+    assert(!operation.freesSpace, "what makes room lacks none");
     this.#waiting.unshift(operation);
   }
 

@@ -39,7 +39,7 @@ export class ReadWindow {
   }
 
   /** The caller must not access the buffer afterwards. */
-  giveBack(window: Uint8Array): void {
+  release(window: Uint8Array): void {
     if (window.length > READ_BYTES_MAX || window.length < (this.#spare?.length ?? 0)) return;
     this.#spare = window;
   }
@@ -112,7 +112,7 @@ export class RecordCollector {
     this.#lastIndex += count;
   }
 
-  expect(bytes: number): void {
+  reserve(bytes: number): void {
     const enough = Math.min(this.#bytesMax, this.#bytes + bytes);
     if (enough > this.#buffer.length) this.#resize(enough);
   }
@@ -127,8 +127,8 @@ export class RecordCollector {
   #grow(bytes: number): void {
     if (bytes <= this.#buffer.length) return;
     // A read that reaches a quarter of the limit usually reaches the limit.
-    const isMuch = bytes >= this.#bytesMax / 4;
-    const enough = isMuch ? this.#bytesMax : 2 * this.#buffer.length;
+    const isLarge = bytes >= this.#bytesMax / 4;
+    const enough = isLarge ? this.#bytesMax : 2 * this.#buffer.length;
     this.#resize(Math.max(bytes, enough));
   }
 
@@ -151,7 +151,7 @@ export async function readFromSegment(
   assert(lastIndex <= segment.lastIndex, () => `${lastIndex} is behind ${segment.lastIndex}`);
   const expected = segment.index.bytesBetween(collector.nextIndex, lastIndex);
   // Do not preallocate for small reads, because the sparse index can overestimate their size.
-  if (expected > 2 * POINT_BYTES) collector.expect(expected);
+  if (expected > 2 * POINT_BYTES) collector.reserve(expected);
   const wanted = Math.min(collector.bytesLeft, expected) + RECORD_HEADER_BYTES;
   const windowBytes = Math.max(READ_BYTES_MIN, Math.min(READ_BYTES_MAX, wanted));
   const buffer = collector.window.take(windowBytes);
@@ -163,7 +163,7 @@ export async function readFromSegment(
     await scanner.load(cursor.point.position, needed);
   }
   // The buffer is not returned after an error, because a read into it may still be in progress.
-  collector.window.giveBack(buffer);
+  collector.window.release(buffer);
   segment.index.addReadEnd(cursor.point);
 }
 
@@ -290,9 +290,9 @@ class RecordCursor {
     throw this.#damaged(`the index is ${index}, expected ${this.#at.index}`, offset);
   }
 
-  #damaged(fault: string, behind = 0): StorageError {
+  #damaged(fault: string, delta = 0): StorageError {
     const { path } = this.#segment.file;
-    const offset = this.#at.position + behind;
+    const offset = this.#at.position + delta;
     return new StorageError(
       `Cannot read "${path}" at offset ${offset}: the file was damaged after it was opened: ` +
         `${fault}`,

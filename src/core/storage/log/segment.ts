@@ -33,9 +33,9 @@ import { type Index, INTEGER_MAX } from "../../../base/types.ts";
 import type { RecordBatch } from "./log.ts";
 import {
   type EncodedUnit,
-  placeSeed,
   SEAL_BYTES,
   SECTOR_BYTES,
+  segmentSeed,
   UNIT_HEADER_BYTES,
 } from "./unit.ts";
 
@@ -164,7 +164,7 @@ export class Segment {
   /** The offset at which the next write unit starts. */
   end = SEGMENT_HEADER_BYTES;
   /** The OS was advised to drop the file from the page cache up to this offset. */
-  forgottenTo = 0;
+  evictedTo = 0;
   /** The checksum that the next write unit records as its predecessor. */
   lastChecksum: number;
   #readers = 0;
@@ -174,7 +174,7 @@ export class Segment {
     this.file = file;
     this.header = header;
     this.name = segmentName(header.firstIndex);
-    this.seed = placeSeed(header.logId, header.firstIndex);
+    this.seed = segmentSeed(header.logId, header.firstIndex);
     this.lastIndex = header.firstIndex - 1;
     this.lastChecksum = header.checksum;
   }
@@ -270,14 +270,14 @@ export class PositionIndex {
 
   /** An estimate that tends to be too high. */
   bytesBetween(firstIndex: Index, lastIndex: Index): number {
-    const behind = this.#points[this.#placeOf(lastIndex) + 1];
-    const end = behind?.position ?? this.#points.at(-1)!.unitEnd + POINT_BYTES;
+    const after = this.#points[this.#search(lastIndex) + 1];
+    const end = after?.position ?? this.#points.at(-1)!.unitEnd + POINT_BYTES;
     return Math.max(0, end - this.find(firstIndex).position);
   }
 
   /** Returns the last point at or before the record with `index`. */
   find(index: Index): Point {
-    const point = this.#points[this.#placeOf(index)];
+    const point = this.#points[this.#search(index)];
     assert(point !== undefined, () => `no record is known, asked for index ${index}`);
     assert(point.index <= index, () => `the first record has index ${point.index}, want ${index}`);
     let nearest = point;
@@ -287,7 +287,7 @@ export class PositionIndex {
     return nearest;
   }
 
-  #placeOf(index: Index): number {
+  #search(index: Index): number {
     let low = 0;
     let high = this.#points.length - 1;
     while (low < high) {

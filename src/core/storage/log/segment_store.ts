@@ -2,14 +2,14 @@
  * Creates, seals, rewrites and removes the files of a segmented log. Each method moves the
  * directory from one recoverable state to another. Calls never overlap.
  *
- * If the disk is full, a method rejects with a NoRoomError and has no effect. The commit point is
+ * If the disk is full, a method rejects with a NoSpaceError and has no effect. The commit point is
  * the rename of a spare file into the log directory. After that, a failure leaves it unknown which
  * changes are durable.
  */
 import { assert } from "../../../base/assert.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
-import { isShortage, NoRoomError } from "../storage_errors.ts";
+import { isShortage, NoSpaceError } from "../storage_errors.ts";
 import { syncFile } from "../sync_file.ts";
 import type { RecordBatch } from "./log.ts";
 import { recordEnd, recordFault, recordHeader } from "./record.ts";
@@ -41,7 +41,7 @@ const LARGE_UNIT_BYTES = 256 * 1024;
  * Written data is dropped from the page cache in steps of this fraction of a segment. Up-to-date
  * followers are served from the in-memory tail cache.
  */
-const FORGOTTEN_SHARE = 1 / 16;
+const EVICT_FRACTION = 1 / 16;
 
 const MEAN_UNITS = 16;
 
@@ -54,7 +54,7 @@ interface NewSegmentOptions {
 }
 
 /** A segment that has a header but is still in the spare directory. */
-interface BegunSegment {
+interface StagedSegment {
   readonly segment: Segment;
   readonly path: string;
 }
@@ -81,7 +81,7 @@ export class SegmentStore {
   }
 
   async create(options: NewSegmentOptions): Promise<Segment> {
-    return this.#publish(await this.#begin(options, bytesFor(options.recordBytes)));
+    return this.#publish(await this.#stage(options, bytesFor(options.recordBytes)));
   }
 
   /** The unit is durable only after the segment's file is synced. */
@@ -101,9 +101,9 @@ export class SegmentStore {
     assert(unit.bytes <= segment.bytesLeft, "{} bytes, left {}", unit.bytes, segment.bytesLeft);
     // Let later units reuse the cached pages, because allocating new pages costs more than the
     // write. Old segment files cannot be recycled, because torn tail detection requires zeros.
-    if (segment.end - segment.forgottenTo >= this.#options.segmentBytes * FORGOTTEN_SHARE) {
+    if (segment.end - segment.evictedTo >= this.#options.segmentBytes * EVICT_FRACTION) {
       segment.file.forget(0, segment.end);
-      segment.forgottenTo = segment.end;
+      segment.evictedTo = segment.end;
     }
     segment.file.write(unit.parts, segment.end);
     segment.addUnit(unit, batches);
@@ -138,20 +138,20 @@ export class SegmentStore {
     assert(lastIndexKept >= old.firstIndex - 1, () => `${lastIndexKept} is before the segment`);
     const { firstIndex, previousChecksum, startsLog } = old.header;
     const bytesMin = Math.min(old.header.segmentBytes, bytesFor(old.end));
-    const begun = await this.#begin({ firstIndex, previousChecksum, startsLog }, bytesMin);
-    await this.#undoWithoutRoom(begun, () => this.#copy(old, begun.segment, lastIndexKept));
-    return this.#publish(begun);
+    const staged = await this.#stage({ firstIndex, previousChecksum, startsLog }, bytesMin);
+    await this.#undoIfFull(staged, () => this.#copy(old, staged.segment, lastIndexKept));
+    return this.#publish(staged);
   }
 
   async #copy(old: Segment, copy: Segment, lastIndexKept: Index): Promise<void> {
     const scanner = new SegmentScanner(old.file, { end: old.end });
     for (let position = SEGMENT_HEADER_BYTES; copy.lastIndex < lastIndexKept;) {
-      const place = { seed: old.seed, position };
+      const location = { seed: old.seed, position };
       // Avoid an `await` if possible, because there can be many small units.
       if (!scanner.holds(position, UNIT_HEADER_BYTES)) {
         await scanner.load(position, UNIT_HEADER_BYTES);
       }
-      const header = decodeUnitHeader(scanner.view(position, UNIT_HEADER_BYTES), 0, place);
+      const header = decodeUnitHeader(scanner.view(position, UNIT_HEADER_BYTES), 0, location);
       if (typeof header === "string") throw damaged(old, position);
       const bytesOfUnit = unitBytes(header);
       if (!scanner.holds(position, bytesOfUnit)) await scanner.load(position, bytesOfUnit);
@@ -189,42 +189,42 @@ export class SegmentStore {
     return sequence;
   }
 
-  async #begin(
+  async #stage(
     { firstIndex, previousChecksum, startsLog }: Omit<NewSegmentOptions, "recordBytes">,
     bytesMin: number,
-  ): Promise<BegunSegment> {
+  ): Promise<StagedSegment> {
     const { file, path, bytes } = await this.spares.take(bytesMin);
     const sequence = this.#takeSequence();
     const fields = { logId: this.#logId, firstIndex, sequence, previousChecksum, startsLog };
     const header = { ...fields, segmentBytes: bytes };
     const encoded = encodeSegmentHeader(header);
     const segment = new Segment(file, { ...header, checksum: encoded.checksum });
-    const begun = { segment, path };
-    await this.#undoWithoutRoom(begun, () => {
+    const staged = { segment, path };
+    await this.#undoIfFull(staged, () => {
       file.write([encoded.bytes], 0);
       return syncFile(file);
     });
-    return begun;
+    return staged;
   }
 
-  /** Runs `step`. If the disk is full, removes the file and throws a NoRoomError. */
-  async #undoWithoutRoom(begun: BegunSegment, step: () => Promise<void>): Promise<void> {
+  /** Runs `step`. If the disk is full, removes the file and throws a NoSpaceError. */
+  async #undoIfFull(staged: StagedSegment, step: () => Promise<void>): Promise<void> {
     try {
       await step();
     } catch (error) {
       if (!isShortage(error)) throw error;
-      const { segment: { file, header }, path } = begun;
+      const { segment: { file, header }, path } = staged;
       await this.spares.discard({ file, path });
-      throw new NoRoomError(header.segmentBytes, error);
+      throw new NoSpaceError(header.segmentBytes, error);
     }
   }
 
-  async #publish(begun: BegunSegment): Promise<Segment> {
+  async #publish(staged: StagedSegment): Promise<Segment> {
     const { logDirectory, spareDirectory } = this.#options;
     const { files } = this.#runtime;
-    const { segment, path } = begun;
+    const { segment, path } = staged;
     const named = `${logDirectory}/${segment.name}`;
-    await this.#undoWithoutRoom(begun, () => files.rename(path, named));
+    await this.#undoIfFull(staged, () => files.rename(path, named));
     // A rename across directories may be durable only after both directories are synced.
     await Promise.all([files.syncDirectory(logDirectory), files.syncDirectory(spareDirectory)]);
     // Reopen the file so that error messages show its new path.

@@ -50,7 +50,7 @@ export type EndVerdict =
   /** The segment is sealed, so a later segment must have existed. */
   | { readonly state: "missing segment"; readonly fault: string };
 
-export async function judgeEnd(
+export async function classifyEnd(
   segment: Segment,
   scan: ScanEnd,
   scanner: SegmentScanner,
@@ -60,7 +60,7 @@ export async function judgeEnd(
     const fault = `the segment is sealed, but the next segment, "${name}", is missing`;
     return { state: "missing segment", fault };
   }
-  const verdict = await judgeTail(segment, { ...scan, stop: scan.stop }, scanner);
+  const verdict = await classifyTail(segment, { ...scan, stop: scan.stop }, scanner);
   const { segmentBytes } = segment.header;
   if (verdict.state === "corrupt" || scanner.end >= segmentBytes) return verdict;
   return corrupt(
@@ -73,14 +73,14 @@ function corrupt(fault: string, laterUnit: UnitHeader | null = null): EndVerdict
   return { state: "corrupt", fault, laterUnit };
 }
 
-async function judgeTail(
+async function classifyTail(
   segment: Segment,
   scan: ScanEnd & { readonly stop: Exclude<ScanEnd["stop"], "seal"> },
   scanner: SegmentScanner,
 ): Promise<EndVerdict> {
   const { stop, fault } = scan;
   const { end: position } = segment;
-  const rest = await surveyRest(segment, scan, scanner);
+  const rest = await scanRest(segment, scan, scanner);
   if (rest.laterUnit !== null) {
     const { sequence, position: later } = rest.laterUnit;
     const proof =
@@ -133,7 +133,7 @@ function hasMissingSector(unit: Uint8Array, header: UnitHeader): boolean {
 /**
  * Finds the end of the non-zero data after the valid units. Stops at the header of a later unit.
  */
-export async function surveyRest(
+export async function scanRest(
   { end: position, seed }: Segment,
   { sequence }: ScanEnd,
   scanner: SegmentScanner,

@@ -39,16 +39,16 @@
 import { assert } from "../../../base/assert.ts";
 import { BadDataError, StorageError } from "../../../base/errors.ts";
 import {
-  ROOM_RETRY_MS,
-  ROOM_RETRY_MS_MAX,
   SEGMENT_BYTES_DEFAULT,
   SEGMENT_BYTES_MAX,
   SEGMENT_BYTES_MIN,
+  SPACE_RETRY_MS,
+  SPACE_RETRY_MS_MAX,
   UNIT_BYTES_MAX,
 } from "../../../base/limits.ts";
 import type { Runtime, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
-import { LostDirectoryError, NoRoomError, storageError } from "../storage_errors.ts";
+import { LostDirectoryError, NoSpaceError, storageError } from "../storage_errors.ts";
 import type { Log, LogRecovery, LogShortage, RecordBatch } from "./log.ts";
 import { openLogFiles } from "./log_recovery.ts";
 import { type Operation, PendingRecords, WorkQueue } from "./pending_work.ts";
@@ -78,7 +78,7 @@ interface SegmentedLogOptions {
  * The first spare is prepared after this fraction of the active segment is filled. A short-lived
  * node never reaches it, which halves its disk writes and disk usage.
  */
-const UNPREPARED_PART = 1 / 16;
+const FIRST_SPARE_AT = 1 / 16;
 
 /** A log that stores its entries in segment files. It follows the contract in log.ts. */
 export class SegmentedLog implements Log {
@@ -99,11 +99,11 @@ export class SegmentedLog implements Log {
   /** Invariant: durable ≤ written ≤ last. */
   #durableIndex: Index;
   /** Work that a sync callback requests must wait until the remaining callbacks have run. */
-  #isAnswering = false;
+  #isNotifying = false;
   /** True while a write unit or an operation is in progress. Nothing else may modify the files. */
   #isBusy = false;
-  readonly #room: RoomWatch;
-  #isWaitingForRoom = false;
+  readonly #space: SpaceWatch;
+  #needsSpace = false;
   #shortageChanged: (() => void) | null = null;
   #preparesSpares = false;
   #failure: StorageError | null = null;
@@ -124,7 +124,7 @@ export class SegmentedLog implements Log {
     this.#store = files.store;
     this.#isOftenEmptied = files.isOftenEmptied;
     this.#store.spares.onPrepared = (error) => this.#prepared(error);
-    this.#room = new RoomWatch(runtime, {
+    this.#space = new SpaceWatch(runtime, {
       directory: files.path,
       retry: () => this.#prepareSpare(),
       changed: () => this.#shortageChanged?.(),
@@ -201,7 +201,7 @@ export class SegmentedLog implements Log {
 
   /** The reason why the next segment cannot be allocated, or null. */
   get shortage(): LogShortage | null {
-    return this.#room.shortage;
+    return this.#space.shortage;
   }
 
   /**
@@ -216,7 +216,7 @@ export class SegmentedLog implements Log {
   keepFree(bytes: number): void {
     assert(bytes >= 0, () => `${bytes} bytes are kept free`);
     this.#store.spares.keptFreeBytes = bytes;
-    if (this.#room.shortage !== null) this.#prepareSpare();
+    if (this.#space.shortage !== null) this.#prepareSpare();
   }
 
   /** Appends records without waiting. */
@@ -281,7 +281,7 @@ export class SegmentedLog implements Log {
     if (!this.#isOftenEmptied) return this.#enqueue(() => this.#restart(firstIndexKept));
     // The log's own entries may have filled the disk, so remove the old segments first. Work that
     // was waiting for space has been discarded or is retried.
-    this.#isWaitingForRoom = false;
+    this.#needsSpace = false;
     return this.#enqueue(() =>
       this.#cutPrefix(firstIndexKept).then(() => this.#restart(firstIndexKept))
     );
@@ -324,7 +324,7 @@ export class SegmentedLog implements Log {
     this.#isClosed = true;
     if (this.#isBusy) await new Promise<void>((resolve) => this.#onIdle = resolve);
     assert(!this.#isBusy, "something is under way");
-    this.#room.close();
+    this.#space.close();
     const closed = this.#failure ?? new StorageError("Cannot continue because the log is closed");
     this.#queue.fail(closed);
     await this.#store.spares.close();
@@ -342,26 +342,26 @@ export class SegmentedLog implements Log {
 
   /** If the log is idle, completes the finished syncs and starts the next write or operation. */
   #pump(): void {
-    if (this.#isBusy || this.#isAnswering || this.#failure !== null) return;
-    this.#isAnswering = true;
-    this.#queue.answer(this.#durableIndex);
-    this.#isAnswering = false;
+    if (this.#isBusy || this.#isNotifying || this.#failure !== null) return;
+    this.#isNotifying = true;
+    this.#queue.completeSyncs(this.#durableIndex);
+    this.#isNotifying = false;
     assert(!this.#isBusy, "something was begun while callers were answered");
     if (this.#isClosed) return;
-    const hasRoom = !this.#isWaitingForRoom;
-    const next = this.#queue.takeOperation(hasRoom);
+    const hasSpace = !this.#needsSpace;
+    const next = this.#queue.takeOperation(hasSpace);
     if (next !== null) {
       this.#run(next);
-    } else if (hasRoom && (this.#queue.hasSync || this.#pending.bytes >= UNIT_BYTES_MAX)) {
+    } else if (hasSpace && (this.#queue.hasSync || this.#pending.bytes >= UNIT_BYTES_MAX)) {
       if (this.#pending.bytes > 0) this.#writeUnit();
-    } else if (hasRoom && this.#room.shortage !== null && this.#store.spares.isReady) {
-      this.#room.found();
+    } else if (hasSpace && this.#space.shortage !== null && this.#store.spares.isReady) {
+      this.#space.succeeded();
     }
   }
 
-  #enqueue(run: () => Promise<void>, makesRoom = false): Promise<void> {
+  #enqueue(run: () => Promise<void>, freesSpace = false): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#queue.add({ makesRoom, run, resolve, reject });
+      this.#queue.add({ freesSpace, run, resolve, reject });
       this.#pump();
     });
   }
@@ -374,28 +374,28 @@ export class SegmentedLog implements Log {
       resolve();
       this.#settle(null);
     }, (error) => {
-      if (this.#mayWait(error)) this.#queue.putBack(operation);
+      if (this.#mayWait(error)) this.#queue.requeue(operation);
       this.#settle(error);
       if (this.#failure !== null) reject(this.#failure);
     });
   }
 
   /** Work waits for free space only if a shortage callback is registered. */
-  #mayWait(error: unknown): error is NoRoomError {
-    return error instanceof NoRoomError && this.#shortageChanged !== null;
+  #mayWait(error: unknown): error is NoSpaceError {
+    return error instanceof NoSpaceError && this.#shortageChanged !== null;
   }
 
   /** Handles the result of preallocating the next segment. */
-  #prepared(error: NoRoomError | null): void {
-    if (error !== null) return this.#room.lacks(error);
-    if (!this.#isWaitingForRoom) return this.#room.found();
-    this.#isWaitingForRoom = false;
+  #prepared(error: NoSpaceError | null): void {
+    if (error !== null) return this.#space.failed(error);
+    if (!this.#needsSpace) return this.#space.succeeded();
+    this.#needsSpace = false;
     this.#pump();
   }
 
   #prepareFirstSpare(): void {
     const { end, header } = this.#active;
-    if (this.#preparesSpares || end < header.segmentBytes * UNPREPARED_PART) return;
+    if (this.#preparesSpares || end < header.segmentBytes * FIRST_SPARE_AT) return;
     this.#preparesSpares = true;
     this.#store.spares.prepare();
   }
@@ -437,8 +437,8 @@ export class SegmentedLog implements Log {
     assert(this.#isBusy, "nothing was under way");
     this.#isBusy = false;
     if (this.#mayWait(error)) {
-      this.#isWaitingForRoom = true;
-      this.#room.lacks(error);
+      this.#needsSpace = true;
+      this.#space.failed(error);
     } else if (error !== null) this.#fail(error);
     this.#pump();
     if (!this.#isBusy && this.#onIdle !== null) this.#onIdle();
@@ -490,9 +490,9 @@ export class SegmentedLog implements Log {
     );
     assert(old.firstIndex <= lastIndexKept + 1, () => `"${old.name}" is behind ${lastIndexKept}`);
     const kept = await this.#store.rewrite(old, lastIndexKept);
-    const [, ...behind] = this.#segments.splice(at, this.#segments.length - at, kept);
-    await this.#store.remove(behind.map(({ name }) => name));
-    for (const segment of [old, ...behind]) await segment.retire();
+    const [, ...later] = this.#segments.splice(at, this.#segments.length - at, kept);
+    await this.#store.remove(later.map(({ name }) => name));
+    for (const segment of [old, ...later]) await segment.retire();
     this.#prepareSpare();
   }
 
@@ -526,7 +526,7 @@ export class SegmentedLog implements Log {
   }
 }
 
-interface RoomWatchOptions {
+interface SpaceWatchOptions {
   readonly directory: string;
   /** The retry must end with a call to `failed` or `succeeded`. */
   readonly retry: () => void;
@@ -538,15 +538,15 @@ interface RoomWatchOptions {
  * enough but the allocation still fails (for example because of a quota), retries back off
  * exponentially, because each attempt may write a whole segment.
  */
-class RoomWatch {
+class SpaceWatch {
   readonly #runtime: Runtime;
-  readonly #options: RoomWatchOptions;
+  readonly #options: SpaceWatchOptions;
   #shortage: LogShortage | null = null;
   #timer: TimerHandle | null = null;
-  #pauseMs = ROOM_RETRY_MS;
+  #pauseMs = SPACE_RETRY_MS;
   #isClosed = false;
 
-  constructor(runtime: Runtime, options: RoomWatchOptions) {
+  constructor(runtime: Runtime, options: SpaceWatchOptions) {
     this.#runtime = runtime;
     this.#options = options;
   }
@@ -555,7 +555,7 @@ class RoomWatch {
     return this.#shortage;
   }
 
-  lacks({ message: reason, isDisk, lacksInodes, neededBytes }: NoRoomError): void {
+  failed({ message: reason, isDisk, lacksInodes, neededBytes }: NoSpaceError): void {
     assert(neededBytes > 0, () => `${neededBytes} bytes are lacking`);
     const isNew = this.#shortage === null;
     const freeBytes = this.#shortage?.freeBytes ?? null;
@@ -564,12 +564,12 @@ class RoomWatch {
     // The delay is adjusted after the free space has been queried.
     if (this.#timer === null) this.#arm();
     if (isNew) this.#options.changed();
-    void this.#look();
+    void this.#poll();
   }
 
-  found(): void {
+  succeeded(): void {
     this.#clear();
-    this.#pauseMs = ROOM_RETRY_MS;
+    this.#pauseMs = SPACE_RETRY_MS;
     if (this.#shortage === null) return;
     this.#shortage = null;
     if (!this.#isClosed) this.#options.changed();
@@ -581,7 +581,7 @@ class RoomWatch {
   }
 
   /** Updates `freeBytes`. Returns true if it is less than is needed. */
-  async #look(): Promise<boolean> {
+  async #poll(): Promise<boolean> {
     const { directory } = this.#options;
     const freeBytes = await this.#runtime.files.freeBytes(directory).catch(() => null);
     if (this.#shortage === null) return false;
@@ -597,11 +597,11 @@ class RoomWatch {
 
   async #fire(): Promise<void> {
     this.#timer = null;
-    const isFull = await this.#look();
+    const isFull = await this.#poll();
     if (this.#isClosed || this.#shortage === null || this.#timer !== null) return;
     // No backoff is needed without inodes, because such an attempt fails before it writes.
-    if (isFull || this.#shortage.lacksInodes === true) this.#pauseMs = ROOM_RETRY_MS;
-    else this.#pauseMs = Math.min(2 * this.#pauseMs, ROOM_RETRY_MS_MAX);
+    if (isFull || this.#shortage.lacksInodes === true) this.#pauseMs = SPACE_RETRY_MS;
+    else this.#pauseMs = Math.min(2 * this.#pauseMs, SPACE_RETRY_MS_MAX);
     if (isFull) this.#arm();
     else this.#options.retry();
   }

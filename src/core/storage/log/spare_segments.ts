@@ -16,7 +16,7 @@ import { assert } from "../../../base/assert.ts";
 import { SEGMENT_BYTES_MIN, SEGMENT_BYTES_STEP, SEGMENT_FIRST_PART } from "../../../base/limits.ts";
 import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import { type File, FileError, type Runtime } from "../../../base/runtime/runtime.ts";
-import { isShortage, NoRoomError } from "../storage_errors.ts";
+import { isShortage, NoSpaceError } from "../storage_errors.ts";
 import { syncFile, ZERO_SLICE_BYTES } from "../sync_file.ts";
 
 /** A file that reads as zeros. Its contents are durable, but its name is not yet. */
@@ -42,9 +42,9 @@ export class SpareSegments {
   /** The disk space that spares must leave free, so that a snapshot can be written. */
   keptFreeBytes = 0;
   /** `keptFreeBytes` is enforced only after the disk has had that much free space. */
-  #isRoomKept = false;
+  #isSpaceKept = false;
   /** Called after each attempt to prepare a spare, with the error if it lacked space. */
-  onPrepared: (error: NoRoomError | null) => void = () => {};
+  onPrepared: (error: NoSpaceError | null) => void = () => {};
   #number = 0;
   /** The spare that is ready or being prepared. Resolves to null on failure. */
   #prepared: Promise<SpareSegment | null> | null = null;
@@ -62,8 +62,8 @@ export class SpareSegments {
   }
 
   growTo(bytes: number): void {
-    const wholeBytes = Math.ceil(bytes / SEGMENT_BYTES_STEP) * SEGMENT_BYTES_STEP;
-    this.#bytes = Math.min(this.#fullBytes, Math.max(this.#bytes, wholeBytes));
+    const roundedBytes = Math.ceil(bytes / SEGMENT_BYTES_STEP) * SEGMENT_BYTES_STEP;
+    this.#bytes = Math.min(this.#fullBytes, Math.max(this.#bytes, roundedBytes));
   }
 
   shrink(): void {
@@ -94,13 +94,13 @@ export class SpareSegments {
       return spare;
     }, (error) => {
       if (this.#prepared === prepared) this.#prepared = null;
-      if (!this.#isClosed) this.onPrepared(error instanceof NoRoomError ? error : null);
+      if (!this.#isClosed) this.onPrepared(error instanceof NoSpaceError ? error : null);
       return null;
     });
     this.#prepared = prepared;
   }
 
-  /** Returns a spare of at least `bytes`. Throws a NoRoomError during a shortage. */
+  /** Returns a spare of at least `bytes`. Throws a NoSpaceError during a shortage. */
   async take(bytes: number): Promise<SpareSegment> {
     assert(!this.#isClosed, "the log is closed");
     this.#isUrgent = true;
@@ -140,7 +140,7 @@ export class SpareSegments {
       }
       return { file, path, bytes };
     } catch (error) {
-      throw isShortage(error) ? new NoRoomError(neededBytes, error) : error;
+      throw isShortage(error) ? new NoSpaceError(neededBytes, error) : error;
     }
   }
 
@@ -152,9 +152,9 @@ export class SpareSegments {
     const path = this.#directory;
     const freeBytes = await this.#runtime.files.freeBytes(path).catch(() => null);
     if (freeBytes === null) return;
-    if (freeBytes >= neededBytes) this.#isRoomKept = true;
-    else if (freeBytes < this.keptFreeBytes / 2) this.#isRoomKept = false;
-    if (freeBytes >= neededBytes || !this.#isRoomKept) return;
+    if (freeBytes >= neededBytes) this.#isSpaceKept = true;
+    else if (freeBytes < this.keptFreeBytes / 2) this.#isSpaceKept = false;
+    if (freeBytes >= neededBytes || !this.#isSpaceKept) return;
     const reason = "the remaining disk space is reserved for a snapshot";
     throw new FileError("ENOSPC", path, `Cannot write to "${path}": ${reason}`);
   }

@@ -119,13 +119,13 @@ function alignUnit(bytes: number): number {
 }
 
 /** The seed for the header checksums of all units in one segment. */
-export function placeSeed(logId: Uint8Array, segmentFirstIndex: Index): number {
+export function segmentSeed(logId: Uint8Array, segmentFirstIndex: Index): number {
   assert(logId.length === 16, () => `the log id has ${logId.length} bytes, want 16`);
   assert(segmentFirstIndex >= 1, () => `the first index is ${segmentFirstIndex}`);
-  const place = new Uint8Array(24);
-  place.set(logId);
-  putUint64(place, 16, segmentFirstIndex);
-  return crc32(place);
+  const location = new Uint8Array(24);
+  location.set(logId);
+  putUint64(location, 16, segmentFirstIndex);
+  return crc32(location);
 }
 
 export function unitBytes(header: Pick<UnitHeader, "recordBytes" | "mapBytes">): number {
@@ -201,15 +201,15 @@ function encodeTail(
 export function decodeUnitHeader(
   bytes: Uint8Array,
   offset: number,
-  place: { readonly seed: number; readonly position: number },
+  location: { readonly seed: number; readonly position: number },
 ): UnitHeader | "blank" | "bad" {
   assert(offset + UNIT_HEADER_BYTES <= bytes.length, () => `the header at ${offset} is cut off`);
-  assert(place.position % UNIT_HEADER_BYTES === 0, () => `the position is ${place.position}`);
+  assert(location.position % UNIT_HEADER_BYTES === 0, () => `the position is ${location.position}`);
   if (getUint32(bytes, offset) !== MAGIC) {
     return isZero(bytes, offset, offset + UNIT_HEADER_BYTES) ? "blank" : "bad";
   }
   const checksum = getUint32(bytes, offset + 4);
-  if (crc32(bytes.subarray(offset + 8, offset + UNIT_HEADER_BYTES), place.seed) !== checksum) {
+  if (crc32(bytes.subarray(offset + 8, offset + UNIT_HEADER_BYTES), location.seed) !== checksum) {
     return "bad";
   }
   const header: UnitHeader = {
@@ -225,7 +225,7 @@ export function decodeUnitHeader(
     mapChecksum: getUint32(bytes, offset + 52),
     kind: bytes[offset + 56] as UnitKind,
   };
-  return header.position === place.position && isPlausible(header) ? header : "bad";
+  return header.position === location.position && isPlausible(header) ? header : "bad";
 }
 
 /** True if the sizes in the header are safe to use. */
@@ -272,7 +272,7 @@ export const SECTOR_BYTES = 512;
 const NO_MAP = new Uint8Array(0);
 
 /** The minimum number of non-zero bytes in a sector that is not weak. */
-const EVIDENCE_BYTES = 2;
+const NON_ZERO_MIN = 2;
 
 export function sectorOf(position: number): number {
   return Math.floor(position / SECTOR_BYTES);
@@ -366,17 +366,17 @@ class WeakSectorFinder {
         continue;
       }
       const stop = Math.min(partEnd, position + SECTOR_BYTES);
-      seen += countEvidence(part, at - this.#partPosition, stop - this.#partPosition);
-      if (seen >= EVIDENCE_BYTES) return false;
+      seen += countNonZero(part, at - this.#partPosition, stop - this.#partPosition);
+      if (seen >= NON_ZERO_MIN) return false;
       at = stop;
     }
     return true;
   }
 }
 
-function countEvidence(bytes: Uint8Array, start: number, end: number): number {
+function countNonZero(bytes: Uint8Array, start: number, end: number): number {
   let seen = 0;
-  for (let i = start; i < end && seen < EVIDENCE_BYTES; i += 1) {
+  for (let i = start; i < end && seen < NON_ZERO_MIN; i += 1) {
     if (bytes[i] !== 0) seen += 1;
   }
   return seen;

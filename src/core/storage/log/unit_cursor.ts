@@ -300,7 +300,7 @@ export class SegmentScanner {
     if (this.#filled < window.length) this.#end = Math.min(this.#end, position + this.#filled);
   }
 
-  forget(): void {
+  invalidate(): void {
     this.#start = 0;
     this.#filled = 0;
   }

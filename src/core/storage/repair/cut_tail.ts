@@ -64,7 +64,7 @@ async function findTail(
 ): Promise<TailFinding> {
   const view = await LogView.open(runtime, path);
   try {
-    const log = await summarizeLog(view, { onProgress, isAtRest: true });
+    const log = await summarizeLog(view, { onProgress, isOffline: true });
     const { tail, problems, lastIndex } = log;
     const isInTail = ({ segment, offset }: Problem): boolean =>
       segment === tail.segment && offset >= tail.offset;

@@ -29,7 +29,7 @@
  * @module
  */
 import { BadDataError } from "../../../base/errors.ts";
-import { ASIDES_MAX } from "../../../base/limits.ts";
+import { QUARANTINES_MAX } from "../../../base/limits.ts";
 import {
   FileError,
   type FileSystem,
@@ -55,26 +55,26 @@ import {
 import { writeNewcomer } from "../directory/newcomer_file.ts";
 import { replaceFile } from "../directory/replace_file.ts";
 import { NewerFormatError } from "../storage_errors.ts";
-import { asideName, moveFiles } from "./rejoin_directory.ts";
+import { moveFiles, quarantineName } from "./rejoin_directory.ts";
 
-type AsideReason = "damaged" | "removed";
+type QuarantineReason = "damaged" | "removed";
 
 const NOTE = /^(damaged|removed)-at-(\d+)$/;
 
 /** A `replaced-…/` folder that the node created automatically. `atMs` is Unix time. */
-interface Aside {
+interface Quarantine {
   readonly name: string;
-  readonly reason: AsideReason;
+  readonly reason: QuarantineReason;
   readonly atMs: number;
   readonly hasIdentity: boolean;
 }
 
 /** Returns the newest first. */
-export async function findAsides(files: FileSystem, path: string): Promise<Aside[]> {
-  const found: Aside[] = [];
+export async function findQuarantines(files: FileSystem, path: string): Promise<Quarantine[]> {
+  const found: Quarantine[] = [];
   for (const name of await files.readDirectory(path)) {
-    if (!name.startsWith(asideName(""))) continue;
-    const names = await files.readDirectory(`${path}/${name}`).catch(unless("ENOTDIR")) ?? [];
+    if (!name.startsWith(quarantineName(""))) continue;
+    const names = await files.readDirectory(`${path}/${name}`).catch(ignoring("ENOTDIR")) ?? [];
     // Each interrupted attempt leaves its own note. The reason `damaged` takes precedence.
     const notes = names.map((one) => NOTE.exec(one)).filter((note) => note !== null);
     if (notes.length === 0) continue;
@@ -106,7 +106,7 @@ export async function listQuarantined(runtime: Runtime, path: string): Promise<Q
   const { files } = runtime;
   const names = (await files.readDirectory(path)).filter((name) => QUARANTINE_NAME.test(name));
   if (names.length === 0) return [];
-  const times = new Map((await findAsides(files, path)).map(({ name, atMs }) => [name, atMs]));
+  const times = new Map((await findQuarantines(files, path)).map(({ name, atMs }) => [name, atMs]));
   // A folder without a time was created by an operator, and sorts last.
   const timeOf = (name: string): number => times.get(name) ?? Number.MAX_SAFE_INTEGER;
   const found: Quarantined[] = [];
@@ -114,7 +114,7 @@ export async function listQuarantined(runtime: Runtime, path: string): Promise<Q
     const folder = `${path}/${name}`;
     let bytes = 0;
     for (const part of SUBDIRECTORIES.map((one) => `${folder}/${one}`)) {
-      const inPart = await files.readDirectory(part).catch(unless("ENOENT", "ENOTDIR")) ?? [];
+      const inPart = await files.readDirectory(part).catch(ignoring("ENOENT", "ENOTDIR")) ?? [];
       for (const file of inPart) bytes += await files.size(`${part}/${file}`) ?? 0;
     }
     if (bytes === 0) continue;
@@ -130,7 +130,7 @@ export async function deleteQuarantinedData(files: FileSystem, path: string): Pr
   for (const name of await files.readDirectory(path)) {
     if (!SUBDIRECTORIES.some((folder) => folder === name)) continue;
     await removeFiles(files, `${path}/${name}`, () => true);
-    await files.removeDirectory?.(`${path}/${name}`).catch(unless(...NOT_REMOVABLE));
+    await files.removeDirectory?.(`${path}/${name}`).catch(ignoring(...NOT_REMOVABLE));
   }
 }
 
@@ -143,25 +143,25 @@ async function readIfIntact(runtime: Runtime, path: string): Promise<Identity | 
 }
 
 /**
- * Creates the folder `name`, and removes others to stay within `ASIDES_MAX`: first those without
+ * Creates the folder `name`, and removes others to stay within `QUARANTINES_MAX`: first those without
  * data, then the oldest. Data of another cluster is never removed, because it may be the only copy.
  */
-export async function beginAside(
+export async function beginQuarantine(
   runtime: Runtime,
   path: string,
-  { name, reason }: Pick<Aside, "name" | "reason">,
+  { name, reason }: Pick<Quarantine, "name" | "reason">,
 ): Promise<void> {
   const { files, clock } = runtime;
-  const [filled, blank]: [Aside[], Aside[]] = [[], []];
+  const [filled, blank]: [Quarantine[], Quarantine[]] = [[], []];
   const own = await readIfIntact(runtime, path);
-  for (const aside of await findAsides(files, path)) {
-    if (aside.name === name) continue;
-    const old = await readIfIntact(runtime, `${path}/${aside.name}`);
+  for (const folder of await findQuarantines(files, path)) {
+    if (folder.name === name) continue;
+    const old = await readIfIntact(runtime, `${path}/${folder.name}`);
     if (own !== null && old?.born && old.clusterId !== own.clusterId) continue;
-    (await isBlank(runtime, path, aside) ? blank : filled).push(aside);
+    (await isBlank(runtime, path, folder) ? blank : filled).push(folder);
   }
-  for (const old of [...filled, ...blank].slice(ASIDES_MAX - 1)) {
-    await removeAside(files, `${path}/${old.name}`);
+  for (const old of [...filled, ...blank].slice(QUARANTINES_MAX - 1)) {
+    await removeQuarantine(files, `${path}/${old.name}`);
   }
   await files.makeDirectory(`${path}/${name}`);
   await files.syncDirectory(path);
@@ -174,12 +174,12 @@ export async function beginAside(
  * True if the node was removed before it joined the cluster, so the folder has no useful data. This
  * can happen repeatedly to a node that starts slowly.
  */
-async function isBlank(runtime: Runtime, path: string, aside: Aside): Promise<boolean> {
-  if (aside.reason !== "removed") return false;
+async function isBlank(runtime: Runtime, path: string, folder: Quarantine): Promise<boolean> {
+  if (folder.reason !== "removed") return false;
   // The deletion of this folder was interrupted.
-  if (!aside.hasIdentity) return true;
+  if (!folder.hasIdentity) return true;
   try {
-    const { born, replaces } = await readIdentity(runtime, `${path}/${aside.name}`);
+    const { born, replaces } = await readIdentity(runtime, `${path}/${folder.name}`);
     return !born && replaces.length === 0;
   } catch (error) {
     if (error instanceof BadDataError) return false;
@@ -191,12 +191,12 @@ async function isBlank(runtime: Runtime, path: string, aside: Aside): Promise<bo
  * Deletes the notes last, so that the remains after a crash are found and deleted next time.
  * Unknown files stay.
  */
-async function removeAside(files: FileSystem, path: string): Promise<void> {
+async function removeQuarantine(files: FileSystem, path: string): Promise<void> {
   await deleteQuarantinedData(files, path);
   await removeFiles(files, path, (name) => OWN_FILES.includes(name));
   await removeFiles(files, path, (name) => name === "identity");
   await removeFiles(files, path, (name) => NOTE.test(name));
-  await files.removeDirectory?.(path).catch(unless(...NOT_REMOVABLE));
+  await files.removeDirectory?.(path).catch(ignoring(...NOT_REMOVABLE));
 }
 
 /** The folder is not empty or is a symlink, or the file is actually a folder. */
@@ -208,12 +208,12 @@ async function removeFiles(
   which: (name: string) => boolean,
 ): Promise<void> {
   for (const name of (await files.readDirectory(path)).filter(which)) {
-    await files.remove(`${path}/${name}`).catch(unless(...NOT_REMOVABLE));
+    await files.remove(`${path}/${name}`).catch(ignoring(...NOT_REMOVABLE));
   }
   await files.syncDirectory(path);
 }
 
-function unless(...codes: readonly string[]): (error: unknown) => undefined {
+function ignoring(...codes: readonly string[]): (error: unknown) => undefined {
   return (error) => {
     if (!(error instanceof FileError) || !codes.includes(error.code)) throw error;
   };
@@ -226,15 +226,15 @@ const OWN_FILES: readonly string[] = ["hard_state", "state-machine"];
  * Resets the directory of a removed or damaged node to an uninitialized node that will not
  * bootstrap a cluster. Returns the path of the quarantine folder.
  */
-export async function makeNewcomer(
+export async function resetToJoiner(
   runtime: Runtime,
   path: string,
-  { clusterId, reason }: { readonly clusterId: ClusterId; readonly reason: AsideReason },
+  { clusterId, reason }: { readonly clusterId: ClusterId; readonly reason: QuarantineReason },
 ): Promise<string> {
   const { files, random } = runtime;
   const lock = await takeLock(files, path);
   try {
-    const aside = await putAside(runtime, path, reason);
+    const folder = await quarantine(runtime, path, reason);
     await writeNewcomer(files, path, {
       instanceId: randomHexId(random),
       knownClusterId: clusterId,
@@ -246,10 +246,10 @@ export async function makeNewcomer(
     if ((await files.readDirectory(path)).includes(REJOINING_MARK)) {
       await removeMark(files, path, REJOINING_MARK);
     }
-    await files.rename(identityPath(path), identityPath(aside));
-    await files.syncDirectory(aside);
+    await files.rename(identityPath(path), identityPath(folder));
+    await files.syncDirectory(folder);
     await files.syncDirectory(path);
-    return aside;
+    return folder;
   } finally {
     await lock.release();
   }
@@ -259,7 +259,7 @@ export async function makeNewcomer(
  * Replaces a damaged identity, so that the node can rejoin as the same member. The caller must
  * complete the rejoin (rejoin_directory.ts). Returns the path of the quarantine folder.
  */
-export async function makeSuccessor(
+export async function resetForRejoin(
   runtime: Runtime,
   path: string,
   identity: Identity,
@@ -267,12 +267,12 @@ export async function makeSuccessor(
   const { files } = runtime;
   const lock = await takeLock(files, path);
   try {
-    const aside = await putAside(runtime, path, "damaged");
+    const folder = await quarantine(runtime, path, "damaged");
     const bytes = await readIdentityBytes(runtime, path);
     await setMark(files, path, REJOINING_MARK);
     await writeIdentity(runtime, path, identity);
-    await replaceFile(files, aside, { name: "identity", bytes });
-    return aside;
+    await replaceFile(files, folder, { name: "identity", bytes });
+    return folder;
   } finally {
     await lock.release();
   }
@@ -282,26 +282,30 @@ export async function makeSuccessor(
  * A crash in `resetForRejoin` can lose the damaged identity. An empty identity file then marks the
  * quarantine folder as complete.
  */
-export async function completeAsides(files: FileSystem, path: string): Promise<void> {
-  for (const { name, hasIdentity } of await findAsides(files, path)) {
-    if (hasIdentity || !name.startsWith(asideName("unknown"))) continue;
+export async function completeQuarantines(files: FileSystem, path: string): Promise<void> {
+  for (const { name, hasIdentity } of await findQuarantines(files, path)) {
+    if (hasIdentity || !name.startsWith(quarantineName("unknown"))) continue;
     await setMark(files, `${path}/${name}`, "identity");
   }
 }
 
-async function putAside(runtime: Runtime, path: string, reason: AsideReason): Promise<string> {
+async function quarantine(
+  runtime: Runtime,
+  path: string,
+  reason: QuarantineReason,
+): Promise<string> {
   const { files } = runtime;
   // Changes made by a killed process can be visible but not yet durable.
   await files.syncDirectory(path);
   const name = await retire(runtime, path);
-  const aside = `${path}/${name}`;
-  await beginAside(runtime, path, { name, reason });
-  for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside, name });
+  const folder = `${path}/${name}`;
+  await beginQuarantine(runtime, path, { name, reason });
+  for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside: folder, name });
   for (const name of OWN_FILES) {
-    await files.rename(`${path}/${name}`, `${aside}/${name}`).catch(unless("ENOENT"));
+    await files.rename(`${path}/${name}`, `${folder}/${name}`).catch(ignoring("ENOENT"));
   }
-  await files.syncDirectory(aside);
-  return aside;
+  await files.syncDirectory(folder);
+  return folder;
 }
 
 /** Marks the identity as removed. Returns the quarantine folder's name, the same on every retry. */
@@ -309,15 +313,15 @@ async function retire(runtime: Runtime, path: string): Promise<string> {
   try {
     const identity = await readIdentity(runtime, path);
     if (!identity.removed) await writeIdentity(runtime, path, { ...identity, removed: true });
-    return asideName(identity.instanceId);
+    return quarantineName(identity.instanceId);
   } catch (error) {
     if (!(error instanceof BadDataError) || error instanceof NewerFormatError) throw error;
   }
   // The instance id is unknown. Reuse the folder of an interrupted attempt, or else take a new
   // number.
-  const unknown = asideName("unknown");
-  const asides = await findAsides(runtime.files, path);
-  const begun = asides.find(({ name, hasIdentity }) => name.startsWith(unknown) && !hasIdentity);
+  const unknown = quarantineName("unknown");
+  const folders = await findQuarantines(runtime.files, path);
+  const begun = folders.find(({ name, hasIdentity }) => name.startsWith(unknown) && !hasIdentity);
   if (begun !== undefined) return begun.name;
   for (let number = 1;; number += 1) {
     const name = `${unknown}${number}`;

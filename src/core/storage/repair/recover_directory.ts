@@ -32,8 +32,8 @@
 import {
   confirmRecovery,
   confirmRecoveryFix,
+  justStartFix,
   OTHER_SOURCE_FIX,
-  startAsItIsFix,
 } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { hasQuorum, memberOf } from "../../consensus/quorum.ts";
@@ -151,7 +151,7 @@ export async function recoverDirectory(
     const parts: Parts = { directory, log, hardState, snapshot };
     const extent = await verify(runtime, parts);
     if (isDone) return outcomeOf(identity, extent, { former: options.confirm, wasDone: true });
-    checkWanted(identity, extent, options);
+    checkAllowed(identity, extent, options);
     const snapshotFile = snapshot === null ? null : snapshotPath(path, snapshot, "snapshot");
     const given = await options.aboveOf?.({ snapshotFile, log }) ?? 0;
     const renumberTo = leapFrom(extent.lastIndex, Math.max(options.above ?? 0, given));
@@ -200,7 +200,7 @@ async function verify(runtime: Runtime, parts: Parts): Promise<Extent> {
   };
 }
 
-function checkWanted(identity: Identity, extent: Extent, options: RecoverOptions): void {
+function checkAllowed(identity: Identity, extent: Extent, options: RecoverOptions): void {
   const { path, nodeId, confirm } = options;
   const { clusterId, clusterName, recovery } = identity;
   const { lastIndex, lastTerm, configuration: { voters, votersOld } } = extent;
@@ -218,7 +218,7 @@ function checkWanted(identity: Identity, extent: Extent, options: RecoverOptions
     throw new RefusedError(
       `Cannot recover "${path}": node ${nodeId} forms a quorum by itself, so it needs no recovery`,
       [],
-      { fix: [startAsItIsFix(path, nodeId)] },
+      { fix: [justStartFix(path, nodeId)] },
     );
   }
   if (confirm === clusterId) return;

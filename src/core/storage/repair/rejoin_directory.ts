@@ -42,7 +42,7 @@
  * current instance exists, and a retry moves the remaining files there. After the commit point, a
  * retry recreates the new files from the quarantined files, which never change.
  */
-import { RECOVERING_FIX, REJOIN_ROOM_FIX, REJOIN_UNNEEDED_FIX } from "../storage_advice.ts";
+import { RECOVERING_FIX, REJOIN_SPACE_FIX, REJOIN_UNNEEDED_FIX } from "../storage_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { BadDataError, RefusedError } from "../../../base/errors.ts";
 import {
@@ -78,7 +78,7 @@ import type { GoodUnit } from "../log/unit_cursor.ts";
 import { verifyBackup } from "../snapshots/snapshot_file.ts";
 import { type SnapshotMeta, snapshotPath } from "../snapshots/snapshot_format.ts";
 import { copySnapshot, publishSnapshot } from "../snapshots/snapshot_writer.ts";
-import { openIfThere } from "../sync_file.ts";
+import { openIfExists } from "../sync_file.ts";
 
 export interface RejoinOptions {
   readonly path: string;
@@ -103,7 +103,7 @@ export interface RejoinOutcome {
   readonly identity: Identity;
   readonly asidePath: string;
   /** Null if the directory was already prepared to rejoin. */
-  readonly kept: SoundParts | null;
+  readonly kept: IntactData | null;
 }
 
 /**
@@ -126,12 +126,12 @@ export async function rejoinDirectory(
     let identity = await readIdentity(runtime, path);
     const names = await files.readDirectory(path);
     const isMarked = names.includes(REJOINING_MARK);
-    const isCommitted = isMarked && !names.includes(asideName(identity.instanceId));
+    const isCommitted = isMarked && !names.includes(quarantineName(identity.instanceId));
     if (!isMarked && isDone(identity, options)) return outcomeOf(path, identity, null);
     if (!isMarked && objection !== null) throw objection;
-    if (!isMarked) await checkRoom(runtime, options);
+    if (!isMarked) await checkSpace(runtime, options);
     if (!isCommitted) identity = await replace(runtime, identity, options);
-    const kept = await makeNew(runtime, identity, options);
+    const kept = await rebuild(runtime, identity, options);
     await removeMark(files, path, REJOINING_MARK);
     return outcomeOf(path, identity, kept);
   } finally {
@@ -139,12 +139,12 @@ export async function rejoinDirectory(
   }
 }
 
-export function asideName(instanceId: InstanceId): string {
+export function quarantineName(instanceId: InstanceId): string {
   return `replaced-${instanceId}`;
 }
 
-function outcomeOf(path: string, identity: Identity, kept: SoundParts | null): RejoinOutcome {
-  return { identity, asidePath: `${path}/${asideName(replacedBy(identity))}`, kept };
+function outcomeOf(path: string, identity: Identity, kept: IntactData | null): RejoinOutcome {
+  return { identity, asidePath: `${path}/${quarantineName(replacedBy(identity))}`, kept };
 }
 
 function replacedBy({ instanceId, replaces }: Identity): InstanceId {
@@ -184,15 +184,17 @@ async function replace(
   { path, keepsDrain }: RejoinOptions,
 ): Promise<Identity> {
   const { files } = runtime;
-  const aside = `${path}/${asideName(before.instanceId)}`;
-  await files.makeDirectory(aside);
+  const folder = `${path}/${quarantineName(before.instanceId)}`;
+  await files.makeDirectory(folder);
   await files.syncDirectory(path);
-  await writeIdentity(runtime, aside, before);
+  await writeIdentity(runtime, folder, before);
   await setMark(files, path, REJOINING_MARK);
-  for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside, name });
+  for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside: folder, name });
   const names = await files.readDirectory(path);
-  if (names.includes("hard_state")) await files.rename(`${path}/hard_state`, `${aside}/hard_state`);
-  await files.syncDirectory(aside);
+  if (names.includes("hard_state")) {
+    await files.rename(`${path}/hard_state`, `${folder}/hard_state`);
+  }
+  await files.syncDirectory(folder);
   await files.syncDirectory(path);
   const { keepsDrain: _, ...kept } = before;
   const identity: Identity = {
@@ -212,26 +214,26 @@ async function replace(
 export async function moveFiles(
   files: FileSystem,
   path: string,
-  { aside, name }: { readonly aside: string; readonly name: string },
+  { aside: folder, name }: { readonly aside: string; readonly name: string },
 ): Promise<void> {
   await files.makeDirectory(`${path}/${name}`);
   const found = await files.readDirectory(`${path}/${name}`);
-  await files.makeDirectory(`${aside}/${name}`);
-  await files.syncDirectory(aside);
+  await files.makeDirectory(`${folder}/${name}`);
+  await files.syncDirectory(folder);
   for (const file of found) {
-    await files.rename(`${path}/${name}/${file}`, `${aside}/${name}/${file}`);
+    await files.rename(`${path}/${name}/${file}`, `${folder}/${name}/${file}`);
   }
-  await files.syncDirectory(`${aside}/${name}`);
+  await files.syncDirectory(`${folder}/${name}`);
   await files.syncDirectory(`${path}/${name}`);
 }
 
 /** The space is checked first, because a rejoin that has started must be completed. */
-async function checkRoom(runtime: Runtime, options: RejoinOptions): Promise<void> {
+async function checkSpace(runtime: Runtime, options: RejoinOptions): Promise<void> {
   const { path, keepsNothing = false, segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   if (keepsNothing) return;
   const freeBytes = await runtime.files.freeBytes(path);
   // Add one segment for new writes, and one for a truncation of the copied log.
-  const neededBytes = await soundBytesMax(runtime, path) + 2 * segmentBytes;
+  const neededBytes = await copyBytesMax(runtime, path) + 2 * segmentBytes;
   if (freeBytes === null || freeBytes >= neededBytes) return;
   throw new NoRoomToKeepError(
     `Cannot prepare "${path}" to rejoin: there is not enough disk space to copy its intact data`,
@@ -239,30 +241,30 @@ async function checkRoom(runtime: Runtime, options: RejoinOptions): Promise<void
       `the copy needs up to ${neededBytes} bytes, and ${freeBytes} are free`,
       "the old files are kept, so their space is not freed",
     ],
-    { fix: REJOIN_ROOM_FIX },
+    { fix: REJOIN_SPACE_FIX },
   );
 }
 
 /** Creates the snapshot, log and hard state, replacing those of an interrupted attempt. */
-async function makeNew(
+async function rebuild(
   runtime: Runtime,
   identity: Identity,
   options: RejoinOptions,
-): Promise<SoundParts> {
+): Promise<IntactData> {
   const { path, segmentBytes = SEGMENT_BYTES_DEFAULT, keepsNothing = false } = options;
   const { onProgress = () => {} } = options;
   const { files } = runtime;
   await makeSubdirectories(files, path);
-  const aside = asideName(replacedBy(identity));
-  const from = `${path}/${aside}`;
-  const isThere = (await files.readDirectory(path)).includes(aside);
-  const before = isThere ? await readIdentity(runtime, from) : null;
-  const hardState = (isThere ? await soundHardState(runtime, from) : null) ??
+  const folder = quarantineName(replacedBy(identity));
+  const from = `${path}/${folder}`;
+  const exists = (await files.readDirectory(path)).includes(folder);
+  const before = exists ? await readIdentity(runtime, from) : null;
+  const hardState = (exists ? await intactHardState(runtime, from) : null) ??
     { currentTerm: 0, votedFor: 0 };
   const reason = keepsNothing
     ? "you chose to keep no data"
     : before === null
-    ? `"${aside}" no longer exists`
+    ? `"${folder}" no longer exists`
     : before.deviatesSince > 0
     ? "its state diverged from the other nodes"
     : null;
@@ -271,30 +273,30 @@ async function makeNew(
     await makeHardState(runtime, path, hardState);
     return { snapshotIndex: 0, lastIndex: 0, damage: null, reason: reason ?? "" };
   }
-  const takeOver = { from, path, segmentBytes, onProgress };
-  const { parts, term } = await takeOverSoundParts(runtime, before, takeOver);
+  const salvage = { from, path, segmentBytes, onProgress };
+  const { parts, term } = await salvageData(runtime, before, salvage);
   // The saved term must not be lower than the term of the last entry.
   const isKnown = hardState.currentTerm >= term;
   await makeHardState(runtime, path, isKnown ? hardState : { currentTerm: term, votedFor: 0 });
   return parts;
 }
 
-interface DamagedPlace {
+interface DamageSite {
   /** The name of the segment, or the file's path relative to the data directory. */
   readonly file: string;
   readonly offset: number;
 }
 
-export interface SoundParts {
+export interface IntactData {
   /** Both indexes are 0 if nothing was copied. */
   readonly snapshotIndex: Index;
   readonly lastIndex: Index;
-  readonly damage: DamagedPlace | null;
+  readonly damage: DamageSite | null;
   /** Why data was left out, if the reason is not corruption. */
   readonly reason: string;
 }
 
-interface TakeOverOptions {
+interface SalvageOptions {
   /** The quarantine folder, which is only read. */
   readonly from: string;
   /** The data directory, whose subdirectories are empty. */
@@ -308,7 +310,7 @@ interface Position {
   readonly term: Term;
 }
 
-async function soundBytesMax(runtime: Runtime, path: string): Promise<number> {
+async function copyBytesMax(runtime: Runtime, path: string): Promise<number> {
   const { files } = runtime;
   let bytes = 0;
   for (const directory of ["log", "snapshots"]) {
@@ -322,11 +324,11 @@ async function soundBytesMax(runtime: Runtime, path: string): Promise<number> {
 /**
  * `identity` belongs to the old instance. The result includes the term of the last copied entry.
  */
-async function takeOverSoundParts(
+async function salvageData(
   runtime: Runtime,
   identity: Identity,
-  options: TakeOverOptions,
-): Promise<{ readonly parts: SoundParts; readonly term: Term }> {
+  options: SalvageOptions,
+): Promise<{ readonly parts: IntactData; readonly term: Term }> {
   const { path, segmentBytes } = options;
   const meta = await newestSnapshot(runtime, identity, options.from);
   if (meta !== null) {
@@ -346,8 +348,8 @@ async function takeOverSoundParts(
   return { parts, term: last.term };
 }
 
-async function soundHardState(runtime: Runtime, path: string): Promise<HardState | null> {
-  const file = await openIfThere(runtime, `${path}/hard_state`);
+async function intactHardState(runtime: Runtime, path: string): Promise<HardState | null> {
+  const file = await openIfExists(runtime, `${path}/hard_state`);
   if (file === null) return null;
   try {
     return (await readHardState(file)).newest?.state ?? null;
@@ -377,12 +379,12 @@ async function newestSnapshot(
 async function copyLog(
   runtime: Runtime,
   { start, owner }: { readonly start: Position; readonly owner: LogOwner },
-  { from, path, segmentBytes, onProgress = () => {} }: TakeOverOptions,
-): Promise<Pick<SoundParts, "damage" | "reason"> & { readonly last: Position }> {
+  { from, path, segmentBytes, onProgress = () => {} }: SalvageOptions,
+): Promise<Pick<IntactData, "damage" | "reason"> & { readonly last: Position }> {
   const view = await LogView.open(runtime, from);
   const totalBytes = view.segments.reduce((sum, { fileBytes }) => sum + fileBytes, 0);
   const log = await SegmentedLog.open(runtime, { path, segmentBytes, create: false });
-  const isJoined = startsBehind(view, start.index);
+  const isJoined = startsAfter(view, start.index);
   const copy = new LogCopy(log, { start, owner, isJoined });
   let doneBytes = 0;
   try {
@@ -403,13 +405,13 @@ async function copyLog(
 }
 
 /** True if the log starts directly after `index`. */
-function startsBehind({ segments, bad }: LogView, index: Index): boolean {
+function startsAfter({ segments, bad }: LogView, index: Index): boolean {
   const first = segments[0];
   return first?.firstIndex === index + 1 && bad.every(({ firstIndex }) => firstIndex > index);
 }
 
 class LogCopy {
-  damage: DamagedPlace | null = null;
+  damage: DamageSite | null = null;
   reason = "";
   readonly #log: SegmentedLog;
   readonly #start: Position;
@@ -417,7 +419,7 @@ class LogCopy {
   /** True once the old log is known to continue from `#start`, the snapshot's last entry. */
   #isJoined: boolean;
   /** Corruption seen while `#isJoined` was false. It is reported only if the log never joins. */
-  #damageBefore: DamagedPlace | null = null;
+  #damageBefore: DamageSite | null = null;
   #unsyncedBytes = 0;
 
   constructor(
@@ -466,7 +468,7 @@ class LogCopy {
       }
     }
     if (lastIndex === this.#start.index) return this.#start;
-    const objection = this.#owner.objection();
+    const objection = this.#owner.mismatch();
     if (objection !== null) {
       this.reason = objection;
       await this.#log.truncateSuffix(this.#start.index);

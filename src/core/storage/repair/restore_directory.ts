@@ -43,9 +43,9 @@ import {
   removeMark,
   RESTORING_MARK,
   setMark,
-  strangeNames,
   syncAncestors,
   takeLock,
+  unexpectedNames,
 } from "../directory/directory_steps.ts";
 import { writeIdentity } from "../directory/identity_file.ts";
 import { refuseBase } from "../directory/witness_files.ts";
@@ -74,7 +74,7 @@ export interface RestoreOptions {
   /** Computes another such bound from the snapshot, whose revisions can exceed the log indexes. */
   readonly aboveOf?: (kept: KeptState) => Promise<Index>;
   readonly segmentBytes?: number;
-  readonly progressed?: (step: "verify" | "copy", progress: BackupProgress) => void;
+  readonly onProgress?: (step: "verify" | "copy", progress: BackupProgress) => void;
 }
 
 export interface RestoredDirectory {
@@ -97,13 +97,13 @@ export async function restoreDirectory(
   runtime: Runtime,
   options: RestoreOptions,
 ): Promise<RestoredDirectory> {
-  const { file, path, nodeId, progressed = () => {} } = options;
+  const { file, path, nodeId, onProgress = () => {} } = options;
   assert(Number.isSafeInteger(nodeId) && nodeId >= 1, () => `the node id is ${nodeId}`);
   const { files } = runtime;
   // Check the directory first, because verification may download gigabytes. A path that cannot be
   // listed is created or reported below.
   if (await files.readDirectory(path).then(() => true, () => false)) await checkEmpty(files, path);
-  const verified = await verifyBackup(runtime, file, (progress) => progressed("verify", progress));
+  const verified = await verifyBackup(runtime, file, (progress) => onProgress("verify", progress));
   refuseBase(file, verified.meta);
   checkFormatVersion(file, verified.meta.configuration.format, FORMAT_MAX);
   const given = await options.aboveOf?.({ snapshotFile: file, log: null }) ?? 0;
@@ -126,7 +126,7 @@ async function make(
   options: RestoreOptions,
   { meta: from, totalBytes, revision }: StoredSnapshot & { readonly revision: Index },
 ): Promise<RestoredDirectory> {
-  const { path, nodeId, clusterName, progressed = () => {} } = options;
+  const { path, nodeId, clusterName, onProgress = () => {} } = options;
   const { segmentBytes = SEGMENT_BYTES_DEFAULT } = options;
   const { files, random } = runtime;
   await setMark(files, path, RESTORING_MARK);
@@ -155,7 +155,7 @@ async function make(
     from: options.file,
     path,
     meta,
-    progressed: (progress) => progressed("copy", progress),
+    onProgress: (progress) => onProgress("copy", progress),
   });
   await publishSnapshot(files, path, meta);
   await writeIdentity(runtime, path, {
@@ -196,7 +196,7 @@ async function checkEmpty(files: FileSystem, path: string): Promise<void> {
   const names = await files.readDirectory(path);
   const isUnfinished = names.includes(RESTORING_MARK) || names.includes(CREATING_MARK);
   if (isUnfinished && !names.includes("identity")) return;
-  const [other] = strangeNames(names);
+  const [other] = unexpectedNames(names);
   if (other === undefined) return;
   throw new RefusedError(
     `Cannot restore into "${path}": it is not empty`,

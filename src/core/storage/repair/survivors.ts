@@ -158,7 +158,7 @@ function exclusionOf(identity: Identity): string | null {
  * Whether the other members could repair a node. If they cannot, its data may be the only copy and
  * must not be discarded.
  */
-export interface Menders {
+export interface RepairPeers {
   /** True if this node is known to be the only voter. */
   readonly isAlone: boolean;
   readonly areMajority: boolean;
@@ -170,7 +170,7 @@ export interface Menders {
  * Returns null if the identity is unreadable, or if the directory is already prepared to rejoin and
  * so has nothing to lose.
  */
-export function mendersOf({ identity, log, snapshots }: DirectoryReport): Menders | null {
+export function repairPeersOf({ identity, log, snapshots }: DirectoryReport): RepairPeers | null {
   if (identity === null || identity.replaces.length > 0) return null;
   const { nodeId, members } = identity;
   const stored = latestConfiguration(log, snapshots);

@@ -232,11 +232,11 @@ class ObjectFile implements File {
       for (let at = 0; at < bytes.length;) {
         const start = this.#bytes % PART_BYTES;
         if (start === 0) this.#tail = new Uint8Array(PART_BYTES);
-        const piece = bytes.subarray(at, at + PART_BYTES - start);
-        this.#tail.set(piece, start);
-        this.#bytes += piece.length;
-        at += piece.length;
-        if (start + piece.length === PART_BYTES) this.#put(this.#tail);
+        const chunk = bytes.subarray(at, at + PART_BYTES - start);
+        this.#tail.set(chunk, start);
+        this.#bytes += chunk.length;
+        at += chunk.length;
+        if (start + chunk.length === PART_BYTES) this.#put(this.#tail);
       }
     }
   }
@@ -244,7 +244,7 @@ class ObjectFile implements File {
   sync(done: (error: Error | null) => void): void {
     const rest = this.#bytes % PART_BYTES;
     if (rest > 0) this.#put(this.#tail.slice(0, rest));
-    this.#count(this.#bytes).then(() => done(null), done);
+    this.#commitLength(this.#bytes).then(() => done(null), done);
   }
 
   async read(target: Uint8Array, position: number): Promise<number> {
@@ -274,7 +274,7 @@ class ObjectFile implements File {
     this.#tail = new Uint8Array(PART_BYTES);
     if (rest > 0) this.#tail.set((await this.#get((bytes - rest) / PART_BYTES)).subarray(0, rest));
     this.#bytes = bytes;
-    await this.#count(bytes);
+    await this.#commitLength(bytes);
   }
 
   async reserve(): Promise<boolean> {
@@ -294,7 +294,7 @@ class ObjectFile implements File {
   }
 
   /** Records the file's length in the file list, after the queued parts have been stored. */
-  #count(bytes: number): Promise<void> {
+  #commitLength(bytes: number): Promise<void> {
     return this.#files.saveList(() => {
       if (this.#failure !== null) throw this.#failure;
       this.#entry.bytes = bytes;

@@ -12,7 +12,7 @@ import {
 import type { Log } from "../log/log.ts";
 import type { StoredSnapshot } from "./snapshot_store.ts";
 
-export interface KeptPast {
+export interface RetainedHistory {
   readonly snapshots: readonly StoredSnapshot[];
   /** The log retains the entries after this index. */
   readonly index: Index;
@@ -27,10 +27,10 @@ const indexOf = ({ meta }: StoredSnapshot): Index => meta.lastIncludedIndex;
  * @param snapshots Oldest first.
  * @param index The last index that the new snapshot covers.
  */
-export function pastWithin(
+export function historyWithin(
   snapshots: readonly StoredSnapshot[],
   { log, index, bytesMax }: { readonly log: Log; readonly index: Index; readonly bytesMax: number },
-): KeptPast | null {
+): RetainedHistory | null {
   if (bytesMax === 0 || log.firstIndexWithin === undefined) return null;
   const usable = snapshots.filter((one) =>
     indexOf(one) >= log.firstIndex - 1 && indexOf(one) < index
@@ -41,7 +41,7 @@ export function pastWithin(
       const leftBytes = kept.reduce((left, { totalBytes }) => left - totalBytes, bytesMax);
       return leftBytes >= 0 && log.firstIndexWithin!(index, leftBytes) <= start + 1;
     };
-    while (kept.length > OLDER_SNAPSHOTS_MAX) kept.splice(leastMissed(kept, index), 1);
+    while (kept.length > OLDER_SNAPSHOTS_MAX) kept.splice(leastUseful(kept, index), 1);
     if (fits()) return { snapshots: kept, index: start };
   }
   return null;
@@ -51,7 +51,7 @@ export function pastWithin(
  * Returns the position of the snapshot, other than the first, whose removal leaves the smallest
  * gap.
  */
-function leastMissed(snapshots: readonly StoredSnapshot[], index: Index): number {
+function leastUseful(snapshots: readonly StoredSnapshot[], index: Index): number {
   const indexes = [...snapshots.map(indexOf), index];
   const gaps = snapshots.slice(1).map((_, at) => indexes[at + 2]! - indexes[at]!);
   return gaps.indexOf(Math.min(...gaps)) + 1;

@@ -13,7 +13,7 @@ import type { SnapshotMeta } from "./snapshot_format.ts";
 import type { SnapshotReader, StateChunks } from "./snapshot_store.ts";
 import { writeSnapshotFile } from "./snapshot_writer.ts";
 
-interface PassingSnapshotOptions {
+interface StreamedSnapshotOptions {
   readonly clock: Clock;
   readonly meta: SnapshotMeta;
   /** Called twice, and must produce the same data both times. */
@@ -23,11 +23,11 @@ interface PassingSnapshotOptions {
 }
 
 /** The snapshot can be read only once. Reads may be concurrent, but must be issued in order. */
-export async function openPassingSnapshot(
-  options: PassingSnapshotOptions,
+export async function openStreamedSnapshot(
+  options: StreamedSnapshotOptions,
 ): Promise<SnapshotReader> {
   const { clock, meta, takeChunks, isStopped } = options;
-  const draw = async (file: PassingFile, chunks: StateChunks): Promise<number> => {
+  const serialize = async (file: PipeFile, chunks: StateChunks): Promise<number> => {
     try {
       const isOver = () => file.isClosed || isStopped();
       return await writeSnapshotFile({ file, clock, meta, chunks, isStopped: isOver });
@@ -36,9 +36,9 @@ export async function openPassingSnapshot(
       throw error;
     }
   };
-  const totalBytes = await draw(new PassingFile(false), takeChunks());
-  const file = new PassingFile(true);
-  draw(file, takeChunks()).then((bytes) => {
+  const totalBytes = await serialize(new PipeFile(false), takeChunks());
+  const file = new PipeFile(true);
+  serialize(file, takeChunks()).then((bytes) => {
     if (bytes !== totalBytes) file.fail(new StorageError("The state changed while it was read"));
   }, (error) => file.fail(error));
   return {
@@ -55,14 +55,14 @@ interface Reader {
 }
 
 /** An in-memory pipe. For backpressure, `sync` completes only after the data has been read. */
-class PassingFile implements File {
+class PipeFile implements File {
   readonly path = "the snapshot";
   /** If false, written data is discarded and only its length is counted. */
   readonly #isRead: boolean;
   #parts: Uint8Array[] = [];
   #heldBytes = 0;
   #writtenBytes = 0;
-  #askedBytes = 0;
+  #requestedBytes = 0;
   #readers: Reader[] = [];
   #synced: ((error: Error | null) => void) | null = null;
   #failure: unknown = null;
@@ -94,12 +94,12 @@ class PassingFile implements File {
 
   /** `offset` must be the end of the previous read. */
   take(offset: number, bytes: number): Promise<Uint8Array> {
-    if (offset !== this.#askedBytes) {
+    if (offset !== this.#requestedBytes) {
       const message = `Cannot read offset ${offset} of the snapshot: a streamed snapshot can be ` +
         "read only once, in order";
       return Promise.reject(new StorageError(message));
     }
-    this.#askedBytes += bytes;
+    this.#requestedBytes += bytes;
     return new Promise((resolve, reject) => {
       this.#readers.push({ bytes, resolve, reject });
       this.#serve();
@@ -134,11 +134,11 @@ class PassingFile implements File {
     const target = new Uint8Array(bytes);
     for (let at = 0; at < bytes;) {
       const first = this.#parts[0]!;
-      const piece = first.subarray(0, bytes - at);
-      target.set(piece, at);
-      at += piece.length;
-      if (piece.length === first.length) this.#parts.shift();
-      else this.#parts[0] = first.subarray(piece.length);
+      const chunk = first.subarray(0, bytes - at);
+      target.set(chunk, at);
+      at += chunk.length;
+      if (chunk.length === first.length) this.#parts.shift();
+      else this.#parts[0] = first.subarray(chunk.length);
     }
     this.#heldBytes -= bytes;
     return target;

@@ -237,7 +237,7 @@ export class SnapshotDirectory implements SnapshotStore {
     const isSame = current !== null && !current.isOver && current.snapshotId === snapshotId &&
       current.lastIncludedIndex === lastIncludedIndex && current.totalBytes === totalBytes;
     if (isSame) {
-      await this.#checkRoom(current);
+      await this.#checkSpace(current);
       return current;
     }
     try {
@@ -260,7 +260,7 @@ export class SnapshotDirectory implements SnapshotStore {
       });
       this.#receiver = receiver;
       await receiver.resume();
-      await this.#checkRoom(receiver);
+      await this.#checkSpace(receiver);
       return receiver;
     } catch (error) {
       throw asStorageError(`Cannot receive a snapshot into "${this.#path}"`, error);
@@ -268,7 +268,7 @@ export class SnapshotDirectory implements SnapshotStore {
   }
 
   /** Fails early if the snapshot does not fit, to keep the free space for other writes. */
-  async #checkRoom({ totalBytes, storedBytes }: SnapshotFileReceiver): Promise<void> {
+  async #checkSpace({ totalBytes, storedBytes }: SnapshotFileReceiver): Promise<void> {
     // The older snapshots would be removed after the transfer anyway.
     if (this.#older.length > 0) await this.removeOlder();
     const freeBytes = await this.freeBytes();
@@ -363,9 +363,9 @@ export async function removeOldSnapshots(
   files: SnapshotFiles,
   { path, newest, kept = [], isNewCluster = false }: Replacement,
 ): Promise<void> {
-  const staying = [newest, ...kept].map(snapshotName);
+  const retained = [newest, ...kept].map(snapshotName);
   const others = (await findSnapshots(files, path))
-    .filter((name) => !staying.includes(snapshotName(name)));
+    .filter((name) => !retained.includes(snapshotName(name)));
   const old = isNewCluster ? others : others.filter(({ state }) => state === "snapshot");
   for (const name of old) await files.remove(`${path}/${snapshotName(name)}`);
   await files.syncDirectory(path);

@@ -46,9 +46,9 @@ export async function readSnapshotEnds(
     const totalBytes = await file.size();
     const meta = decodeHeader(await readHeader(file));
     await checkTrailer(file, totalBytes);
-    const isRight = name === null || (meta.snapshotId === name.snapshotId &&
+    const isMatch = name === null || (meta.snapshotId === name.snapshotId &&
       meta.lastIncludedIndex === name.lastIncludedIndex);
-    if (!isRight) {
+    if (!isMatch) {
       throw new SnapshotFault(0, "the file was renamed: its header identifies another snapshot");
     }
     return { meta, totalBytes };
@@ -150,8 +150,8 @@ export class SnapshotScanner {
   #chunkCount = 0;
   #stateBytes = 0;
   /** The buffered bytes, which start at `#offset`. */
-  #held: Uint8Array[] = [];
-  #heldBytes = 0;
+  #buffers: Uint8Array[] = [];
+  #bufferedBytes = 0;
   #needed: number = CHECKED_HEADER_BYTES;
 
   /** Null until the header has been parsed. */
@@ -175,23 +175,23 @@ export class SnapshotScanner {
    * @throws {SnapshotFault} If the bytes are invalid. The scanner cannot be used after that.
    */
   push(bytes: Uint8Array): Uint8Array[] {
-    this.#held.push(bytes);
-    this.#heldBytes += bytes.length;
+    this.#buffers.push(bytes);
+    this.#bufferedBytes += bytes.length;
     const chunks: Uint8Array[] = [];
-    if (this.#heldBytes >= this.#needed && !this.#isComplete) {
-      let rest = this.#held.length === 1 ? this.#held[0]! : joinBytes(this.#held);
+    if (this.#bufferedBytes >= this.#needed && !this.#isComplete) {
+      let rest = this.#buffers.length === 1 ? this.#buffers[0]! : joinBytes(this.#buffers);
       this.#needed = this.#partBytes(rest);
       while (rest.length >= this.#needed && !this.#isComplete) {
         const part = rest.subarray(0, this.#needed);
         rest = rest.subarray(this.#needed);
-        if (this.#meta === null) this.#takeHeader(part);
-        else if (this.#takePart(part)) chunks.push(part.subarray(PART_HEADER_BYTES));
+        if (this.#meta === null) this.#readHeader(part);
+        else if (this.#readPart(part)) chunks.push(part.subarray(PART_HEADER_BYTES));
         this.#needed = this.#partBytes(rest);
       }
-      this.#held = [rest];
-      this.#heldBytes = rest.length;
+      this.#buffers = [rest];
+      this.#bufferedBytes = rest.length;
     }
-    if (this.#isComplete && this.#heldBytes > 0) {
+    if (this.#isComplete && this.#bufferedBytes > 0) {
       throw new SnapshotFault(this.#offset, "there is unexpected data after the trailer");
     }
     return chunks;
@@ -199,8 +199,8 @@ export class SnapshotScanner {
 
   /** Discards the buffered bytes after `verifiedBytes`. The caller must push them again. */
   dropRest(): void {
-    this.#held = [];
-    this.#heldBytes = 0;
+    this.#buffers = [];
+    this.#bufferedBytes = 0;
     this.#needed = this.#meta === null ? CHECKED_HEADER_BYTES : PART_HEADER_BYTES;
   }
 
@@ -215,7 +215,7 @@ export class SnapshotScanner {
     return PART_HEADER_BYTES + header.length;
   }
 
-  #takeHeader(bytes: Uint8Array): void {
+  #readHeader(bytes: Uint8Array): void {
     assert(this.#offset === 0, () => `the header is at ${this.#offset}`);
     this.#meta = decodeHeader(bytes);
     this.#checksum = crc32(bytes);
@@ -223,7 +223,7 @@ export class SnapshotScanner {
   }
 
   /** Verifies a complete part. Returns true for a chunk and false for the trailer. */
-  #takePart(part: Uint8Array): boolean {
+  #readPart(part: Uint8Array): boolean {
     const header = decodePartHeader(part);
     assert(header !== null, () => `the part at ${this.#offset} has changed`);
     if (partChecksum(part, this.#checksum) !== header.checksum) {
@@ -234,7 +234,7 @@ export class SnapshotScanner {
       throw new SnapshotFault(this.#offset, fault);
     }
     const isChunk = header.kind === "chunk";
-    if (!isChunk) this.#takeTrailer(part);
+    if (!isChunk) this.#readTrailer(part);
     this.#checksum = header.checksum;
     this.#offset += part.length;
     if (isChunk) {
@@ -244,11 +244,11 @@ export class SnapshotScanner {
     return isChunk;
   }
 
-  #takeTrailer(part: Uint8Array): void {
+  #readTrailer(part: Uint8Array): void {
     const { chunkCount, stateBytes, totalBytes, previousChecksum } = decodeTrailer(part);
-    const isRight = chunkCount === this.#chunkCount && stateBytes === this.#stateBytes &&
+    const isMatch = chunkCount === this.#chunkCount && stateBytes === this.#stateBytes &&
       totalBytes === this.#offset + part.length && previousChecksum === this.#checksum;
-    if (!isRight) {
+    if (!isMatch) {
       throw new SnapshotFault(
         this.#offset,
         `the trailer records ${chunkCount} chunks with ${stateBytes} bytes and a file size of ` +
@@ -267,7 +267,7 @@ export interface BackupProgress {
 
 export type BackupListener = (progress: BackupProgress) => void;
 
-const FIX = ["use another copy of this file, or one that was saved at another time"];
+const BACKUP_FIX = ["use another copy of this file, or one that was saved at another time"];
 
 /**
  * Like {@linkcode readSnapshotState}, for the file at `path`.
@@ -277,7 +277,7 @@ const FIX = ["use another copy of this file, or one that was saved at another ti
 export async function* readBackup(
   runtime: Runtime,
   path: string,
-  progressed: BackupListener = () => {},
+  onProgress: BackupListener = () => {},
 ): AsyncGenerator<Uint8Array, void> {
   const file = await runtime.files.open(path, "read");
   let bytes = 0;
@@ -285,10 +285,10 @@ export async function* readBackup(
     const totalBytes = await file.size();
     for await (const chunk of readSnapshotState(file, totalBytes)) {
       bytes += chunk.length;
-      progressed({ bytes, totalBytes });
+      onProgress({ bytes, totalBytes });
       yield chunk;
     }
-    progressed({ bytes: totalBytes, totalBytes });
+    onProgress({ bytes: totalBytes, totalBytes });
   } catch (error) {
     throw backupError(error);
   } finally {
@@ -320,15 +320,19 @@ export async function readBackupEnds(runtime: Runtime, path: string): Promise<St
 export async function verifyBackup(
   runtime: Runtime,
   path: string,
-  progressed: BackupListener = () => {},
+  onProgress: BackupListener = () => {},
 ): Promise<StoredSnapshot> {
   const snapshot = await readBackupEnds(runtime, path);
-  for await (const _ of readBackup(runtime, path, progressed));
+  for await (const _ of readBackup(runtime, path, onProgress));
   return snapshot;
 }
 
 /** Replaces the advice for a damaged data directory with the advice for a damaged backup. */
 function backupError(error: unknown): unknown {
   if (!(error instanceof DamagedSnapshotError)) return error;
-  return new DamagedSnapshotError(error.message, { path: error.path, fix: FIX, cause: error });
+  return new DamagedSnapshotError(error.message, {
+    path: error.path,
+    fix: BACKUP_FIX,
+    cause: error,
+  });
 }

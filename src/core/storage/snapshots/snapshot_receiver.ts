@@ -160,9 +160,9 @@ export class SnapshotFileReceiver implements SnapshotReceiver {
           : "a witness does not accept application data",
       );
     }
-    const isRight = meta.snapshotId === this.snapshotId &&
+    const isMatch = meta.snapshotId === this.snapshotId &&
       meta.lastIncludedIndex === this.lastIncludedIndex;
-    if (isRight) return;
+    if (isMatch) return;
     throw new ProtocolError(
       `its header identifies snapshot ${meta.snapshotId} at index ${meta.lastIncludedIndex}`,
     );

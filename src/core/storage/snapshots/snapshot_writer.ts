@@ -41,11 +41,11 @@ export async function writeSnapshotFile(options: WriteSnapshotOptions): Promise<
   const writer = new SnapshotFileWriter(file, encodeHeader(meta));
   const slice = new TimeSlice(clock);
   for (let isDone = false; !isDone;) {
-    isDone = drawSlice(writer, { slice, chunks });
+    isDone = writeSlice(writer, { slice, chunks });
     if (writer.unsyncedBytes >= SNAPSHOT_UNSYNCED_BYTES_MAX) {
       await writer.sync();
       await slice.end();
-    } else if (!isDone) await slice.rest();
+    } else if (!isDone) await slice.sleep();
     if (isStopped()) throw new StorageError("Cannot write the snapshot: the node is stopping");
   }
   writer.finish();
@@ -58,7 +58,7 @@ interface CopySnapshotOptions {
   /** The path of the destination data directory. */
   readonly path: string;
   readonly meta: SnapshotMeta;
-  readonly progressed?: BackupListener;
+  readonly onProgress?: BackupListener;
 }
 
 /**
@@ -67,12 +67,12 @@ interface CopySnapshotOptions {
  */
 export async function copySnapshot(
   runtime: Runtime,
-  { from, path, meta, progressed }: CopySnapshotOptions,
+  { from, path, meta, onProgress }: CopySnapshotOptions,
 ): Promise<void> {
   const file = await runtime.files.open(snapshotPath(path, meta, "writing"), "create");
   try {
     const writer = new SnapshotFileWriter(file, encodeHeader(meta));
-    for await (const chunk of readBackup(runtime, from, progressed)) {
+    for await (const chunk of readBackup(runtime, from, onProgress)) {
       writer.put(chunk);
       if (writer.unsyncedBytes >= SNAPSHOT_UNSYNCED_BYTES_MAX) await writer.sync();
     }
@@ -94,7 +94,7 @@ export async function publishSnapshot(
 }
 
 /** Writes chunks until the time slice is used up. Returns true if there are no more chunks. */
-function drawSlice(
+function writeSlice(
   writer: SnapshotFileWriter,
   { slice, chunks }: { readonly slice: TimeSlice; readonly chunks: StateChunks },
 ): boolean {
@@ -133,8 +133,8 @@ class SnapshotFileWriter {
   put(state: Uint8Array): void {
     for (let at = 0; at < state.length; at += SNAPSHOT_CHUNK_BYTES_MAX) {
       const body = state.subarray(at, at + SNAPSHOT_CHUNK_BYTES_MAX);
-      const place = { number: this.#chunkCount, previousChecksum: this.#checksum };
-      const { bytes, checksum } = encodeChunkHeader(body, place);
+      const position = { number: this.#chunkCount, previousChecksum: this.#checksum };
+      const { bytes, checksum } = encodeChunkHeader(body, position);
       this.#write([bytes, body]);
       this.#checksum = checksum;
       this.#chunkCount += 1;
@@ -170,12 +170,12 @@ const SLICE_MS = 2;
 const SLICE_BYTES = 1024 * 1024;
 
 /** The shortest sleep. For less than this, the slice only yields to the event loop. */
-const REST_MS_MIN = 1;
+const SLEEP_MS_MIN = 1;
 
 /**
  * The longest sleep. A very long slice means that the process was paused, not that the CPU is busy.
  */
-const REST_MS_MAX = 50;
+const SLEEP_MS_MAX = 50;
 
 /**
  * Splits long work into slices of a few milliseconds, and yields to the event loop between them.
@@ -206,10 +206,10 @@ export class TimeSlice {
    * Like `end`, but for background work: sleeps for twice as long as the slice took. If the CPU is
    * busy, slices take longer, so the sleeps get longer too.
    */
-  async rest(): Promise<void> {
-    const restMs = Math.min(REST_MS_MAX, 2 * (this.#clock.nowMs() - this.#startMs));
-    if (restMs < REST_MS_MIN) return await this.end();
-    await new Promise<void>((resolve) => this.#clock.setTimer(resolve, restMs));
+  async sleep(): Promise<void> {
+    const sleepMs = Math.min(SLEEP_MS_MAX, 2 * (this.#clock.nowMs() - this.#startMs));
+    if (sleepMs < SLEEP_MS_MIN) return await this.end();
+    await new Promise<void>((resolve) => this.#clock.setTimer(resolve, sleepMs));
     this.#begin();
   }
 

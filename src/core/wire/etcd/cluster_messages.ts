@@ -5,6 +5,7 @@
  * @module
  */
 import {
+  enumOf,
   flag,
   integer,
   list,
@@ -14,7 +15,6 @@ import {
   short,
   text,
   wideUnsigned,
-  word,
 } from "../protobuf/message_type.ts";
 import { ResponseHeader } from "./key_value_messages.ts";
 
@@ -48,13 +48,13 @@ export const StatusResponse = messageType("StatusResponse", {
 
 const ALARMS = ["NONE", "NOSPACE", "CORRUPT"] as const;
 export const AlarmRequest = messageType("AlarmRequest", {
-  action: word(1, ["GET", "ACTIVATE", "DEACTIVATE"]),
+  action: enumOf(1, ["GET", "ACTIVATE", "DEACTIVATE"]),
   memberId: named("memberID", wideUnsigned(2)),
-  alarm: word(3, ALARMS),
+  alarm: enumOf(3, ALARMS),
 });
 export const AlarmMember = messageType("AlarmMember", {
   memberId: named("memberID", wideUnsigned(1)),
-  alarm: word(2, ALARMS),
+  alarm: enumOf(2, ALARMS),
 });
 export const AlarmResponse = messageType("AlarmResponse", {
   header: message(1, () => ResponseHeader),

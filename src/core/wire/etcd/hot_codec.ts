@@ -26,17 +26,17 @@ class Cursor {
   bytes: Uint8Array = NO_BYTES;
   at = 0;
   end = 0;
-  isGood = true;
+  isValid = true;
 
   begin(bytes: Uint8Array): void {
     this.bytes = bytes;
     this.at = 0;
     this.end = bytes.length;
-    this.isGood = true;
+    this.isValid = true;
   }
 
   /** Consumes the next byte if it equals `tag`. */
-  takes(tag: number): boolean {
+  accept(tag: number): boolean {
     if (this.at >= this.end || this.bytes[this.at] !== tag) return false;
     this.at += 1;
     return true;
@@ -53,7 +53,7 @@ class Cursor {
       if (byte < 128) return value;
       factor *= 128;
     }
-    this.isGood = false;
+    this.isValid = false;
     return 0;
   }
 
@@ -61,7 +61,7 @@ class Cursor {
   innerEnd(): number {
     const end = this.integer() + this.at;
     if (end <= this.end) return end;
-    this.isGood = false;
+    this.isValid = false;
     return this.at;
   }
 
@@ -74,13 +74,13 @@ class Cursor {
 
   /** Reads a required bytes field. */
   field(tag: number): Uint8Array {
-    if (this.takes(tag)) return this.chunk();
-    this.isGood = false;
+    if (this.accept(tag)) return this.chunk();
+    this.isValid = false;
     return NO_BYTES;
   }
 
   isAt(end: number): boolean {
-    return this.isGood && this.at === end;
+    return this.isValid && this.at === end;
   }
 }
 
@@ -99,7 +99,7 @@ export function readHotPut(bytes: Uint8Array): PutRequest | null {
 
 function readPut(): PutRequest {
   const key = cursor.field(FIELD_1_BYTES);
-  const value = cursor.takes(FIELD_2_BYTES) ? cursor.chunk() : NO_BYTES;
+  const value = cursor.accept(FIELD_2_BYTES) ? cursor.chunk() : NO_BYTES;
   return { key, value, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
 }
 
@@ -118,7 +118,7 @@ function readRange(): RangeRequest {
     revision: 0,
     sortOrder: "NONE",
     sortTarget: "KEY",
-    serializable: cursor.takes(0x38) && cursor.integer() !== 0,
+    serializable: cursor.accept(0x38) && cursor.integer() !== 0,
     keysOnly: false,
     countOnly: false,
     minModRevision: 0,
@@ -134,21 +134,21 @@ function readRange(): RangeRequest {
  */
 export function readHotTransaction(bytes: Uint8Array): TxnRequest | null {
   cursor.begin(bytes);
-  if (!cursor.takes(FIELD_1_BYTES)) return null;
+  if (!cursor.accept(FIELD_1_BYTES)) return null;
   const compareEnd = cursor.innerEnd();
   // The operator EQUAL is the protobuf default, so it is not sent. The target must be MOD (2).
-  if (!cursor.takes(0x10) || !cursor.takes(2)) return null;
+  if (!cursor.accept(0x10) || !cursor.accept(2)) return null;
   const key = cursor.field(FIELD_3_BYTES);
-  if (!cursor.takes(0x30)) return null;
+  if (!cursor.accept(0x30)) return null;
   const compare = [revisionCompare(key, cursor.integer())];
-  if (!cursor.isAt(compareEnd) || !cursor.takes(FIELD_2_BYTES)) return null;
+  if (!cursor.isAt(compareEnd) || !cursor.accept(FIELD_2_BYTES)) return null;
   const thenEnd = cursor.innerEnd();
-  if (!cursor.takes(FIELD_2_BYTES) || cursor.innerEnd() !== thenEnd) return null;
+  if (!cursor.accept(FIELD_2_BYTES) || cursor.innerEnd() !== thenEnd) return null;
   const success = [stepOf(readPut(), undefined)];
   if (!cursor.isAt(thenEnd)) return null;
   if (cursor.isAt(cursor.end)) return { compare, success, failure: [] };
-  if (!cursor.takes(FIELD_3_BYTES) || cursor.innerEnd() !== cursor.end) return null;
-  if (!cursor.takes(FIELD_1_BYTES) || cursor.innerEnd() !== cursor.end) return null;
+  if (!cursor.accept(FIELD_3_BYTES) || cursor.innerEnd() !== cursor.end) return null;
+  if (!cursor.accept(FIELD_1_BYTES) || cursor.innerEnd() !== cursor.end) return null;
   const failure = [stepOf(undefined, readRange())];
   return cursor.isAt(cursor.end) ? { compare, success, failure } : null;
 }
@@ -176,11 +176,11 @@ function stepOf(
 
 export class HotResponses {
   /** The encoded cluster id and member id, with which every response header starts. */
-  readonly #who: Uint8Array;
+  readonly #ids: Uint8Array;
 
   constructor({ clusterId, memberId }: Pick<ResponseHeader, "clusterId" | "memberId">) {
     const bytes = [0x08, ...wideBytes(clusterId), 0x10, ...wideBytes(memberId)];
-    this.#who = Uint8Array.from(bytes);
+    this.#ids = Uint8Array.from(bytes);
   }
 
   put(revision: number, raftTerm: number): Uint8Array {
@@ -242,7 +242,7 @@ export class HotResponses {
   }
 
   #headerBytes(revision: number, raftTerm: number): number {
-    return this.#who.length + 2 + integerBytes(revision) + integerBytes(raftTerm);
+    return this.#ids.length + 2 + integerBytes(revision) + integerBytes(raftTerm);
   }
 
   /** A header is always shorter than 128 bytes, so its length prefix is a single byte. */
@@ -256,8 +256,8 @@ export class HotResponses {
   ): number {
     bytes[0] = FIELD_1_BYTES;
     bytes[1] = headerBytes;
-    bytes.set(this.#who, 2);
-    const at = writeField(bytes, 2 + this.#who.length, 0x18, revision);
+    bytes.set(this.#ids, 2);
+    const at = writeField(bytes, 2 + this.#ids.length, 0x18, revision);
     return writeField(bytes, at, 0x20, raftTerm);
   }
 }

@@ -6,6 +6,7 @@
 import {
   bytes,
   choice,
+  enumOf,
   flag,
   integer,
   list,
@@ -16,7 +17,6 @@ import {
   optional,
   wide,
   wideUnsigned,
-  word,
 } from "../protobuf/message_type.ts";
 
 export const ResponseHeader = messageType("ResponseHeader", {
@@ -42,8 +42,8 @@ export const RangeRequest = messageType("RangeRequest", {
   rangeEnd: optional(bytes(2)),
   limit: integer(3),
   revision: integer(4),
-  sortOrder: word(5, ["NONE", "ASCEND", "DESCEND"]),
-  sortTarget: word(6, ["KEY", "VERSION", "CREATE", "MOD", "VALUE"]),
+  sortOrder: enumOf(5, ["NONE", "ASCEND", "DESCEND"]),
+  sortTarget: enumOf(6, ["KEY", "VERSION", "CREATE", "MOD", "VALUE"]),
   serializable: flag(7),
   keysOnly: flag(8),
   countOnly: flag(9),
@@ -98,8 +98,8 @@ export const DeleteRangeResponse = messageType("DeleteRangeResponse", {
 export type DeleteRangeResponse = MessageValue<typeof DeleteRangeResponse>;
 
 export const Compare = messageType("Compare", {
-  result: word(1, ["EQUAL", "GREATER", "LESS", "NOT_EQUAL"]),
-  target: word(2, ["VERSION", "CREATE", "MOD", "VALUE", "LEASE"]),
+  result: enumOf(1, ["EQUAL", "GREATER", "LESS", "NOT_EQUAL"]),
+  target: enumOf(2, ["VERSION", "CREATE", "MOD", "VALUE", "LEASE"]),
   key: bytes(3),
   version: choice(integer(4)),
   createRevision: choice(integer(5)),

@@ -6,6 +6,7 @@
 import {
   bytes,
   choice,
+  enumOf,
   flag,
   integer,
   list,
@@ -14,7 +15,6 @@ import {
   type MessageValue,
   text,
   wide,
-  word,
 } from "../protobuf/message_type.ts";
 import { KeyValue, ResponseHeader } from "./key_value_messages.ts";
 
@@ -23,7 +23,7 @@ export const WatchCreateRequest = messageType("WatchCreateRequest", {
   rangeEnd: bytes(2),
   startRevision: integer(3),
   progressNotify: flag(4),
-  filters: list(word(5, ["NOPUT", "NODELETE"])),
+  filters: list(enumOf(5, ["NOPUT", "NODELETE"])),
   prevKv: flag(6),
   watchId: wide(7),
   fragment: flag(8),
@@ -41,7 +41,7 @@ export const WatchRequest = messageType("WatchRequest", {
 export type WatchRequest = MessageValue<typeof WatchRequest>;
 
 export const Event = messageType("Event", {
-  type: word(1, ["PUT", "DELETE"]),
+  type: enumOf(1, ["PUT", "DELETE"]),
   kv: message(2, () => KeyValue),
   prevKv: message(3, () => KeyValue),
 });

@@ -21,7 +21,7 @@ export interface StructSize {
 
 const MESSAGE_BYTES = 512;
 /** The largest buffer that is kept for reuse. It fits one page of a key listing. */
-const SPARE_BYTES_MAX = 2 * LIST_BYTES_MAX;
+const REUSED_BYTES_MAX = 2 * LIST_BYTES_MAX;
 
 /** Cap'n Proto element size codes, as stored in list pointers. */
 const BYTES = 2;
@@ -51,22 +51,22 @@ export function buildFlat(size: StructSize, fill: (root: StructWriter) => void):
  * A zeroed buffer for the next message, or null while it is in use. Without reuse, allocation would
  * dominate the cost of a short message.
  */
-let spare: Uint8Array | null = null;
+let freeBuffer: Uint8Array | null = null;
 
 /** The growable buffer of a message that is being built. Unwritten bytes are zero. */
 class MessageBytes {
-  bytes: Uint8Array = spare ?? new Uint8Array(MESSAGE_BYTES);
+  bytes: Uint8Array = freeBuffer ?? new Uint8Array(MESSAGE_BYTES);
   length = 0;
 
   constructor() {
-    spare = null;
+    freeBuffer = null;
   }
 
   /** Returns a copy of the message, and keeps the buffer for reuse unless it is too large. */
   take(): Uint8Array {
     const { bytes, length } = this;
     const taken = bytes.slice(0, length);
-    if (bytes.length <= SPARE_BYTES_MAX) spare = bytes.fill(0, 0, length);
+    if (bytes.length <= REUSED_BYTES_MAX) freeBuffer = bytes.fill(0, 0, length);
     return taken;
   }
 

@@ -45,14 +45,14 @@ import { viewFramed } from "../format/struct_view.ts";
 import { buildFramed, wholeMs } from "../format/struct_writer.ts";
 import type {
   ClientMessage,
-  ProposeAnswer,
   ProposeRequest,
-  QueryAnswer,
+  ProposeResponse,
   QueryRequest,
-  WatchAnswer,
+  QueryResponse,
+  WatchResponse,
 } from "./client_messages.ts";
 import { CONSISTENCIES, MESSAGES, readRequestIds } from "./client_tables.ts";
-import { fillGreeting, readGreeting } from "./hello_codec.ts";
+import { fillHandshake, readHandshake } from "./hello_codec.ts";
 
 const PROPOSE: Member = { tag: Which.PROPOSE, size: structSize(0, 2) };
 const PROPOSE_ID_OFFSET = 56;
@@ -61,7 +61,7 @@ const QUERY: Member = { tag: Which.QUERY, size: structSize(2, 1) };
 const QUERY_OFFSET = 64;
 const PROPOSE_ANSWER: Member = { tag: Which.PROPOSE_ANSWER, size: structSize(3, 1) };
 const QUERY_ANSWER: Member = { tag: Which.QUERY_ANSWER, size: structSize(3, 1) };
-const ANSWER_RESULT_OFFSET = 72;
+const RESULT_OFFSET = 72;
 const WATCH_ANSWER: Member = { tag: Which.WATCH_ANSWER, size: structSize(1, 2) };
 const WATCH_OTHERS_OFFSET = 64;
 
@@ -78,14 +78,14 @@ export function writeClientMessage(target: ByteBuilder, message: ClientMessage):
     case "query":
       return writeQuery(target, message);
     case "proposeAnswer":
-      return writeProposeAnswer(target, message);
+      return writeProposeResponse(target, message);
     case "queryAnswer":
-      return writeQueryAnswer(target, message);
+      return writeQueryResponse(target, message);
     case "watchAnswer":
-      return writeWatchAnswer(target, message);
+      return writeWatchResponse(target, message);
     default: {
       const frame = buildFramed(clientClientMessageLayout, (root) => {
-        if (message.type === "hello" || message.type === "helloReply") fillGreeting(root, message);
+        if (message.type === "hello" || message.type === "helloReply") fillHandshake(root, message);
         else MESSAGES.write(root, message);
       });
       sealFrame(frame);
@@ -101,28 +101,28 @@ export function writeClientMessage(target: ByteBuilder, message: ClientMessage):
  */
 export function decodeClientMessage(frame: Uint8Array): ClientMessage {
   verifyFrame(frame);
-  return readPlaced(frame) ?? readAnyLayout(frame);
+  return readFixed(frame) ?? readAnyLayout(frame);
 }
 
 /** Returns null unless the frame has one of the fixed layouts. */
-function readPlaced(frame: Uint8Array): ClientMessage | null {
+function readFixed(frame: Uint8Array): ClientMessage | null {
   switch (frame[TAG_OFFSET]) {
     case Which.PROPOSE:
       return readPropose(frame);
     case Which.QUERY:
       return readQuery(frame);
     case Which.PROPOSE_ANSWER:
-      return readProposeAnswer(frame);
+      return readProposeResponse(frame);
     case Which.QUERY_ANSWER:
-      return readQueryAnswer(frame);
+      return readQueryResponse(frame);
     default:
-      return readWatchAnswer(frame);
+      return readWatchResponse(frame);
   }
 }
 
 function readAnyLayout(frame: Uint8Array): ClientMessage {
   const root = viewFramed(frame, clientClientMessageLayout);
-  return readGreeting(root) ?? MESSAGES.read(root);
+  return readHandshake(root) ?? MESSAGES.read(root);
 }
 
 function writePropose(target: ByteBuilder, request: ProposeRequest): void {
@@ -181,19 +181,19 @@ function readQuery(frame: Uint8Array): QueryRequest | null {
   return { type: "query", requestId, consistency, maxAgeMs, query };
 }
 
-function writeProposeAnswer(target: ByteBuilder, answer: ProposeAnswer): void {
-  const { result } = answer;
-  const frameBytes = ANSWER_RESULT_OFFSET + paddedBytes(result.length);
-  const offset = startFrame(target, frameBytes, PROPOSE_ANSWER, answer.requestId);
+function writeProposeResponse(target: ByteBuilder, response: ProposeResponse): void {
+  const { result } = response;
+  const frameBytes = RESULT_OFFSET + paddedBytes(result.length);
+  const offset = startFrame(target, frameBytes, PROPOSE_ANSWER, response.requestId);
   const bytes = target.bytes;
-  putInteger(bytes, offset + 40, answer.index);
-  putInteger(bytes, offset + 48, answer.term);
-  bytes[offset + 56] = answer.duplicate ? 1 : 0;
+  putInteger(bytes, offset + 40, response.index);
+  putInteger(bytes, offset + 48, response.term);
+  bytes[offset + 56] = response.duplicate ? 1 : 0;
   putResult(bytes, offset, result);
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-function readProposeAnswer(frame: Uint8Array): ProposeAnswer | null {
+function readProposeResponse(frame: Uint8Array): ProposeResponse | null {
   const result = readResult(frame, PROPOSE_ANSWER);
   if (result === null) return null;
   const requestId = envelopeId(frame);
@@ -205,19 +205,19 @@ function readProposeAnswer(frame: Uint8Array): ProposeAnswer | null {
   return { type: "proposeAnswer", requestId, index, term, duplicate: duplicate === 1, result };
 }
 
-function writeQueryAnswer(target: ByteBuilder, answer: QueryAnswer): void {
-  const { result } = answer;
-  const frameBytes = ANSWER_RESULT_OFFSET + paddedBytes(result.length);
-  const offset = startFrame(target, frameBytes, QUERY_ANSWER, answer.requestId);
+function writeQueryResponse(target: ByteBuilder, response: QueryResponse): void {
+  const { result } = response;
+  const frameBytes = RESULT_OFFSET + paddedBytes(result.length);
+  const offset = startFrame(target, frameBytes, QUERY_ANSWER, response.requestId);
   const bytes = target.bytes;
-  putInteger(bytes, offset + 40, answer.servedBy);
-  putInteger(bytes, offset + 48, answer.index);
-  putInteger(bytes, offset + 56, wholeMs(answer.ageMs));
+  putInteger(bytes, offset + 40, response.servedBy);
+  putInteger(bytes, offset + 48, response.index);
+  putInteger(bytes, offset + 56, wholeMs(response.ageMs));
   putResult(bytes, offset, result);
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-function readQueryAnswer(frame: Uint8Array): QueryAnswer | null {
+function readQueryResponse(frame: Uint8Array): QueryResponse | null {
   const result = readResult(frame, QUERY_ANSWER);
   if (result === null) return null;
   const requestId = envelopeId(frame);
@@ -229,13 +229,13 @@ function readQueryAnswer(frame: Uint8Array): QueryAnswer | null {
   return { type: "queryAnswer", requestId, servedBy, index, ageMs, result };
 }
 
-function writeWatchAnswer(target: ByteBuilder, answer: WatchAnswer): void {
-  const { others, result } = answer;
+function writeWatchResponse(target: ByteBuilder, response: WatchResponse): void {
+  const { others, result } = response;
   const resultOffset = WATCH_OTHERS_OFFSET + 8 * others.length;
   const frameBytes = resultOffset + paddedBytes(result.length);
-  const offset = startFrame(target, frameBytes, WATCH_ANSWER, answer.requestId);
+  const offset = startFrame(target, frameBytes, WATCH_ANSWER, response.requestId);
   const bytes = target.bytes;
-  putInteger(bytes, offset + 40, answer.servedBy);
+  putInteger(bytes, offset + 40, response.servedBy);
   putUint32(bytes, offset + 48, (1 << 2) | 1);
   putUint32(bytes, offset + 52, byteListSize(8 * others.length));
   putUint32(bytes, offset + 56, (others.length << 2) | 1);
@@ -247,7 +247,7 @@ function writeWatchAnswer(target: ByteBuilder, answer: WatchAnswer): void {
   sealFrameAt(bytes, offset, frameBytes);
 }
 
-function readWatchAnswer(frame: Uint8Array): WatchAnswer | null {
+function readWatchResponse(frame: Uint8Array): WatchResponse | null {
   if (frame.length < WATCH_OTHERS_OFFSET || !holdsMember(frame, WATCH_ANSWER)) return null;
   const requestId = envelopeId(frame);
   const servedBy = getUint64(frame, 40);
@@ -256,10 +256,10 @@ function readWatchAnswer(frame: Uint8Array): WatchAnswer | null {
   const resultHigh = getUint32(frame, 60);
   const start = WATCH_OTHERS_OFFSET + othersBytes;
   const end = start + (resultHigh >>> 3);
-  const isPlaced = getUint32(frame, 48) === 5 && (othersHigh & 7) === 2 && othersBytes % 8 === 0 &&
+  const isFixed = getUint32(frame, 48) === 5 && (othersHigh & 7) === 2 && othersBytes % 8 === 0 &&
     getUint32(frame, 56) === ((othersBytes >>> 1) | 1) && (resultHigh & 7) === 2 &&
     start + paddedBytes(resultHigh >>> 3) === frame.length;
-  if (!isPlaced || requestId > INTEGER_MAX || servedBy > INTEGER_MAX) return null;
+  if (!isFixed || requestId > INTEGER_MAX || servedBy > INTEGER_MAX) return null;
   const others = readRequestIds(frame.subarray(WATCH_OTHERS_OFFSET, start));
   return { type: "watchAnswer", requestId, servedBy, others, result: frame.subarray(start, end) };
 }
@@ -267,17 +267,17 @@ function readWatchAnswer(frame: Uint8Array): WatchAnswer | null {
 function putResult(bytes: Uint8Array, offset: number, result: Uint8Array): void {
   putUint32(bytes, offset + 64, 1);
   putUint32(bytes, offset + 68, byteListSize(result.length));
-  bytes.set(result, offset + ANSWER_RESULT_OFFSET);
+  bytes.set(result, offset + RESULT_OFFSET);
 }
 
 function readResult(frame: Uint8Array, member: Member): Uint8Array | null {
-  if (frame.length < ANSWER_RESULT_OFFSET || !holdsMember(frame, member)) return null;
+  if (frame.length < RESULT_OFFSET || !holdsMember(frame, member)) return null;
   const count = lastBytesCount(frame, 64);
   if (count < 0) return null;
   if (count > RESULT_COPIED_BYTES_MAX) {
-    return frame.subarray(ANSWER_RESULT_OFFSET, ANSWER_RESULT_OFFSET + count);
+    return frame.subarray(RESULT_OFFSET, RESULT_OFFSET + count);
   }
   const result = new Uint8Array(count);
-  for (let i = 0; i < count; i += 1) result[i] = frame[ANSWER_RESULT_OFFSET + i]!;
+  for (let i = 0; i < count; i += 1) result[i] = frame[RESULT_OFFSET + i]!;
   return result;
 }

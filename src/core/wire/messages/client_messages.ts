@@ -20,8 +20,8 @@ import type {
   SnapshotId,
   Term,
 } from "../../../base/types.ts";
-import type { Greeting } from "./hello.ts";
-import type { ToldStatus } from "./node_status.ts";
+import type { Handshake } from "./hello.ts";
+import type { WireStatus } from "./node_status.ts";
 
 export type { MemberAction, MemberChange };
 
@@ -110,7 +110,7 @@ export type CancelWatchRequest = Envelope<"cancelWatch">;
 export const EVERY_WATCH = 0;
 
 /** A notification for a watch. One watch request receives any number of notifications. */
-export interface WatchAnswer extends Envelope<"watchAnswer"> {
+export interface WatchResponse extends Envelope<"watchAnswer"> {
   readonly servedBy: NodeId;
   /** Request ids of other watches on this connection to which the notification also applies. */
   readonly others: readonly number[];
@@ -126,7 +126,7 @@ export interface EventsRequest extends Envelope<"events"> {
   readonly waitMs: number;
 }
 
-export interface ToldEvent {
+export interface WireEvent {
   /** A sequence number that keeps increasing across restarts of the node. */
   readonly number: number;
   readonly ageMs: number;
@@ -138,11 +138,11 @@ export interface ToldEvent {
 }
 
 /** A node's recent events, oldest first. */
-export interface EventsAnswer {
+export interface EventsResponse {
   readonly type: "eventsAnswer";
   readonly requestId: number;
   readonly nodeId: NodeId;
-  readonly events: readonly ToldEvent[];
+  readonly events: readonly WireEvent[];
 }
 
 /** Reads a part of the receiving node's flight recorder. Requires protocol version 9. */
@@ -152,18 +152,18 @@ export interface ReadBlackBoxRequest extends Envelope<"readBlackBox"> {
 }
 
 /** Flight recorder pages, always for complete ranges. See black_box/pages.ts for the format. */
-export interface BlackBoxDataAnswer extends Envelope<"blackBoxData"> {
+export interface BlackBoxResponse extends Envelope<"blackBoxData"> {
   /** The `fromStretch` value for the next request, or 0 if there is no more data. */
   readonly nextStretch: number;
   readonly bytes: Uint8Array;
 }
 
 /** The command was applied, either by this request or by an earlier attempt. */
-export type ProposeAnswer = Envelope<"proposeAnswer"> & ProposalOutcome;
+export type ProposeResponse = Envelope<"proposeAnswer"> & ProposalOutcome;
 
-export type QueryAnswer = Envelope<"queryAnswer"> & QueryOutcome<Uint8Array>;
+export type QueryResponse = Envelope<"queryAnswer"> & QueryOutcome<Uint8Array>;
 
-export type StatusAnswer = ToldStatus;
+export type StatusResponse = WireStatus;
 
 /** The error codes. A position is the value on the wire, so add new codes only at the end. */
 export const ERROR_CODES = [
@@ -186,7 +186,7 @@ export const ERROR_CODES = [
 
 export type ErrorCode = typeof ERROR_CODES[number];
 
-export interface ErrorAnswer extends Envelope<"errorAnswer">, CodedReason {
+export interface ErrorResponse extends Envelope<"errorAnswer">, CodedReason {
   readonly code: ErrorCode;
   readonly applied: "no" | "yes" | "unknown";
   readonly message: string;
@@ -221,7 +221,7 @@ export interface ChangeMembershipRequest extends Envelope<"changeMembership"> {
   readonly isWitness?: boolean;
 }
 
-export interface MembershipAnswer extends Envelope<"membershipAnswer"> {
+export interface MembershipResponse extends Envelope<"membershipAnswer"> {
   /** The log index of the current configuration. */
   readonly configurationIndex: Index;
   /** Present only if the leader assigned the node id. */
@@ -234,14 +234,14 @@ export interface TransferLeadershipRequest extends Envelope<"transferLeadership"
 }
 
 /** Identifies the new leader. */
-export interface TransferAnswer extends Envelope<"transferAnswer"> {
+export interface TransferResponse extends Envelope<"transferAnswer"> {
   readonly leaderId: NodeId;
   readonly term: Term;
 }
 
 export type TriggerSnapshotRequest = Envelope<"triggerSnapshot">;
 
-export interface SnapshotAnswer extends Envelope<"snapshotAnswer"> {
+export interface SnapshotResponse extends Envelope<"snapshotAnswer"> {
   /** The index of the last entry that the snapshot includes. */
   readonly index: Index;
 }
@@ -252,7 +252,7 @@ export interface RetireRequest extends Envelope<"retire"> {
   readonly clusterId: string;
 }
 
-export interface RetireAnswer extends Envelope<"retireAnswer"> {
+export interface RetireResponse extends Envelope<"retireAnswer"> {
   /** Why the backup destination was not marked; empty if it was, or if the node has none. */
   readonly backupFailure: string;
 }
@@ -266,7 +266,7 @@ export interface OpenSnapshotRequest extends Envelope<"openSnapshot"> {
   readonly consistency: Consistency;
 }
 
-export interface SnapshotOpenedAnswer extends Envelope<"snapshotOpened"> {
+export interface OpenSnapshotResponse extends Envelope<"snapshotOpened"> {
   readonly nodeId: NodeId;
   readonly snapshotId: SnapshotId;
   readonly clusterId: ClusterId;
@@ -281,7 +281,7 @@ export interface ReadSnapshotRequest extends Envelope<"readSnapshot"> {
   readonly offset: number;
 }
 
-export interface SnapshotDataAnswer extends Envelope<"snapshotData"> {
+export interface ReadSnapshotResponse extends Envelope<"snapshotData"> {
   readonly offset: number;
   /** `SNAPSHOT_SEND_BYTES_MAX` bytes, or fewer at the end of the file. */
   readonly data: Uint8Array;
@@ -293,7 +293,7 @@ export interface OpenRecordingRequest extends Envelope<"openRecording"> {
   readonly version: number;
 }
 
-export interface RecordingOpenedAnswer extends Envelope<"recordingOpened"> {
+export interface OpenRecordingResponse extends Envelope<"recordingOpened"> {
   readonly nodeId: NodeId;
   /** The size of the snapshot file. 0 if there is none, because the entries start at index 1. */
   readonly snapshotBytes: number;
@@ -309,7 +309,7 @@ export interface ReadEntriesRequest extends Envelope<"readEntries"> {
 }
 
 /** A batch of complete log records. Only a single record can exceed `APPEND_BYTES_MAX` bytes. */
-export interface EntriesDataAnswer extends Envelope<"entriesData"> {
+export interface ReadEntriesResponse extends Envelope<"entriesData"> {
   readonly data: Uint8Array;
 }
 
@@ -320,18 +320,18 @@ export type BackupRequest =
   | OpenRecordingRequest
   | ReadEntriesRequest;
 
-export type BackupAnswer =
-  | SnapshotOpenedAnswer
-  | SnapshotDataAnswer
-  | RecordingOpenedAnswer
-  | EntriesDataAnswer;
+export type BackupResponse =
+  | OpenSnapshotResponse
+  | ReadSnapshotResponse
+  | OpenRecordingResponse
+  | ReadEntriesResponse;
 
 export type AdminRequest =
   | ChangeMembershipRequest
   | TransferLeadershipRequest
   | TriggerSnapshotRequest;
 
-export type AdminAnswer = MembershipAnswer | TransferAnswer | SnapshotAnswer;
+export type AdminResponse = MembershipResponse | TransferResponse | SnapshotResponse;
 
 export type ClientRequest =
   | ProposeRequest
@@ -346,20 +346,20 @@ export type ClientRequest =
   | AdminRequest
   | BackupRequest;
 
-export type ClientAnswer =
-  | ProposeAnswer
-  | QueryAnswer
-  | WatchAnswer
-  | EventsAnswer
-  | BlackBoxDataAnswer
-  | StatusAnswer
-  | RetireAnswer
-  | AdminAnswer
-  | BackupAnswer
-  | ErrorAnswer;
+export type ClientResponse =
+  | ProposeResponse
+  | QueryResponse
+  | WatchResponse
+  | EventsResponse
+  | BlackBoxResponse
+  | StatusResponse
+  | RetireResponse
+  | AdminResponse
+  | BackupResponse
+  | ErrorResponse;
 
 /** Any message on a client connection. */
 export type ClientMessage =
-  | Greeting
+  | Handshake
   | ClientRequest
-  | ClientAnswer;
+  | ClientResponse;

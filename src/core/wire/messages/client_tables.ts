@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { commandWords, type Words } from "../../../base/advice.ts";
+import { cliText, type Words } from "../../../base/advice.ts";
 import { assert } from "../../../base/assert.ts";
 import { getUint64 } from "../../../base/bytes.ts";
 import { counted } from "../../../base/counted.ts";
@@ -52,12 +52,12 @@ import {
   type ChangeMembershipRequest,
   type ClientMessage,
   ERROR_CODES,
-  type ErrorAnswer,
+  type ErrorResponse,
   type MemberChange,
-  type MembershipAnswer,
-  type StatusAnswer,
+  type MembershipResponse,
+  type StatusResponse,
 } from "./client_messages.ts";
-import type { Greeting } from "./hello.ts";
+import type { Handshake } from "./hello.ts";
 import type { NodeActivity } from "./node_activity.ts";
 import { reasonCodeField } from "./reason_fields.ts";
 
@@ -141,7 +141,7 @@ const requestIds: Field<readonly number[]> = {
  * A field for lines of advice, stored as two parallel lists: the text for CLI users and the text
  * for library users. An empty library line means that the CLI line applies to both.
  */
-function wordsAt(commandSlot: number, programSlot: number): Field<readonly Words[]> {
+function adviceAt(commandSlot: number, programSlot: number): Field<readonly Words[]> {
   return {
     read: (struct) => {
       const programs = struct.texts(programSlot);
@@ -151,7 +151,7 @@ function wordsAt(commandSlot: number, programSlot: number): Field<readonly Words
       });
     },
     write: (struct, lines) => {
-      texts(commandSlot).write(struct, lines.map(commandWords));
+      texts(commandSlot).write(struct, lines.map(cliText));
       if (lines.every((line) => typeof line === "string")) return;
       const programs = lines.map((line) => typeof line === "string" ? "" : line.program);
       texts(programSlot).write(struct, programs);
@@ -277,11 +277,14 @@ const WITNESS = structOf<WitnessStatus>(layouts.clientWitnessStatusLayout, {
   diskFault: diskFault(10),
 });
 
-const LAST_WRITE = structOf<NonNullable<StatusAnswer["lastWrite"]>>(layouts.clientLastWriteLayout, {
-  index: integer(0),
-  timeMs: integer(8),
-  isReplayed: bool(128),
-});
+const LAST_WRITE = structOf<NonNullable<StatusResponse["lastWrite"]>>(
+  layouts.clientLastWriteLayout,
+  {
+    index: integer(0),
+    timeMs: integer(8),
+    isReplayed: bool(128),
+  },
+);
 
 const noteCodes = (slot: number): Field<readonly NoteCode[]> => ({
   read: (struct) =>
@@ -300,7 +303,7 @@ const BACKUP = structOf<BackupStatus>(layouts.clientBackupStatusLayout, {
   },
 });
 
-const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
+const STATUS_RESPONSE = structOf<Omit<StatusResponse, "type" | "requestId">>(
   layouts.clientStatusAnswerLayout,
   {
     nodeId: integer(0),
@@ -354,7 +357,7 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
     witness: optional(nullable(15, WITNESS), null) as Field<WitnessStatus | undefined>,
     spares: unlessEmpty(integers(16, layouts.storageMemberIdLayout)),
     forkedClusterIds: unlessEmpty(ids(17)),
-    lastWrite: optional(nullable(18, LAST_WRITE), null) as Field<StatusAnswer["lastWrite"]>,
+    lastWrite: optional(nullable(18, LAST_WRITE), null) as Field<StatusResponse["lastWrite"]>,
     applyBehind: unlessEmpty(integers(19, layouts.storageMemberIdLayout)),
     noteCodes: unlessEmpty(noteCodes(20)),
     outgoingVoters: unlessEmpty(integers(21, layouts.storageMemberIdLayout)),
@@ -370,8 +373,8 @@ const STATUS_ANSWER = structOf<Omit<StatusAnswer, "type" | "requestId">>(
 );
 
 /** Includes the fast-path messages, because another build may send them in a different layout. */
-export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
-  Exclude<ClientMessage, Greeting>,
+export const MESSAGES: Codec<Exclude<ClientMessage, Handshake>> = unionOf<
+  Exclude<ClientMessage, Handshake>,
   { requestId: number }
 >(
   layouts.clientClientMessageLayout,
@@ -402,8 +405,8 @@ export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
         ageMs: duration(16),
         result: data(0),
       }),
-      statusAnswer: memberOf(Which.STATUS_ANSWER, STATUS_ANSWER),
-      errorAnswer: member<Omit<ErrorAnswer, "type" | "requestId">>(
+      statusAnswer: memberOf(Which.STATUS_ANSWER, STATUS_RESPONSE),
+      errorAnswer: member<Omit<ErrorResponse, "type" | "requestId">>(
         Which.ERROR_ANSWER,
         layouts.clientErrorAnswerLayout,
         {
@@ -414,7 +417,7 @@ export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
           leaderAddress: text(1),
           logTimeMs: integer(16),
           why: texts(2),
-          fix: wordsAt(3, 4),
+          fix: adviceAt(3, 4),
           isDenied: optional(bool(32), false),
           lacks: optional(choice(6, LACKS), "nothing"),
           reasonCode: reasonCodeField(5, (struct) => legacyErrorCode(struct.text(0))),
@@ -452,7 +455,7 @@ export const MESSAGES: Codec<Exclude<ClientMessage, Greeting>> = unionOf<
         backupFailure: text(0),
       }),
       triggerSnapshot: group(Which.TRIGGER_SNAPSHOT, {}),
-      membershipAnswer: member<Omit<MembershipAnswer, "type" | "requestId">>(
+      membershipAnswer: member<Omit<MembershipResponse, "type" | "requestId">>(
         Which.MEMBERSHIP_ANSWER,
         layouts.clientMembershipAnswerLayout,
         {

@@ -16,7 +16,7 @@ import {
   type MachineVersions,
   type NodeId,
 } from "../../../base/types.ts";
-import type { Newcomer } from "./newcomer.ts";
+import type { BootstrapState } from "./newcomer.ts";
 
 /** A `Hello` starts with the magic bytes "RAFT2026". This is "RAFT" as a little-endian number. */
 export const HELLO_MAGIC_FIRST = 0x54464152;
@@ -40,7 +40,7 @@ export const REJOIN_PROTOCOL = 2;
 export const STATE_HASH_PROTOCOL = 2;
 
 /** The accepting node sends keepalives, and accepts a second connection for large messages. */
-export const SIGN_OF_LIFE_PROTOCOL = 3;
+export const KEEPALIVE_PROTOCOL = 3;
 
 /** A client can have its requests forwarded to the leader. */
 export const FORWARDING_PROTOCOL = 4;
@@ -74,7 +74,7 @@ export const BLACK_BOX_PROTOCOL = 9;
 export const RETIRE_PROTOCOL = 10;
 
 /** The handshake fields that describe a node's state machine. */
-export interface MachineWord {
+export interface MachineFields {
   /** Omitted if the state machine declares no versions. */
   readonly machineVersions?: MachineVersions | undefined;
   /** True if the node postpones state machine upgrades (`--hold-version`). */
@@ -139,7 +139,7 @@ export interface Caller {
   readonly role: Role | null;
 }
 
-export interface Hello extends MachineWord, CloneFields {
+export interface Hello extends MachineFields, CloneFields {
   readonly protocolMin: number;
   readonly protocolMax: number;
   /** `bulk` is a peer's second connection, for large messages. */
@@ -185,7 +185,7 @@ export type HelloRefusal =
   /** The dialer's certificate does not match the node that it claims to be. Sent only with TLS. */
   | "wrongCertificate";
 
-export interface HelloReply extends MachineWord, CloneFields {
+export interface HelloReply extends MachineFields, CloneFields {
   readonly refusal: HelloRefusal;
   /** Human-readable reason for the rejection and how to fix it. Empty if accepted. */
   readonly reason: string;
@@ -211,7 +211,7 @@ export interface HelloReply extends MachineWord, CloneFields {
   /** Omitted if the node does not serve the etcd API. */
   readonly etcdUrl?: string;
   /** Present only if the responding node has no id yet. */
-  readonly newcomer?: Newcomer | undefined;
+  readonly newcomer?: BootstrapState | undefined;
 }
 
 /** Builds a rejection that reveals nothing about the responding node. */
@@ -233,6 +233,6 @@ export function refuseHello(refusal: HelloRefusal, reason: string): HelloReply {
   };
 }
 
-export type Greeting =
+export type Handshake =
   | { readonly type: "hello"; readonly hello: Hello }
   | { readonly type: "helloReply"; readonly reply: HelloReply };

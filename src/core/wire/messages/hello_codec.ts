@@ -34,7 +34,7 @@ import { buildFramed, type StructWriter } from "../format/struct_writer.ts";
 import {
   type Caller,
   type ClonePair,
-  type Greeting,
+  type Handshake,
   type Hello,
   HELLO_MAGIC_FIRST,
   HELLO_MAGIC_SECOND,
@@ -42,7 +42,7 @@ import {
   type NodeProcess,
 } from "./hello.ts";
 import { legacyHandshakeCode } from "./legacy_text.ts";
-import { NEWCOMER } from "./newcomer.ts";
+import { BOOTSTRAP_STATE } from "./newcomer.ts";
 import { reasonCodeField } from "./reason_fields.ts";
 
 /**
@@ -160,7 +160,7 @@ const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
   machineVersions: machineVersions(32),
   holdsVersion: optional(bool(49), false),
   code: optional(text(7), ""),
-  newcomer: optionalStruct(8, NEWCOMER),
+  newcomer: optionalStruct(8, BOOTSTRAP_STATE),
   process: optionalStruct(9, NODE_PROCESS),
   cloneNotice: optionalStruct(10, CLONE_PAIR),
   cloneAck: optionalStruct(11, CLONE_PAIR),
@@ -202,26 +202,26 @@ function readTag(frame: Uint8Array): number {
 }
 
 /** The resulting frame is valid for both peers and clients. */
-export function encodeGreeting(greeting: Greeting): Uint8Array {
-  const frame = buildFramed(ROOT, (root) => fillGreeting(root, greeting));
+export function encodeHandshake(message: Handshake): Uint8Array {
+  const frame = buildFramed(ROOT, (root) => fillHandshake(root, message));
   sealFrame(frame);
   return frame;
 }
 
-export function fillGreeting(root: StructWriter, greeting: Greeting): void {
-  if (greeting.type === "helloReply") {
+export function fillHandshake(root: StructWriter, message: Handshake): void {
+  if (message.type === "helloReply") {
     root.uint16(4, HELLO_REPLY_TAG);
-    return structAt(0, HELLO_REPLY).write(root, greeting.reply);
+    return structAt(0, HELLO_REPLY).write(root, message.reply);
   }
   root.uint16(4, HELLO_TAG);
   const struct = root.struct(0, HELLO.size);
   struct.uint32(0, HELLO_MAGIC_FIRST);
   struct.uint32(4, HELLO_MAGIC_SECOND);
-  HELLO.write(struct, greeting.hello);
+  HELLO.write(struct, message.hello);
 }
 
 /** Returns null for any other message type. */
-export function readGreeting(root: StructView): Greeting | null {
+export function readHandshake(root: StructView): Handshake | null {
   const tag = root.uint16(4);
   if (tag === HELLO_TAG) return { type: "hello", hello: readHello(root.struct(0)) };
   if (tag !== HELLO_REPLY_TAG) return null;

@@ -180,8 +180,8 @@ const operations = list(1, OPERATION);
 
 export const transaction: Field<Omit<KvTransaction, "type">> = {
   read: (struct) => {
-    const steps = new Taker(operations.read(struct));
-    const conditions = new Taker(compares.read(struct));
+    const steps = new ListCursor(operations.read(struct));
+    const conditions = new ListCursor(compares.read(struct));
     const next = (depth: number): KvOperation => {
       const step = steps.next(depth);
       if (step.type !== "transaction") return step;
@@ -230,7 +230,7 @@ export function isWriting({ then, else: otherwise }: KvTransaction): boolean {
 }
 
 /** A transaction's result in the flat list. `steps` is the number of its direct step results. */
-interface Succeeded {
+interface BranchResult {
   readonly type: "transaction";
   readonly succeeded: boolean;
   readonly steps: number;
@@ -241,7 +241,7 @@ type FlatResult =
   | RevisionLess<KvRangeResult>
   | RevisionLess<KvPutOperationResult>
   | RevisionLess<KvDeleteOperationResult>
-  | Succeeded;
+  | BranchResult;
 
 /** Omits the revision, which all steps share with the transaction. */
 const OPERATION_RESULT = unionOf<FlatResult, unknown>(kvOperationResultLayout, {
@@ -267,7 +267,7 @@ const found = list(0, OPERATION_RESULT);
 export const transactionResult: Field<Omit<KvTransactionResult, "type">> = {
   read: (struct) => {
     const revision: Index = revisionOf.read(struct);
-    const steps = new Taker(found.read(struct));
+    const steps = new ListCursor(found.read(struct));
     const next = (depth: number): KvOperationResult => {
       const step = steps.next(depth);
       if (step.type !== "transaction") return { ...step, revision };
@@ -300,7 +300,7 @@ export const transactionResult: Field<Omit<KvTransactionResult, "type">> = {
 };
 
 /** A cursor over a flat list, used to rebuild the tree of nested transactions. */
-class Taker<Value> {
+class ListCursor<Value> {
   readonly #values: readonly Value[];
   #taken = 0;
 

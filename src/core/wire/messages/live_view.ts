@@ -10,7 +10,7 @@ import type { HealthVerdict } from "./health_verdict.ts";
 import type { NodeActivity } from "./node_activity.ts";
 import type { NodeStatus } from "./node_status.ts";
 
-const PASSED_ON = [
+const COPIED_FIELDS = [
   "role",
   "term",
   "commitIndex",
@@ -22,9 +22,9 @@ const PASSED_ON = [
   "uptimeMs",
 ] as const;
 
-type PassedOn = Pick<NodeStatus, typeof PASSED_ON[number]>;
+type CopiedFields = Pick<NodeStatus, typeof COPIED_FIELDS[number]>;
 
-export interface LiveStatus extends PassedOn {
+export interface LiveStatus extends CopiedFields {
   /** 0 if the member knows no leader. */
   readonly leaderId: NodeId;
   /** The other members to which this member is connected. */
@@ -34,7 +34,7 @@ export interface LiveStatus extends PassedOn {
 export function liveStatusOf(status: NodeStatus): LiveStatus {
   const { leader, nodeId, members } = status;
   return {
-    ...Object.fromEntries(PASSED_ON.map((name) => [name, status[name]])) as PassedOn,
+    ...Object.fromEntries(COPIED_FIELDS.map((name) => [name, status[name]])) as CopiedFields,
     leaderId: leader?.id ?? 0,
     reaches: members.filter(({ id, reachable }) => reachable && id !== nodeId).map(({ id }) => id),
   };

@@ -18,7 +18,7 @@ import {
   text,
 } from "../format/struct_codec.ts";
 
-export interface Newcomer {
+export interface BootstrapState {
   /** The instance id that the node will keep after it is initialized. */
   readonly instanceId: InstanceId;
   /** The proposed initial members of a new cluster, sorted by id. Empty if there is no proposal. */
@@ -33,17 +33,17 @@ export interface Newcomer {
   readonly knownClusterId: ClusterId | "";
 }
 
-const FOUNDERS = listOf<Member>(1, storageMemberLayout, {
+const MEMBERS = listOf<Member>(1, storageMemberLayout, {
   id: integer(0),
   address: text(0),
   instanceId: id(1),
 });
 
 /** Validates the order of the ids, because a receiver may copy this list into its identity file. */
-const checkedFounders: Field<readonly Member[]> = {
-  write: FOUNDERS.write,
+const checkedMembers: Field<readonly Member[]> = {
+  write: MEMBERS.write,
   read(struct) {
-    const founders = FOUNDERS.read(struct);
+    const founders = MEMBERS.read(struct);
     const wrong = founders.find(({ id }, at) => id <= (founders[at - 1]?.id ?? 0));
     if (wrong === undefined) return founders;
     throw new ProtocolError(
@@ -52,10 +52,13 @@ const checkedFounders: Field<readonly Member[]> = {
   },
 };
 
-export const NEWCOMER: Codec<Newcomer> = structOf<Newcomer>(storageNewcomerLayout, {
-  instanceId: id(0),
-  founders: checkedFounders,
-  isWritten: bool(0),
-  restores: bool(1),
-  knownClusterId: id(2),
-});
+export const BOOTSTRAP_STATE: Codec<BootstrapState> = structOf<BootstrapState>(
+  storageNewcomerLayout,
+  {
+    instanceId: id(0),
+    founders: checkedMembers,
+    isWritten: bool(0),
+    restores: bool(1),
+    knownClusterId: id(2),
+  },
+);

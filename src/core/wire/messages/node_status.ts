@@ -358,7 +358,7 @@ export interface StuckNode {
 }
 
 /** True if `alarm` is about a stuck node, not about diverged state. */
-export function isStuckAlarm({ stuck = [] }: Pick<NodeStatus, "stuck">, alarm: ToldAlarm): boolean {
+export function isStuckAlarm({ stuck = [] }: Pick<NodeStatus, "stuck">, alarm: WireAlarm): boolean {
   return stuck.some(({ nodeId, index }) => nodeId === alarm.nodeId && index === alarm.index);
 }
 
@@ -393,17 +393,19 @@ export function isFilling({ witness }: Pick<NodeStatus, "witness">): boolean {
     2 * witness.storedBytes >= witness.storeBytesMax;
 }
 
-export function isOfWitness({ nodeId, witness }: Pick<NodeStatus, "nodeId" | "witness">): boolean {
+export function isFromWitness(
+  { nodeId, witness }: Pick<NodeStatus, "nodeId" | "witness">,
+): boolean {
   return witness?.id === nodeId;
 }
 
-export type ToldAlarm = Omit<Alarm, "node">;
+export type WireAlarm = Omit<Alarm, "node">;
 
 /** The wire form of a status. It has no derived fields, and uses 0 or "" instead of null. */
-export type ToldStatus =
+export type WireStatus =
   & Omit<NodeStatus, "leader" | "cluster" | "successor" | "alarms" | "activity">
   & {
-    readonly alarms: readonly ToldAlarm[];
+    readonly alarms: readonly WireAlarm[];
     readonly activity?: NodeActivity | null;
     /** The node's wall clock, in milliseconds since the Unix epoch. Older versions omit it. */
     readonly wallTimeMs?: number;
@@ -418,7 +420,7 @@ export type ToldStatus =
 export type RaftStatus = NodeStatus;
 
 export function nodeStatusOf(
-  { wallTimeMs: _, ...status }: Omit<ToldStatus, "type" | "requestId">,
+  { wallTimeMs: _, ...status }: Omit<WireStatus, "type" | "requestId">,
 ): NodeStatus {
   const { leaderId, leaderAddress, clusterId, clusterName, transferTarget, alarms } = status;
   return {
@@ -440,7 +442,7 @@ export function knownLeader(
   return leader && { id: leader.id, address: leader.address || null };
 }
 
-export function alarmOf(alarm: ToldAlarm): Alarm {
+export function alarmOf(alarm: WireAlarm): Alarm {
   return { ...alarm, node: alarm.nodeId || null };
 }
 

@@ -42,16 +42,16 @@ import {
 } from "../format/struct_codec.ts";
 import { viewFramed } from "../format/struct_view.ts";
 import { buildFramed } from "../format/struct_writer.ts";
-import type { Greeting } from "./hello.ts";
-import { fillGreeting, readGreeting } from "./hello_codec.ts";
+import type { Handshake } from "./hello.ts";
+import { fillHandshake, readHandshake } from "./hello_codec.ts";
 import {
   type AppendEntriesFrame,
   checkedRequest,
-  encodeSignOfLife,
+  encodeKeepalive,
+  type Keepalive,
   readAccepted,
   readAppendEntries,
-  readSignOfLife,
-  type SignOfLife,
+  readKeepalive,
   writeAccepted,
   writeAppendEntries,
 } from "./peer_hot_codec.ts";
@@ -91,7 +91,7 @@ export interface StuckMessage {
 }
 
 /** A Raft RPC from the consensus core, or a message from the driver. */
-export type PeerWord = Message | StateHashMessage | StuckMessage;
+export type PeerPayload = Message | StateHashMessage | StuckMessage;
 
 /** A decoded message from a peer. AppendEntries still has its raw, unverified log records. */
 export type PeerFrame =
@@ -110,21 +110,21 @@ const tagged = <Value>(byte: number, tag: number, value: Value): Field<Value> =>
   write: (struct) => uint16(byte).write(struct, tag),
 });
 
-const ANSWERED = {
+const RESPONSE_FIELDS = {
   readSequence: integer(0),
   session: uint32(20),
   promiseMs: uint16(18),
   storageFull: bool(320),
 };
 const ACCEPTED = structOf<Body<AppendEntriesAccepted>>(layouts.peerAppendEntriesResponseLayout, {
-  ...ANSWERED,
+  ...RESPONSE_FIELDS,
   accepted: tagged(16, ResponseWhich.ACCEPTED, true as const),
   matchIndex: integer(8),
   ageToken: uint32(24),
   isApplyBehind: optional(bool(224), false),
 });
 const REJECTED = structOf(layouts.peerAppendEntriesResponseLayout, {
-  ...ANSWERED,
+  ...RESPONSE_FIELDS,
   accepted: tagged(16, ResponseWhich.REJECTED, false as const),
   prevLogIndex: integer(8),
   hintIndex: integer(24),
@@ -135,8 +135,8 @@ const RESPONSE: Codec<Body<AppendEntriesResponse>> = {
   read: (struct) => {
     return (struct.uint16(16) === ResponseWhich.ACCEPTED ? ACCEPTED : REJECTED).read(struct);
   },
-  write: (struct, answer) => {
-    const message = answer as AppendEntriesResponse;
+  write: (struct, response) => {
+    const message = response as AppendEntriesResponse;
     if (message.accepted) ACCEPTED.write(struct, message);
     else REJECTED.write(struct, message);
   },
@@ -159,7 +159,7 @@ const snapshotId: Field<string> = {
   write: id(0).write,
 };
 
-const SIGN_OF_LIFE = structOf(layouts.peerSignOfLifeLayout, {
+const KEEPALIVE = structOf(layouts.peerSignOfLifeLayout, {
   receivedBytes: integer(0),
   intervalMs: uint32(8),
 });
@@ -261,7 +261,7 @@ const NO_RECORDS: readonly Uint8Array[] = [];
  */
 export function writePeerMessage(
   target: ByteBuilder,
-  message: PeerWord | Greeting,
+  message: PeerPayload | Handshake,
   records: readonly Uint8Array[] = NO_RECORDS,
 ): void {
   // If you add a field to these two messages, update both peer_hot_codec.ts and the field table.
@@ -273,7 +273,7 @@ export function writePeerMessage(
     return writeAccepted(target, message);
   }
   const frame = buildFramed(layouts.peerPeerMessageLayout, (root) => {
-    if (message.type === "hello" || message.type === "helloReply") fillGreeting(root, message);
+    if (message.type === "hello" || message.type === "helloReply") fillHandshake(root, message);
     else MESSAGES.write(root, message);
   });
   sealFrame(frame);
@@ -281,10 +281,10 @@ export function writePeerMessage(
 }
 
 export function encodePeerMessage(
-  message: PeerWord | Greeting | SignOfLife,
+  message: PeerPayload | Handshake | Keepalive,
   records: readonly Uint8Array[] = NO_RECORDS,
 ): Uint8Array {
-  if (message.type === "signOfLife") return encodeSignOfLife(message);
+  if (message.type === "signOfLife") return encodeKeepalive(message);
   const target = new ByteBuilder(256);
   writePeerMessage(target, message, records);
   return target.take();
@@ -295,18 +295,18 @@ export function encodePeerMessage(
  *
  * @throws {ProtocolError} If the message is invalid. The caller must then close the connection.
  */
-export function decodePeerFrame(frame: Uint8Array): PeerFrame | Greeting | SignOfLife {
+export function decodePeerFrame(frame: Uint8Array): PeerFrame | Handshake | Keepalive {
   verifyFrame(frame);
   return readAppendEntries(frame) ?? readAccepted(frame) ??
-    readSignOfLife(frame) ?? readAnyLayout(frame);
+    readKeepalive(frame) ?? readAnyLayout(frame);
 }
 
-function readAnyLayout(frame: Uint8Array): PeerFrame | Greeting | SignOfLife {
+function readAnyLayout(frame: Uint8Array): PeerFrame | Handshake | Keepalive {
   const root = viewFramed(frame, layouts.peerPeerMessageLayout);
   if (root.uint16(4) === Which.SIGN_OF_LIFE) {
-    return { type: "signOfLife", ...SIGN_OF_LIFE.read(root.struct(0)) };
+    return { type: "signOfLife", ...KEEPALIVE.read(root.struct(0)) };
   }
-  const message = readGreeting(root) ?? MESSAGES.read(root);
+  const message = readHandshake(root) ?? MESSAGES.read(root);
   if (message.type === "appendEntriesRequest") return checkedRequest(message);
   if (message.type === "installSnapshotRequest") checkChunk(message);
   return message;

@@ -61,8 +61,8 @@ const ACCEPTED: Member = { tag: Which.APPEND_ENTRIES_RESPONSE, size: structSize(
 const ACCEPTED_BYTES = MEMBER_OFFSET + 32;
 const PROMISE_MS_MAX = 0xffff;
 
-const SIGN: Member = { tag: Which.SIGN_OF_LIFE, size: structSize(2, 0) };
-const SIGN_BYTES = MEMBER_OFFSET + 16;
+const KEEPALIVE: Member = { tag: Which.SIGN_OF_LIFE, size: structSize(2, 0) };
+const KEEPALIVE_BYTES = MEMBER_OFFSET + 16;
 
 const NO_BYTES: Uint8Array = new Uint8Array(0);
 
@@ -74,7 +74,7 @@ export interface AppendEntriesFrame extends Omit<AppendEntriesRequest, "entries"
 }
 
 /** The node that accepted a connection sends this to the dialer periodically. */
-export interface SignOfLife {
+export interface Keepalive {
   readonly type: "signOfLife";
   /** The bytes received on this connection since the handshake. */
   readonly receivedBytes: number;
@@ -269,17 +269,17 @@ export function readAccepted(frame: Uint8Array): AppendEntriesAccepted | null {
   return (frame[68]! & 1) === 0 ? response : { ...response, isApplyBehind: true };
 }
 
-export function encodeSignOfLife(message: SignOfLife): Uint8Array {
-  const frame = new Uint8Array(SIGN_BYTES);
-  putEnvelope(frame, 0, SIGN_BYTES, SIGN, 0);
+export function encodeKeepalive(message: Keepalive): Uint8Array {
+  const frame = new Uint8Array(KEEPALIVE_BYTES);
+  putEnvelope(frame, 0, KEEPALIVE_BYTES, KEEPALIVE, 0);
   putInteger(frame, 40, message.receivedBytes);
   putUint32(frame, 48, message.intervalMs);
   sealFrame(frame);
   return frame;
 }
 
-export function readSignOfLife(frame: Uint8Array): SignOfLife | null {
-  if (frame.length !== SIGN_BYTES || !holdsMember(frame, SIGN)) return null;
+export function readKeepalive(frame: Uint8Array): Keepalive | null {
+  if (frame.length !== KEEPALIVE_BYTES || !holdsMember(frame, KEEPALIVE)) return null;
   const receivedBytes = getUint64(frame, 40);
   if (receivedBytes > INTEGER_MAX) return null;
   return { type: "signOfLife", receivedBytes, intervalMs: getUint32(frame, 48) };

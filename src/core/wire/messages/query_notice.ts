@@ -11,11 +11,11 @@
  * @module
  */
 import type { NodeId } from "../../../base/types.ts";
-import type { ClientMessage, QueryAnswer } from "./client_messages.ts";
+import type { ClientMessage, QueryResponse } from "./client_messages.ts";
 
 const NO_RESULT = new Uint8Array(0);
 
-export function queryNotice(servedBy: NodeId): QueryAnswer {
+export function queryNotice(servedBy: NodeId): QueryResponse {
   return { type: "queryAnswer", requestId: 0, servedBy, index: 0, ageMs: 0, result: NO_RESULT };
 }
 

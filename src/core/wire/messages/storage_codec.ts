@@ -42,7 +42,7 @@ import { bytesToId, bytesToIds, idsToBytes, idToBytes } from "../format/id_bytes
 import { integers } from "../format/struct_codec.ts";
 import { type StructView, viewFramed } from "../format/struct_view.ts";
 import { buildFramed, type StructSize, type StructWriter } from "../format/struct_writer.ts";
-import { NEWCOMER, type Newcomer } from "./newcomer.ts";
+import { BOOTSTRAP_STATE, type BootstrapState } from "./newcomer.ts";
 
 /**
  * The contents of the identity file. A node writes it when it creates its data directory, and again
@@ -201,7 +201,7 @@ export function encodeIdentity(identity: Identity): Uint8Array {
 }
 
 export function decodeIdentity(bytes: Uint8Array): Identity {
-  const root = viewFramed(wholeFrame(bytes), storageIdentityLayout);
+  const root = viewFramed(checkedFrame(bytes), storageIdentityLayout);
   const codes = root.structs(10).map((run) => ({ firstIndex: run.integer(0), code: run.text(0) }));
   const automaticOriginId = bytesToId(root.data(11));
   return {
@@ -253,12 +253,12 @@ function readRecovery(root: StructView): IdentityRecovery | null {
   );
 }
 
-export function encodeNewcomer(newcomer: Newcomer): Uint8Array {
-  return buildFramed(NEWCOMER.size, (root) => NEWCOMER.write(root, newcomer));
+export function encodeStartupState(state: BootstrapState): Uint8Array {
+  return buildFramed(BOOTSTRAP_STATE.size, (root) => BOOTSTRAP_STATE.write(root, state));
 }
 
-export function decodeNewcomer(bytes: Uint8Array): Newcomer {
-  return NEWCOMER.read(viewFramed(wholeFrame(bytes), storageNewcomerLayout));
+export function decodeStartupState(bytes: Uint8Array): BootstrapState {
+  return BOOTSTRAP_STATE.read(viewFramed(checkedFrame(bytes), storageNewcomerLayout));
 }
 
 export function encodeHardState(state: HardState): Uint8Array {
@@ -269,7 +269,7 @@ export function encodeHardState(state: HardState): Uint8Array {
 }
 
 export function decodeHardState(bytes: Uint8Array): HardState {
-  const root = viewFramed(wholeFrame(bytes), storageHardStateLayout);
+  const root = viewFramed(checkedFrame(bytes), storageHardStateLayout);
   return { currentTerm: root.integer(0), votedFor: root.integer(8) };
 }
 
@@ -285,7 +285,7 @@ function sizeOf({ format }: Configuration): StructSize {
 }
 
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
-  return readConfiguration(viewFramed(wholeFrame(bytes), storageConfigurationLayout));
+  return readConfiguration(viewFramed(checkedFrame(bytes), storageConfigurationLayout));
 }
 
 export function encodeSnapshotHeader(header: SnapshotHeader): Uint8Array {
@@ -304,7 +304,7 @@ export function encodeSnapshotHeader(header: SnapshotHeader): Uint8Array {
 }
 
 export function decodeSnapshotHeader(bytes: Uint8Array): SnapshotHeader {
-  const root = viewFramed(wholeFrame(bytes), storageSnapshotHeaderLayout);
+  const root = viewFramed(checkedFrame(bytes), storageSnapshotHeaderLayout);
   return {
     formatVersion: root.uint32(0),
     clusterId: bytesToId(root.data(0)),
@@ -412,7 +412,7 @@ function readMember(struct: StructView): Member {
 }
 
 /** Returns `bytes` after checking that they are exactly one single-segment frame. */
-function wholeFrame(bytes: Uint8Array): Uint8Array {
+function checkedFrame(bytes: Uint8Array): Uint8Array {
   const words = bytes.length / 8 - 1;
   const header = [words & 0xff, (words >>> 8) & 0xff, (words >>> 16) & 0xff, words >>> 24];
   const table = [0, 0, 0, 0, ...header];

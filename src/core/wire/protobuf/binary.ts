@@ -65,7 +65,7 @@ interface Slot {
   readonly kind: FieldKind;
   readonly use: FieldUse;
   readonly words: readonly string[];
-  readonly layout: number;
+  readonly wireType: number;
   /** `(field number << 3) | wire type`. */
   readonly tag: number;
   readonly type: (() => MessageType) | undefined;
@@ -84,12 +84,12 @@ export function decodeMessage<Value>(type: MessageType<Value>, bytes: Uint8Array
 }
 
 export function encodeMessage<Value>(type: MessageType<Value>, value: Sendable<Value>): Uint8Array {
-  const pieces = encodePieces(type, value);
-  return pieces.length === 1 ? pieces[0]! : joinBytes(pieces);
+  const chunks = encodeChunks(type, value);
+  return chunks.length === 1 ? chunks[0]! : joinBytes(chunks);
 }
 
 /** Encodes a message as one or more chunks, without copying those of {@linkcode EncodedItems}. */
-export function encodePieces<Value>(
+export function encodeChunks<Value>(
   type: MessageType<Value>,
   value: Sendable<Value>,
 ): readonly Uint8Array[] {
@@ -109,7 +109,7 @@ export function defaultOf(field: NamedField): unknown {
   return field.kind === "wide" || field.kind === "wideUnsigned" ? 0n : 0;
 }
 
-export function isLeftOut(
+export function isOmitted(
   { use, kind, words }: Pick<NamedField, "use" | "kind" | "words">,
   value: unknown,
 ): boolean {
@@ -136,9 +136,9 @@ function planOf(type: MessageType): Plan {
 
 function slotOf({ name, schemaName, number, kind, use, words = [], message }: NamedField): Slot {
   const isDelimited = kind === "bytes" || kind === "text" || kind === "message";
-  const layout = isDelimited ? DELIMITED : VARINT;
-  const tag = number * 8 + layout;
-  return { name, schemaName, kind, use, words, layout, tag, type: message, plan: undefined };
+  const wireType = isDelimited ? DELIMITED : VARINT;
+  const tag = number * 8 + wireType;
+  return { name, schemaName, kind, use, words, wireType, tag, type: message, plan: undefined };
 }
 
 function innerPlanOf(slot: Slot): Plan {
@@ -174,17 +174,17 @@ class Reader {
   }
 
   #field(plan: Plan, slot: Slot, value: Values): void {
-    const layout = this.#low & 7;
+    const wireType = this.#low & 7;
     const { name, use } = slot;
-    if (layout !== slot.layout && (layout !== DELIMITED || use !== "list")) {
-      this.#refuse(
-        `${plan.name}.${slot.schemaName} has wire type ${layout}, expected ${slot.layout}`,
+    if (wireType !== slot.wireType && (wireType !== DELIMITED || use !== "list")) {
+      this.#fail(
+        `${plan.name}.${slot.schemaName} has wire type ${wireType}, expected ${slot.wireType}`,
       );
     }
     if (use === "list") {
       if (value[name] === NO_ITEMS) value[name] = [];
       const items = value[name] as unknown[];
-      if (layout === slot.layout) items.push(this.#item(slot, undefined));
+      if (wireType === slot.wireType) items.push(this.#item(slot, undefined));
       else this.#packed(slot, items);
       return;
     }
@@ -228,7 +228,7 @@ class Reader {
       case "wideUnsigned":
         return high === 0 ? BigInt(low) : (BigInt(high) << 32n) | BigInt(low);
       case "word":
-        return slot.words[low] ?? this.#refuse(`${slot.schemaName} has no enum value ${low | 0}`);
+        return slot.words[low] ?? this.#fail(`${slot.schemaName} has no enum value ${low | 0}`);
       default:
         return low;
     }
@@ -237,7 +237,7 @@ class Reader {
   #inner(slot: Slot, earlier: Values | undefined): Values {
     const outerEnd = this.#end;
     this.#end = this.#chunkEnd();
-    this.#deeper();
+    this.#descend();
     const value = this.message(innerPlanOf(slot), earlier);
     this.#depth -= 1;
     this.#end = outerEnd;
@@ -265,28 +265,28 @@ class Reader {
   #chunkEnd(): number {
     this.#varint();
     const end = this.#at + this.#high * TWO_POW_32 + this.#low;
-    if (end > this.#end) this.#refuse(`it ends ${counted(end - this.#end, "byte")} too soon`);
+    if (end > this.#end) this.#fail(`it ends ${counted(end - this.#end, "byte")} too soon`);
     return end;
   }
 
   #skip(plan: Plan): void {
     const number = this.#low >>> 3;
-    const layout = this.#low & 7;
-    if (number === 0 || this.#high !== 0) this.#refuse(`${plan.name} has an invalid field number`);
-    if (layout === VARINT) this.#varint();
-    else if (layout === DELIMITED) this.#at = this.#chunkEnd();
-    else if (layout === FIXED_64) this.#at += 8;
-    else if (layout === FIXED_32) this.#at += 4;
-    else if (layout === GROUP_START) this.#skipGroup(plan, number);
-    else this.#refuse(`field ${number} of ${plan.name} has the invalid wire type ${layout}`);
+    const wireType = this.#low & 7;
+    if (number === 0 || this.#high !== 0) this.#fail(`${plan.name} has an invalid field number`);
+    if (wireType === VARINT) this.#varint();
+    else if (wireType === DELIMITED) this.#at = this.#chunkEnd();
+    else if (wireType === FIXED_64) this.#at += 8;
+    else if (wireType === FIXED_32) this.#at += 4;
+    else if (wireType === GROUP_START) this.#skipGroup(plan, number);
+    else this.#fail(`field ${number} of ${plan.name} has the invalid wire type ${wireType}`);
     if (this.#at > this.#end) {
-      this.#refuse(`it ends ${counted(this.#at - this.#end, "byte")} too soon`);
+      this.#fail(`it ends ${counted(this.#at - this.#end, "byte")} too soon`);
     }
   }
 
   /** A group is the deprecated encoding of a nested message. */
   #skipGroup(plan: Plan, number: number): void {
-    this.#deeper();
+    this.#descend();
     for (;;) {
       this.#varint();
       if (this.#high === 0 && this.#low === ((number << 3 | GROUP_END) >>> 0)) break;
@@ -299,7 +299,7 @@ class Reader {
     let low = 0;
     let high = 0;
     for (let shift = 0; shift < 70; shift += 7) {
-      if (this.#at >= this.#end) this.#refuse("it ends within an integer");
+      if (this.#at >= this.#end) this.#fail("it ends within an integer");
       const byte = this.#bytes[this.#at]!;
       this.#at += 1;
       const bits = byte & 127;
@@ -312,13 +312,13 @@ class Reader {
         return;
       }
     }
-    this.#refuse("an integer has more than 10 bytes");
+    this.#fail("an integer has more than 10 bytes");
   }
 
-  #deeper(): void {
+  #descend(): void {
     this.#depth += 1;
     if (this.#depth > MESSAGE_DEPTH_MAX) {
-      this.#refuse(`it is more than ${MESSAGE_DEPTH_MAX} messages deep`);
+      this.#fail(`it is more than ${MESSAGE_DEPTH_MAX} messages deep`);
     }
   }
 
@@ -326,11 +326,11 @@ class Reader {
   #count(): void {
     this.#items += 1;
     if (this.#items > MESSAGE_ITEMS_MAX) {
-      this.#refuse(`it has more than ${MESSAGE_ITEMS_MAX} items`);
+      this.#fail(`it has more than ${MESSAGE_ITEMS_MAX} items`);
     }
   }
 
-  #refuse(why: string): never {
+  #fail(why: string): never {
     throw new ProtocolError(`Invalid message: ${why}, at byte ${this.#at}`);
   }
 }
@@ -348,13 +348,13 @@ class Writer {
   #at: number = scratch.length;
 
   /** The finished chunks, in reverse order. */
-  readonly #behind: Uint8Array[] = [];
-  #behindBytes = 0;
+  readonly #chunks: Uint8Array[] = [];
+  #chunkBytes = 0;
 
   take(): readonly Uint8Array[] {
-    if (this.#behind.length === 0) return [this.#written()];
-    this.#cut();
-    return this.#behind.reverse();
+    if (this.#chunks.length === 0) return [this.#written()];
+    this.#flush();
+    return this.#chunks.reverse();
   }
 
   message(plan: Plan, value: Values): void {
@@ -363,28 +363,28 @@ class Writer {
       const slot = slots[index]!;
       const held = value[slot.name];
       if (held === undefined) continue;
-      if (held instanceof EncodedItems) this.#insert(held.pieces);
+      if (held instanceof EncodedItems) this.#insert(held.chunks);
       else if (slot.use === "list") this.#list(slot, held as readonly unknown[]);
-      else if (!isLeftOut(slot, held)) {
+      else if (!isOmitted(slot, held)) {
         this.#item(slot, held);
         this.#number(slot.tag);
       }
     }
   }
 
-  #insert(pieces: readonly Uint8Array[]): void {
-    this.#cut();
-    for (let index = pieces.length - 1; index >= 0; index -= 1) {
-      this.#behind.push(pieces[index]!);
-      this.#behindBytes += pieces[index]!.length;
+  #insert(chunks: readonly Uint8Array[]): void {
+    this.#flush();
+    for (let index = chunks.length - 1; index >= 0; index -= 1) {
+      this.#chunks.push(chunks[index]!);
+      this.#chunkBytes += chunks[index]!.length;
     }
   }
 
-  #cut(): void {
+  #flush(): void {
     if (this.#at === this.#bytes.length) return;
-    const piece = this.#written();
-    this.#behind.push(piece);
-    this.#behindBytes += piece.length;
+    const chunk = this.#written();
+    this.#chunks.push(chunk);
+    this.#chunkBytes += chunk.length;
     this.#bytes = scratch;
     this.#at = scratch.length;
   }
@@ -394,7 +394,7 @@ class Writer {
   }
 
   #list(slot: Slot, items: readonly unknown[]): void {
-    const isPacked = slot.layout === VARINT;
+    const isPacked = slot.wireType === VARINT;
     const end = this.#end();
     for (let index = items.length - 1; index >= 0; index -= 1) {
       this.#item(slot, items[index]);
@@ -419,9 +419,9 @@ class Writer {
       case "flag":
         return this.#number(value === true ? 1 : 0);
       case "word": {
-        const place = slot.words.indexOf(value as string);
-        assert(place >= 0, () => `${slot.schemaName} has no word ${String(value)}`);
-        return this.#number(place);
+        const ordinal = slot.words.indexOf(value as string);
+        assert(ordinal >= 0, () => `${slot.schemaName} has no word ${String(value)}`);
+        return this.#number(ordinal);
       }
       case "wide":
       case "wideUnsigned":
@@ -432,7 +432,7 @@ class Writer {
   }
 
   #end(): number {
-    return this.#behindBytes + this.#bytes.length - this.#at;
+    return this.#chunkBytes + this.#bytes.length - this.#at;
   }
 
   #chunk(bytes: Uint8Array): void {

@@ -8,11 +8,11 @@
 
 export class EncodedItems<Item> {
   /** The chunks are shared and must not be modified. */
-  readonly pieces: readonly Uint8Array[];
+  readonly chunks: readonly Uint8Array[];
   /** Phantom field for type inference; never set. */
   declare readonly holds?: Item;
 
-  constructor(pieces: readonly Uint8Array[]) {
-    this.pieces = pieces;
+  constructor(chunks: readonly Uint8Array[]) {
+    this.chunks = chunks;
   }
 }

@@ -9,7 +9,7 @@ import { describeValue } from "../../../base/checks.ts";
 import { ProtocolError } from "../../../base/errors.ts";
 import { MESSAGE_DEPTH_MAX } from "../../../base/limits.ts";
 import { fromBase64, toBase64 } from "../../../base/runtime/base64.ts";
-import { decodeMessage, defaultOf, isLeftOut } from "./binary.ts";
+import { decodeMessage, defaultOf, isOmitted } from "./binary.ts";
 import { EncodedItems } from "./encoded_items.ts";
 import {
   type MessageType,
@@ -34,7 +34,7 @@ const fieldsByName = new WeakMap<MessageType, ReadonlyMap<string, NamedField>>()
  * Yields one string for each chunk of {@linkcode EncodedItems}, so that the caller can do other
  * work between chunks.
  */
-export function* jsonPieces<Value>(
+export function* jsonChunks<Value>(
   type: MessageType<Value>,
   value: Sendable<Value>,
 ): Generator<string, void, void> {
@@ -42,12 +42,12 @@ export function* jsonPieces<Value>(
   for (const field of type.fields) {
     const held = (value as Values)[field.name];
     const isList = field.use === "list";
-    if (isList ? isEmpty(held) : isLeftOut(field, held)) continue;
+    if (isList ? isEmpty(held) : isOmitted(field, held)) continue;
     yield `${before}${JSON.stringify(field.schemaName)}:${isList ? "[" : ""}`;
     before = ",";
-    if (held instanceof EncodedItems) yield* encodedPieces(type, field, held);
-    else if (isList) yield* itemPieces(field, held as readonly unknown[]);
-    else yield* itemPieces(field, [held]);
+    if (held instanceof EncodedItems) yield* encodedChunks(type, field, held);
+    else if (isList) yield* itemChunks(field, held as readonly unknown[]);
+    else yield* itemChunks(field, [held]);
     if (isList) yield "]";
   }
   yield before === "{" ? "{}" : "}";
@@ -57,24 +57,24 @@ function isEmpty(held: unknown): boolean {
   return held === undefined || (held as readonly unknown[]).length === 0;
 }
 
-function* encodedPieces(
+function* encodedChunks(
   type: MessageType,
   field: NamedField,
-  { pieces }: EncodedItems<unknown>,
+  { chunks }: EncodedItems<unknown>,
 ): Generator<string, void, void> {
   let before = "";
-  for (const piece of pieces) {
-    const items = (decodeMessage(type, piece) as Values)[field.name] as readonly unknown[];
+  for (const chunk of chunks) {
+    const items = (decodeMessage(type, chunk) as Values)[field.name] as readonly unknown[];
     const text = JSON.stringify(items.map((item) => itemToJson(field, item))).slice(1, -1);
     if (text !== "") yield before + text;
     before ||= text && ",";
   }
 }
 
-function* itemPieces(field: NamedField, items: readonly unknown[]): Generator<string, void, void> {
+function* itemChunks(field: NamedField, items: readonly unknown[]): Generator<string, void, void> {
   for (const [index, item] of items.entries()) {
     if (index > 0) yield ",";
-    if (field.kind === "message") yield* jsonPieces(field.message!(), item as Values);
+    if (field.kind === "message") yield* jsonChunks(field.message!(), item as Values);
     else yield JSON.stringify(itemToJson(field, item));
   }
 }
@@ -87,7 +87,7 @@ export function toJson<Value>(type: MessageType<Value>, value: Sendable<Value>):
     if (field.use === "list") {
       const items = (held ?? []) as readonly unknown[];
       if (items.length > 0) json[field.schemaName] = items.map((item) => itemToJson(field, item));
-    } else if (!isLeftOut(field, held)) json[field.schemaName] = itemToJson(field, held);
+    } else if (!isOmitted(field, held)) json[field.schemaName] = itemToJson(field, held);
   }
   return json;
 }
@@ -131,16 +131,16 @@ function itemToJson(field: NamedField, item: unknown): unknown {
   }
 }
 
-interface Place {
+interface Position {
   readonly path: string;
   readonly depth: number;
 }
 
-function messageFromJson(type: MessageType, json: unknown, place: Place): Values {
+function messageFromJson(type: MessageType, json: unknown, pos: Position): Values {
   if (json === null || typeof json !== "object" || Array.isArray(json)) {
-    refuse(place, json, "an object");
+    refuse(pos, json, "an object");
   }
-  if (place.depth > MESSAGE_DEPTH_MAX) {
+  if (pos.depth > MESSAGE_DEPTH_MAX) {
     throw new ProtocolError(`Invalid message: it is more than ${MESSAGE_DEPTH_MAX} messages deep`);
   }
   const value: Values = {};
@@ -153,11 +153,11 @@ function messageFromJson(type: MessageType, json: unknown, place: Place): Values
       for (const other of type.fields) if (other.use === "choice") value[other.name] = undefined;
     }
     const found = fieldFromJson(field, held, {
-      path: `${place.path}.${field.schemaName}`,
-      depth: place.depth,
+      path: `${pos.path}.${field.schemaName}`,
+      depth: pos.depth,
     });
     // Treat an optional field with its default value as absent, because etcd's gateway drops it.
-    if (field.use !== "optional" || !isLeftOut(field, found)) value[field.name] = found;
+    if (field.use !== "optional" || !isOmitted(field, found)) value[field.name] = found;
   }
   return value;
 }
@@ -175,54 +175,54 @@ function namesOf(type: MessageType): ReadonlyMap<string, NamedField> {
   return names;
 }
 
-function fieldFromJson(field: NamedField, json: unknown, place: Place): unknown {
-  if (field.use !== "list") return itemFromJson(field, json, place);
-  if (!Array.isArray(json)) refuse(place, json, "a list");
+function fieldFromJson(field: NamedField, json: unknown, pos: Position): unknown {
+  if (field.use !== "list") return itemFromJson(field, json, pos);
+  if (!Array.isArray(json)) refuse(pos, json, "a list");
   return json.map((item, at) =>
-    itemFromJson(field, item, { path: `${place.path}[${at}]`, depth: place.depth })
+    itemFromJson(field, item, { path: `${pos.path}[${at}]`, depth: pos.depth })
   );
 }
 
-function itemFromJson(field: NamedField, json: unknown, place: Place): unknown {
+function itemFromJson(field: NamedField, json: unknown, pos: Position): unknown {
   switch (field.kind) {
     case "bytes":
-      return bytesFromJson(json, place);
+      return bytesFromJson(json, pos);
     case "text":
-      return typeof json === "string" ? json : refuse(place, json, "a string");
+      return typeof json === "string" ? json : refuse(pos, json, "a string");
     case "flag":
-      return typeof json === "boolean" ? json : refuse(place, json, "true or false");
+      return typeof json === "boolean" ? json : refuse(pos, json, "true or false");
     case "word":
-      return wordFromJson(field.words!, json, place);
+      return enumFromJson(field.words!, json, pos);
     case "message":
-      return messageFromJson(field.message!(), json, { ...place, depth: place.depth + 1 });
+      return messageFromJson(field.message!(), json, { ...pos, depth: pos.depth + 1 });
     case "wide":
-      return integerFromJson(json, place, { bits: 64, isSigned: true });
+      return integerFromJson(json, pos, { bits: 64, isSigned: true });
     case "wideUnsigned":
-      return integerFromJson(json, place, { bits: 64, isSigned: false });
+      return integerFromJson(json, pos, { bits: 64, isSigned: false });
     case "integer":
-      return nearestInteger(Number(integerFromJson(json, place, { bits: 64, isSigned: true })));
+      return nearestInteger(Number(integerFromJson(json, pos, { bits: 64, isSigned: true })));
     case "short":
-      return Number(integerFromJson(json, place, { bits: 32, isSigned: false }));
+      return Number(integerFromJson(json, pos, { bits: 32, isSigned: false }));
   }
 }
 
-function bytesFromJson(json: unknown, place: Place): Uint8Array {
-  if (typeof json !== "string") refuse(place, json, "base64");
+function bytesFromJson(json: unknown, pos: Position): Uint8Array {
+  if (typeof json !== "string") refuse(pos, json, "base64");
   const bytes = fromBase64(json);
   if (typeof bytes !== "number") return bytes;
   throw new ProtocolError(
-    `Invalid message: ${place.path} is not valid base64 at character ${bytes}`,
+    `Invalid message: ${pos.path} is not valid base64 at character ${bytes}`,
   );
 }
 
-function wordFromJson(words: readonly string[], json: unknown, place: Place): string {
+function enumFromJson(words: readonly string[], json: unknown, pos: Position): string {
   const word = typeof json === "number" ? words[json] : words.find((one) => one === json);
-  return word ?? refuse(place, json, `one of ${words.join(", ")}`);
+  return word ?? refuse(pos, json, `one of ${words.join(", ")}`);
 }
 
 function integerFromJson(
   json: unknown,
-  place: Place,
+  pos: Position,
   wanted: { readonly bits: number; readonly isSigned: boolean },
 ): bigint {
   const { bits, isSigned } = wanted;
@@ -232,27 +232,27 @@ function integerFromJson(
     const kept = isSigned ? BigInt.asIntN(bits, integer) : BigInt.asUintN(bits, integer);
     if (kept === integer) return integer;
   }
-  return refuse(place, json, `${isSigned ? "a signed" : "an unsigned"} ${bits}-bit integer`);
+  return refuse(pos, json, `${isSigned ? "a signed" : "an unsigned"} ${bits}-bit integer`);
 }
 
-function refuse(place: Place, found: unknown, wanted: string): never {
+function refuse(pos: Position, found: unknown, wanted: string): never {
   const what = describeValue(found);
-  throw new ProtocolError(`Invalid message: ${place.path} is ${what}, expected ${wanted}`);
+  throw new ProtocolError(`Invalid message: ${pos.path} is ${what}, expected ${wanted}`);
 }
 
 /** `text` must be valid JSON. */
 function quoteLongIntegers(text: string): string {
-  const pieces: string[] = [];
+  const chunks: string[] = [];
   let at = 0;
   while (at < text.length) {
     const start = text.indexOf('"', at);
     const outside = text.slice(at, start < 0 ? text.length : start);
-    pieces.push(outside.replace(LONG_INTEGER, '"$&"'));
+    chunks.push(outside.replace(LONG_INTEGER, '"$&"'));
     if (start < 0) break;
     at = textEnd(text, start);
-    pieces.push(text.slice(start, at));
+    chunks.push(text.slice(start, at));
   }
-  return pieces.join("");
+  return chunks.join("");
 }
 
 function textEnd(text: string, start: number): number {

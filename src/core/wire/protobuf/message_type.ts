@@ -126,7 +126,7 @@ export function wideUnsigned(number: number): Field<bigint> {
 }
 
 /** `words` are the names of the values, in order. The first name is the default. */
-export function word<const Words extends readonly string[]>(
+export function enumOf<const Words extends readonly string[]>(
   number: number,
   words: Words,
 ): Field<Words[number]> {

@@ -1,7 +1,7 @@
 /** Advice for etcd clients whose calls the gateway rejects. */
 
 /** The alternatives to suggest for each unsupported etcd feature. */
-export const ETCD_LEFT_OUT = {
+export const ETCD_UNSUPPORTED = {
   downgrade: "to run an older release, follow docs/guides/upgrades-and-restarts.md",
   members: "change the membership with raft member or raft start --join",
   snapshot: "save a backup with raft snapshot save FILE",
@@ -9,7 +9,8 @@ export const ETCD_LEFT_OUT = {
     "clients are identified by their certificates; see raft help tls client and raft help access",
 };
 
-export type EtcdLeftOut = keyof typeof ETCD_LEFT_OUT;
+export type EtcdUnsupported = keyof typeof ETCD_UNSUPPORTED;
 
 /** Advice for clients without a certificate. It names no `raft` flags, which etcd clients lack. */
-export const ETCD_WAY_IN = "etcd clients need https:// and a certificate, see raft help tls client";
+export const ETCD_TLS_FIX =
+  "etcd clients need https:// and a certificate, see raft help tls client";

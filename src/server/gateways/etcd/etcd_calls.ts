@@ -22,7 +22,7 @@ export interface UnaryCall<Request = unknown, Response = unknown> {
    * A fast path that must produce the same value as the generic decoder, or null for an uncommon
    * request.
    */
-  readonly readUsual?: (bytes: Uint8Array) => Request | null;
+  readonly fastDecode?: (bytes: Uint8Array) => Request | null;
   /**
    * Throws or rejects with an {@linkcode EtcdError} or a `RaftError`. May return null and respond
    * through `reply` instead, because a promise makes a get about 10% slower.
@@ -41,7 +41,7 @@ export interface Reply<Response> extends Wait {
   fail(error: Error): void;
 }
 
-export function sendWhenThere<Response>(
+export function sendWhenReady<Response>(
   answer: Promise<Sendable<Response>>,
   reply: Reply<Response>,
 ): void {
@@ -81,7 +81,7 @@ export interface StreamCall<Request = unknown, Response = unknown> {
 export interface SharedFields<Response> {
   readonly value: Sendable<Response>;
   /** The protobuf encoding of the fields. The bytes must not be modified. */
-  readonly pieces: readonly Uint8Array[];
+  readonly chunks: readonly Uint8Array[];
 }
 
 export interface ResponseStream<Response> {
@@ -191,7 +191,7 @@ export class ServedCalls {
 }
 
 /** The context that all calls on one connection share. */
-export interface Answering {
+export interface CallContext {
   readonly client: EtcdClient;
   readonly calls: ServedCalls;
   /**

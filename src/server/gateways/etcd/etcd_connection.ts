@@ -8,9 +8,9 @@
  * @module
  */
 import { hostOf } from "../../../base/address.ts";
-import { ETCD_WAY_IN } from "./etcd_advice.ts";
-import type { WatchLine } from "../../../core/driver/requests/unread_news.ts";
-import { HELLO_TIMEOUT_MS } from "../../../base/limits.ts";
+import { ETCD_TLS_FIX } from "./etcd_advice.ts";
+import type { WatchConnection } from "../../../core/driver/requests/unread_news.ts";
+import { HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
 import type { ByteStream, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type {
   GrpcCall,
@@ -21,11 +21,11 @@ import type {
 } from "../http/calls.ts";
 import { acceptHttp, type HttpConnection } from "../http/connection.ts";
 import type { Holder, MemoryLimit } from "../../node/port/memory_limit.ts";
-import type { Answering } from "./etcd_calls.ts";
+import type { CallContext } from "./etcd_calls.ts";
 import { etcdError, GRPC_STATUS } from "./etcd_error.ts";
 import type { EtcdGateway } from "./etcd_gateway.ts";
-import { answerGrpc } from "./protocols/grpc_calls.ts";
-import { answerHttp } from "./protocols/json_gateway.ts";
+import { handleGrpc } from "./protocols/grpc_calls.ts";
+import { handleHttp } from "./protocols/json_gateway.ts";
 
 export interface EtcdConnectionOptions
   extends Required<Pick<HttpOptions, "closed" | "gone" | "takesCalls">> {
@@ -33,13 +33,13 @@ export interface EtcdConnectionOptions
   readonly memory: Pick<MemoryLimit, "begin" | "isReached">;
 }
 
-export class EtcdConnection implements HttpHandler, Holder, WatchLine {
+export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
   readonly #stream: ByteStream;
   readonly #gateway: EtcdGateway;
   readonly #http: HttpConnection;
   readonly #takesCalls: () => boolean;
   /** Created on the first call, because the client's identity is not known earlier. */
-  #answering: Answering | null = null;
+  #context: CallContext | null = null;
   #release: () => void = () => {};
   /** Closes the connection of a rejected client that does not send a request. */
   #refusedTimer: TimerHandle | null = null;
@@ -54,18 +54,18 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
     this.#stream = stream;
     this.#takesCalls = others.takesCalls;
     this.#http = acceptHttp(stream, {
-      ...gateway.world,
+      ...gateway.httpOptions,
       ...others,
       handler: this,
-      isCrowded: () => memory.isReached,
+      isMemoryFull: () => memory.isReached,
       received: () => {
         memory.begin();
-        if (this.#refusal !== null) this.#hurry();
+        if (this.#refusal !== null) this.#closeSoon();
       },
-      closed: (complaint) => {
+      closed: (problem) => {
         this.#release();
-        if (this.#refusedTimer !== null) gateway.world.clock.clearTimer(this.#refusedTimer);
-        closed(complaint ?? this.#refusal);
+        if (this.#refusedTimer !== null) gateway.httpOptions.clock.clearTimer(this.#refusedTimer);
+        closed(problem ?? this.#refusal);
       },
     });
   }
@@ -88,23 +88,23 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
 
   grpc(call: GrpcCall): void {
     if (this.#refusal !== null) {
-      call.finish(GRPC_STATUS.unauthenticated, `etcdserver: ${this.#refusal}; ${ETCD_WAY_IN}`);
+      call.finish(GRPC_STATUS.unauthenticated, `etcdserver: ${this.#refusal}; ${ETCD_TLS_FIX}`);
       return this.stop();
     }
-    answerGrpc(call, this.#answeringOf(call.client));
+    handleGrpc(call, this.#contextOf(call.client));
   }
 
   /** Handles a request for the JSON gateway, or for a page such as `/health`. */
   http(exchange: HttpExchange): void {
     if (this.#refusal !== null) {
-      exchange.answer(400, "text/plain; charset=utf-8", `${this.#refusal}; ${ETCD_WAY_IN}\n`);
+      exchange.respond(400, "text/plain; charset=utf-8", `${this.#refusal}; ${ETCD_TLS_FIX}\n`);
       return this.stop();
     }
     // If this node cannot serve calls, drop the connection so that the client tries another node.
     // The client would treat an error response as final.
     if (exchange.method === "POST" && !this.#takesCalls()) return this.cut();
     const metrics = () => this.#gateway.metrics();
-    answerHttp(exchange, { ...this.#answeringOf(exchange.client), metrics });
+    handleHttp(exchange, { ...this.#contextOf(exchange.client), metrics });
   }
 
   /**
@@ -117,23 +117,23 @@ export class EtcdConnection implements HttpHandler, Holder, WatchLine {
 
   /** Drains the connection. Resolves after all pending responses have been sent. */
   leave(): Promise<void> {
-    return this.#http.leave(etcdError("stopped").message);
+    return this.#http.drain(etcdError("stopped").message);
   }
 
   get #refusal(): string | null {
     return this.#stream.refusal ?? null;
   }
 
-  #hurry(): void {
-    const { clock } = this.#gateway.world;
-    this.#refusedTimer ??= clock.setTimer(() => this.cut(), HELLO_TIMEOUT_MS);
+  #closeSoon(): void {
+    const { clock } = this.#gateway.httpOptions;
+    this.#refusedTimer ??= clock.setTimer(() => this.cut(), HANDSHAKE_TIMEOUT_MS);
   }
 
-  #answeringOf(who: HttpClient): Answering {
-    if (this.#answering !== null) return this.#answering;
-    const { client, release } = this.#gateway.admit(who, this);
+  #contextOf(peer: HttpClient): CallContext {
+    if (this.#context !== null) return this.#context;
+    const { client, release } = this.#gateway.admit(peer, this);
     this.#release = release;
     const { calls, stopping } = this.#gateway;
-    return this.#answering = { client, calls, stopping };
+    return this.#context = { client, calls, stopping };
   }
 }

@@ -6,7 +6,7 @@
  */
 import { hostOf } from "../../../base/address.ts";
 import type { Requests } from "../../../core/driver/requests/requests.ts";
-import type { WatchLine } from "../../../core/driver/requests/unread_news.ts";
+import type { WatchConnection } from "../../../core/driver/requests/unread_news.ts";
 import { ENTRY_BYTES_MAX, ETCD_WATCH_PROGRESS_MS } from "../../../base/limits.ts";
 import { etcdMetrics } from "../../../core/observability/etcd_metrics.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
@@ -14,9 +14,9 @@ import type { KeyValueStore } from "../../../core/state_machine/key_value/key_va
 import type { Term } from "../../../base/types.ts";
 import { Forwarders } from "../../node/clients/forwarder.ts";
 import { MetricsPage } from "../metrics_page.ts";
-import type { AnsweringNode } from "../../node/gateway.ts";
+import type { ServingNode } from "../../node/gateway.ts";
 import type { ThisNode } from "../../node/this_node.ts";
-import type { HttpAnswer, HttpClient, HttpOptions } from "../http/calls.ts";
+import type { HttpClient, HttpOptions, HttpResponse } from "../http/calls.ts";
 import { ClusterClient } from "./cluster/cluster_client.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
 import type { EtcdNode } from "./cluster/etcd_node.ts";
@@ -26,7 +26,7 @@ import { etcdCalls } from "./services/catalogue.ts";
 import { Stopping } from "./stopping.ts";
 
 export class EtcdGateway {
-  readonly #answering: AnsweringNode;
+  readonly #host: ServingNode;
   readonly #node: EtcdNode;
   readonly #forwarders: Forwarders;
   readonly #metrics: MetricsPage;
@@ -34,20 +34,20 @@ export class EtcdGateway {
   readonly stopping: Stopping = new Stopping();
   readonly calls: ServedCalls;
 
-  constructor(answering: AnsweringNode) {
-    this.#answering = answering;
-    this.calls = new ServedCalls(etcdCalls, answering.node.clock);
-    this.#forwarders = new Forwarders(answering.node.runtime, answering.requests);
-    this.#node = new SeenNode(answering);
-    const { node: { options } } = answering;
+  constructor(host: ServingNode) {
+    this.#host = host;
+    this.calls = new ServedCalls(etcdCalls, host.node.clock);
+    this.#forwarders = new Forwarders(host.node.runtime, host.requests);
+    this.#node = new NodeAdapter(host);
+    const { node: { options } } = host;
     this.#metrics = new MetricsPage({
       usage: options.usage ?? options.etcd?.usage ?? (() => null),
       moreMetrics: etcdMetrics,
     });
   }
 
-  get world(): Pick<HttpOptions, "clock" | "limitReports"> {
-    const { clock, port } = this.#answering.node;
+  get httpOptions(): Pick<HttpOptions, "clock" | "limitReports"> {
+    const { clock, port } = this.#host.node;
     return { clock, limitReports: port.limitReports };
   }
 
@@ -57,17 +57,17 @@ export class EtcdGateway {
    */
   admit(
     { certificate, remoteAddress }: HttpClient,
-    line: WatchLine,
+    line: WatchConnection,
   ): { readonly client: EtcdClient; readonly release: () => void } {
-    const { access, node, requests } = this.#answering;
+    const { access, node, requests } = this.#host;
     const caller = access.callerOf(certificate, { forwarding: "none" });
-    const judge = access.judgeOf(caller, certificate);
-    const way = this.#forwarders.take(caller);
+    const judge = access.authorizerOf(caller, certificate);
+    const forwarder = this.#forwarders.take(caller);
     const client = new ClusterClient({
       node: this.#node,
       administration: new NodeAdministration(node, requests, judge),
       requests,
-      forwarder: way.node,
+      forwarder: forwarder.node,
       random: node.runtime.random,
       judge,
       line,
@@ -75,7 +75,7 @@ export class EtcdGateway {
     });
     const release = (): void => {
       client.close();
-      way.release();
+      forwarder.release();
     };
     return { client, release };
   }
@@ -84,8 +84,8 @@ export class EtcdGateway {
    * Returns the same metrics as the `--http` port, plus metrics under etcd's names. Monitoring
    * tools for etcd expect them on this port.
    */
-  metrics(): Promise<HttpAnswer> {
-    return this.#metrics.answer(this.#answering.requests.readings());
+  metrics(): Promise<HttpResponse> {
+    return this.#metrics.render(this.#host.requests.readings());
   }
 
   stop(): void {
@@ -94,7 +94,7 @@ export class EtcdGateway {
   }
 }
 
-class SeenNode implements EtcdNode {
+class NodeAdapter implements EtcdNode {
   readonly clock: Clock;
   readonly nodeId: EtcdNode["nodeId"];
   readonly missedBytesMax: number | undefined;
@@ -105,7 +105,7 @@ class SeenNode implements EtcdNode {
   readonly #store: KeyValueStore;
   #clusterId = 0n;
 
-  constructor({ node, requests, store }: AnsweringNode) {
+  constructor({ node, requests, store }: ServingNode) {
     const { nodeId, etcd } = node.options;
     this.clock = node.clock;
     this.nodeId = nodeId;

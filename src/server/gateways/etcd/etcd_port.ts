@@ -19,8 +19,8 @@ import { assert } from "../../../base/assert.ts";
 import type { CallReadings } from "../../../core/observability/node_readings.ts";
 import type { ByteStream, Listener, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
-import type { AnsweringNode, Gateway } from "../../node/gateway.ts";
-import type { NamedListener, Neighbours } from "../../node/port/named_listener.ts";
+import type { Gateway, ServingNode } from "../../node/gateway.ts";
+import type { NamedListener, NodeAddresses } from "../../node/port/named_listener.ts";
 import type { Port } from "../../node/port/port.ts";
 import type { ThisNode } from "../../node/this_node.ts";
 import { JSON_TYPE } from "../http/calls.ts";
@@ -39,7 +39,7 @@ const PROTOCOLS = ["h2", "http/1.1"];
 const PROTOCOLS_OF_PAGES = ["http/1.1", "h2"];
 
 /** How often to check whether the node can still store log entries. */
-const LOOK_MS = 1_000;
+const CHECK_MS = 1_000;
 
 export class EtcdPort implements Gateway {
   readonly #port: Port;
@@ -84,17 +84,17 @@ export class EtcdPort implements Gateway {
     return this.#gateway?.calls.read() ?? [];
   }
 
-  serve(node: AnsweringNode): void {
-    this.#listener?.onExposed((address) => this.#port.warnOfStrangers(address));
+  serve(node: ServingNode): void {
+    this.#listener?.onExposed((address) => this.#port.warnOfNoTls(address));
     this.#gateway = new EtcdGateway(node);
-    this.#look(node.node);
+    this.#checkStorage(node.node);
   }
 
   /**
    * If this port has the same host name as the node's main port, also listens on the interfaces
    * that face the other nodes, as the main port does.
    */
-  async follow(neighbours: Neighbours): Promise<void> {
+  async follow(neighbours: NodeAddresses): Promise<void> {
     await this.#listener?.follow(neighbours);
   }
 
@@ -122,7 +122,7 @@ export class EtcdPort implements Gateway {
     for (const connection of this.#early) connection.cut();
   }
 
-  #look(node: ThisNode): void {
+  #checkStorage(node: ThisNode): void {
     const driver = node.running?.driver;
     const isStuck = driver !== undefined && driver.writer.isFull && !driver.isLeader;
     if (isStuck && !this.#isStuck) {
@@ -135,14 +135,14 @@ export class EtcdPort implements Gateway {
       node.logger.info("Serving etcd clients again");
     }
     this.#isStuck = isStuck;
-    this.#timer = this.#port.runtime.clock.setTimer(() => this.#look(node), LOOK_MS);
+    this.#timer = this.#port.runtime.clock.setTimer(() => this.#checkStorage(node), CHECK_MS);
   }
 
   /**
    * HTTP/1.1 clients get a 503 response, because after a connection reset they would not know
    * whether their write was applied.
    */
-  #sendAway(stream: ByteStream): void {
+  #rejectEarly(stream: ByteStream): void {
     const { connections, limitReports, runtime: { clock } } = this.#port;
     const message = "etcdserver: the node is starting: use another node, or retry shortly";
     const body = JSON.stringify({ error: message, message, code: GRPC_STATUS.unavailable });
@@ -154,7 +154,7 @@ export class EtcdPort implements Gateway {
         grpc: () => {},
         http: (exchange) => {
           void connection.stop();
-          exchange.answer(503, JSON_TYPE, body);
+          exchange.respond(503, JSON_TYPE, body);
         },
       },
       closed: () => {},
@@ -175,10 +175,10 @@ export class EtcdPort implements Gateway {
       return stream.destroy();
     }
     const gateway = this.#gateway;
-    if (gateway === null) return this.#sendAway(stream);
+    if (gateway === null) return this.#rejectEarly(stream);
     const connection = new EtcdConnection(stream, gateway, {
-      closed: (complaint) => {
-        if (complaint !== null) this.#port.tellOnce(stream, complaint);
+      closed: (problem) => {
+        if (problem !== null) this.#port.logOnce(stream, problem);
       },
       memory,
       takesCalls: () => !this.#isStuck,

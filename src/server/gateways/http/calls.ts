@@ -72,7 +72,7 @@ export interface GrpcListener {
 export type ExchangeListener = Pick<GrpcListener, "cancelled" | "drained">;
 
 /** A list of chunks avoids concatenating a large body. */
-export type AnswerBody = BytesOrText | readonly Uint8Array[];
+export type ResponseBody = BytesOrText | readonly Uint8Array[];
 
 export interface HttpExchange extends Incoming {
   /** In upper case. */
@@ -81,15 +81,15 @@ export interface HttpExchange extends Incoming {
   readonly query: string;
   /** Rejects if the body is too large or the client disconnects. */
   body(): Promise<Uint8Array>;
-  answer(status: number, contentType: string, body: AnswerBody): void;
+  respond(status: number, contentType: string, body: ResponseBody): void;
   /** Starts a streaming response, which continues until `end` is called. */
   begin(status: number, contentType: string): void;
-  write(piece: string | Uint8Array): void;
+  write(chunk: string | Uint8Array): void;
   end(): void;
   listen(listener: ExchangeListener): void;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   /** Includes the charset. */
   readonly contentType: string;
@@ -114,10 +114,10 @@ export interface HttpOptions {
    * Called once when the connection has ended. `fault` describes the client's error, unless there
    * was none or it was reported to `limitReports`.
    */
-  readonly closed: (complaint: string | null) => void;
+  readonly closed: (fault: string | null) => void;
   readonly received?: () => void;
   /** Returns true if all connections together have reached their memory limit. Default: false. */
-  readonly isCrowded?: () => boolean;
+  readonly isMemoryFull?: () => boolean;
   /**
    * While this returns false, new HTTP/2 connections are dropped before the handshake, so that gRPC
    * clients retry on another node. Default: true.
@@ -143,7 +143,7 @@ export interface HttpProtocol extends ByteStreamHandler {
    * before it receives the notice are served for up to STOP_GRACE_MS. After that, endless calls end
    * with `reason`.
    */
-  leave(reason: string): void;
+  drain(reason: string): void;
   /**
    * Disconnects a client that is no longer allowed, for example because its certificate expired.
    * Incomplete requests are rejected, and endless calls end. All other requests get their

@@ -4,18 +4,18 @@
  *
  * @module
  */
-import { EXPIRED_PATIENCE_MS } from "../../../base/limits.ts";
+import { EXPIRED_GRACE_MS } from "../../../base/limits.ts";
 import type { ByteStream, Clock } from "../../../base/runtime/runtime.ts";
 
 /** A `ByteStream` has no drain event, so the write buffer is polled. */
 const CHECK_MS = 50;
 
 export function closeWhenSent(stream: ByteStream, clock: Clock): void {
-  const endMs = clock.nowMs() + EXPIRED_PATIENCE_MS;
-  const look = (): void => {
+  const endMs = clock.nowMs() + EXPIRED_GRACE_MS;
+  const check = (): void => {
     if (stream.writeBufferedBytes === 0 || clock.nowMs() >= endMs) return stream.close();
-    const timer = clock.setTimer(look, CHECK_MS);
+    const timer = clock.setTimer(check, CHECK_MS);
     clock.unref?.(timer);
   };
-  look();
+  check();
 }

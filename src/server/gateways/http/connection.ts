@@ -5,7 +5,7 @@
  * @module
  */
 import { joinBytes } from "../../../base/bytes.ts";
-import { EXPIRED_PATIENCE_MS, HELLO_TIMEOUT_MS, STOP_GRACE_MS } from "../../../base/limits.ts";
+import { EXPIRED_GRACE_MS, HANDSHAKE_TIMEOUT_MS, STOP_GRACE_MS } from "../../../base/limits.ts";
 import { afterExpiry } from "../../../base/runtime/after_expiry.ts";
 import {
   type ByteStream,
@@ -20,13 +20,13 @@ import { PREFACE } from "./http2/frames.ts";
 import { Http2Connection } from "./http2/http2_connection.ts";
 
 /** This many bytes distinguish the HTTP/2 preface (`PRI`) from every HTTP/1.1 method. */
-const TELLING_BYTES = 3;
+const SNIFF_BYTES = 3;
 
 /**
  * This long before the client's certificate expires, an HTTP/1.1 response closes the connection.
  * Otherwise a request could race with the close, and its outcome would be unknown.
  */
-const FOREWARN_MS = 2_000;
+const EXPIRY_NOTICE_MS = 2_000;
 
 export interface HttpConnection {
   /** Approximate memory use of pending requests and unread responses. */
@@ -37,7 +37,7 @@ export interface HttpConnection {
   /** See {@linkcode HttpProtocol}. Resolves when the connection has ended. */
   stop(): Promise<void>;
   /** Like `stop`, but also serves the requests that are still in transit. */
-  leave(reason: string): Promise<void>;
+  drain(reason: string): Promise<void>;
 }
 
 export function acceptHttp(stream: ByteStream, options: HttpOptions): HttpConnection {
@@ -47,9 +47,9 @@ export function acceptHttp(stream: ByteStream, options: HttpOptions): HttpConnec
 class Acceptor implements ByteStreamHandler, HttpConnection {
   readonly #stream: ByteStream;
   readonly #options: HttpOptions;
-  readonly #tellClosed: HttpOptions["closed"];
+  readonly #onClosed: HttpOptions["closed"];
   readonly #over: Promise<void>;
-  #tellOver: () => void = () => {};
+  #resolveOver: () => void = () => {};
   #isOver = false;
   /** Closes the connection if the client does not send its first bytes in time. */
   #timer: TimerHandle;
@@ -57,19 +57,19 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
   #protocol: HttpProtocol | null = null;
   #first = new Uint8Array(0);
   /** Functions that cancel the certificate expiry timers. */
-  readonly #forget: (() => void)[] = [];
-  #dismissal: string | null = null;
+  readonly #cancels: (() => void)[] = [];
+  #expiryReason: string | null = null;
   /** Null unless the connection is being drained. */
-  #farewell: string | null = null;
+  #drainReason: string | null = null;
 
   constructor(stream: ByteStream, options: HttpOptions) {
     this.#stream = stream;
     this.#over = new Promise((resolve) => {
-      this.#tellOver = resolve;
+      this.#resolveOver = resolve;
     });
-    this.#tellClosed = options.closed;
-    this.#options = { ...options, closed: (complaint) => this.#end(complaint) };
-    this.#timer = options.clock.setTimer(() => this.#close(), HELLO_TIMEOUT_MS);
+    this.#onClosed = options.closed;
+    this.#options = { ...options, closed: (fault) => this.#end(fault) };
+    this.#timer = options.clock.setTimer(() => this.#close(), HANDSHAKE_TIMEOUT_MS);
     stream.start(this);
   }
 
@@ -78,9 +78,9 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     this.#options.received?.();
     if (this.#protocol !== null) return this.#protocol.data(chunk);
     const bytes = joinBytes([this.#first, chunk]);
-    const told = bytes.subarray(0, TELLING_BYTES);
-    const isHttp2 = told.every((byte, i) => byte === PREFACE[i]);
-    if (isHttp2 && told.length < TELLING_BYTES) {
+    const prefix = bytes.subarray(0, SNIFF_BYTES);
+    const isHttp2 = prefix.every((byte, i) => byte === PREFACE[i]);
+    if (isHttp2 && prefix.length < SNIFF_BYTES) {
       this.#first = bytes;
       return;
     }
@@ -89,7 +89,7 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     const Protocol = isHttp2 ? Http2Connection : Http1Connection;
     this.#protocol = new Protocol(this.#stream, this.#options);
     this.#endAtExpiry(this.#protocol);
-    if (this.#farewell !== null) this.#protocol.leave(this.#farewell);
+    if (this.#drainReason !== null) this.#protocol.drain(this.#drainReason);
     this.#protocol.data(bytes);
   }
 
@@ -97,8 +97,8 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     this.#options.gone?.();
     if (this.#protocol !== null) return this.#protocol.closed(error);
     // A failed TLS handshake sends no HTTP data, so the error is reported here.
-    const isKeptOut = error instanceof NetworkError && error.code.startsWith("ETLS");
-    this.#end(isKeptOut ? error.message : null);
+    const isTlsError = error instanceof NetworkError && error.code.startsWith("ETLS");
+    this.#end(isTlsError ? error.message : null);
   }
 
   get heldBytes(): number {
@@ -120,9 +120,9 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     return this.#over;
   }
 
-  leave(reason: string): Promise<void> {
-    this.#farewell = reason;
-    if (this.#protocol !== null) this.#protocol.leave(reason);
+  drain(reason: string): Promise<void> {
+    this.#drainReason = reason;
+    if (this.#protocol !== null) this.#protocol.drain(reason);
     else if (!this.#isOver) {
       const { clock } = this.#options;
       clock.clearTimer(this.#timer);
@@ -137,11 +137,11 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     const { clock } = this.#options;
     const after = (laterMs: number, expired: () => void): void => {
       const expiresAtMs = certificate.expiresAtMs + laterMs;
-      this.#forget.push(afterExpiry({ expiresAtMs }, { clock, expired }));
+      this.#cancels.push(afterExpiry({ expiresAtMs }, { clock, expired }));
     };
-    after(EXPIRED_PATIENCE_MS, () => this.cut());
-    after(-FOREWARN_MS, () => protocol.dismissSoon?.());
-    after(0, () => protocol.dismiss(this.#dismissal = expiryReason(certificate)));
+    after(EXPIRED_GRACE_MS, () => this.cut());
+    after(-EXPIRY_NOTICE_MS, () => protocol.dismissSoon?.());
+    after(0, () => protocol.dismiss(this.#expiryReason = expiryReason(certificate)));
   }
 
   #close(): void {
@@ -150,12 +150,12 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     this.#end(null);
   }
 
-  #end(complaint: string | null): void {
+  #end(fault: string | null): void {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#options.clock.clearTimer(this.#timer);
-    for (const forget of this.#forget) forget();
-    this.#tellClosed(complaint ?? this.#dismissal);
-    this.#tellOver();
+    for (const cancel of this.#cancels) cancel();
+    this.#onClosed(fault ?? this.#expiryReason);
+    this.#resolveOver();
   }
 }

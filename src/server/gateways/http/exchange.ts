@@ -6,9 +6,9 @@
 import { toBytes } from "../../../base/checks.ts";
 import { FRAME_BYTES_MAX } from "../../../base/limits.ts";
 import { ByteBuilder } from "../../../core/wire/format/byte_builder.ts";
-import type { AnswerBody, GrpcListener } from "./calls.ts";
+import type { GrpcListener, ResponseBody } from "./calls.ts";
 
-export const NOBODY: GrpcListener = {
+export const NO_LISTENER: GrpcListener = {
   message: () => {},
   ended: () => {},
   cancelled: () => {},
@@ -23,8 +23,8 @@ export class RequestBody {
 
   /** An incomplete body counts twice, because its buffer grows by doubling. */
   get heldBytes(): number {
-    const whole = this.#outcome instanceof Uint8Array ? this.#outcome.length : 0;
-    return whole + 2 * this.#builder.length;
+    const complete = this.#outcome instanceof Uint8Array ? this.#outcome.length : 0;
+    return complete + 2 * this.#builder.length;
   }
 
   read(): Promise<Uint8Array> {
@@ -60,12 +60,12 @@ export class RequestBody {
   }
 }
 
-export function bodyPieces(body: AnswerBody): readonly Uint8Array[] {
+export function bodyChunks(body: ResponseBody): readonly Uint8Array[] {
   return typeof body === "string" || body instanceof Uint8Array ? [toBytes(body)] : body;
 }
 
-export function lengthOf(pieces: readonly Uint8Array[]): number {
-  return pieces.reduce((sum, { length }) => sum + length, 0);
+export function lengthOf(chunks: readonly Uint8Array[]): number {
+  return chunks.reduce((sum, { length }) => sum + length, 0);
 }
 
 export function splitTarget(target: string): [path: string, query: string] {

@@ -5,11 +5,11 @@
  * checked by the leader before it is appended to the log. A forwarded request is checked against
  * the original caller, whose name is trusted only if the connection has a node certificate.
  *
- * Operators may do everything, and have no `ClientJudge`.
+ * Operators may do everything, and have no `ClientAuthorizer`.
  *
  * @module
  */
-import type { RequestJudge } from "../../../core/driver/requests/requests.ts";
+import type { Authorizer } from "../../../core/driver/requests/requests.ts";
 import {
   allowFix,
   NODES_WITHOUT_TLS_FIX,
@@ -53,7 +53,7 @@ interface AccessControlOptions {
 export class AccessControl {
   readonly #options: AccessControlOptions;
   /** Per kind of denial: the time of the last warning, and the count since then. */
-  readonly #untold = new Map<string, { atMs: number; count: number }>();
+  readonly #denials = new Map<string, { atMs: number; count: number }>();
   #deniedCount = 0;
 
   constructor(options: AccessControlOptions) {
@@ -82,10 +82,13 @@ export class AccessControl {
   }
 
   /** Returns null for an operator, who may do everything. */
-  judgeOf(caller: Caller | null, certificate?: PeerCertificate | null): ClientJudge | null {
+  authorizerOf(
+    caller: Caller | null,
+    certificate?: PeerCertificate | null,
+  ): ClientAuthorizer | null {
     if (caller?.role === "operator") return null;
     const { machine, members, sessionOwner } = this.#options;
-    return new ClientJudge(caller, machine, {
+    return new ClientAuthorizer(caller, machine, {
       deny: (missing) => this.#deny(caller, missing),
       isJoining: (change) => isOfJoiner(certificate, change, members()),
       sessionOwner,
@@ -106,19 +109,19 @@ export class AccessControl {
     logger.debug("Denied a request", { ...fields, what: missing.what });
     const kind = Object.values(fields).join("\n");
     const nowMs = clock.nowMs();
-    if (this.#untold.size >= KINDS_MAX) this.#untold.clear();
-    const untold = this.#untold.get(kind) ?? { atMs: -Infinity, count: 0 };
-    this.#untold.set(kind, untold);
-    untold.count += 1;
-    if (nowMs - untold.atMs >= LOG_AGAIN_MS) {
-      logger.warn("Denied requests from a client", { ...fields, count: untold.count });
-      Object.assign(untold, { atMs: nowMs, count: 0 });
+    if (this.#denials.size >= KINDS_MAX) this.#denials.clear();
+    const denial = this.#denials.get(kind) ?? { atMs: -Infinity, count: 0 };
+    this.#denials.set(kind, denial);
+    denial.count += 1;
+    if (nowMs - denial.atMs >= LOG_AGAIN_MS) {
+      logger.warn("Denied requests from a client", { ...fields, count: denial.count });
+      Object.assign(denial, { atMs: nowMs, count: 0 });
     }
     return deniedError(caller, missing, this.#options.hasTls);
   }
 }
 
-interface ClientJudgeHelp {
+interface AuthorizerHooks {
   /** Returns the hash of the owner's name, or null if the session does not exist. */
   readonly sessionOwner: (session: Index) => number | null;
   /** Counts and logs a denial, and returns the error for the client. */
@@ -127,17 +130,17 @@ interface ClientJudgeHelp {
   readonly isJoining: (change: MemberChange) => boolean;
 }
 
-export class ClientJudge implements RequestJudge {
+export class ClientAuthorizer implements Authorizer {
   readonly #caller: Caller | null;
   readonly #machine: MachineAccess | null;
-  readonly #judge: MachineJudge;
-  readonly #help: ClientJudgeHelp;
+  readonly #checker: MachineJudge;
+  readonly #hooks: AuthorizerHooks;
 
-  constructor(caller: Caller | null, machine: MachineAccess | null, help: ClientJudgeHelp) {
+  constructor(caller: Caller | null, machine: MachineAccess | null, hooks: AuthorizerHooks) {
     this.#caller = caller;
     this.#machine = machine;
-    this.#judge = machine?.judgeOf(caller) ?? new RoleJudge(caller);
-    this.#help = help;
+    this.#checker = machine?.judgeOf(caller) ?? new RoleAuthorizer(caller);
+    this.#hooks = hooks;
   }
 
   /** True if access rules may apply to this client. */
@@ -151,36 +154,36 @@ export class ClientJudge implements RequestJudge {
   }
 
   commandError(id: Uint8Array, command: Uint8Array): RaftError | null {
-    if (this.#isFree && !(this.#machine?.isAboutRules(command) ?? false)) return null;
+    if (this.#isUnrestricted && !(this.#machine?.isAboutRules(command) ?? false)) return null;
     if (!this.#ownsSession(id)) return new SessionExpiredError(NO_SESSION, "unknown");
     return this.#errorOf(
-      isOfSession(id) ? this.#judge.writeAnything() : this.#judge.command(command),
+      isOfSession(id) ? this.#checker.writeAnything() : this.#checker.command(command),
     );
   }
 
   queryError(query: Uint8Array): DeniedError | null {
-    return this.#isFree ? null : this.#errorOf(this.#judge.query(query));
+    return this.#isUnrestricted ? null : this.#errorOf(this.#checker.query(query));
   }
 
   watchError(watch: Uint8Array): DeniedError | null {
-    return this.#isFree ? null : this.#errorOf(this.#judge.watch(watch));
+    return this.#isUnrestricted ? null : this.#errorOf(this.#checker.watch(watch));
   }
 
   snapshotError(): DeniedError | null {
-    return this.#isFree ? null : this.#errorOf(this.#judge.readEverything());
+    return this.#isUnrestricted ? null : this.#errorOf(this.#checker.readEverything());
   }
 
   /** A node may always request to add itself. */
   membershipError(changes: readonly MemberChange[]): DeniedError | null {
-    const isJoining = changes.length > 0 && changes.every(this.#help.isJoining);
+    const isJoining = changes.length > 0 && changes.every(this.#hooks.isJoining);
     return isJoining ? null : this.operatorError("the membership");
   }
 
   operatorError(what: string): DeniedError | null {
-    return this.#isFree ? null : this.#errorOf({ may: "operate", what });
+    return this.#isUnrestricted ? null : this.#errorOf({ may: "operate", what });
   }
 
-  get #isFree(): boolean {
+  get #isUnrestricted(): boolean {
     return (this.#caller?.role ?? null) === null && !(this.#machine?.hasRules ?? false);
   }
 
@@ -188,16 +191,16 @@ export class ClientJudge implements RequestJudge {
   #ownsSession(id: Uint8Array): boolean {
     const session = isSessionCommand(id) ? readSessionCommandId(id)?.session ?? 0 : 0;
     if (session === 0 || this.#caller === null) return true;
-    return this.#help.sessionOwner(session) === ownerOf(this.#caller.name);
+    return this.#hooks.sessionOwner(session) === ownerOf(this.#caller.name);
   }
 
   #errorOf(missing: Missing | null): DeniedError | null {
-    return missing === null ? null : this.#help.deny(missing);
+    return missing === null ? null : this.#hooks.deny(missing);
   }
 }
 
 /** For state machines that do not support access rules. */
-class RoleJudge implements MachineJudge {
+class RoleAuthorizer implements MachineJudge {
   readonly #isReader: boolean;
 
   constructor(caller: Caller | null) {

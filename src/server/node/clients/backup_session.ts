@@ -18,14 +18,14 @@ import {
 import { BACKUP_READS_MAX, SNAPSHOT_SEND_BYTES_MAX } from "../../../base/limits.ts";
 import type { SnapshotReader } from "../../../core/storage/snapshots/snapshot_store.ts";
 import type {
-  EntriesDataAnswer,
   OpenRecordingRequest,
+  OpenRecordingResponse,
   OpenSnapshotRequest,
+  OpenSnapshotResponse,
   ReadEntriesRequest,
+  ReadEntriesResponse,
   ReadSnapshotRequest,
-  RecordingOpenedAnswer,
-  SnapshotDataAnswer,
-  SnapshotOpenedAnswer,
+  ReadSnapshotResponse,
 } from "../../../core/wire/messages/client_messages.ts";
 import { snapshotError } from "./error_code.ts";
 
@@ -48,12 +48,12 @@ export class BackupSession {
     this.#node = node;
   }
 
-  get isUnderWay(): boolean {
+  get isActive(): boolean {
     return this.#reader !== null && !this.#isAtEnd;
   }
 
   /** Opens a snapshot, and closes the previous one. */
-  async open({ requestId, consistency }: OpenSnapshotRequest): Promise<SnapshotOpenedAnswer> {
+  async open({ requestId, consistency }: OpenSnapshotRequest): Promise<OpenSnapshotResponse> {
     if (this.#isOpening) throw new OverloadedError("A snapshot is being opened on this connection");
     this.#isOpening = true;
     try {
@@ -80,7 +80,7 @@ export class BackupSession {
   /** Opens a stored snapshot with the log entries after it, and closes the previous snapshot. */
   async openRecording(
     { requestId, version }: OpenRecordingRequest,
-  ): Promise<RecordingOpenedAnswer> {
+  ): Promise<OpenRecordingResponse> {
     if (this.#isOpening) throw new OverloadedError("A snapshot is being opened on this connection");
     this.#isOpening = true;
     try {
@@ -98,7 +98,7 @@ export class BackupSession {
   }
 
   /** @throws {NotFoundError} If `openRecording` was not called, or the entries were compacted. */
-  async readEntries({ requestId, index }: ReadEntriesRequest): Promise<EntriesDataAnswer> {
+  async readEntries({ requestId, index }: ReadEntriesRequest): Promise<ReadEntriesResponse> {
     if (this.#recording === null) {
       throw new NotFoundError("No log export is open on this connection");
     }
@@ -114,7 +114,7 @@ export class BackupSession {
     }
   }
 
-  async read({ requestId, offset }: ReadSnapshotRequest): Promise<SnapshotDataAnswer> {
+  async read({ requestId, offset }: ReadSnapshotRequest): Promise<ReadSnapshotResponse> {
     const reader = this.#reader;
     if (reader === null) throw new NotFoundError("No snapshot is open on this connection");
     const { totalBytes } = reader.snapshot;

@@ -6,7 +6,7 @@
  * @module
  */
 import type { PeerCertificate } from "../../../base/runtime/runtime.ts";
-import { dialerObjection, nodeNamedBy } from "../../../core/transport/node_identity.ts";
+import { dialerProblem, nodeNamedBy } from "../../../core/transport/node_identity.ts";
 import type { Address, MemberChange, NodeId } from "../../../base/types.ts";
 import type { Caller, Role } from "../../../core/wire/messages/hello.ts";
 
@@ -16,7 +16,7 @@ const ROLES: readonly Role[] = ["operator", "writer", "reader"];
 export function roleOf(
   { commonName, units }: Pick<PeerCertificate, "commonName" | "units">,
 ): Role | null {
-  return ROLES.find((word) => units.includes(word) || commonName === word) ?? null;
+  return ROLES.find((role) => units.includes(role) || commonName === role) ?? null;
 }
 
 export function callerOf(certificate: PeerCertificate | null | undefined): Caller | null {
@@ -35,7 +35,7 @@ export function isOfNode(
   if (!certificate?.isForServers) return false;
   if (nodeNamedBy(certificate) !== null) return true;
   return roleOf(certificate) === null &&
-    members.some((member) => dialerObjection(certificate, member) === null);
+    members.some((member) => dialerProblem(certificate, member) === null);
 }
 
 /**
@@ -44,10 +44,10 @@ export function isOfNode(
  */
 export function isOfJoiner(
   certificate: PeerCertificate | null | undefined,
-  { action, id, address: told }: MemberChange,
+  { action, id, address: requested }: MemberChange,
   members: readonly { readonly id: NodeId; readonly address: Address }[],
 ): boolean {
-  const address = members.find((member) => member.id === id)?.address ?? told;
+  const address = members.find((member) => member.id === id)?.address ?? requested;
   return (action.startsWith("add") || action === "rejoin" || action === "suspend") &&
     isOfNode(certificate, [{ id, address }]);
 }

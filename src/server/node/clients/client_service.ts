@@ -25,7 +25,7 @@ import {
   EVERY_WATCH_PROTOCOL,
   type Hello,
   type HelloReply,
-  SIGN_OF_LIFE_PROTOCOL,
+  KEEPALIVE_PROTOCOL,
 } from "../../../core/wire/messages/hello.ts";
 import type { AccessControl } from "./access_control.ts";
 import type { MemoryLimit } from "../port/memory_limit.ts";
@@ -109,7 +109,7 @@ export class ClientService {
     const caller = access?.callerOf(client.stream.certificate, client.hello) ?? null;
     const isForwarded = client.hello.forwarding === "wanted";
     const served = isForwarded ? this.#forwarders.take(caller) : { node, release: () => {} };
-    let forgetExpiry = (): void => {};
+    let cancelExpiry = (): void => {};
     const connection = new ClientServiceConnection({
       stream: client.stream,
       clock: this.#clock,
@@ -117,22 +117,22 @@ export class ClientService {
       node,
       leaderRequests: served.node,
       callerName: caller?.name ?? null,
-      judge: access?.judgeOf(caller, client.stream.certificate) ?? null,
+      judge: access?.authorizerOf(caller, client.stream.certificate) ?? null,
       retire: this.#options.retire,
       program: client.hello,
-      isToldForAll: reply.protocol >= EVERY_WATCH_PROTOCOL,
-      isShownLife: reply.protocol >= SIGN_OF_LIFE_PROTOCOL,
-      holdsMuch: () => this.#options.memory?.begin(),
+      hasEveryWatch: reply.protocol >= EVERY_WATCH_PROTOCOL,
+      hasKeepalive: reply.protocol >= KEEPALIVE_PROTOCOL,
+      checkMemory: () => this.#options.memory?.begin(),
       paused: (paused) => this.#onPaused(paused),
-      closed: (closed, complaint) => {
+      closed: (closed, fault) => {
         served.release();
-        forgetExpiry();
-        this.#onClosed(closed, complaint);
+        cancelExpiry();
+        this.#onClosed(closed, fault);
       },
     });
     this.#connections.set(connection, client.stream);
     this.#options.memory?.add(connection);
-    forgetExpiry = this.#endAtExpiry(connection, client.stream);
+    cancelExpiry = this.#endAtExpiry(connection, client.stream);
     if (client.bufferedBytes.length > 0) connection.data(client.bufferedBytes);
     return connection;
   }
@@ -175,13 +175,13 @@ export class ClientService {
     return { ...reply, refusal: "tooManyConnections", reason };
   }
 
-  #onClosed(connection: ClientServiceConnection, complaint: string | null): void {
+  #onClosed(connection: ClientServiceConnection, fault: string | null): void {
     this.#connections.delete(connection);
     this.#options.memory?.delete(connection);
     this.#paused.delete(connection);
     if (this.#connections.size === 0) this.#emptied();
-    if (complaint === null) return;
-    this.#options.warn(`Closed the connection of client ${connection.remoteAddress}: ${complaint}`);
+    if (fault === null) return;
+    this.#options.warn(`Closed the connection of client ${connection.remoteAddress}: ${fault}`);
   }
 
   #onPaused(connection: ClientServiceConnection): void {

@@ -23,7 +23,7 @@
  *
  * @module
  */
-import { commandWords } from "../../../base/advice.ts";
+import { cliText } from "../../../base/advice.ts";
 import { splitAtPort } from "../../../base/address.ts";
 import { assert } from "../../../base/assert.ts";
 import type {
@@ -32,17 +32,17 @@ import type {
   Requests,
   WatchSink,
 } from "../../../core/driver/requests/requests.ts";
-import type { WatchLine } from "../../../core/driver/requests/unread_news.ts";
+import type { WatchConnection } from "../../../core/driver/requests/unread_news.ts";
 import {
   AnswerForgottenError,
   DeniedError,
+  errorText,
   InternalError,
   NotLeaderError,
   OverloadedError,
   ProtocolError,
   RaftError,
   RefusedError,
-  saidOf,
   ShutdownError,
   TooLargeError,
 } from "../../../base/errors.ts";
@@ -50,7 +50,7 @@ import {
   CLIENT_REQUEST_BYTES_MAX,
   CLIENT_REQUESTS_MAX,
   EVENTS_WAIT_MS_MAX,
-  EXPIRED_PATIENCE_MS,
+  EXPIRED_GRACE_MS,
   FRAME_BYTES_MAX,
   WATCH_UNREAD_BYTES_MAX,
   WRITE_BUFFER_BYTES_MAX,
@@ -72,28 +72,28 @@ import {
   writeClientMessage,
 } from "../../../core/wire/messages/client_codec.ts";
 import {
-  type AdminAnswer,
   type AdminRequest,
-  type BackupAnswer,
+  type AdminResponse,
+  type BackupResponse,
   type ClientMessage,
-  type ErrorAnswer,
-  type EventsAnswer,
+  type ErrorResponse,
   type EventsRequest,
+  type EventsResponse,
   EVERY_WATCH,
   type ProposalOutcome,
-  type ProposeAnswer,
   type ProposeRequest,
-  type QueryAnswer,
+  type ProposeResponse,
   type QueryOutcome,
   type QueryRequest,
+  type QueryResponse,
   type ReadBlackBoxRequest,
-  type RetireAnswer,
   type RetireRequest,
+  type RetireResponse,
 } from "../../../core/wire/messages/client_messages.ts";
 import { queryNotice } from "../../../core/wire/messages/query_notice.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import type { Holder } from "../port/memory_limit.ts";
-import type { ClientJudge } from "./access_control.ts";
+import type { ClientAuthorizer } from "./access_control.ts";
 import { BackupSession } from "./backup_session.ts";
 import { errorCodeOf, snapshotError } from "./error_code.ts";
 import { ForwardedError, type LeaderRequests } from "./forwarder.ts";
@@ -112,18 +112,18 @@ const HEAVY_COMMAND_BYTES = 1024;
 
 const FLUSH_BYTES = 1024 * 1024;
 /** Watch events are flushed earlier, to keep the output buffer from growing. */
-const FLUSH_NEWS_BYTES = 32 * 1024;
+const FLUSH_WATCH_BYTES = 32 * 1024;
 
 type Mutable<Type> = { -readonly [Key in keyof Type]: Type[Key] };
 
-const NOTHING = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 
 /** The node sends keepalives while an incomplete request of at least this size is arriving. */
 const LARGE_REQUEST_BYTES = 64 * 1024;
 /**
  * Minimum interval between keepalives. A client suspects a node that sends nothing for one second.
  */
-const SHOW_LIFE_MS = 250;
+const KEEPALIVE_MS = 250;
 
 const DISMISSED_CHECK_MS = 10;
 
@@ -140,26 +140,26 @@ export interface ClientServiceConnectionOptions {
   /** The common name in the client's certificate. */
   readonly callerName: string | null;
   /** Null if the client may do everything. */
-  readonly judge: ClientJudge | null;
+  readonly judge: ClientAuthorizer | null;
   /** Default: requests to retire the node are rejected. */
-  readonly retire?: ((request: RetireRequest) => Promise<RetireAnswer>) | undefined;
+  readonly retire?: ((request: RetireRequest) => Promise<RetireResponse>) | undefined;
   /** The formats and state machine versions that the client supports. */
   readonly program: Pick<Hello, "formatMax" | "machineVersions">;
   /** True if the client supports keepalives and notices, which have request id 0. */
-  readonly isShownLife: boolean;
+  readonly hasKeepalive: boolean;
   /** True if the client supports one response for all its watches. Default: false. */
-  readonly isToldForAll?: boolean;
+  readonly hasEveryWatch?: boolean;
   /** Called if the connection buffers much data, so that the owner can check the memory limit. */
-  readonly holdsMuch: () => void;
+  readonly checkMemory: () => void;
   /** Called when reading is paused. The owner must then call `resumeIfDrained` periodically. */
   readonly paused: (connection: ClientServiceConnection) => void;
   /** Called once when the connection has ended. `fault` describes the client's error, if any. */
-  readonly closed: (connection: ClientServiceConnection, complaint: string | null) => void;
+  readonly closed: (connection: ClientServiceConnection, fault: string | null) => void;
 }
 
 export class ClientServiceConnection
   implements ByteStreamHandler, ProposalSink, QuerySink, WatchSink, Holder {
-  readonly judge: ClientJudge | null;
+  readonly judge: ClientAuthorizer | null;
   readonly #options: ClientServiceConnectionOptions;
   readonly #stream: ByteStream;
   readonly #node: Requests;
@@ -167,21 +167,21 @@ export class ClientServiceConnection
   readonly #decoder = new FrameDecoder();
   readonly #builder = new ByteBuilder();
   readonly #backup: BackupSession;
-  readonly #proposeAnswer: Mutable<ProposeAnswer> = {
+  readonly #proposeAnswer: Mutable<ProposeResponse> = {
     type: "proposeAnswer",
     requestId: 0,
     index: 0,
     term: 0,
     duplicate: false,
-    result: NOTHING,
+    result: NO_BYTES,
   };
-  readonly #queryAnswer: Mutable<QueryAnswer> = {
+  readonly #queryAnswer: Mutable<QueryResponse> = {
     type: "queryAnswer",
     requestId: 0,
     servedBy: 0,
     index: 0,
     ageMs: 0,
-    result: NOTHING,
+    result: NO_BYTES,
   };
   readonly #flushDeferred = (): void => {
     this.#isFlushScheduled = false;
@@ -189,16 +189,16 @@ export class ClientServiceConnection
   };
   /** The certificate name or host, under which per-client limits are accounted. */
   readonly clientName: string | undefined;
-  #unansweredCount = 0;
+  #pendingCount = 0;
   /** The sizes of the pending large commands, by request id. */
   readonly #heavy = new Map<number, number>();
   #heavyBytes = 0;
   /** True while requests are being processed, so that synchronous responses share one write. */
-  #isTaking = false;
+  #isHandling = false;
   #isFlushScheduled = false;
   #isPaused = false;
   #isClosed = false;
-  #shownLifeAtMs = -Infinity;
+  #keepaliveAtMs = -Infinity;
   /** True if the last message written to the stream is a query notice. */
   #isNoticeLast = false;
   /** The error for new requests after `dismiss`. */
@@ -227,8 +227,8 @@ export class ClientServiceConnection
     this.#decoder.push(chunk);
     this.#handleFrames();
     if (this.#decoder.partialBytes < LARGE_REQUEST_BYTES) return;
-    this.#options.holdsMuch();
-    this.#showLife();
+    this.#options.checkMemory();
+    this.#sendKeepalive();
   }
 
   get heldBytes(): number {
@@ -258,31 +258,31 @@ export class ClientServiceConnection
    * Rejects new requests, ends the watches, and closes after all responses have been sent. `fault`
    * is null if the client has made no error.
    */
-  dismiss(reason: string, complaint: string | null = reason): void {
+  dismiss(reason: string, fault: string | null = reason): void {
     if (this.#isClosed || this.#dismissal !== null) return;
     const { clock } = this.#options;
     this.#dismissal = new ShutdownError(`Closing the connection: ${reason}`);
-    this.#tellDismissed("unknown");
+    this.#sendDismissal("unknown");
     this.#node.cancelWatch(this, null);
-    const endMs = clock.nowMs() + EXPIRED_PATIENCE_MS;
-    const look = (): void => {
-      const isAnswered = this.#unansweredCount === this.#eventWaitsCount;
-      const isDone = isAnswered && this.unreadBytes === 0 && !this.#backup.isUnderWay;
+    const endMs = clock.nowMs() + EXPIRED_GRACE_MS;
+    const check = (): void => {
+      const isAnswered = this.#pendingCount === this.#eventWaitsCount;
+      const isDone = isAnswered && this.unreadBytes === 0 && !this.#backup.isActive;
       if (!isDone && clock.nowMs() < endMs) {
-        this.#dismissedTimer = clock.setTimer(look, DISMISSED_CHECK_MS);
+        this.#dismissedTimer = clock.setTimer(check, DISMISSED_CHECK_MS);
         return;
       }
-      if (isAnswered) this.#tellDismissed("no");
+      if (isAnswered) this.#sendDismissal("no");
       this.#flush();
       this.#stream.close();
-      this.#end(complaint);
+      this.#end(fault);
     };
-    look();
+    check();
   }
 
-  #tellDismissed(applied: "unknown" | "no"): void {
-    if (!this.#options.isShownLife) return;
-    writeClientMessage(this.#builder, { ...this.#errorAnswer(0, this.#dismissal!), applied });
+  #sendDismissal(applied: "unknown" | "no"): void {
+    if (!this.#options.hasKeepalive) return;
+    writeClientMessage(this.#builder, { ...this.#errorResponse(0, this.#dismissal!), applied });
     this.#flushSoon();
   }
 
@@ -300,7 +300,7 @@ export class ClientServiceConnection
   }
 
   proposalApplied(requestId: number, outcome: ProposalOutcome): void {
-    this.#unansweredCount--;
+    this.#pendingCount--;
     if (this.#heavyBytes > 0) this.#forgetHeavy(requestId);
     if (this.#isClosed) return;
     if (outcome.result.length > RESULT_BYTES_MAX) {
@@ -314,12 +314,12 @@ export class ClientServiceConnection
     answer.duplicate = outcome.duplicate;
     answer.result = outcome.result;
     writeClientMessage(this.#builder, answer);
-    answer.result = NOTHING;
+    answer.result = NO_BYTES;
     this.#scheduleFlush();
   }
 
   proposalFailed(requestId: number, error: RaftError): void {
-    this.#unansweredCount--;
+    this.#pendingCount--;
     if (this.#heavyBytes > 0) this.#forgetHeavy(requestId);
     this.#writeError(requestId, error);
   }
@@ -330,7 +330,7 @@ export class ClientServiceConnection
    * connection is closed.
    */
   beforeBlockingQuery(): boolean {
-    if (this.#options.isShownLife && !this.#isNoticeLast && !this.#isClosed) {
+    if (this.#options.hasKeepalive && !this.#isNoticeLast && !this.#isClosed) {
       writeClientMessage(this.#builder, queryNotice(this.#node.nodeId));
       this.#flush();
       this.#isNoticeLast = true;
@@ -339,7 +339,7 @@ export class ClientServiceConnection
   }
 
   queryAnswered(requestId: number, outcome: QueryOutcome<Uint8Array>): void {
-    this.#unansweredCount--;
+    this.#pendingCount--;
     if (this.#isClosed) return;
     if (outcome.result.length > RESULT_BYTES_MAX) {
       this.#writeError(
@@ -364,12 +364,12 @@ export class ClientServiceConnection
     answer.ageMs = outcome.ageMs;
     answer.result = outcome.result;
     writeClientMessage(this.#builder, answer);
-    answer.result = NOTHING;
+    answer.result = NO_BYTES;
     this.#scheduleFlush();
   }
 
   queryFailed(requestId: number, error: RaftError): void {
-    this.#unansweredCount--;
+    this.#pendingCount--;
     this.#writeError(requestId, error);
   }
 
@@ -377,7 +377,7 @@ export class ClientServiceConnection
     return this.unreadBytes < WATCH_UNREAD_BYTES_MAX;
   }
 
-  get line(): WatchLine {
+  get line(): WatchConnection {
     return this;
   }
 
@@ -385,7 +385,7 @@ export class ClientServiceConnection
     return this.#isClosed ? 0 : this.#stream.writeBufferedBytes + this.#builder.length;
   }
 
-  watchTold(watches: readonly NamedWatch[], result: Uint8Array): void {
+  watchEvent(watches: readonly NamedWatch[], result: Uint8Array): void {
     const [first, ...others] = watches;
     if (this.#isClosed || first === undefined) return;
     writeClientMessage(this.#builder, {
@@ -395,14 +395,14 @@ export class ClientServiceConnection
       others: others.map(({ requestId }) => requestId),
       result,
     });
-    if (this.#builder.length >= FLUSH_NEWS_BYTES) this.#flush();
+    if (this.#builder.length >= FLUSH_WATCH_BYTES) this.#flush();
     else this.#flushSoon();
   }
 
   /** Returns false if the client does not support one progress update for all watches. */
-  watchesTold(result: Uint8Array): boolean {
-    if (this.#options.isToldForAll !== true) return false;
-    this.watchTold([{ requestId: EVERY_WATCH }], result);
+  allProgress(result: Uint8Array): boolean {
+    if (this.#options.hasEveryWatch !== true) return false;
+    this.watchEvent([{ requestId: EVERY_WATCH }], result);
     return true;
   }
 
@@ -414,19 +414,19 @@ export class ClientServiceConnection
    * On a slow link, the client's liveness probes are queued behind its large request. Without
    * keepalives the client would consider this node unreachable.
    */
-  #showLife(): void {
-    const { clock, isShownLife } = this.#options;
-    if (!isShownLife || this.#isClosed) return;
+  #sendKeepalive(): void {
+    const { clock, hasKeepalive } = this.#options;
+    if (!hasKeepalive || this.#isClosed) return;
     const nowMs = clock.nowMs();
-    if (nowMs - this.#shownLifeAtMs < SHOW_LIFE_MS) return;
-    this.#shownLifeAtMs = nowMs;
-    const answer = { requestId: 0, servedBy: 0, index: 0, ageMs: 0, result: NOTHING };
+    if (nowMs - this.#keepaliveAtMs < KEEPALIVE_MS) return;
+    this.#keepaliveAtMs = nowMs;
+    const answer = { requestId: 0, servedBy: 0, index: 0, ageMs: 0, result: NO_BYTES };
     writeClientMessage(this.#builder, { type: "queryAnswer", ...answer });
     this.#scheduleFlush();
   }
 
   #handleFrames(): void {
-    this.#isTaking = true;
+    this.#isHandling = true;
     try {
       while (!this.#isPaused && !this.#isClosed) {
         const frame = this.#decoder.next();
@@ -435,9 +435,9 @@ export class ClientServiceConnection
       }
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.#cutOff(describeReceiveFailure(error));
+      this.#disconnect(describeReceiveFailure(error));
     } finally {
-      this.#isTaking = false;
+      this.#isHandling = false;
     }
   }
 
@@ -445,8 +445,8 @@ export class ClientServiceConnection
     if (this.#dismissal !== null && "requestId" in message) {
       if (message.type === "cancelWatch") return;
       // Let a started snapshot download finish.
-      const isUnderWay = message.type === "readSnapshot" && this.#backup.isUnderWay;
-      if (!isUnderWay) return this.#writeError(message.requestId, this.#dismissal);
+      const isDownload = message.type === "readSnapshot" && this.#backup.isActive;
+      if (!isDownload) return this.#writeError(message.requestId, this.#dismissal);
     }
     switch (message.type) {
       case "propose":
@@ -458,9 +458,9 @@ export class ClientServiceConnection
       case "cancelWatch":
         return this.#node.cancelWatch(this, message.requestId);
       case "events":
-        return this.#administer(message.requestId, () => this.#tellEvents(message));
+        return this.#administer(message.requestId, () => this.#readEvents(message));
       case "readBlackBox":
-        return this.#tellBlackBox(message);
+        return this.#sendBlackBox(message);
       case "status":
       case "activity":
         writeClientMessage(this.#builder, {
@@ -538,18 +538,18 @@ export class ClientServiceConnection
   /** Administrative requests are rare, so a promise per request is acceptable. */
   #administer(
     requestId: number,
-    perform: () => Promise<AdminAnswer | BackupAnswer | EventsAnswer | RetireAnswer>,
+    perform: () => Promise<AdminResponse | BackupResponse | EventsResponse | RetireResponse>,
     denied: DeniedError | null = null,
   ): void {
     if (denied !== null) return this.#writeError(requestId, denied);
     if (!this.#admit(requestId)) return;
     perform().then((answer) => {
-      this.#unansweredCount--;
+      this.#pendingCount--;
       if (this.#isClosed) return;
       writeClientMessage(this.#builder, answer);
       this.#scheduleFlush();
     }, (error) => {
-      this.#unansweredCount--;
+      this.#pendingCount--;
       if (error instanceof RaftError) return this.#writeError(requestId, error);
       // Any other error is a bug. Rethrow it so that it is also visible on the node.
       this.#writeError(requestId, new InternalError(String(error), "unknown"));
@@ -558,7 +558,7 @@ export class ClientServiceConnection
   }
 
   /** Each request checks the access rules again, because they may change during a download. */
-  #serveBackup(request: { requestId: number }, perform: () => Promise<BackupAnswer>): void {
+  #serveBackup(request: { requestId: number }, perform: () => Promise<BackupResponse>): void {
     this.#administer(request.requestId, perform, this.judge?.snapshotError());
   }
 
@@ -571,7 +571,7 @@ export class ClientServiceConnection
     this.#administer(requestId, () => retire(request), this.judge?.operatorError("the membership"));
   }
 
-  async #tellEvents({ requestId, after, waitMs }: EventsRequest): Promise<EventsAnswer> {
+  async #readEvents({ requestId, after, waitMs }: EventsRequest): Promise<EventsResponse> {
     const node = this.#node;
     this.#eventWaitsCount++;
     try {
@@ -587,7 +587,7 @@ export class ClientServiceConnection
    * Responds synchronously, so that backpressure stops a client that sends requests without
    * reading.
    */
-  #tellBlackBox({ requestId, fromStretch }: ReadBlackBoxRequest): void {
+  #sendBlackBox({ requestId, fromStretch }: ReadBlackBoxRequest): void {
     const { bytes, nextStretch } = this.#node.readBlackBox(fromStretch);
     if (bytes.length > RESULT_BYTES_MAX) {
       const message = `Cannot send ${bytes.length} bytes at once: the limit is ${RESULT_BYTES_MAX}`;
@@ -597,7 +597,7 @@ export class ClientServiceConnection
     this.#scheduleFlush();
   }
 
-  async #perform(request: AdminRequest): Promise<AdminAnswer> {
+  async #perform(request: AdminRequest): Promise<AdminResponse> {
     const { requestId } = request;
     switch (request.type) {
       case "changeMembership": {
@@ -625,8 +625,8 @@ export class ClientServiceConnection
   }
 
   #admit(requestId: number): boolean {
-    if (this.#unansweredCount < CLIENT_REQUESTS_MAX) {
-      this.#unansweredCount++;
+    if (this.#pendingCount < CLIENT_REQUESTS_MAX) {
+      this.#pendingCount++;
       return true;
     }
     const message =
@@ -637,27 +637,27 @@ export class ClientServiceConnection
 
   #writeError(requestId: number, error: RaftError): void {
     if (this.#isClosed) return;
-    writeClientMessage(this.#builder, this.#errorAnswer(requestId, error));
+    writeClientMessage(this.#builder, this.#errorResponse(requestId, error));
     this.#scheduleFlush();
   }
 
-  #errorAnswer(requestId: number, error: RaftError): ErrorAnswer {
+  #errorResponse(requestId: number, error: RaftError): ErrorResponse {
     if (error instanceof ForwardedError) return { ...error.answer, requestId };
     const hint = error instanceof NotLeaderError
       ? { id: error.leaderId ?? 0, address: error.leaderAddress ?? "" }
       : this.#node.leader;
-    const said = saidOf(error);
+    const text = errorText(error);
     return {
       type: "errorAnswer",
       requestId,
       code: errorCodeOf(error),
       applied: error.applied,
-      message: commandWords(said.message),
+      message: cliText(text.message),
       leaderId: hint?.id ?? 0,
       leaderAddress: hint?.address ?? "",
       logTimeMs: this.#node.logTimeMs,
       why: error instanceof RefusedError ? error.why : [],
-      fix: said.fix,
+      fix: text.fix,
       isDenied: error instanceof DeniedError,
       lacks: error instanceof RefusedError ? error.lacks : "nothing",
       ...codedReasonOf(error),
@@ -665,9 +665,9 @@ export class ClientServiceConnection
   }
 
   #scheduleFlush(): void {
-    assert(this.#unansweredCount >= 0, "{} requests are unanswered", this.#unansweredCount);
+    assert(this.#pendingCount >= 0, "{} requests are unanswered", this.#pendingCount);
     // If no other response is pending, nothing more can be batched.
-    const isLast = this.#unansweredCount === 0 && !this.#isTaking;
+    const isLast = this.#pendingCount === 0 && !this.#isHandling;
     if (isLast || this.#builder.length >= FLUSH_BYTES) this.#flush();
     else this.#flushSoon();
   }
@@ -683,9 +683,11 @@ export class ClientServiceConnection
     this.#isNoticeLast = false;
     this.#builder.sendTo(this.#stream);
     const waitingBytes = this.#stream.writeBufferedBytes;
-    if (waitingBytes > WATCH_UNREAD_BYTES_MAX) this.#options.holdsMuch();
+    if (waitingBytes > WATCH_UNREAD_BYTES_MAX) this.#options.checkMemory();
     if (waitingBytes > WRITE_BUFFER_BYTES_MAX) {
-      this.#cutOff(`the client is not reading its responses: ${waitingBytes} bytes are buffered`);
+      this.#disconnect(
+        `the client is not reading its responses: ${waitingBytes} bytes are buffered`,
+      );
     } else if (waitingBytes > PAUSE_BYTES && !this.#isPaused) {
       this.#isPaused = true;
       this.#stream.pause();
@@ -693,19 +695,19 @@ export class ClientServiceConnection
     }
   }
 
-  #cutOff(complaint: string): void {
+  #disconnect(fault: string): void {
     if (this.#isClosed) return;
-    this.#end(complaint);
+    this.#end(fault);
     this.#stream.destroy();
   }
 
-  #end(complaint: string | null): void {
+  #end(fault: string | null): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     if (this.#dismissedTimer !== null) this.#options.clock.clearTimer(this.#dismissedTimer);
     this.#backup.close();
     this.#node.cancelWatch(this, null);
-    this.#options.closed(this, complaint);
+    this.#options.closed(this, fault);
   }
 }
 

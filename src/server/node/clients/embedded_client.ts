@@ -42,7 +42,7 @@ export function createEmbeddedClient(
       listen: (options) => network.listen(options),
       connect: (options) =>
         joinAddress(options) === node.address
-          ? Promise.resolve(connectInside(runtime.clock, service))
+          ? Promise.resolve(connectLocal(runtime.clock, service))
           : network.connect(options),
     },
   };
@@ -53,22 +53,22 @@ export function createEmbeddedClient(
     : new VersionedClient(options, versioned);
 }
 
-function connectInside(clock: Clock, service: ClientService): ByteStream {
-  const [here, there] = PipeEnd.pair(clock);
+function connectLocal(clock: Clock, service: ClientService): ByteStream {
+  const [clientEnd, serverEnd] = PipeEnd.pair(clock);
   const decoder = new FrameDecoder();
   let handler: ByteStreamHandler | null = null;
-  there.start({
+  serverEnd.start({
     data: (chunk) => {
       if (handler !== null) return handler.data(chunk);
       decoder.push(chunk);
       const frame = decoder.next();
       if (frame === null) return;
       const hello = decodeHelloFrame(frame);
-      handler = service.accept({ stream: there, hello, bufferedBytes: decoder.takeRest() });
+      handler = service.accept({ stream: serverEnd, hello, bufferedBytes: decoder.takeRest() });
     },
     closed: (error) => handler?.closed(error),
   });
-  return here;
+  return clientEnd;
 }
 
 class PipeEnd implements ByteStream {

@@ -37,23 +37,23 @@ import {
 import { PROPOSALS_WAITING_BYTES_MAX } from "../../../base/limits.ts";
 import type { Runtime } from "../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
-import type { ClientAnswer, ErrorAnswer } from "../../../core/wire/messages/client_messages.ts";
+import type { ClientResponse, ErrorResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Caller } from "../../../core/wire/messages/hello.ts";
 
 /** Delay before reconnecting to a leader that rejected a forwarding connection. */
 const REFUSED_MS = 10_000;
 
 /** How often to check for a new leader while a response is overdue. */
-const LOOK_MS = 20;
+const CHECK_MS = 20;
 
 /** Carries the leader's error response to the client unchanged. */
 export class ForwardedError extends RaftError {
   override readonly name = "ForwardedError";
   override readonly code: string;
   override readonly applied: Applied;
-  readonly answer: ErrorAnswer;
+  readonly answer: ErrorResponse;
 
-  constructor(answer: ErrorAnswer) {
+  constructor(answer: ErrorResponse) {
     super(answer.message);
     this.code = answer.code;
     this.applied = answer.applied;
@@ -61,7 +61,7 @@ export class ForwardedError extends RaftError {
   }
 }
 
-interface Line {
+interface Link {
   readonly leader: { readonly id: NodeId; readonly address: Address };
   readonly connection: ClientConnection;
   refusedAtMs: number | null;
@@ -79,7 +79,7 @@ class Forwarder implements LeaderRequests {
   readonly #runtime: Runtime;
   readonly #node: Requests;
   readonly #caller: Caller | null;
-  #line: Line | null = null;
+  #link: Link | null = null;
   /** Includes connections to former leaders with pending responses. */
   readonly #connections = new Set<ClientConnection>();
   #bytes = 0;
@@ -98,13 +98,13 @@ class Forwarder implements LeaderRequests {
     sink: ProposalSink,
     requestId: number,
   ): void {
-    const line = this.#lineToLeader();
-    if (line === null) return this.#node.proposeTo(commandId, command, sink, requestId);
+    const link = this.#linkToLeader();
+    if (link === null) return this.#node.proposeTo(commandId, command, sink, requestId);
     const message = { type: "propose" as const, requestId: 0, commandId, command };
-    this.#send(line, message, command.length, (answer) => {
+    this.#send(link, message, command.length, (answer) => {
       if (answer instanceof RaftError) sink.proposalFailed(requestId, answer);
       else if (answer.type === "proposeAnswer") sink.proposalApplied(requestId, answer);
-      else sink.proposalFailed(requestId, foreign(answer));
+      else sink.proposalFailed(requestId, unexpected(answer));
     });
   }
 
@@ -112,19 +112,23 @@ class Forwarder implements LeaderRequests {
     request: MembershipRequest,
   ): Promise<MembershipOutcome> {
     // The leader must learn a joining node's formats from that node's own handshake.
-    const line = request.formatMax === undefined ? this.#lineToLeader() : null;
-    if (line === null) return await this.#node.changeMembership(request);
-    const answer = await this.#ask(line, { ...request, type: "changeMembership", requestId: 0 });
-    if (answer.type !== "membershipAnswer") throw foreign(answer);
+    const link = request.formatMax === undefined ? this.#linkToLeader() : null;
+    if (link === null) return await this.#node.changeMembership(request);
+    const answer = await this.#request(link, {
+      ...request,
+      type: "changeMembership",
+      requestId: 0,
+    });
+    if (answer.type !== "membershipAnswer") throw unexpected(answer);
     return { configurationIndex: answer.configurationIndex };
   }
 
   async transferLeadership(target: NodeId | null): Promise<TransferResult> {
-    const line = this.#lineToLeader();
-    if (line === null) return await this.#node.transferLeadership(target);
+    const link = this.#linkToLeader();
+    if (link === null) return await this.#node.transferLeadership(target);
     const message = { type: "transferLeadership" as const, requestId: 0, target: target ?? 0 };
-    const answer = await this.#ask(line, message);
-    if (answer.type !== "transferAnswer") throw foreign(answer);
+    const answer = await this.#request(link, message);
+    if (answer.type !== "transferAnswer") throw unexpected(answer);
     return { leaderId: answer.leaderId, term: answer.term };
   }
 
@@ -134,35 +138,35 @@ class Forwarder implements LeaderRequests {
    */
   close(): void {
     this.#isClosed = true;
-    this.#line = null;
+    this.#link = null;
     for (const connection of [...this.#connections]) connection.close();
   }
 
   /** Returns null if the request cannot or need not be forwarded. */
-  #lineToLeader(): Line | null {
+  #linkToLeader(): Link | null {
     const { leader, nodeId } = this.#node;
     if (leader === null || leader.id === nodeId || leader.address === "") return null;
     const { id, address } = leader;
-    const line = this.#line;
-    if (line !== null && line.leader.id === id && line.leader.address === address) {
-      const { connection, refusedAtMs } = line;
+    const link = this.#link;
+    if (link !== null && link.leader.id === id && link.leader.address === address) {
+      const { connection, refusedAtMs } = link;
       if (refusedAtMs !== null) {
         if (this.#runtime.clock.nowMs() - refusedAtMs < REFUSED_MS) return null;
-      } else if (!connection.isClosed && !connection.isForgotten) return line;
+      } else if (!connection.isClosed && !connection.isIdleTooLong) return link;
     }
-    if (line !== null) endIdle(line);
-    return this.#line = this.#connect({ id, address });
+    if (link !== null) closeIfIdle(link);
+    return this.#link = this.#connect({ id, address });
   }
 
-  #connect(leader: Line["leader"]): Line {
+  #connect(leader: Link["leader"]): Link {
     const { clusterId, clusterName } = this.#node.status();
     const { clock } = this.#runtime;
-    const look = (): void => {
+    const check = (): void => {
       if (!connection.isOverdue) return;
-      if ((this.#node.leader?.id ?? leader.id) !== leader.id) connection.recall();
-      else timer.arm(clock.nowMs() + LOOK_MS);
+      if ((this.#node.leader?.id ?? leader.id) !== leader.id) connection.failOver();
+      else timer.arm(clock.nowMs() + CHECK_MS);
     };
-    const timer = new EarliestTimer(clock, look);
+    const timer = new EarliestTimer(clock, check);
     const connection: ClientConnection = new ClientConnection(this.#runtime, {
       address: leader.address,
       clusterId,
@@ -173,22 +177,22 @@ class Forwarder implements LeaderRequests {
       owner: {
         connectionOpened: () => {},
         connectionDelayed: () => {},
-        connectionOverdue: look,
+        connectionOverdue: check,
         connectionClosed: ({ kind }) => {
           timer.clear();
           this.#connections.delete(connection);
-          if (kind === "denied") line.refusedAtMs = this.#runtime.clock.nowMs();
+          if (kind === "denied") link.refusedAtMs = this.#runtime.clock.nowMs();
         },
       },
     });
     this.#connections.add(connection);
-    const line: Line = { leader, connection, refusedAtMs: null, waitingCount: 0 };
-    return line;
+    const link: Link = { leader, connection, refusedAtMs: null, waitingCount: 0 };
+    return link;
   }
 
-  #ask(line: Line, message: OutgoingRequest): Promise<ClientAnswer> {
+  #request(link: Link, message: OutgoingRequest): Promise<ClientResponse> {
     return new Promise((resolve, reject) => {
-      this.#send(line, message, 0, (answer) => {
+      this.#send(link, message, 0, (answer) => {
         if (answer instanceof RaftError) reject(answer);
         else resolve(answer);
       });
@@ -196,28 +200,28 @@ class Forwarder implements LeaderRequests {
   }
 
   #send(
-    line: Line,
+    link: Link,
     message: OutgoingRequest,
     bytes: number,
-    settle: (answer: ClientAnswer | RaftError) => void,
+    settle: (answer: ClientResponse | RaftError) => void,
   ): void {
-    const done = (answer: ClientAnswer | RaftError): void => {
+    const done = (answer: ClientResponse | RaftError): void => {
       this.#bytes -= bytes;
-      line.waitingCount -= 1;
+      link.waitingCount -= 1;
       settle(answer);
-      if (line !== this.#line || this.#isClosed) endIdle(line);
+      if (link !== this.#link || this.#isClosed) closeIfIdle(link);
     };
     const request: ConnectionRequest = {
       message,
       deadlineMs: Infinity,
-      answered: (answer) =>
+      responded: (answer) =>
         done(answer.type === "errorAnswer" ? new ForwardedError(answer) : answer),
-      failed: (failure) => done(failureError(line.leader, failure)),
+      failed: (failure) => done(failureError(link.leader, failure)),
     };
     const isFull = this.#bytes > 0 && this.#bytes + bytes > PROPOSALS_WAITING_BYTES_MAX;
     this.#bytes += bytes;
-    line.waitingCount += 1;
-    if (isFull || !line.connection.send(request)) {
+    link.waitingCount += 1;
+    if (isFull || !link.connection.send(request)) {
       done(
         new OverloadedError(
           "Cannot forward the request to the leader: too many forwarded requests are pending",
@@ -260,11 +264,11 @@ export class Forwarders {
   }
 }
 
-function endIdle({ connection, waitingCount }: Line): void {
+function closeIfIdle({ connection, waitingCount }: Link): void {
   if (waitingCount === 0) connection.close();
 }
 
-function failureError({ id, address }: Line["leader"], failure: SendFailure): RaftError {
+function failureError({ id, address }: Link["leader"], failure: SendFailure): RaftError {
   const { kind, sent, reason } = failure;
   if (sent) {
     const message = `The request was forwarded to node ${id}, but no response arrived: ${reason}`;
@@ -275,7 +279,7 @@ function failureError({ id, address }: Line["leader"], failure: SendFailure): Ra
   return new NoQuorumError(message);
 }
 
-function foreign({ type }: ClientAnswer): RaftError {
+function unexpected({ type }: ClientResponse): RaftError {
   return new LeadershipLostError(
     `The leader sent an unexpected "${type}" response: the outcome is unknown`,
   );

@@ -23,18 +23,18 @@ import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { CommandGate } from "../../../core/state_machine/exactly_once/command_gate.ts";
 import { COMMAND_ID_BYTES } from "../../../core/state_machine/exactly_once/command_id.ts";
 import type { MachineVersion } from "../../../base/types.ts";
-import type { Patience } from "../patience.ts";
+import type { WaitLimiter } from "../patience.ts";
 import type { ThisNode } from "../this_node.ts";
 
 /** Placeholder for a command id that the client has not generated yet. */
 const NEW_ID = new Uint8Array(COMMAND_ID_BYTES);
 
-const LOOK_EVERY_MS = 10;
+const POLL_MS = 10;
 
 export interface VersionedNode {
   readonly gate: CommandGate;
   readonly node: Pick<ThisNode, "running" | "leader" | "clock">;
-  readonly patience: Patience;
+  readonly patience: WaitLimiter;
 }
 
 export class VersionedClient extends RaftClient {
@@ -86,7 +86,7 @@ export class VersionedClient extends RaftClient {
       // Just after startup, without a leader, this node does not know its peers' versions.
       const error = node.leader === null ? null : versionError(node.running!.consensus, needed);
       if (error !== null) throw error;
-      await sleep(node.clock, LOOK_EVERY_MS);
+      await sleep(node.clock, POLL_MS);
     }
   }
 }

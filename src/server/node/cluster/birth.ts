@@ -18,13 +18,13 @@ import type { Members } from "./members.ts";
 import { namedNodes } from "./named_nodes.ts";
 import { startupAction } from "./startup_action.ts";
 
-export class Birth {
+export class Initialization {
   readonly #node: ThisNode;
   readonly #members: Members;
   readonly #done: () => void;
   #formation: Formation | null = null;
   #joiner: Joiner | null = null;
-  #patience: TimerHandle | null = null;
+  #timer: TimerHandle | null = null;
   #isClosed = false;
 
   /**
@@ -40,7 +40,7 @@ export class Birth {
     const { formation } = this.#node.options;
     const { born, members, nodeId } = this.#node.identity;
     const { action } = startupAction(this.#node.identity, { formation });
-    if (action === "bootstrap") this.#form();
+    if (action === "bootstrap") this.#bootstrap();
     else if (action === "join" && formation.kind === "join") this.#join(formation);
     else if (born) this.#done();
     else {
@@ -55,7 +55,7 @@ export class Birth {
   close(): void {
     this.#isClosed = true;
     this.#joiner?.close();
-    if (this.#patience !== null) this.#node.clock.clearTimer(this.#patience);
+    if (this.#timer !== null) this.#node.clock.clearTimer(this.#timer);
   }
 
   /**
@@ -105,7 +105,7 @@ export class Birth {
     return new NoQuorumError(`The cluster has not formed yet${whom}`);
   }
 
-  #form(): void {
+  #bootstrap(): void {
     const { options, storage, logger, transport, owner } = this.#node;
     const formation = new Formation(this.#node, this.members);
     this.#formation = formation;
@@ -117,7 +117,7 @@ export class Birth {
       });
     }
     formation.complete.then(async () => {
-      await formation.giveBirth();
+      await formation.bootstrap();
       await options.observer?.opened(nodeStart(storage));
       if (this.#isClosed) return;
       logger.info("The cluster has formed", { clusterId: this.#node.identity.clusterId });
@@ -129,11 +129,11 @@ export class Birth {
     // The log lists this node if it crashed before storing the `born` flag. Start without a join
     // request, because the other members may need this node for a quorum.
     if (knowsMember(this.contents(), this.#node.identity)) this.#done();
-    else this.#ask(formation);
+    else this.#requestJoin(formation);
   }
 
   /** Also called on a running node that no leader has contacted since it joined. */
-  #ask(formation: JoinFormation): void {
+  #requestJoin(formation: JoinFormation): void {
     const members = this.#members;
     const joiner = new Joiner(this.#node, formation);
     this.#joiner = joiner;
@@ -141,7 +141,7 @@ export class Birth {
     joiner.joined.then(async (outcome) => {
       // After the log has received a configuration that includes this node, the log is
       // authoritative.
-      if (this.#isClosed || !members.isUnborn) return;
+      if (this.#isClosed || !members.isJoinPending) return;
       if (outcome === null) {
         return members.leave("reported by the leader in response to the join request");
       }
@@ -151,7 +151,7 @@ export class Birth {
       this.#node.logger.info("Join request accepted", { clusterId, configurationIndex });
       const { running } = this.#node;
       if (running === null) this.#done();
-      else if (members.isUnborn) running.consensus.setJoinIndex(configurationIndex);
+      else if (members.isJoinPending) running.consensus.setJoinIndex(configurationIndex);
       this.#watch(formation);
     }).catch((error) => this.#node.owner.fail(error));
   }
@@ -162,12 +162,12 @@ export class Birth {
    */
   #watch(formation: JoinFormation): void {
     const { clock, timing } = this.#node;
-    const patienceMs = 3 * timing.electionTimeoutMs;
-    this.#patience = clock.setTimer(() => {
-      if (!this.#members.isUnborn) return;
-      const isLed = (this.#node.running?.driver.contact.ageMs ?? 0) < patienceMs;
-      if (isLed) this.#watch(formation);
-      else this.#ask(formation);
-    }, patienceMs);
+    const timeoutMs = 3 * timing.electionTimeoutMs;
+    this.#timer = clock.setTimer(() => {
+      if (!this.#members.isJoinPending) return;
+      const hasLeader = (this.#node.running?.driver.contact.ageMs ?? 0) < timeoutMs;
+      if (hasLeader) this.#watch(formation);
+      else this.#requestJoin(formation);
+    }, timeoutMs);
   }
 }

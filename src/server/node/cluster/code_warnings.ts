@@ -13,11 +13,11 @@ import { crc32 } from "../../../base/runtime/checksum.ts";
 import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
 import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
 import { firstForMachine } from "../../../core/storage/needed_versions.ts";
-import { NoRoomError } from "../../../core/storage/storage_errors.ts";
+import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
 import type { Code, Index, NodeId } from "../../../base/types.ts";
 import {
   type HelloReply,
-  type MachineWord,
+  type MachineFields,
   STUCK_PROTOCOL,
 } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "../options/node_options.ts";
@@ -38,9 +38,9 @@ function codeOfVersion(version = ""): Code | undefined {
 
 /** Fingerprints are comparable only if the same method computed them. */
 export function isOther(one: Code, other: Code): boolean {
-  const [way, sum] = one.split(" ");
-  const [otherWay, otherSum] = other.split(" ");
-  return way === otherWay && sum !== otherSum;
+  const [method, sum] = one.split(" ");
+  const [otherMethod, otherSum] = other.split(" ");
+  return method === otherMethod && sum !== otherSum;
 }
 
 export function nameOf(code: Code): string {
@@ -96,26 +96,29 @@ export class CodeWarnings {
     if (last?.code === own && last.firstIndex <= log.lastIndex + 1) return;
     const codes = [...kept, { firstIndex: log.lastIndex + 1, code: own }].slice(-CODE_RUNS_KEPT);
     await directory.saveIdentity({ ...identity, codes }).catch((error) => {
-      if (!(error instanceof NoRoomError)) throw error;
+      if (!(error instanceof NoSpaceError)) throw error;
     });
   }
 
   /** Called with the peer's hello or hello reply after the handshake is accepted. */
-  heard(peer: NodeId, word: MachineWord & Partial<Pick<HelloReply, "protocol" | "version">>): void {
+  checkPeer(
+    peer: NodeId,
+    peerInfo: MachineFields & Partial<Pick<HelloReply, "protocol" | "version">>,
+  ): void {
     if (this.#own === undefined) return;
     // An older peer sends no fingerprint, only its `version`. An older binary derives that from the
     // text of the state machine file.
-    const isOlder = (word.protocol ?? Infinity) < STUCK_PROTOCOL;
-    const code = isOlder ? codeOfVersion(word.version) : word.code;
+    const isOlder = (peerInfo.protocol ?? Infinity) < STUCK_PROTOCOL;
+    const code = isOlder ? codeOfVersion(peerInfo.version) : peerInfo.code;
     // A peer that declares versions is admitted only if it supports this node's version.
-    if (code === undefined || word.machineVersions !== undefined || !isOther(code, this.#own)) {
+    if (code === undefined || peerInfo.machineVersions !== undefined || !isOther(code, this.#own)) {
       // An older peer's hello has no code, and must not erase the code from its hello reply.
-      if (word.protocol !== undefined) this.#peers.delete(peer);
+      if (peerInfo.protocol !== undefined) this.#peers.delete(peer);
       return;
     }
-    const isTold = [...this.#peers.values()].includes(code);
+    const isLogged = [...this.#peers.values()].includes(code);
     this.#peers.set(peer, code);
-    if (!isTold) this.#warn(this.#ofPeers([peer], code));
+    if (!isLogged) this.#warn(this.#ofPeers([peer], code));
   }
 
   get #snapshotIndex(): Index {

@@ -12,13 +12,13 @@
  * @module
  */
 import { splitAddress } from "../../../base/address.ts";
-import { HELLO_TIMEOUT_MS, MEMBERS_MAX, NAMED_NODE_PAUSE_MS } from "../../../base/limits.ts";
+import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX, SEED_PROBE_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
-import { askNode } from "../../../core/transport/ask_node.ts";
+import { callNode } from "../../../core/transport/ask_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, ClusterId } from "../../../base/types.ts";
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
-import { isOfWitness } from "../../../core/wire/messages/node_status.ts";
+import { isFromWitness } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { ClusterAtDestination } from "../options/node_wiring.ts";
 import type { ThisNode } from "../this_node.ts";
@@ -30,7 +30,7 @@ import type { NodeService } from "../node_service.ts";
 /**
  * A link to another cluster expires after this time. An active link is renewed every few seconds.
  */
-const LINK_MEMORY_MS = 10_000;
+const LINK_TTL_MS = 10_000;
 
 interface ForkWatchParts {
   readonly atDestination: () => readonly ClusterAtDestination[];
@@ -47,7 +47,7 @@ export class ForkWatch implements NodeService {
   /** The clusters in `#forks` that the last round of probes did not reach. */
   #missed = new Set<ClusterId>();
   /** The time of the last contact with each cluster. `directMs` excludes its introductions. */
-  readonly #links = new Map<ClusterId, { readonly metMs: number; readonly directMs: number }>();
+  readonly #links = new Map<ClusterId, { readonly lastMs: number; readonly directMs: number }>();
   #isWatching = false;
 
   constructor(node: ThisNode, parts: ForkWatchParts) {
@@ -71,8 +71,8 @@ export class ForkWatch implements NodeService {
   }
 
   /** Schedules a probe if the remote side belongs to another cluster with the same name. */
-  met(other: Hello | HelloReply): void {
-    if (!this.#isRival(other)) return;
+  onHandshake(other: Hello | HelloReply): void {
+    if (!this.#isFork(other)) return;
     const isIntroduction = "role" in other && other.dialedAddress === undefined;
     this.#link(other.clusterId, { isDirect: !isIntroduction });
     this.#suspect(other.address);
@@ -85,31 +85,31 @@ export class ForkWatch implements NodeService {
     this.#isWatching = true;
     const signal = this.#node.stopping;
     while (!signal.aborted) {
-      await this.#look();
-      if (!signal.aborted) await pause(NAMED_NODE_PAUSE_MS, { clock: this.#node.clock, signal });
+      await this.#probeAll();
+      if (!signal.aborted) await pause(SEED_PROBE_MS, { clock: this.#node.clock, signal });
     }
   }
 
   #link(clusterId: ClusterId, { isDirect }: { readonly isDirect: boolean }): void {
-    const metMs = this.#node.clock.nowMs();
+    const lastMs = this.#node.clock.nowMs();
     const before = this.#links.get(clusterId);
     if (before === undefined && this.#links.size >= MEMBERS_MAX) return;
-    const directMs = isDirect ? metMs : before?.directMs ?? -Infinity;
-    this.#links.set(clusterId, { metMs, directMs });
+    const directMs = isDirect ? lastMs : before?.directMs ?? -Infinity;
+    this.#links.set(clusterId, { lastMs, directMs });
   }
 
-  #isRival({ clusterId, clusterName }: Pick<Hello, "clusterId" | "clusterName">): boolean {
+  #isFork({ clusterId, clusterName }: Pick<Hello, "clusterId" | "clusterName">): boolean {
     const own = this.#node.identity;
     return clusterName !== "" && clusterName === own.clusterName && clusterId !== "" &&
       clusterId !== own.clusterId;
   }
 
-  async #look(): Promise<void> {
+  async #probeAll(): Promise<void> {
     const { identity, logger, running } = this.#node;
     if (running === null || !identity.born || identity.isWitness === true) return;
     const recorded = this.#parts.atDestination();
-    for (const [clusterId, { metMs }] of this.#links) {
-      if (this.#node.clock.nowMs() - metMs > LINK_MEMORY_MS) this.#links.delete(clusterId);
+    for (const [clusterId, { lastMs }] of this.#links) {
+      if (this.#node.clock.nowMs() - lastMs > LINK_TTL_MS) this.#links.delete(clusterId);
     }
     for (const { clusterId } of recorded) this.#link(clusterId, { isDirect: true });
     const addresses = new Set([...this.#suspects, ...recorded.flatMap((one) => one.addresses)]);
@@ -150,8 +150,8 @@ export class ForkWatch implements NodeService {
     const signal = this.#node.stopping;
     const node = this.#node;
     const status = await askStatus(node, { address, signal });
-    if (status === null || !this.#isRival(status) || signal.aborted) return;
-    if (status.configurationIndex === 0 || isOfWitness(status)) return;
+    if (status === null || !this.#isFork(status) || signal.aborted) return;
+    if (status.configurationIndex === 0 || isFromWitness(status)) return;
     const { clusterId, lastWrite: last } = status;
     const link = this.#links.get(clusterId);
     if (link === undefined) return;
@@ -161,15 +161,15 @@ export class ForkWatch implements NodeService {
     // Probe the other members too, so that the alarm stays raised if this one fails.
     this.#suspect(address);
     for (const member of status.members) this.#suspect(member.address);
-    if (node.clock.nowMs() - link.directMs > LINK_MEMORY_MS) return;
+    if (node.clock.nowMs() - link.directMs > LINK_TTL_MS) return;
     // The other node rejects the introduction, and then probes the address in it.
-    const introduced = await askNode(node.runtime, {
+    const introduced = await callNode(node.runtime, {
       address,
       signal,
       hello: { ...helloOfClient(node.identity), address: node.address },
-      ask: () => null,
-      connectTimeoutMs: HELLO_TIMEOUT_MS,
-      timeoutMs: HELLO_TIMEOUT_MS,
+      request: () => null,
+      connectTimeoutMs: HANDSHAKE_TIMEOUT_MS,
+      timeoutMs: HANDSHAKE_TIMEOUT_MS,
     }).catch(() => null);
     if (introduced?.reply.refusal === "formerCluster") {
       this.#parts.succeededBy(introduced.reply.clusterId);

@@ -38,7 +38,7 @@ import {
   VERSIONED_FORMAT,
 } from "../../../base/types.ts";
 import { encodeConfiguration } from "../../../core/wire/messages/storage_codec.ts";
-import { programWordOf } from "../options/derived_options.ts";
+import { declarationOf } from "../options/derived_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import { syncLog } from "../../../core/storage/log/log.ts";
 
@@ -110,7 +110,7 @@ export class Formation {
    *
    * @returns A promise for the write. Null if the id is already stored, or the node is not listed.
    */
-  heard(id: NodeId, instanceId: InstanceId): Promise<void> | null {
+  record(id: NodeId, instanceId: InstanceId): Promise<void> | null {
     if (!this.lists(id)) return null;
     const known = this.#instances.get(id);
     assert(known === undefined || known === instanceId, () => `node ${id} was accepted twice`);
@@ -128,12 +128,12 @@ export class Formation {
   /** Records that node `id` has durably stored this node's instance id. */
   accepted(id: NodeId, instanceId: InstanceId): void {
     this.#acceptedBy.add(id);
-    this.heard(id, instanceId)?.catch(() => {});
+    this.record(id, instanceId)?.catch(() => {});
     this.#check();
   }
 
   /** Writes the first log entry and the first term, and only then marks the node as initialized. */
-  async giveBirth(): Promise<void> {
+  async bootstrap(): Promise<void> {
     await this.#saving;
     const { directory, log, hardState } = this.#node.storage;
     assert(this.missing.length === 0, () => `nodes ${this.missing.join(", ")} are not known`);
@@ -155,7 +155,7 @@ export class Formation {
     });
   }
 
-  /** Summarizes the log that {@linkcode giveBirth} writes. */
+  /** Summarizes the log that {@linkcode bootstrap} writes. */
   contents(): LogContents {
     return {
       baseIndex: 0,
@@ -184,13 +184,13 @@ export class Formation {
    */
   #first(): Configuration {
     const voters = this.#members();
-    const word = programWordOf(this.#node.options);
+    const program = declarationOf(this.#node.options);
     const least = this.#node.identity.isAgreed ? SPARE_FORMAT : FORMAT_MIN;
     if (voters.length > 1) return configurationOf(voters, least);
-    const format = word.holdsFormat ? least : word.formatMax;
+    const format = program.holdsFormat ? least : program.formatMax;
     const first = configurationOf(voters, format);
     if (format < VERSIONED_FORMAT) return first;
-    return upgradedTo(first, { version: readyVersion(word), declared: [word] });
+    return upgradedTo(first, { version: readyVersion(program), declared: [program] });
   }
 
   #members(): Member[] {

@@ -37,7 +37,7 @@ import {
 } from "../../../core/wire/messages/hello.ts";
 
 /** How up to date a node's view of the membership is. */
-export interface Standing {
+export interface ViewState {
   /**
    * The source of the node's peers: the list of initial members (`forming`), none yet (`joining`),
    * or the configurations in its log (`running`).
@@ -66,7 +66,7 @@ export interface HelloPolicy {
   readonly instanceOf: (id: NodeId) => InstanceId | "" | null;
   /** Returns true if `id` is a member or, during bootstrap, an initial member. */
   readonly isMember: (id: NodeId) => boolean;
-  readonly standing: Standing;
+  readonly standing: ViewState;
   readonly format: Format;
   /** Default: the first version. */
   readonly machineVersion?: MachineVersion;
@@ -84,7 +84,7 @@ export interface HelloVerdict {
 
 const ACCEPTED: HelloVerdict = { refusal: "none", reason: "", configurationIndex: 0 };
 
-export function judgeHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
+export function checkHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
   if (hello.protocolMin > PROTOCOL_VERSION_MAX || hello.protocolMax < PROTOCOL_VERSION_MIN) {
     return refuse(
       "noCommonVersion",
@@ -114,7 +114,7 @@ export function judgeHello(hello: Hello, policy: HelloPolicy): HelloVerdict {
       `This is node ${policy.nodeId}, not node ${hello.targetNodeId}: check the addresses`,
     );
   }
-  return hello.role === "client" ? ACCEPTED : judgePeer(hello, policy);
+  return hello.role === "client" ? ACCEPTED : checkPeer(hello, policy);
 }
 
 function refuseFormer(hello: Hello, policy: HelloPolicy): HelloVerdict {
@@ -131,14 +131,14 @@ export function commonProtocol(hello: Hello): number {
   return Math.min(hello.protocolMax, PROTOCOL_VERSION_MAX);
 }
 
-function judgePeer(hello: Hello, policy: HelloPolicy): HelloVerdict {
-  const verdict = judgeMember(hello, policy);
+function checkPeer(hello: Hello, policy: HelloPolicy): HelloVerdict {
+  const verdict = checkMember(hello, policy);
   // A removed node must learn of its removal, and not be advised to upgrade.
   const older = verdict.refusal === "none" ? olderProgramMessage(hello, policy) : null;
   return older === null ? verdict : refuse("noCommonVersion", older);
 }
 
-function judgeMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
+function checkMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
   if (hello.nodeId === policy.nodeId) {
     return refuse(
       "wrongNode",
@@ -157,11 +157,11 @@ function judgeMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
   }
   // A configuration that this node has not received yet may have added or replaced the peer.
   const isAhead = phase === "running" && hello.configurationIndex > latestIndex;
-  if (!policy.isMember(hello.nodeId)) return isAhead ? ACCEPTED : judgeStranger(hello, policy);
+  if (!policy.isMember(hello.nodeId)) return isAhead ? ACCEPTED : checkNonMember(hello, policy);
   const known = policy.instanceOf(hello.nodeId);
   // A directory can take a reserved slot only through a join request, so this one used the id
   // earlier.
-  if (known === "" && !isAhead) return judgeStranger(hello, policy);
+  if (known === "" && !isAhead) return checkNonMember(hello, policy);
   if (known === null || known === hello.instanceId || isAhead) return ACCEPTED;
   return refuse(
     "wrongInstance",
@@ -191,7 +191,7 @@ export function olderProgramMessage(
 }
 
 /** Checks a connecting peer that is in neither the latest nor the committed configuration. */
-function judgeStranger(hello: Hello, policy: HelloPolicy): HelloVerdict {
+function checkNonMember(hello: Hello, policy: HelloPolicy): HelloVerdict {
   const { nodeId, configurationIndex } = hello;
   const { phase, committedIndex } = policy.standing;
   if (phase === "forming" || configurationIndex === 0) {

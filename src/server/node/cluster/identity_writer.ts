@@ -5,8 +5,8 @@
  * @module
  */
 import { ShutdownError } from "../../../base/errors.ts";
-import { ROOM_RETRY_MS } from "../../../base/limits.ts";
-import { NoRoomError } from "../../../core/storage/storage_errors.ts";
+import { SPACE_RETRY_MS } from "../../../base/limits.ts";
+import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
 import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
 import type { ThisNode } from "../this_node.ts";
 
@@ -51,16 +51,16 @@ export class IdentityWriter {
 
   async #save(change: (identity: Identity) => Identity): Promise<void> {
     const { directory, logger } = this.#node;
-    for (let told = "";;) {
+    for (let logged = "";;) {
       try {
         return await directory.saveIdentity(change(directory.identity));
       } catch (error) {
-        if (!(error instanceof NoRoomError) || this.#isClosed) throw error;
+        if (!(error instanceof NoSpaceError) || this.#isClosed) throw error;
         const { message: reason } = error;
-        if (reason !== told) {
+        if (reason !== logged) {
           logger.warn("Cannot save the member list to disk, retrying", { reason });
         }
-        told = reason;
+        logged = reason;
       }
       await this.#pause();
     }
@@ -69,7 +69,7 @@ export class IdentityWriter {
   #pause(): Promise<void> {
     const { clock } = this.#node;
     return new Promise((resolve) => {
-      const timer = clock.setTimer(resolve, ROOM_RETRY_MS);
+      const timer = clock.setTimer(resolve, SPACE_RETRY_MS);
       void this.#closed.then(() => {
         clock.clearTimer(timer);
         resolve();

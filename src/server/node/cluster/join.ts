@@ -8,7 +8,7 @@
  * added again.
  *
  * Another cluster may have reused the address of a former member. The node therefore gives up only
- * after other clusters alone have responded for `FOREIGN_PATIENCE_MS`.
+ * after other clusters alone have responded for `FOREIGN_TIMEOUT_MS`.
  *
  * @module
  */
@@ -16,24 +16,24 @@ import type { Words } from "../../../base/advice.ts";
 import { certificateFix } from "../../../base/security_advice.ts";
 import {
   findMembersFix,
-  joinAnewFix,
-  keepingKind,
-  otherKindFix,
+  keepingRole,
+  rejoinFix,
   WRONG_JOIN_FIX,
+  wrongRoleFix,
 } from "../membership_advice.ts";
 import { DeniedError, ProtocolError } from "../../../base/errors.ts";
-import { HELLO_TIMEOUT_MS, MEMBERS_MAX } from "../../../base/limits.ts";
-import { isAboutDates } from "../../../base/reason_codes.ts";
+import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX } from "../../../base/limits.ts";
+import { isValidityCode } from "../../../base/reason_codes.ts";
 import { NetworkError, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import { adviseOnTwoClusters } from "../../startup/startup_advice.ts";
-import { askNode } from "../../../core/transport/ask_node.ts";
+import { callNode } from "../../../core/transport/ask_node.ts";
 import { Backoff } from "../../../core/transport/backoff.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, ClusterId, Index, MemberChange } from "../../../base/types.ts";
 import type {
   ClientMessage,
-  ErrorAnswer,
   ErrorCode,
+  ErrorResponse,
 } from "../../../core/wire/messages/client_messages.ts";
 import {
   type HelloReply,
@@ -41,7 +41,7 @@ import {
   WITNESS_PROTOCOL,
 } from "../../../core/wire/messages/hello.ts";
 import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
-import { programWordOf } from "../options/derived_options.ts";
+import { declarationOf } from "../options/derived_options.ts";
 import type { ClusterFormation } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import { idInUseError } from "./new_start.ts";
@@ -55,7 +55,7 @@ const RETRY_MAX_MS = 1_000;
  * About 10 seconds of attempts. Later failures are unlikely to come from nodes that are still
  * starting.
  */
-const QUESTIONS_IN_PEACE = 16;
+const WARN_AFTER_ATTEMPTS = 16;
 
 /** A membership change may have to wait for a quorum. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
@@ -90,7 +90,7 @@ export class Joiner {
   readonly #formation: JoinFormation;
   /** The last failure reason of each endpoint. */
   readonly #reasons = new Map<Address, string>();
-  readonly #foreign: ForeignAnswers;
+  readonly #foreign: ForeignReplies;
   readonly #backoff: Backoff;
   /** The cluster of the endpoints, as determined in the current round. */
   #chosenClusterId: ClusterId | null = null;
@@ -102,7 +102,7 @@ export class Joiner {
     this.#node = node;
     this.#identity = node.identity;
     this.#formation = formation;
-    this.#foreign = new ForeignAnswers(node.identity, formation.endpoints);
+    this.#foreign = new ForeignReplies(node.identity, formation.endpoints);
     this.#backoff = new Backoff(node.runtime.random, {
       firstMs: RETRY_FIRST_MS,
       maxMs: RETRY_MAX_MS,
@@ -124,7 +124,7 @@ export class Joiner {
       const endpoint: Address = hint === "" ? endpoints[round % endpoints.length]! : hint;
       const conflict = hint === "" ? await this.#findConflict() : null;
       const attempt: Attempt = conflict ?? await this.#attempt(endpoint);
-      this.#foreign.asked(endpoint);
+      this.#foreign.tried(endpoint);
       if ("outcome" in attempt) return attempt.outcome;
       const { reason } = attempt;
       this.reason = reason;
@@ -133,7 +133,7 @@ export class Joiner {
         const level = attempt.hint === "" ? "info" : "debug";
         this.#node.logger[level]("Join request not accepted yet", { endpoint, reason });
       }
-      if (round === QUESTIONS_IN_PEACE) {
+      if (round === WARN_AFTER_ATTEMPTS) {
         this.#node.logger.warn(
           "Still unable to join: check that the endpoints belong to this node's cluster",
           { endpoints: endpoints.join(","), reason },
@@ -142,9 +142,9 @@ export class Joiner {
       if (this.#reasons.size >= MEMBERS_MAX) this.#reasons.clear();
       this.#reasons.set(endpoint, reason);
       // Follow a redirect immediately, but never two in a row, because redirects can form a loop.
-      const isNews = attempt.hint !== "" && attempt.hint !== endpoint && hint === "";
-      hint = isNews ? attempt.hint : "";
-      if (!isNews) await this.#wait();
+      const isRedirect = attempt.hint !== "" && attempt.hint !== endpoint && hint === "";
+      hint = isRedirect ? attempt.hint : "";
+      if (!isRedirect) await this.#wait();
     }
   }
 
@@ -180,20 +180,20 @@ export class Joiner {
     if (this.#node.options.found !== undefined && endpoint === this.#node.address) {
       return { reason: "discovery has not found a reachable member", hint: "" };
     }
-    let objection = "";
+    let problem = "";
     try {
-      const { reply, answer } = await askNode(this.#node.runtime, {
+      const { reply, answer } = await callNode(this.#node.runtime, {
         address: endpoint,
-        hello: { ...helloOfClient(this.#identity), ...programWordOf(this.#node.options) },
-        ask: (reply) => {
-          objection = this.#objection(endpoint, reply);
-          return objection === "" ? this.#request() : null;
+        hello: { ...helloOfClient(this.#identity), ...declarationOf(this.#node.options) },
+        request: (reply) => {
+          problem = this.#checkReply(endpoint, reply);
+          return problem === "" ? this.#request() : null;
         },
-        connectTimeoutMs: HELLO_TIMEOUT_MS,
+        connectTimeoutMs: HANDSHAKE_TIMEOUT_MS,
         timeoutMs: ATTEMPT_TIMEOUT_MS,
         signal: this.#closing.signal,
       });
-      if (answer === null) return { reason: objection, hint: "" };
+      if (answer === null) return { reason: problem, hint: "" };
       if (answer.type === "errorAnswer") return await this.#refused(answer, endpoint);
       if (answer.type !== "membershipAnswer") {
         throw new ProtocolError(`Unexpected "${answer.type}" response to the join request`);
@@ -215,8 +215,8 @@ export class Joiner {
   }
 
   /** Returns the reason not to send the join request, or an empty string. */
-  #objection(endpoint: Address, reply: HelloReply): string {
-    const foreign = this.#foreign.answered(endpoint, reply, this.#node.clock.nowMs());
+  #checkReply(endpoint: Address, reply: HelloReply): string {
+    const foreign = this.#foreign.responded(endpoint, reply, this.#node.clock.nowMs());
     if (foreign !== null) return foreign;
     if (reply.refusal !== "none") return reply.reason;
     // The leader address in a redirect may since have been reused by another cluster.
@@ -251,7 +251,7 @@ export class Joiner {
     return { ...request, changes: [change] };
   }
 
-  async #refused(answer: ErrorAnswer, endpoint: Address): Promise<Attempt> {
+  async #refused(answer: ErrorResponse, endpoint: Address): Promise<Attempt> {
     const { code, message, leaderAddress, reasonCode } = answer;
     if (code === "notFound" && this.#identity.joinIndex > 0) return { outcome: null };
     if (!FINAL_CODES.has(code)) {
@@ -263,30 +263,30 @@ export class Joiner {
     }
     const isOtherKind = reasonCode === "member_is_witness" || reasonCode === "member_is_server";
     if (isOtherKind && this.#identity.replaces.length === 0) {
-      const fix = otherKindFix(this.#identity.nodeId, endpoint, reasonCode === "member_is_witness");
+      const fix = wrongRoleFix(this.#identity.nodeId, endpoint, reasonCode === "member_is_witness");
       throw new DeniedError(`${what}: ${message}`, { fix });
     }
     if (code === "notFound" && this.#identity.replaces.length > 0) {
-      const fix = keepingKind(this.#identity, joinAnewFix(this.#identity.nodeId, endpoint));
+      const fix = keepingRole(this.#identity, rejoinFix(this.#identity.nodeId, endpoint));
       throw new RemovedError(`${what}: ${message}`, { fix });
     }
     throw new DeniedError(`${what}: ${message}`, { fix: answer.fix, reasonCode });
   }
 }
 
-export const FOREIGN_PATIENCE_MS = 3_000;
+export const FOREIGN_TIMEOUT_MS = 3_000;
 
 /** Tracks responses from other clusters, and decides when to give up. */
-export class ForeignAnswers {
+export class ForeignReplies {
   readonly #identity: Identity;
   readonly #endpoints: readonly Address[];
   /** The start of the period in which only other clusters have responded. */
   #sinceMs: number | null = null;
-  readonly #asked = new Set<Address>();
+  readonly #tried = new Set<Address>();
   /**
    * True if the node's own cluster has responded. Unreachable members are then expected to return.
    */
-  #hasMetOwn = false;
+  #hasReachedOwn = false;
   /** An endpoint of the cluster that has replaced the node's own. */
   #successor: { readonly address: Address; readonly reason: string } | null = null;
 
@@ -298,12 +298,12 @@ export class ForeignAnswers {
   /**
    * Records a hello reply. Returns the reason not to send the join request, or null.
    *
-   * @throws {DeniedError} If only other clusters have responded for `FOREIGN_PATIENCE_MS`.
+   * @throws {DeniedError} If only other clusters have responded for `FOREIGN_TIMEOUT_MS`.
    */
-  answered(endpoint: Address, reply: HelloReply, nowMs: number): string | null {
+  responded(endpoint: Address, reply: HelloReply, nowMs: number): string | null {
     const what = this.#foreign(endpoint, reply);
     if (what === null) {
-      if (reply.clusterId !== "") this.#hasMetOwn = true;
+      if (reply.clusterId !== "") this.#hasReachedOwn = true;
       this.#sinceMs = null;
       this.#successor = null;
       return null;
@@ -327,24 +327,24 @@ export class ForeignAnswers {
     { reason, reasonCode }: Pick<HelloReply, "reason" | "reasonCode">,
     nowMs: number,
   ): void {
-    if (isAboutDates(reasonCode)) this.#sinceMs = null;
+    if (isValidityCode(reasonCode)) this.#sinceMs = null;
     else this.#refused(endpoint, reason, nowMs, [certificateFix(this.#identity.nodeId)]);
   }
 
   #refused(endpoint: Address, what: string, nowMs: number, fix: readonly Words[] = []): void {
     if (this.#sinceMs === null) {
       this.#sinceMs = nowMs;
-      this.#asked.clear();
+      this.#tried.clear();
     }
-    const isWholeRound = this.#endpoints.every((one) => one === endpoint || this.#asked.has(one));
-    const isOver = this.#successor !== null || !this.#hasMetOwn;
-    if (isOver && isWholeRound && nowMs - this.#sinceMs >= FOREIGN_PATIENCE_MS) {
+    const isFullRound = this.#endpoints.every((one) => one === endpoint || this.#tried.has(one));
+    const isOver = this.#successor !== null || !this.#hasReachedOwn;
+    if (isOver && isFullRound && nowMs - this.#sinceMs >= FOREIGN_TIMEOUT_MS) {
       throw this.#error(what, fix);
     }
   }
 
-  asked(endpoint: Address): void {
-    if (this.#sinceMs !== null && this.#endpoints.includes(endpoint)) this.#asked.add(endpoint);
+  tried(endpoint: Address): void {
+    if (this.#sinceMs !== null && this.#endpoints.includes(endpoint)) this.#tried.add(endpoint);
   }
 
   /** Returns an error message if the reply comes from another cluster. */
@@ -366,7 +366,7 @@ export class ForeignAnswers {
     if (this.#successor !== null) {
       const { address, reason } = this.#successor;
       return new DeniedError(reason, {
-        fix: keepingKind(this.#identity, joinAnewFix(nodeId, address)),
+        fix: keepingRole(this.#identity, rejoinFix(nodeId, address)),
       });
     }
     const whose = clusterId === "" ? "the intended cluster" : "its own cluster";

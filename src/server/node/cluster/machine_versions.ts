@@ -24,9 +24,9 @@ import { describeWait } from "../../../core/driver/requests/upgrade_advice.ts";
 /** Returns null on a witness, or if no member is known to declare versions. */
 export function machineStatus(node: ThisNode, running: Running): MachineStatus | null {
   if (running.consensus.isWitness) return null;
-  const { isTold, version, versions } = running.gate.inForce;
+  const { isVersioned, version, versions } = running.gate.inForce;
   const waits = running.consensus.versionWaits().map(describeWait);
-  if (!isTold && waits.length === 0) return null;
+  if (!isVersioned && waits.length === 0) return null;
   return { version, ...versions, needed: neededVersion(node, running), waits };
 }
 

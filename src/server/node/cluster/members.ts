@@ -34,7 +34,7 @@ import {
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";
-import { olderProgramMessage, type Standing } from "./hello_policy.ts";
+import { olderProgramMessage, type ViewState } from "./hello_policy.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { Formation } from "./formation.ts";
 import { IdentityWriter } from "./identity_writer.ts";
@@ -45,16 +45,16 @@ import { removedError } from "./removed_error.ts";
 import { SupersededCluster } from "./superseded_cluster.ts";
 import { UntrustedPeers } from "./untrusted_peers.ts";
 
-interface Stranger extends PeerAddress {
+interface Provisional extends PeerAddress {
   readonly instanceId: InstanceId | "";
   readonly configurationIndex: Index;
 }
 
 export class Members {
   readonly #node: ThisNode;
-  readonly #strangers = new Map<NodeId, Stranger>();
+  readonly #provisional = new Map<NodeId, Provisional>();
   /** Disconnected provisional peers that have a member's id but a different data directory. */
-  readonly #lostStrangers = new Map<NodeId, Stranger>();
+  readonly #lostProvisional = new Map<NodeId, Provisional>();
   readonly #supersededCluster: SupersededCluster;
   /** The peers that reject this node because they have another data directory registered for it. */
   readonly #refusing = new Set<NodeId>();
@@ -62,7 +62,7 @@ export class Members {
   #formation: Formation | null = null;
   #isJoining = false;
   /** True while a join request is in progress. */
-  #isAsking = false;
+  #isRequesting = false;
   #isLeaving = false;
   readonly #writer: IdentityWriter;
   readonly addresses: PeerAddresses;
@@ -84,18 +84,18 @@ export class Members {
   /** The node accepts no peers from this call until its join request succeeds. */
   joining(): void {
     this.#isJoining = true;
-    this.#isAsking = true;
+    this.#isRequesting = true;
   }
 
   /** Durably stores the result of an accepted join request. */
   async joined({ clusterId, clusterName, configurationIndex }: JoinOutcome): Promise<void> {
     const joinIndex = configurationIndex;
     await this.#writer.save((before) => ({ ...before, clusterId, clusterName, joinIndex }));
-    this.#isAsking = false;
+    this.#isRequesting = false;
   }
 
   /** True if this node is joining and its log has no configuration that includes it yet. */
-  get isUnborn(): boolean {
+  get isJoinPending(): boolean {
     return this.#isJoining && !(this.membership?.hasJoined ?? false);
   }
 
@@ -114,7 +114,7 @@ export class Members {
   get isMember(): boolean {
     const view = this.membership;
     // The log of a rejoining node may list its id with the previous data directory.
-    return view !== null && !this.isUnborn &&
+    return view !== null && !this.isJoinPending &&
       memberOf(view.latest.configuration, this.#node.options.nodeId) !== null;
   }
 
@@ -136,18 +136,18 @@ export class Members {
   }
 
   /** How up to date this node's view of the membership is. */
-  get standing(): Standing {
+  get standing(): ViewState {
     const view = this.membership;
-    const { isUnborn } = this;
+    const { isJoinPending } = this;
     // The log may not have reached the configuration that added this node yet.
     const { joinIndex } = this.#node.directory.identity;
-    const phase = isUnborn ? "joining" : view === null ? "forming" : "running";
+    const phase = isJoinPending ? "joining" : view === null ? "forming" : "running";
     // Report no configuration during a join request, because the response may contain a later
     // `joinIndex` than the stored one.
-    const isNobody = isUnborn && this.#isAsking;
+    const hidesIndex = isJoinPending && this.#isRequesting;
     return {
       phase,
-      latestIndex: isNobody ? 0 : Math.max(view?.latest.index ?? 0, joinIndex),
+      latestIndex: hidesIndex ? 0 : Math.max(view?.latest.index ?? 0, joinIndex),
       committedIndex: view?.committed?.index ?? null,
     };
   }
@@ -159,17 +159,17 @@ export class Members {
   accepted(hello: Hello): Promise<void> | null {
     const { nodeId: id, instanceId, address, configurationIndex } = hello;
     const view = this.membership;
-    if (view === null) return this.#formation?.heard(id, instanceId) ?? null;
+    if (view === null) return this.#formation?.record(id, instanceId) ?? null;
     const known = this.#find(id);
     // If a newer configuration has changed the member's address, connect back to the new one.
     const hasMoved = known?.address !== address && configurationIndex > view.latest.index;
     if (known?.instanceId === instanceId && splitAddress(address) !== null) {
-      this.addresses.told(id, address);
+      this.addresses.advertised(id, address);
     }
-    const isStranger = known?.instanceId !== instanceId || hasMoved;
-    const isFull = this.#strangers.size >= MEMBERS_MAX && !this.#strangers.has(id);
-    if (!isStranger || isFull || splitAddress(address) === null) return null;
-    this.#strangers.set(id, { id, address, instanceId, configurationIndex });
+    const isProvisional = known?.instanceId !== instanceId || hasMoved;
+    const isFull = this.#provisional.size >= MEMBERS_MAX && !this.#provisional.has(id);
+    if (!isProvisional || isFull || splitAddress(address) === null) return null;
+    this.#provisional.set(id, { id, address, instanceId, configurationIndex });
     this.follow();
     return null;
   }
@@ -178,11 +178,11 @@ export class Members {
   checkInstance(peer: NodeId, instanceId: InstanceId | ""): void {
     // Restore a provisional peer after a reconnect. Its own connection to this node may still be
     // open, in which case it sends no new hello.
-    const lost = this.#strangers.has(peer) ? undefined : this.#lostStrangers.get(peer);
+    const lost = this.#provisional.has(peer) ? undefined : this.#lostProvisional.get(peer);
     if (lost?.instanceId === instanceId && lost.configurationIndex > this.standing.latestIndex) {
-      this.#strangers.set(peer, lost);
+      this.#provisional.set(peer, lost);
     }
-    const known = this.#strangers.get(peer)?.instanceId ?? this.instanceOf(peer);
+    const known = this.#provisional.get(peer)?.instanceId ?? this.instanceOf(peer);
     if (known === null || known === instanceId) return;
     throw new DeniedError(
       `Node ${peer} responded with another data directory (${instanceId || "none"}) than the ` +
@@ -198,7 +198,7 @@ export class Members {
   }
 
   /** Throws a DeniedError if a peer's release is too old to read or apply the log. */
-  checkProgram(peer: NodeId, reply: HelloReply): void {
+  checkRelease(peer: NodeId, reply: HelloReply): void {
     const older = olderProgramMessage({ ...reply, nodeId: peer }, this.inForce);
     if (older !== null) throw new DeniedError(older);
   }
@@ -233,11 +233,11 @@ export class Members {
   /** Drops a disconnected provisional peer, which reconnects if it is still running. */
   lost(peer: NodeId): void {
     this.addresses.lost(peer);
-    const stranger = this.#strangers.get(peer);
-    if (stranger === undefined) return;
-    this.#strangers.delete(peer);
-    const isReplacing = ![null, stranger.instanceId].includes(this.instanceOf(peer));
-    if (isReplacing) this.#lostStrangers.set(peer, stranger);
+    const provisional = this.#provisional.get(peer);
+    if (provisional === undefined) return;
+    this.#provisional.delete(peer);
+    const isReplacing = ![null, provisional.instanceId].includes(this.instanceOf(peer));
+    if (isReplacing) this.#lostProvisional.set(peer, provisional);
     this.follow();
   }
 
@@ -246,22 +246,22 @@ export class Members {
     if (reply.refusal === "removedMember") {
       // The member slot of a joining node may have been reserved again. The node repeats its join
       // request, and the leader decides.
-      if (this.isUnborn) return;
-      if (!this.#knowsBetter(reply.configurationIndex)) this.leave(`reported by node ${peer}`);
+      if (this.isJoinPending) return;
+      if (!this.#isMemberAfter(reply.configurationIndex)) this.leave(`reported by node ${peer}`);
       return;
     }
     const isUncertified = reply.refusal === "wrongCertificate";
     const isWrongCluster = reply.refusal === "wrongCluster" || reply.refusal === "formerCluster";
     if (reply.refusal !== "wrongInstance" && !isWrongCluster && !isUncertified) return;
     // Ignore rejections from an old or alternative address, which another node may be using.
-    if (!this.addresses.isAtHome(peer)) return;
+    if (!this.addresses.isAtKnown(peer)) return;
     if (
       ["wrongCluster", "wrongCertificate"].includes(reply.refusal) && this.addresses.hasOthers(peer)
     ) return;
     if (this.membership !== null) {
-      if (reply.refusal === "wrongInstance") this.#warnOf(peer, reply);
+      if (reply.refusal === "wrongInstance") this.#warnRejected(peer, reply);
       const { configuration } = this.membership.latest;
-      const error = this.#supersededCluster.told(peer, reply, configuration);
+      const error = this.#supersededCluster.rejected(peer, reply, configuration);
       if (error !== null) this.#node.owner.fail(error);
       return;
     }
@@ -311,9 +311,9 @@ export class Members {
       peers.set(id, { id, address: this.addresses.of(id, address) });
     }
     this.addresses.keep(new Set(peers.keys()));
-    for (const [id, stranger] of this.#strangers) {
-      if (isCaughtUp(view, stranger)) this.#strangers.delete(id);
-      else peers.set(id, stranger);
+    for (const [id, provisional] of this.#provisional) {
+      if (isCaughtUp(view, provisional)) this.#provisional.delete(id);
+      else peers.set(id, provisional);
     }
     peers.delete(nodeId);
     transport.setPeers([...peers.values()]);
@@ -338,7 +338,7 @@ export class Members {
   }
 
   /** Returns true if this node is a member in a configuration newer than `configurationIndex`. */
-  #knowsBetter(configurationIndex: Index): boolean {
+  #isMemberAfter(configurationIndex: Index): boolean {
     const view = this.membership;
     if (view === null || !view.hasJoined) return false;
     return this.isMember && view.latest.index > configurationIndex;
@@ -359,7 +359,7 @@ export class Members {
   }
 
   /** Records in the identity file that this node's state has diverged since entry `index`. */
-  deviates(index: Index): void {
+  markDiverged(index: Index): void {
     if (this.#node.directory.identity.deviatesSince > 0) return;
     this.#writer.save((before) => ({ ...before, deviatesSince: index })).catch(() => {});
   }
@@ -368,7 +368,7 @@ export class Members {
    * Stores the longest promise (not to vote for another leader) that a leader may still rely on
    * after this node restarts.
    */
-  promisesAtMost(promiseMs: number): void {
+  savePromise(promiseMs: number): void {
     if (this.#writer.isClosed) return;
     this.#writer.save((before) => ({ ...before, promiseMs })).catch(() => {});
   }
@@ -382,7 +382,7 @@ export class Members {
   /**
    * Advises checking the peer first, because one peer is more likely to be wrong than all others.
    */
-  #warnOf(peer: NodeId, { reason }: HelloReply): void {
+  #warnRejected(peer: NodeId, { reason }: HelloReply): void {
     if (this.#refusing.has(peer)) return;
     this.#refusing.add(peer);
     this.#node.logger.warn("A peer has this node registered with another data directory", {
@@ -443,8 +443,8 @@ export class Members {
 }
 
 /** Returns true if the log now lists a provisional peer with its data directory and address. */
-function isCaughtUp({ latest }: MembershipView, stranger: Stranger): boolean {
-  const known = memberOf(latest.configuration, stranger.id);
-  if (known === null || known.instanceId !== stranger.instanceId) return false;
-  return known.address === stranger.address || latest.index >= stranger.configurationIndex;
+function isCaughtUp({ latest }: MembershipView, provisional: Provisional): boolean {
+  const known = memberOf(latest.configuration, provisional.id);
+  if (known === null || known.instanceId !== provisional.instanceId) return false;
+  return known.address === provisional.address || latest.index >= provisional.configurationIndex;
 }

@@ -15,22 +15,22 @@
  */
 import { allMembers } from "../../../core/consensus/quorum.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
-import { askNode } from "../../../core/transport/ask_node.ts";
+import { callNode } from "../../../core/transport/ask_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
-import type { StatusAnswer } from "../../../core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Hello } from "../../../core/wire/messages/hello.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
 import { isReachedAt } from "./own_address.ts";
 
 /** A cluster with more log time than this is assumed to be intended. */
-export const FOUNDED_LATELY_MS = 60 * 60 * 1000;
+export const RECENT_BOOTSTRAP_MS = 60 * 60 * 1000;
 
-export class MistakenFounder {
+export class BootstrapGuard {
   readonly #node: ThisNode;
   readonly #members: Members;
-  #isAsking = false;
+  #isChecking = false;
   /** When a member of each cluster without a confirmed leader first connected. */
   readonly #firstMs = new Map<string, number>();
 
@@ -41,15 +41,17 @@ export class MistakenFounder {
 
   /** Called after this node has rejected a connection from another cluster. */
   dialed(hello: Hello): void {
-    const isMeant = hello.targetNodeId === this.#node.identity.nodeId;
+    const isForThisNode = hello.targetNodeId === this.#node.identity.nodeId;
     // Ignore a node that is still bootstrapping (index 0), because its peer list may be wrong.
-    if (!isMeant || hello.configurationIndex === 0 || this.#isAsking || !this.#isNew) return;
-    this.#isAsking = true;
-    this.#judge(hello).then((member) => {
-      this.#isAsking = false;
+    if (!isForThisNode || hello.configurationIndex === 0 || this.#isChecking || !this.#isNew) {
+      return;
+    }
+    this.#isChecking = true;
+    this.#evaluate(hello).then((member) => {
+      this.#isChecking = false;
       if (member === null || !this.#isNew) return;
       this.#members.belongsTo({ clusterId: hello.clusterId, member });
-    }, () => this.#isAsking = false);
+    }, () => this.#isChecking = false);
   }
 
   /** True if this node recently bootstrapped the cluster alone, and is still its only member. */
@@ -57,19 +59,21 @@ export class MistakenFounder {
     const view = this.#members.membership;
     const { born, formerClusterIds, joinIndex, replaces } = this.#node.identity;
     if (view === null || !born || formerClusterIds.length > 0) return false;
-    if (joinIndex > 0 || replaces.length > 0 || this.#node.logTimeMs > FOUNDED_LATELY_MS) {
+    if (joinIndex > 0 || replaces.length > 0 || this.#node.logTimeMs > RECENT_BOOTSTRAP_MS) {
       return false;
     }
     return view.latest.index === 1 && allMembers(view.latest.configuration).length === 1;
   }
 
   /** Returns the sender's address if this node is a member of the sender's cluster. */
-  async #judge(hello: Hello): Promise<Address | null> {
+  async #evaluate(hello: Hello): Promise<Address | null> {
     const { nodeId } = this.#node.identity;
-    const said = await this.#ask(hello, hello.nodeId, hello.address);
-    const isLed = said !== null && said.role !== "leader" && said.leaderId > 0;
-    const leader = isLed ? await this.#ask(hello, said.leaderId, said.leaderAddress) : said;
-    const status = leader ?? said;
+    const sender = await this.#statusOf(hello, hello.nodeId, hello.address);
+    const isLed = sender !== null && sender.role !== "leader" && sender.leaderId > 0;
+    const leader = isLed
+      ? await this.#statusOf(hello, sender.leaderId, sender.leaderAddress)
+      : sender;
+    const status = leader ?? sender;
     if (status !== null) {
       const known = status.members.find(({ id }) => id === nodeId);
       if (known === undefined || !await this.#isAt(known.address)) return null;
@@ -87,13 +91,13 @@ export class MistakenFounder {
     return address === this.#node.address || await isReachedAt(this.#node, address);
   }
 
-  async #ask(hello: Hello, id: NodeId, address: Address | ""): Promise<StatusAnswer | null> {
+  async #statusOf(hello: Hello, id: NodeId, address: Address | ""): Promise<StatusResponse | null> {
     if (address === "") return null;
     try {
-      const { answer } = await askNode(this.#node.runtime, {
+      const { answer } = await callNode(this.#node.runtime, {
         address,
         hello: helloOfClient(hello, id),
-        ask: ({ refusal }) => refusal === "none" ? { type: "status", requestId: 1 } : null,
+        request: ({ refusal }) => refusal === "none" ? { type: "status", requestId: 1 } : null,
         connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
         timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
       });

@@ -14,18 +14,18 @@
  *
  * @module
  */
-import { commandWords, freeId, programWords, type Words } from "../../../base/advice.ts";
+import { cliText, freeId, libraryText, type Words } from "../../../base/advice.ts";
 import {
   FORMER_CLUSTER_FIX,
-  otherClusterMeantFix,
+  type JoinAdvice,
   OWN_CLUSTER_FIX,
   strayMemberFix,
+  switchClusterFix,
   twoClusters,
   untrustedNamed,
-  type WayOver,
 } from "../membership_advice.ts";
 import { DeniedError } from "../../../base/errors.ts";
-import { NAMED_NODE_MEMORY_MS, NAMED_NODE_PAUSE_MS } from "../../../base/limits.ts";
+import { SEED_CACHE_MS, SEED_PROBE_MS } from "../../../base/limits.ts";
 import { NetworkError, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address, ClusterId, NodeId } from "../../../base/types.ts";
 import type { HelloReply } from "../../../core/wire/messages/hello.ts";
@@ -34,17 +34,17 @@ import { prefixedNote } from "../../../core/wire/messages/status_notes.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
-import { askAnybody, askStatus, holderOf, newStart } from "./new_start.ts";
+import { askAnyNode, askStatus, holderOf, newStart } from "./new_start.ts";
 import type { NodeService } from "../node_service.ts";
 
 /** A response from another cluster at a configured address. */
-interface Sighting {
+interface ProbeResult {
   readonly address: Address;
   readonly clusterId: ClusterId;
   readonly clusterName: string;
   readonly atMs: number;
   /** How to join the other cluster. Null if the address belongs to a member of this cluster. */
-  readonly way: WayOver | null;
+  readonly way: JoinAdvice | null;
 }
 
 export function namedNodes(
@@ -66,7 +66,7 @@ export class NamedNodes implements NodeService {
    * the node may have moved.
    */
   readonly #ownEntry: Address | null;
-  readonly #sightings = new Map<Address, Sighting>();
+  readonly #results = new Map<Address, ProbeResult>();
   /**
    * The addresses with a TLS error. Such an error suggests another cluster, because two clusters
    * rarely share a certificate authority.
@@ -74,7 +74,7 @@ export class NamedNodes implements NodeService {
   readonly #untrusted = new Map<Address, { readonly reason: string; readonly atMs: number }>();
   /** True if the cluster had no other member when this node started. */
   #isAlone = true;
-  readonly #pauses = new Set<TimerHandle>();
+  readonly #timers = new Set<TimerHandle>();
   readonly #closing = new AbortController();
 
   /** `isBlank` returns true if the applied state has never contained a key. */
@@ -97,29 +97,29 @@ export class NamedNodes implements NodeService {
     this.#isAlone = known.every(({ id }) => id === identity.nodeId);
     const dialed = known.filter(({ id }) => id !== identity.nodeId).map(({ address }) => address);
     for (const address of this.#addresses) {
-      if (address !== own && !dialed.includes(address)) void this.#ask(address);
+      if (address !== own && !dialed.includes(address)) void this.#probe(address);
     }
   }
 
   close(): void {
     this.#closing.abort();
-    for (const pause of this.#pauses) this.#node.clock.clearTimer(pause);
+    for (const timer of this.#timers) this.#node.clock.clearTimer(timer);
   }
 
-  memberAnswered(peer: NodeId, reply: HelloReply): void {
+  memberReplied(peer: NodeId, reply: HelloReply): void {
     const address = this.#members.addressOf(peer);
-    if (!this.#addresses.includes(address) || !this.#members.addresses.isAtHome(peer)) return;
-    this.#heard(address, { reply, way: null });
+    if (!this.#addresses.includes(address) || !this.#members.addresses.isAtKnown(peer)) return;
+    this.#record(address, { reply, way: null });
   }
 
   get notes(): Note[] {
-    const sinceMs = this.#node.clock.nowMs() - NAMED_NODE_MEMORY_MS;
+    const sinceMs = this.#node.clock.nowMs() - SEED_CACHE_MS;
     const untrusted = [...this.#untrusted.values()].filter(({ atMs }) => atMs > sinceMs);
     return [
-      ...this.#others.flatMap((sightings) => [
-        prefixedNote("other_cluster", this.#say(this.#message(sightings))),
-        ...this.#fix(sightings, true).map((step) =>
-          prefixedNote("other_cluster_fix", this.#say(step))
+      ...this.#others.flatMap((results) => [
+        prefixedNote("other_cluster", this.#format(this.#message(results))),
+        ...this.#fix(results, true).map((step) =>
+          prefixedNote("other_cluster_fix", this.#format(step))
         ),
       ]),
       ...untrusted.map(({ reason }) => prefixedNote("other_cluster_suspected", reason)),
@@ -127,38 +127,40 @@ export class NamedNodes implements NodeService {
   }
 
   /** The probe results that have not expired, grouped by cluster. */
-  get #others(): Sighting[][] {
-    const sinceMs = this.#node.clock.nowMs() - NAMED_NODE_MEMORY_MS;
-    const fresh = [...this.#sightings.values()].filter(({ atMs }) => atMs > sinceMs);
+  get #others(): ProbeResult[][] {
+    const sinceMs = this.#node.clock.nowMs() - SEED_CACHE_MS;
+    const fresh = [...this.#results.values()].filter(({ atMs }) => atMs > sinceMs);
     const ids = new Set(fresh.map(({ clusterId }) => clusterId));
     return [...ids].map((id) => fresh.filter(({ clusterId }) => clusterId === id));
   }
 
-  async #ask(address: Address): Promise<void> {
+  async #probe(address: Address): Promise<void> {
     const { clock, identity } = this.#node;
-    const reply = await this.#greet(address);
-    const way = reply !== null && this.#isOther(reply) ? await this.#wayOver(address, reply) : null;
+    const reply = await this.#handshake(address);
+    const advice = reply !== null && this.#isOther(reply)
+      ? await this.#joinAdvice(address, reply)
+      : null;
     if (this.#closing.signal.aborted) return;
-    if (reply !== null) this.#heard(address, { reply, way });
+    if (reply !== null) this.#record(address, { reply, way: advice });
     if (reply?.clusterId === identity.clusterId || this.#closing.signal.aborted) return;
-    const pause = clock.setTimer(() => {
-      this.#pauses.delete(pause);
-      void this.#ask(address);
-    }, NAMED_NODE_PAUSE_MS);
-    this.#pauses.add(pause);
+    const timer = clock.setTimer(() => {
+      this.#timers.delete(timer);
+      void this.#probe(address);
+    }, SEED_PROBE_MS);
+    this.#timers.add(timer);
   }
 
   /** Returns the hello reply, even if it is a rejection, or null if the connection fails. */
-  async #greet(address: Address): Promise<HelloReply | null> {
+  async #handshake(address: Address): Promise<HelloReply | null> {
     const { clock, logger } = this.#node;
     const { signal } = this.#closing;
     try {
-      const { reply } = await askAnybody(this.#node, { address, signal, ask: () => null });
+      const { reply } = await askAnyNode(this.#node, { address, signal, request: () => null });
       this.#untrusted.delete(address);
       return reply;
     } catch (error) {
       if (!(error instanceof NetworkError) || !error.code.startsWith("ETLS")) return null;
-      const reason = this.#say(untrustedNamed(this.#node.identity, error.message));
+      const reason = this.#format(untrustedNamed(this.#node.identity, error.message));
       if (!this.#untrusted.has(address)) {
         logger.warn("There may be two clusters: cannot check the cluster of a configured peer", {
           reason,
@@ -173,7 +175,7 @@ export class NamedNodes implements NodeService {
     return clusterId !== "" && clusterId !== this.#node.identity.clusterId;
   }
 
-  async #wayOver(address: Address, { clusterName, refusal }: HelloReply): Promise<WayOver> {
+  async #joinAdvice(address: Address, { clusterName, refusal }: HelloReply): Promise<JoinAdvice> {
     const node = this.#node;
     const { nodeId } = node.identity;
     const { signal } = this.#closing;
@@ -194,68 +196,68 @@ export class NamedNodes implements NodeService {
     return { start: await newStart(node, { id, clusterName }), how: ["join", address], holder };
   }
 
-  #heard(
+  #record(
     address: Address,
-    { reply, way }: { readonly reply: HelloReply; readonly way: WayOver | null },
+    { reply, way }: { readonly reply: HelloReply; readonly way: JoinAdvice | null },
   ): void {
-    if (!this.#isOther(reply)) return void this.#sightings.delete(address);
+    if (!this.#isOther(reply)) return void this.#results.delete(address);
     const { clusterId, clusterName } = reply;
-    const isNews = !this.#others.flat().some((one) =>
+    const isNew = !this.#others.flat().some((one) =>
       one.clusterId === clusterId && (one.address === address || one.address !== this.#ownEntry)
     );
     const atMs = this.#node.clock.nowMs();
-    this.#sightings.set(address, { address, clusterId, clusterName, atMs, way });
-    if (isNews) this.#tell();
+    this.#results.set(address, { address, clusterId, clusterName, atMs, way });
+    if (isNew) this.#report();
   }
 
-  readonly #tell = (): void => {
+  readonly #report = (): void => {
     const { afterApplied, identity, logger, owner, running } = this.#node;
     if (this.#closing.signal.aborted) return;
     const isEmpty = this.#isAlone && this.#members.all.length === 1 &&
       identity.formerClusterIds.length === 0 && this.#isBlank();
     // Wait until the whole log is applied, because an unapplied entry may write the first key.
     if (isEmpty && running!.driver.appliedIndex < running!.consensus.status().lastIndex) {
-      return void afterApplied.add(this.#tell);
+      return void afterApplied.add(this.#report);
     }
-    afterApplied.delete(this.#tell);
-    for (const sightings of this.#others) {
-      const message = this.#say(this.#message(sightings));
-      const ends = isEmpty && sightings.some(({ address }) => address !== this.#ownEntry);
-      const fix = this.#fix(sightings, !ends);
+    afterApplied.delete(this.#report);
+    for (const results of this.#others) {
+      const message = this.#format(this.#message(results));
+      const ends = isEmpty && results.some(({ address }) => address !== this.#ownEntry);
+      const fix = this.#fix(results, !ends);
       if (ends) return owner.fail(new DeniedError(message, { fix }));
       logger.warn(
         "Found two clusters: a configured peer is in another cluster, and this node " +
           "stays in its own",
         {
           reason: message,
-          fix: fix.map((step) => this.#say(step)).join("; "),
+          fix: fix.map((step) => this.#format(step)).join("; "),
         },
       );
     }
   };
 
-  #message(sightings: readonly Sighting[]): Words {
+  #message(results: readonly ProbeResult[]): Words {
     const { identity, directory: { path } } = this.#node;
-    const addresses = sightings.map(({ address }) => address);
-    return twoClusters({ ...identity, path }, { ...sightings[0]!, addresses });
+    const addresses = results.map(({ address }) => address);
+    return twoClusters({ ...identity, path }, { ...results[0]!, addresses });
   }
 
   /** Returns the steps that fix the problem, with the harmless option first. */
-  #fix(sightings: readonly Sighting[], goesOn: boolean): Words[] {
+  #fix(results: readonly ProbeResult[], keepsRunning: boolean): Words[] {
     const { clusterId, formerClusterIds } = this.#node.identity;
-    const { clusterId: otherId, way } = sightings.find(({ way }) => way !== null) ?? sightings[0]!;
+    const { clusterId: otherId, way } = results.find(({ way }) => way !== null) ?? results[0]!;
     if (formerClusterIds.includes(otherId)) return [OWN_CLUSTER_FIX, FORMER_CLUSTER_FIX];
     const members = this.#members.all;
     const strays = members
-      .filter((member) => sightings.some(({ address }) => address === member.address))
+      .filter((member) => results.some(({ address }) => address === member.address))
       .map(({ id, address }) => strayMemberFix(id, address));
     if (way === null) return strays;
-    const served = goesOn ? { clusterId, isAlone: members.length === 1 } : null;
-    return [...strays, OWN_CLUSTER_FIX, ...otherClusterMeantFix(way, served)];
+    const served = keepsRunning ? { clusterId, isAlone: members.length === 1 } : null;
+    return [...strays, OWN_CLUSTER_FIX, ...switchClusterFix(way, served)];
   }
 
   /** Chooses the wording for the CLI or for the library. */
-  #say(words: Words): string {
-    return this.#node.options.commandLine === undefined ? programWords(words) : commandWords(words);
+  #format(text: Words): string {
+    return this.#node.options.commandLine === undefined ? libraryText(text) : cliText(text);
   }
 }

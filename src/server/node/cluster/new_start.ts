@@ -8,43 +8,43 @@
 import {
   freeId,
   type Holder,
+  holderStatus,
   idInUse,
   idInUseFix,
   type NewStart,
-  whereItRuns,
 } from "../../../base/advice.ts";
-import { keepingKind, lostDirectoryFix, WRONG_CLUSTER_FIX } from "../membership_advice.ts";
+import { keepingRole, lostDirectoryFix, WRONG_CLUSTER_FIX } from "../membership_advice.ts";
 import { DeniedError } from "../../../base/errors.ts";
-import { FREE_PATH_TRIES_MAX, HELLO_TIMEOUT_MS } from "../../../base/limits.ts";
+import { FREE_PATH_TRIES_MAX, HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
-import { askNode, type Question } from "../../../core/transport/ask_node.ts";
+import { callNode, type NodeCall } from "../../../core/transport/ask_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address } from "../../../base/types.ts";
-import type { StatusAnswer } from "../../../core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
 import type { ThisNode } from "../this_node.ts";
 
-type Where = Pick<Question, "address" | "signal">;
+type Where = Pick<NodeCall, "address" | "signal">;
 
 /** Sends a request as a client without a cluster id. Every release accepts such a client. */
-export function askAnybody(
+export function askAnyNode(
   { runtime, identity: { clusterName } }: ThisNode,
-  question: Where & Pick<Question, "ask">,
-): ReturnType<typeof askNode> {
-  return askNode(runtime, {
+  question: Where & Pick<NodeCall, "request">,
+): ReturnType<typeof callNode> {
+  return callNode(runtime, {
     ...question,
     hello: helloOfClient({ clusterId: "", clusterName }),
-    connectTimeoutMs: HELLO_TIMEOUT_MS,
-    timeoutMs: HELLO_TIMEOUT_MS,
+    connectTimeoutMs: HANDSHAKE_TIMEOUT_MS,
+    timeoutMs: HANDSHAKE_TIMEOUT_MS,
   });
 }
 
-export async function askStatus(node: ThisNode, where: Where): Promise<StatusAnswer | null> {
-  const said = await askAnybody(node, {
+export async function askStatus(node: ThisNode, where: Where): Promise<StatusResponse | null> {
+  const result = await askAnyNode(node, {
     ...where,
-    ask: ({ refusal }) => refusal === "none" ? { type: "status", requestId: 1 } : null,
+    request: ({ refusal }) => refusal === "none" ? { type: "status", requestId: 1 } : null,
   }).catch(() => null);
-  return said?.answer?.type === "statusAnswer" ? said.answer : null;
+  return result?.answer?.type === "statusAnswer" ? result.answer : null;
 }
 
 /** The member counts as down if this node itself now responds at the member's address. */
@@ -53,8 +53,8 @@ export async function holderOf(
   { id, address, reachable }: StatusMember,
 ): Promise<Holder> {
   if (!reachable || address !== node.address) return { id, address, isUp: reachable };
-  const said = await askAnybody(node, { address, ask: () => null }).catch(() => null);
-  return { id, address, isUp: said?.reply.instanceId !== node.identity.instanceId };
+  const result = await askAnyNode(node, { address, request: () => null }).catch(() => null);
+  return { id, address, isUp: result?.reply.instanceId !== node.identity.instanceId };
 }
 
 export async function newStart(
@@ -93,16 +93,16 @@ export async function idInUseError(
   if (status === null || known === undefined || status.configurationIndex === 0) {
     const fix = isOtherCluster
       ? [WRONG_CLUSTER_FIX]
-      : keepingKind(node.identity, lostDirectoryFix(nodeId, member));
+      : keepingRole(node.identity, lostDirectoryFix(nodeId, member));
     return new DeniedError(`${what}: ${reason}`, { fix });
   }
   const id = freeId(status.members.map(({ id }) => id));
   const start = await newStart(node, { id, clusterName: status.clusterName });
   const holder = await holderOf(node, known);
-  const fix = keepingKind(node.identity, idInUseFix(holder, { member, start }));
+  const fix = keepingRole(node.identity, idInUseFix(holder, { member, start }));
   if (!isOtherCluster) return new DeniedError(`${what}: ${idInUse(holder)}`, { fix });
   return new DeniedError(
-    `${what}: ${whereItRuns(holder)}, in that peer's cluster. ${reason}`,
+    `${what}: ${holderStatus(holder)}, in that peer's cluster. ${reason}`,
     {
       fix: [WRONG_CLUSTER_FIX, ...fix],
     },

@@ -16,7 +16,7 @@ import { splitAddress } from "../../../base/address.ts";
 import { allMembers, memberOf } from "../../../core/consensus/quorum.ts";
 import { ChangeInProgressError, ProtocolError, RefusedError } from "../../../base/errors.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
-import { askNode, type Question } from "../../../core/transport/ask_node.ts";
+import { callNode, type NodeCall } from "../../../core/transport/ask_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, MemberChange, NodeId } from "../../../base/types.ts";
 import type { HelloReply } from "../../../core/wire/messages/hello.ts";
@@ -28,7 +28,7 @@ const MOVE_RETRY_MS = 5_000;
 export class OwnAddress {
   readonly #node: ThisNode;
   readonly #members: Members;
-  #isAsking = false;
+  #isUpdating = false;
   /** The failed address updates that are waiting for a retry. */
   readonly #refused = new Map<NodeId, Address>();
 
@@ -40,19 +40,19 @@ export class OwnAddress {
   /** On the leader, starts the update of one outdated address. */
   check(): void {
     const { running, address } = this.#node;
-    if (this.#isAsking || running === null || !running.consensus.isLeader) return;
+    if (this.#isUpdating || running === null || !running.consensus.isLeader) return;
     const { nodeId: id, configuration } = running.consensus;
     const known = memberOf(configuration, id)?.address;
     const isFree = known === "" || allMembers(configuration).length === 1;
     if (known === undefined || known === address || !isFree) return this.#checkOthers(running);
     const change: MemberChange = { action: "setAddress", id, address, instanceId: "" };
     const { clock, logger, timing } = this.#node;
-    this.#isAsking = true;
+    this.#isUpdating = true;
     running.driver.changeMembership({ changes: [change], force: false }).then(() => {
-      this.#isAsking = false;
+      this.#isUpdating = false;
       logger.info("Updated this node's address in the membership", { address });
     }, (error) => {
-      this.#isAsking = false;
+      this.#isUpdating = false;
       // A new leader has not committed an entry yet, so retry soon. After any other error, the next
       // election triggers the retry.
       if (!(error instanceof ChangeInProgressError)) return;
@@ -69,7 +69,7 @@ export class OwnAddress {
       // The validation of the membership change rejects a malformed address later.
       if (splitAddress(address) === null) continue;
       try {
-        const reply = await askWhoIsThere(this.#node, { id, address });
+        const reply = await handshakeAt(this.#node, { id, address });
         if (reply.refusal !== "none") throw new ProtocolError(reply.reason);
         this.#members.checkInstance(id, reply.instanceId);
       } catch (error) {
@@ -91,13 +91,13 @@ export class OwnAddress {
     const next = this.#moved(running).find(({ id, address }) => this.#refused.get(id) !== address);
     if (next === undefined) return;
     const { id, address } = next;
-    this.#isAsking = true;
+    this.#isUpdating = true;
     this.#move(running, { action: "setAddress", id, address, instanceId: "" }).then(() => {
-      this.#isAsking = false;
+      this.#isUpdating = false;
       logger.info("Updated a member's address", { id, address });
       this.check();
     }, (error) => {
-      this.#isAsking = false;
+      this.#isUpdating = false;
       const isBusy = error instanceof ChangeInProgressError;
       if (!isBusy) this.#refused.set(id, address);
       clock.setTimer(() => {
@@ -112,8 +112,8 @@ export class OwnAddress {
     const { address: own, transport } = this.#node;
     const { elsewhere } = this.#members.addresses;
     return allMembers(configuration).flatMap(({ id, address: known }) => {
-      const said = elsewhere.includes(id) ? transport.peerReply(id)?.address ?? "" : "";
-      const address = id === nodeId ? own : said;
+      const advertised = elsewhere.includes(id) ? transport.peerReply(id)?.address ?? "" : "";
+      const address = id === nodeId ? own : advertised;
       return address === "" || address === known ? [] : [{ id, address }];
     });
   }
@@ -174,24 +174,24 @@ export async function checkAdvertised(node: ThisNode): Promise<void> {
 export async function isReachedAt(
   node: ThisNode,
   address: Address,
-  options: Pick<Question, "signal"> = {},
+  options: Pick<NodeCall, "signal"> = {},
 ): Promise<boolean> {
   const { nodeId: id, instanceId } = node.identity;
   try {
-    return (await askWhoIsThere(node, { ...options, id, address })).instanceId === instanceId;
+    return (await handshakeAt(node, { ...options, id, address })).instanceId === instanceId;
   } catch {
     return false;
   }
 }
 
-async function askWhoIsThere(
+async function handshakeAt(
   { runtime, identity }: ThisNode,
-  { id, ...where }: Pick<Question, "address" | "signal"> & { readonly id: NodeId },
+  { id, ...where }: Pick<NodeCall, "address" | "signal"> & { readonly id: NodeId },
 ): Promise<HelloReply> {
-  const { reply } = await askNode(runtime, {
+  const { reply } = await callNode(runtime, {
     ...where,
     hello: helloOfClient(identity, id),
-    ask: () => null,
+    request: () => null,
     connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
     timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
   });

@@ -17,10 +17,10 @@ import type { ThisNode } from "../this_node.ts";
 const TURN_MS_MIN = 500;
 const TURN_MS_MAX = 5_000;
 
-interface Way {
+interface Route {
   configured: Address;
   /** The address in the member's last hello, or "". */
-  told: Address | "";
+  advertised: Address | "";
   address: Address;
   /** The address of the last successful connection, or "". */
   reached: Address | "";
@@ -31,7 +31,7 @@ interface Way {
 export class PeerAddresses {
   readonly #node: ThisNode;
   readonly #changed: () => void;
-  readonly #ways = new Map<NodeId, Way>();
+  readonly #routes = new Map<NodeId, Route>();
   #isClosed = false;
 
   /** `changed` is called whenever the address to dial changes for a member. */
@@ -41,70 +41,77 @@ export class PeerAddresses {
   }
 
   of(id: NodeId, configured: Address): Address {
-    let way = this.#ways.get(id);
-    if (way === undefined || way.configured !== configured) {
-      this.#clear(way);
-      const told = way?.told ?? "";
-      const isThere = way !== undefined && way.address === configured;
-      const reached = isThere ? way!.reached : "";
-      way = { configured, told, address: configured, reached, turnMs: TURN_MS_MIN, timer: null };
-      this.#ways.set(id, way);
+    let route = this.#routes.get(id);
+    if (route === undefined || route.configured !== configured) {
+      this.#clear(route);
+      const advertised = route?.advertised ?? "";
+      const isThere = route !== undefined && route.address === configured;
+      const reached = isThere ? route!.reached : "";
+      route = {
+        configured,
+        advertised,
+        address: configured,
+        reached,
+        turnMs: TURN_MS_MIN,
+        timer: null,
+      };
+      this.#routes.set(id, route);
     }
-    this.#arm(id, way);
-    return way.address;
+    this.#arm(id, route);
+    return route.address;
   }
 
   /** Switches to the address that a member advertises, unless the member is connected. */
-  told(id: NodeId, address: Address): void {
-    const way = this.#ways.get(id);
-    if (way === undefined || way.told === address) return;
-    way.told = address;
-    if (way.address === address || this.#node.transport.isConnected(id)) return;
-    way.address = address;
-    this.#clear(way);
+  advertised(id: NodeId, address: Address): void {
+    const route = this.#routes.get(id);
+    if (route === undefined || route.advertised === address) return;
+    route.advertised = address;
+    if (route.address === address || this.#node.transport.isConnected(id)) return;
+    route.address = address;
+    this.#clear(route);
     this.#changed();
   }
 
   reached(id: NodeId): void {
-    const way = this.#ways.get(id);
-    if (way === undefined) return;
-    way.reached = way.address;
-    way.turnMs = TURN_MS_MIN;
+    const route = this.#routes.get(id);
+    if (route === undefined) return;
+    route.reached = route.address;
+    route.turnMs = TURN_MS_MIN;
   }
 
   /** Resumes the address rotation after a connection has closed or failed. */
   lost(id: NodeId): void {
-    const way = this.#ways.get(id);
-    if (way !== undefined) this.#arm(id, way);
+    const route = this.#routes.get(id);
+    if (route !== undefined) this.#arm(id, route);
   }
 
   /**
    * Returns true if a member is being dialed at its last working address, or at its configured
    * address if it was never reached.
    */
-  isAtHome(id: NodeId): boolean {
-    const way = this.#ways.get(id);
-    return way === undefined || way.address === (way.reached || way.configured);
+  isAtKnown(id: NodeId): boolean {
+    const route = this.#routes.get(id);
+    return route === undefined || route.address === (route.reached || route.configured);
   }
 
   /** The members that are connected at a different address than the configured one. */
   get elsewhere(): NodeId[] {
-    return [...this.#ways].flatMap(([id, { configured, reached }]) =>
+    return [...this.#routes].flatMap(([id, { configured, reached }]) =>
       reached !== "" && reached !== configured && this.#node.transport.isConnected(id) ? [id] : []
     );
   }
 
   hasOthers(id: NodeId): boolean {
-    const way = this.#ways.get(id);
-    return way !== undefined && this.#candidates(id, way).length > 1;
+    const route = this.#routes.get(id);
+    return route !== undefined && this.#candidates(id, route).length > 1;
   }
 
   /** Discards the state of all peers that are not in `ids`. */
   keep(ids: ReadonlySet<NodeId>): void {
-    for (const [id, way] of this.#ways) {
+    for (const [id, route] of this.#routes) {
       if (ids.has(id)) continue;
-      this.#clear(way);
-      this.#ways.delete(id);
+      this.#clear(route);
+      this.#routes.delete(id);
     }
   }
 
@@ -113,12 +120,12 @@ export class PeerAddresses {
     this.keep(new Set());
   }
 
-  #candidates(id: NodeId, { configured, told }: Way): Address[] {
+  #candidates(id: NodeId, { configured, advertised }: Route): Address[] {
     const { otherAddresses = [], found } = this.#node.options;
     const named = otherAddresses.filter((one) => one.id === undefined || one.id === id);
     const all = [
       configured,
-      told,
+      advertised,
       found?.members().get(id) ?? "",
       ...named.map(({ address }) => address),
     ];
@@ -126,25 +133,25 @@ export class PeerAddresses {
   }
 
   /** Schedules the switch to the next candidate address. */
-  #arm(id: NodeId, way: Way): void {
+  #arm(id: NodeId, route: Route): void {
     const { clock, transport } = this.#node;
-    if (this.#isClosed || way.timer !== null) return;
+    if (this.#isClosed || route.timer !== null) return;
     if (transport.isConnected(id) || !this.hasOthers(id)) return;
-    way.timer = clock.setTimer(() => {
-      way.timer = null;
+    route.timer = clock.setTimer(() => {
+      route.timer = null;
       if (transport.isConnected(id)) return;
-      const candidates = this.#candidates(id, way);
-      way.address = candidates[(candidates.indexOf(way.address) + 1) % candidates.length]!;
+      const candidates = this.#candidates(id, route);
+      route.address = candidates[(candidates.indexOf(route.address) + 1) % candidates.length]!;
       // Allow more time in the next round, because the network may be slow.
-      if (way.address === candidates[0]) way.turnMs = Math.min(TURN_MS_MAX, 2 * way.turnMs);
-      this.#arm(id, way);
+      if (route.address === candidates[0]) route.turnMs = Math.min(TURN_MS_MAX, 2 * route.turnMs);
+      this.#arm(id, route);
       this.#changed();
-    }, way.turnMs);
+    }, route.turnMs);
   }
 
-  #clear(way: Way | undefined): void {
-    if (way === undefined || way.timer === null) return;
-    this.#node.clock.clearTimer(way.timer);
-    way.timer = null;
+  #clear(route: Route | undefined): void {
+    if (route === undefined || route.timer === null) return;
+    this.#node.clock.clearTimer(route.timer);
+    route.timer = null;
   }
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { keepingKind, mistakenFounderFix, removedFix } from "../membership_advice.ts";
+import { keepingRole, removedFix, wrongBootstrapFix } from "../membership_advice.ts";
 import { DeniedError, type RaftErrorOptions } from "../../../base/errors.ts";
 import type { DataDirectory } from "../../../core/storage/directory/data_directory.ts";
 import type { EarlierCluster, Identity } from "../../../core/wire/messages/storage_codec.ts";
@@ -34,17 +34,17 @@ export function removedError(
   if (identity.isRetired === true) {
     return new DeniedError(retiredText(identity), { fix: retiredFix(path) });
   }
-  if (earlier !== null) return mistakenFounderError(identity, { earlier, path });
+  if (earlier !== null) return wrongBootstrapError(identity, { earlier, path });
   const name = clusterName === "" ? "its cluster" : `cluster "${clusterName}"`;
   const other = members.find(({ id }) => id !== nodeId)?.address ?? "HOST:PORT";
   const own = members.find(({ id }) => id === nodeId)?.address || "HOST:PORT";
   return new RemovalRecordedError(
     `Node ${nodeId} was removed from ${name}`,
-    { fix: keepingKind(identity, [removedFix(nodeId, other, own)]) },
+    { fix: keepingRole(identity, [removedFix(nodeId, other, own)]) },
   );
 }
 
-function mistakenFounderError(
+function wrongBootstrapError(
   { nodeId, clusterId }: Identity,
   { earlier, path }: { readonly earlier: EarlierCluster; readonly path: string },
 ): DeniedError {
@@ -53,6 +53,6 @@ function mistakenFounderError(
     `Node ${nodeId} was started on an empty data directory ("${path}") and created cluster ` +
       `${clusterId}, but ${member} reports that the node is already a member of cluster ` +
       `${earlier.clusterId}: its original data directory may not be mounted`,
-    { fix: mistakenFounderFix(nodeId, { member, path, clusterId }) },
+    { fix: wrongBootstrapFix(nodeId, { member, path, clusterId }) },
   );
 }

@@ -19,7 +19,7 @@ import {
 } from "../../../base/types.ts";
 import type { PendingReplacement } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
-import { programWordOf } from "../options/derived_options.ts";
+import { declarationOf } from "../options/derived_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { waitingWitnessMessage } from "./replacement_advice.ts";
 import {
@@ -34,27 +34,27 @@ import type { RaftStatus } from "../../../core/driver/requests/requests.ts";
 import type { NodeService } from "../node_service.ts";
 
 /** A gap of this many election timeouts between checks means that the process was paused. */
-const LOOKS_MISSED_MAX = 2;
+const CHECKS_MISSED_MAX = 2;
 
 /** A new witness counts as waiting for this long after each of its join requests. */
 const NEW_WITNESS_MEMORY_MS = 10_000;
 
-interface Silence {
+interface Outage {
   /** The member's instance id and whether it is a voter. The outage restarts if either changes. */
-  readonly part: string;
+  readonly identity: string;
   readonly sinceMs: number;
 }
 
 export class Replacement implements NodeService {
   readonly #node: ThisNode;
   /** The unreachable members in `#term`. */
-  #silences = new Map<NodeId, Silence>();
+  #outages = new Map<NodeId, Outage>();
   #term: Term = 0;
   /** The highest member id at the first check in `#term`. This leader added any higher ones. */
   #lastId: NodeId = 0;
-  #lookedMs = -Infinity;
-  #nextLookMs = 0;
-  #waits: string | null = null;
+  #checkedMs = -Infinity;
+  #nextCheckMs = 0;
+  #waitReason: string | null = null;
   #holderNotes: Note[] = [];
   /** The last join request of a witness that is waiting to replace an unreachable one. */
   #newWitness:
@@ -69,8 +69,8 @@ export class Replacement implements NodeService {
   get notes(): Note[] {
     const { options: { found }, running } = this.#node;
     if (found === undefined || !running?.consensus.isLeader) return [];
-    if (this.#waits !== null) {
-      return [{ code: "voters_missing", message: this.#waits }, ...this.#holderNotes];
+    if (this.#waitReason !== null) {
+      return [{ code: "voters_missing", message: this.#waitReason }, ...this.#holderNotes];
     }
     // Also report missing voters before the first check, and while a promotion is in progress.
     const { configuration } = running.consensus;
@@ -92,18 +92,18 @@ export class Replacement implements NodeService {
     const replaceAfterMs = found?.replaceAfterMs ?? null;
     if (replaceAfterMs === null || !running?.consensus.isLeader) return [];
     const nowMs = clock.nowMs();
-    const lookMs = Math.max(nowMs, this.#nextLookMs);
-    const silences = this.#silencesAt(running, lookMs);
+    const checkMs = Math.max(nowMs, this.#nextCheckMs);
+    const outages = this.#outagesAt(running, checkMs);
     return forecastReplacements({
       configuration: running.consensus.configuration,
-      silentMs: (id) => silences.has(id) ? lookMs - silences.get(id)!.sinceMs : null,
+      silentMs: (id) => outages.has(id) ? checkMs - outages.get(id)!.sinceMs : null,
       isFit: (id) => isFit(running, id),
     }, (id) => {
-      const dueMs = silences.get(id)!.sinceMs + replaceAfterMs;
-      if (dueMs <= this.#lookedMs) return 0;
+      const dueMs = outages.get(id)!.sinceMs + replaceAfterMs;
+      if (dueMs <= this.#checkedMs) return 0;
       // The leader acts at its first check at or after `dueMs`.
-      const laterLooks = Math.max(0, Math.ceil((dueMs - lookMs) / electionTimeoutMs));
-      return Math.ceil(lookMs + laterLooks * electionTimeoutMs - nowMs);
+      const laterChecks = Math.max(0, Math.ceil((dueMs - checkMs) / electionTimeoutMs));
+      return Math.ceil(checkMs + laterChecks * electionTimeoutMs - nowMs);
     });
   }
 
@@ -113,10 +113,10 @@ export class Replacement implements NodeService {
 
   #scheduleCheck(running: Running): void {
     const { clock, timing } = this.#node;
-    this.#nextLookMs = clock.nowMs() + timing.electionTimeoutMs;
+    this.#nextCheckMs = clock.nowMs() + timing.electionTimeoutMs;
     this.#timer = clock.setTimer(() => {
       this.#scheduleCheck(running);
-      if (running.consensus.isLeader) this.#look(running);
+      if (running.consensus.isLeader) this.#check(running);
     }, timing.electionTimeoutMs);
   }
 
@@ -125,7 +125,7 @@ export class Replacement implements NodeService {
   }
 
   /** Throws a RefusedError if `changes` transfer a leaving member's vote to an unhealthy spare. */
-  checkHeir(running: Running, changes: readonly MemberChange[]): void {
+  checkSpare(running: Running, changes: readonly MemberChange[]): void {
     // With `addSpare`, a voter that blocks an upgrade is demoted instead of removed.
     if (!changes.some(({ action }) => action === "remove" || action === "addSpare")) return;
     for (const { action, id } of changes) {
@@ -141,17 +141,17 @@ export class Replacement implements NodeService {
   checkNewWitness({ consensus }: Running, changes: readonly MemberChange[]): void {
     const { clock, options: { found }, transport } = this.#node;
     const { configuration } = consensus;
-    const asking = changes.find(({ action, id }) => action === "addWitness" && id === ANY_ID);
+    const joiner = changes.find(({ action, id }) => action === "addWitness" && id === ANY_ID);
     const old = configuration.witness === undefined
       ? null
       : memberOf(configuration, configuration.witness);
-    if (asking === undefined || old === null || (found?.replaceAfterMs ?? null) === null) return;
+    if (joiner === undefined || old === null || (found?.replaceAfterMs ?? null) === null) return;
     // Do not wait if the current witness repeats its own request, or if the witness slot is
     // reserved. Only an operator can release a reserved slot.
-    if (old.instanceId === asking.instanceId || old.instanceId === "") return;
+    if (old.instanceId === joiner.instanceId || old.instanceId === "") return;
     const isUp = consensus.isUp(old.id) && transport.isConnected(old.id);
-    if (isUp && old.address !== asking.address) return;
-    this.#newWitness = { address: asking.address, replaces: old.id, atMs: clock.nowMs() };
+    if (isUp && old.address !== joiner.address) return;
+    this.#newWitness = { address: joiner.address, replaces: old.id, atMs: clock.nowMs() };
     throw new ChangeInProgressError(waitingWitnessMessage(old.id));
   }
 
@@ -159,38 +159,38 @@ export class Replacement implements NodeService {
   #isContinuous({ consensus }: Running, atMs: number): boolean {
     // After a pause of this process, any member may have failed or responded in the meantime.
     return consensus.term === this.#term &&
-      atMs - this.#lookedMs < LOOKS_MISSED_MAX * this.#node.timing.electionTimeoutMs;
+      atMs - this.#checkedMs < CHECKS_MISSED_MAX * this.#node.timing.electionTimeoutMs;
   }
 
   /** Returns the unreachable members, as a check at `atMs` would record them. */
-  #silencesAt(running: Running, atMs: number): Map<NodeId, Silence> {
+  #outagesAt(running: Running, atMs: number): Map<NodeId, Outage> {
     const { options: { nodeId }, transport } = this.#node;
     const { consensus } = running;
     const { configuration } = consensus;
-    const before = this.#isContinuous(running, atMs) ? this.#silences : null;
+    const before = this.#isContinuous(running, atMs) ? this.#outages : null;
     const unreachable = allMembers(configuration)
       .filter(({ id }) => id !== nodeId && !(consensus.isUp(id) && transport.isConnected(id)));
     return new Map(unreachable.map(({ id, instanceId }) => {
-      const part = `${instanceId} ${isVoter(configuration, id)}`;
+      const identity = `${instanceId} ${isVoter(configuration, id)}`;
       const known = before?.get(id);
-      return [id, known?.part === part ? known : { part, sinceMs: atMs }];
+      return [id, known?.identity === identity ? known : { identity, sinceMs: atMs }];
     }));
   }
 
-  #look(running: Running): void {
+  #check(running: Running): void {
     const { clock, logger, options } = this.#node;
     const { consensus } = running;
     const { term, configuration, followers } = consensus.status();
     const nowMs = clock.nowMs();
     const isContinuous = this.#isContinuous(running, nowMs);
-    this.#silences = this.#silencesAt(running, nowMs);
-    this.#lookedMs = nowMs;
+    this.#outages = this.#outagesAt(running, nowMs);
+    this.#checkedMs = nowMs;
     if (term !== this.#term) {
       this.#lastId = Math.max(...allMembers(configuration).map(({ id }) => id));
     }
     this.#term = term;
     if (!isContinuous) {
-      this.#waits = null;
+      this.#waitReason = null;
       this.#holderNotes = [];
     }
     const { latest, committed } = consensus.membership;
@@ -199,7 +199,7 @@ export class Replacement implements NodeService {
       isWitness: member.id === configuration.witness,
       declared: this.#declarationOf(member),
     });
-    const reachable = allMembers(configuration).filter(({ id }) => !this.#silences.has(id));
+    const reachable = allMembers(configuration).filter(({ id }) => !this.#outages.has(id));
     const newWitness = this.#newWitness;
     const isWitnessWaiting = newWitness !== null && newWitness.replaces === configuration.witness &&
       nowMs - newWitness.atMs < NEW_WITNESS_MEMORY_MS;
@@ -207,7 +207,7 @@ export class Replacement implements NodeService {
       voters: options.found!.voters,
       replaceAfterMs: options.found!.replaceAfterMs,
       configuration,
-      silentMs: (id) => this.#silences.has(id) ? nowMs - this.#silences.get(id)!.sinceMs : null,
+      silentMs: (id) => this.#outages.has(id) ? nowMs - this.#outages.get(id)!.sinceMs : null,
       isStarting: (id) =>
         id > this.#lastId && followers.some((one) => one.id === id && one.matchIndex === 0),
       isFit: (id) => isFit(running, id),
@@ -222,23 +222,23 @@ export class Replacement implements NodeService {
     };
     const { step, waits } = planReplacement(facts);
     this.#holderNotes = keptHolderNotes(facts);
-    if (waits !== null && waits !== this.#waits) {
+    if (waits !== null && waits !== this.#waitReason) {
       logger.warn("The cluster is missing voters", { event: "voters_wait", reason: waits });
     }
-    this.#waits = waits;
-    if (step !== null) this.#take(running, step);
+    this.#waitReason = waits;
+    if (step !== null) this.#submit(running, step);
   }
 
   /** The transport keeps a member's last handshake after the connection has closed. */
   #declarationOf({ id, instanceId }: Member): HoldFacts["declared"] {
     const { options, transport } = this.#node;
-    if (id === options.nodeId) return programWordOf(options);
+    if (id === options.nodeId) return declarationOf(options);
     const reply = transport.peerReply(id);
     return reply?.refusal === "none" && reply.instanceId === instanceId ? reply : null;
   }
 
   /** If the change is rejected, the next check plans it again. */
-  #take({ driver }: Running, { event, changes, message }: ReplacementStep): void {
+  #submit({ driver }: Running, { event, changes, message }: ReplacementStep): void {
     const { logger } = this.#node;
     driver.changeMembership({ changes, force: false }).then(
       () => logger.info(message, { event, nodes: changes.map(({ id }) => id) }),

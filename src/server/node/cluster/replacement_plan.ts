@@ -10,12 +10,12 @@
  *
  * @module
  */
-import { silentVotersFix } from "../membership_advice.ts";
+import { downVotersFix } from "../membership_advice.ts";
 import { formatDuration } from "../../../core/config/units.ts";
 import { hasQuorum, memberOf } from "../../../core/consensus/quorum.ts";
 import { votingServers } from "../../../core/consensus/witness_quorum.ts";
 import { counted, isOrAre, namedNodes } from "../../../base/counted.ts";
-import { FIRST_ANSWER_MS } from "../../../base/limits.ts";
+import { FIRST_RESPONSE_MS } from "../../../base/limits.ts";
 import {
   type Address,
   type Configuration,
@@ -69,9 +69,9 @@ const NOTHING: ReplacementPlan = { step: null, waits: null };
 
 /** Replacing or adding a voter has priority over removing a witness or a learner. */
 export function planReplacement(facts: ReplacementFacts): ReplacementPlan {
-  const silent = unreachableServers(facts);
-  const plan = silent.length === 0 ? fill(facts) : replace(facts, silent);
-  return { ...plan, step: plan.step ?? removeWitness(facts) ?? sweep(facts) };
+  const unreachable = unreachableServers(facts);
+  const plan = unreachable.length === 0 ? fill(facts) : replace(facts, unreachable);
+  return { ...plan, step: plan.step ?? removeWitness(facts) ?? removeLearner(facts) };
 }
 
 export function keptHolderNotes(facts: ReplacementFacts): Note[] {
@@ -110,8 +110,8 @@ function fill(facts: ReplacementFacts): ReplacementPlan {
   const { drained, spares = [] } = facts.configuration;
   const voters = votingServers(facts.configuration);
   // Drained voters and learners that are catching up will get their vote later.
-  const away = drained.filter((id) => !spares.includes(id));
-  const seats = voters.length + away.length + comingVoters(facts.configuration).length;
+  const drainedVoters = drained.filter((id) => !spares.includes(id));
+  const seats = voters.length + drainedVoters.length + pendingVoters(facts.configuration).length;
   if (seats >= facts.voters) return NOTHING;
   const had = `the cluster has ${counted(seats, "voter")} of ${facts.voters}`;
   const spare = fitSpare(facts);
@@ -123,15 +123,15 @@ function fill(facts: ReplacementFacts): ReplacementPlan {
   };
 }
 
-function replace(facts: ReplacementFacts, silent: readonly NodeId[]): ReplacementPlan {
-  const dead = silent.find((id) => isDue(facts, id));
+function replace(facts: ReplacementFacts, unreachable: readonly NodeId[]): ReplacementPlan {
+  const dead = unreachable.find((id) => isDue(facts, id));
   if (dead === undefined) return NOTHING;
-  const why = silence(facts, dead);
+  const why = outageText(facts, dead);
   if (!isQuorumUp(facts)) {
     const others = facts.configuration.voters.map(({ id }) => id)
       .filter((id) => id !== dead && facts.silentMs(id) !== null);
     const waits = `${why}, and cannot be replaced while ${namedNodes(others)} ` +
-      `${isOrAre(others.length)} also unreachable: ${silentVotersFix(dead)}`;
+      `${isOrAre(others.length)} also unreachable: ${downVotersFix(dead)}`;
     return { step: null, waits };
   }
   const spare = fitSpare(facts);
@@ -162,12 +162,12 @@ function removeWitness(facts: ReplacementFacts): ReplacementStep | null {
 }
 
 /** Removes a failed spare, or a failed learner that was waiting for promotion to voter. */
-function sweep(facts: ReplacementFacts): ReplacementStep | null {
+function removeLearner(facts: ReplacementFacts): ReplacementStep | null {
   const { format, promotions } = facts.configuration;
   const learners = deadLearners(facts);
   const dead = learners.find((id) => !facts.mayHold(id));
   if (dead !== undefined) {
-    const message = `Removed a learner, because ${silence(facts, dead)}`;
+    const message = `Removed a learner, because ${outageText(facts, dead)}`;
     return { event: "learner_removed", changes: [change("remove", dead)], message };
   }
   // A learner that may be blocking an upgrade loses only its pending promotion.
@@ -180,11 +180,12 @@ function sweep(facts: ReplacementFacts): ReplacementStep | null {
 
 function deadLearners(facts: ReplacementFacts): NodeId[] {
   const { configuration } = facts;
-  const learners = [...freeSpares(configuration), ...comingVoters(configuration)];
+  const learners = [...freeSpares(configuration), ...pendingVoters(configuration)];
   // Give a new member extra time for its first response. If a slow starter were removed, it would
   // join with a new id and be too slow again.
-  const mayCome = (id: NodeId) => facts.isStarting(id) && facts.silentMs(id)! < FIRST_ANSWER_MS;
-  return learners.filter((id) => isDue(facts, id) && !mayCome(id));
+  const mayBeStarting = (id: NodeId) =>
+    facts.isStarting(id) && facts.silentMs(id)! < FIRST_RESPONSE_MS;
+  return learners.filter((id) => isDue(facts, id) && !mayBeStarting(id));
 }
 
 function demotionToSpare(id: NodeId): MemberChange[] {
@@ -192,7 +193,7 @@ function demotionToSpare(id: NodeId): MemberChange[] {
 }
 
 /** Returns the learners that will be promoted after they have caught up. */
-function comingVoters({ learners, promotions }: Configuration): NodeId[] {
+function pendingVoters({ learners, promotions }: Configuration): NodeId[] {
   return learners.filter(({ id, instanceId }) => promotions.includes(id) && instanceId !== "")
     .map(({ id }) => id);
 }
@@ -224,7 +225,7 @@ function isDue({ silentMs, replaceAfterMs }: ReplacementFacts, id: NodeId): bool
   return replaceAfterMs !== null && (silentMs(id) ?? -1) >= replaceAfterMs;
 }
 
-function silence({ replaceAfterMs }: ReplacementFacts, id: NodeId): string {
+function outageText({ replaceAfterMs }: ReplacementFacts, id: NodeId): string {
   return `node ${id} has been silent for more than ${formatDuration(replaceAfterMs ?? 0)}`;
 }
 

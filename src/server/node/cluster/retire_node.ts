@@ -7,7 +7,7 @@
 import { RefusedError } from "../../../base/errors.ts";
 import { RETIRE_BACKUPS_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
-import type { RetireAnswer, RetireRequest } from "../../../core/wire/messages/client_messages.ts";
+import type { RetireRequest, RetireResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { NodeBackups } from "../options/node_wiring.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
@@ -26,7 +26,7 @@ interface Retirement {
 export async function retireNode(
   node: ThisNode,
   { request: { requestId, clusterId }, members, backups }: Retirement,
-): Promise<RetireAnswer> {
+): Promise<RetireResponse> {
   const { clock, directory, identity, logger, owner } = node;
   if (clusterId !== identity.clusterId) {
     throw new RefusedError(

@@ -10,7 +10,7 @@ import { decideStartup } from "../../startup/decide_startup.ts";
 import { classifyReply } from "../../startup/probe_result.ts";
 import type { StartupDecision } from "../../startup/startup_decision.ts";
 import { blankState, type Probe } from "../../startup/startup_facts.ts";
-import { askNode } from "../../../core/transport/ask_node.ts";
+import { callNode } from "../../../core/transport/ask_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address } from "../../../base/types.ts";
 import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
@@ -41,11 +41,11 @@ export async function probeEndpoints(
   { endpoints, signal }: { readonly endpoints: readonly Address[]; readonly signal: AbortSignal },
 ): Promise<Probe[]> {
   const probes = await Promise.all(endpoints.map(async (address): Promise<Probe[]> => {
-    const response = await askNode(runtime, {
+    const response = await callNode(runtime, {
       address,
       signal,
       hello: helloOfClient(identity),
-      ask: ({ refusal }) => refusal === "none" ? { type: "status", requestId: 1 } : null,
+      request: ({ refusal }) => refusal === "none" ? { type: "status", requestId: 1 } : null,
       connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
       timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
     }).catch(() => null);

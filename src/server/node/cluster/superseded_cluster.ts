@@ -26,7 +26,7 @@
 import { certificateFix } from "../../../base/security_advice.ts";
 import {
   joinSuccessorFix,
-  keepingKind,
+  keepingRole,
   lostDirectoryFix,
   WRONG_CLUSTER_FIX,
 } from "../membership_advice.ts";
@@ -42,7 +42,7 @@ import { RemovedError } from "./removed_error.ts";
 const MEMORY_MS = 5_000;
 
 /** An uninterrupted series of identical rejections from one peer. */
-interface Told {
+interface Rejection {
   readonly refusal: HelloRefusal;
   /** The peer's cluster id. Empty if the peer rejected this node's data directory. */
   readonly clusterId: string;
@@ -53,7 +53,7 @@ interface Told {
 export class SupersededCluster {
   readonly #node: ThisNode;
   /** The rejections from each peer since this node lost contact with a leader. */
-  readonly #told = new Map<NodeId, Told>();
+  readonly #rejections = new Map<NodeId, Rejection>();
 
   /** The last cluster that reported being recovered or restored from this one by an operator. */
   successorId: ClusterId | null = null;
@@ -63,46 +63,47 @@ export class SupersededCluster {
   }
 
   /** Records a peer's rejection. Returns the error with which the node must stop, or null. */
-  told(peer: NodeId, reply: HelloReply, configuration: Configuration): DeniedError | null {
+  rejected(peer: NodeId, reply: HelloReply, configuration: Configuration): DeniedError | null {
     const { clock, identity, leader, running, timing } = this.#node;
-    const patienceMs = 3 * timing.electionTimeoutMs;
+    const timeoutMs = 3 * timing.electionTimeoutMs;
     // A learner never campaigns, so it keeps its leader id however old the last contact is.
-    if (leader !== null && (running?.driver.contact.ageMs ?? 0) < patienceMs) {
-      this.#told.clear();
+    if (leader !== null && (running?.driver.contact.ageMs ?? 0) < timeoutMs) {
+      this.#rejections.clear();
       return null;
     }
     const { refusal, clusterName } = reply;
     const clusterId = refusal === "wrongInstance" ? "" : reply.clusterId;
-    const isSame = (told: Told) => told.refusal === refusal && told.clusterId === clusterId;
+    const isSame = (rejected: Rejection) =>
+      rejected.refusal === refusal && rejected.clusterId === clusterId;
     const nowMs = clock.nowMs();
-    for (const [id, { lastMs }] of this.#told) {
-      if (nowMs - lastMs > patienceMs + MEMORY_MS) this.#told.delete(id);
+    for (const [id, { lastMs }] of this.#rejections) {
+      if (nowMs - lastMs > timeoutMs + MEMORY_MS) this.#rejections.delete(id);
     }
-    const before = this.#told.get(peer);
+    const before = this.#rejections.get(peer);
     const firstMs = before !== undefined && isSame(before) ? before.firstMs : nowMs;
-    this.#told.set(peer, { refusal, clusterId, firstMs, lastMs: nowMs });
-    const sure = [...this.#told].filter(([, told]) =>
-      isSame(told) && nowMs - told.firstMs >= patienceMs
+    this.#rejections.set(peer, { refusal, clusterId, firstMs, lastMs: nowMs });
+    const lasting = [...this.#rejections].filter(([, rejected]) =>
+      isSame(rejected) && nowMs - rejected.firstMs >= timeoutMs
     ).map(([id]) => id).sort((a, b) => a - b);
-    if (refusal === "formerCluster") return sure.includes(peer) ? this.#recovered(reply) : null;
+    if (refusal === "formerCluster") return lasting.includes(peer) ? this.#recovered(reply) : null;
     // A node that has joined but has no log yet knows no voters. It repeats its join request.
     const isQuorumLeft = configuration.voters.length === 0 ||
-      hasQuorum(configuration, (id) => !sure.includes(id));
+      hasQuorum(configuration, (id) => !lasting.includes(id));
     if (isQuorumLeft) return null;
-    if (refusal === "wrongInstance") return this.#replaced(reply, sure);
-    if (refusal === "wrongCertificate") return this.#uncertified(reply, sure);
+    if (refusal === "wrongInstance") return this.#replaced(reply, lasting);
+    if (refusal === "wrongCertificate") return this.#uncertified(reply, lasting);
     if (clusterName !== "" && clusterName === identity.clusterName) {
       const isAlone = configuration.voters.every(({ id }) =>
-        id === identity.nodeId || sure.includes(id)
+        id === identity.nodeId || lasting.includes(id)
       );
       if (identity.isWitness === true && isAlone) return this.#abandoned(reply);
       if (clusterId !== this.successorId) return null;
     }
-    return sure.length > 1 ? this.#foreign(reply, sure) : null;
+    return lasting.length > 1 ? this.#foreign(reply, lasting) : null;
   }
 
   accepted(peer: NodeId): void {
-    this.#told.delete(peer);
+    this.#rejections.delete(peer);
   }
 
   #recovered({ reason, address }: HelloReply): DeniedError {
@@ -121,14 +122,14 @@ export class SupersededCluster {
     });
   }
 
-  #replaced({ reason, address }: HelloReply, sure: readonly NodeId[]): DeniedError {
+  #replaced({ reason, address }: HelloReply, lasting: readonly NodeId[]): DeniedError {
     const { nodeId } = this.#node.identity;
-    const ids = sure.join(", ");
+    const ids = lasting.join(", ");
     return new DeniedError(
       `Nodes ${ids} rejected this node, and there is no quorum without them: ${reason}`,
       {
         fix: [
-          ...keepingKind(this.#node.identity, lostDirectoryFix(nodeId, address || "HOST:PORT")),
+          ...keepingRole(this.#node.identity, lostDirectoryFix(nodeId, address || "HOST:PORT")),
           `or, if the data directories of nodes ${ids} were mixed up, restart those nodes ` +
           "with their own",
         ],
@@ -136,18 +137,18 @@ export class SupersededCluster {
     );
   }
 
-  #uncertified({ reason }: HelloReply, sure: readonly NodeId[]): DeniedError {
-    const ids = sure.join(", ");
+  #uncertified({ reason }: HelloReply, lasting: readonly NodeId[]): DeniedError {
+    const ids = lasting.join(", ");
     return new DeniedError(
       `Nodes ${ids} rejected this node, and there is no quorum without them: ${reason}`,
       { fix: [certificateFix(this.#node.identity.nodeId), WRONG_CLUSTER_FIX] },
     );
   }
 
-  #foreign(reply: HelloReply, sure: readonly NodeId[]): DeniedError {
+  #foreign(reply: HelloReply, lasting: readonly NodeId[]): DeniedError {
     const { clusterId: otherId, clusterName: otherName, address } = reply;
     const { nodeId, clusterId, clusterName } = this.#node.identity;
-    const ids = sure.join(", ");
+    const ids = lasting.join(", ");
     return new DeniedError(
       `Node ${nodeId} belongs to cluster "${clusterName}" (${clusterId}), but nodes ${ids} ` +
         `now belong to another cluster, "${otherName}" (${otherId}): there is no quorum ` +
@@ -162,8 +163,8 @@ export class SupersededCluster {
     );
   }
 
-  #joinFix(address: HelloReply["address"], why: string): ReturnType<typeof keepingKind> {
+  #joinFix(address: HelloReply["address"], why: string): ReturnType<typeof keepingRole> {
     const { identity } = this.#node;
-    return keepingKind(identity, joinSuccessorFix(identity.nodeId, address, why));
+    return keepingRole(identity, joinSuccessorFix(identity.nodeId, address, why));
   }
 }

@@ -7,7 +7,7 @@
  */
 import { certificateFix } from "../../../base/security_advice.ts";
 import { DeniedError, type RaftError } from "../../../base/errors.ts";
-import { type CodedReason, isAboutDates } from "../../../base/reason_codes.ts";
+import { type CodedReason, isValidityCode } from "../../../base/reason_codes.ts";
 import type { NodeId } from "../../../base/types.ts";
 
 interface Others {
@@ -48,7 +48,7 @@ export class UntrustedPeers {
     const isFinal = ids.every((id) => {
       const last = this.#errors.get(id);
       // A date error is temporary, because the clock can be corrected or the certificate renewed.
-      if (last === undefined || isAboutDates(last.reasonCode)) return false;
+      if (last === undefined || isValidityCode(last.reasonCode)) return false;
       return isForming || last.reasonCode === "untrusted_authority";
     });
     if (!isFinal) return null;

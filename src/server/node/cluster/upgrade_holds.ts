@@ -8,7 +8,7 @@
  */
 import type { Capabilities } from "../../../core/consensus/input.ts";
 import { type Configuration, MACHINE_VERSION_MIN, machineVersionOf } from "../../../base/types.ts";
-import { programWordOf } from "../options/derived_options.ts";
+import { declarationOf } from "../options/derived_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { idleFormatHold, idleVersionHold, WITNESS_VERSION_HOLD } from "./hold_advice.ts";
 import type { LogFields } from "../../../core/observability/logger.ts";
@@ -44,7 +44,7 @@ const VERSION: Upgrade = {
 export function isHoldingUpgrade({ options, running }: ThisNode): boolean {
   if (running === null) return false;
   const { configuration } = running.consensus;
-  return [FORMAT, VERSION].some((upgrade) => holds(upgrade, programWordOf(options), configuration));
+  return [FORMAT, VERSION].some((upgrade) => holds(upgrade, declarationOf(options), configuration));
 }
 
 /**
@@ -68,9 +68,9 @@ export function mayBeLastHolder(
 }
 
 /** Warns once about each hold option of this node that has no effect. */
-export function warnOfIdleHolds(node: ThisNode, { consensus }: Running): void {
+export function warnIgnoredHolds(node: ThisNode, { consensus }: Running): void {
   const { options, logger, afterApplied } = node;
-  const declared = programWordOf(options);
+  const declared = declarationOf(options);
   const pending = new Set([FORMAT, VERSION].filter((upgrade) => upgrade.isHeld(declared)));
   const warn = (advice: LogFields): void => {
     const fields = { event: "hold_ignored", ...advice };

@@ -8,13 +8,13 @@
 import { splitAtPort } from "../../../base/address.ts";
 import {
   checkAddress,
+  checkEnum,
   checkList,
   checkMethods,
   checkNames,
   checkNumber,
   checkObject,
   checkText,
-  checkWord,
   invalid,
   type KnownOptions,
   type NumberRange,
@@ -32,7 +32,7 @@ import {
   SEGMENT_BYTES_STEP,
 } from "../../../base/limits.ts";
 import { FORMAT_MIN } from "../../../base/types.ts";
-import { knownOptions, tellOfTls } from "../../../client/known_options.ts";
+import { knownOptions, warnOfTls } from "../../../client/known_options.ts";
 import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
 import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
 import { checkTlsSource } from "../../../core/transport/credentials.ts";
@@ -168,7 +168,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   checkNames(listen, LISTEN);
   if (options.tls !== undefined) {
     checkTlsSource(options.tls);
-    tellOfTls(options.tls);
+    warnOfTls(options.tls);
   }
   if (options.etcd !== undefined) checkEtcd(options);
   checkFormation(options.formation);
@@ -204,7 +204,7 @@ function checkEtcd({ etcd, stateMachine }: NodeOptions): void {
 
 function checkFormation(formation: ClusterFormation): void {
   checkObject("formation", formation, 'an object such as { kind: "bootstrap" }');
-  checkWord("formation.kind", formation.kind, ["bootstrap", "peers", "join", "existing"]);
+  checkEnum("formation.kind", formation.kind, ["bootstrap", "peers", "join", "existing"]);
   checkNames(formation, FORMATIONS[formation.kind]);
   if (formation.kind === "join") {
     checkList("formation.endpoints", formation.endpoints);

@@ -10,7 +10,7 @@ import {
 } from "../../../base/limits.ts";
 import { type Format, FORMAT_MAX, MACHINE_VERSION_MIN } from "../../../base/types.ts";
 import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
-import type { Hello, MachineWord } from "../../../core/wire/messages/hello.ts";
+import type { Hello, MachineFields } from "../../../core/wire/messages/hello.ts";
 import type { NodeOptions } from "./node_options.ts";
 
 export interface RaftTiming {
@@ -24,12 +24,12 @@ export function formatMaxOf({ formatMax }: Pick<NodeOptions, "formatMax">): Form
 }
 
 /** Returns the formats, state machine versions and holds that a node declares in its handshake. */
-export function programWordOf(
+export function declarationOf(
   options: Pick<
     NodeOptions,
     "witness" | "formatMax" | "holdFormat" | "holdVersion" | "stateMachine"
   >,
-): Pick<Hello, "formatMax" | "holdsFormat"> & MachineWord {
+): Pick<Hello, "formatMax" | "holdsFormat"> & MachineFields {
   const formats = { formatMax: formatMaxOf(options), holdsFormat: options.holdFormat ?? false };
   if (options.witness === true) {
     // A witness never applies entries, so it supports every state machine version.

@@ -10,7 +10,7 @@ import type { Tracer } from "../../../core/consensus/tracing.ts";
 import type { LogFields, Logger } from "../../../core/observability/logger.ts";
 import type { BackupReadings } from "../../../core/observability/node_readings.ts";
 import type { SnapshotReader } from "../../../core/storage/snapshots/snapshot_store.ts";
-import type { GreetedConnection } from "../../../core/transport/transport.ts";
+import type { InboundConnection } from "../../../core/transport/transport.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 
 /**
@@ -98,7 +98,7 @@ export interface NodeWiring {
    *
    * @ignore
    */
-  readonly serveClient?: (connection: GreetedConnection) => void;
+  readonly serveClient?: (connection: InboundConnection) => void;
   /**
    * Receives every state transition of the Raft core, for a model checker. Default: none.
    *

@@ -6,7 +6,7 @@
  */
 import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
 import { randomHexId } from "../../../base/runtime/runtime.ts";
-import { askNode } from "../../../core/transport/ask_node.ts";
+import { callNode } from "../../../core/transport/ask_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import type {
@@ -61,7 +61,7 @@ export class OwnProcess {
     const ack = this.acknowledge(cloneNotice);
     if (ack === undefined) return;
     this.#acks.set(nodeId, ack);
-    if (cloneNotice.isConfirmed) this.#obey(cloneNotice);
+    if (cloneNotice.isConfirmed) this.#resolve(cloneNotice);
   }
 
   /**
@@ -107,10 +107,10 @@ export class OwnProcess {
     const pair = confirmPair(new Map([[this.#id, order], [otherId, second.cloneAck]]))!;
     // The other copy acts only on notices from peers, which must present a node certificate.
     await send({ ...asClient, role: "peer", nodeId, instanceId, address, cloneNotice: pair });
-    this.#obey(pair);
+    this.#resolve(pair);
   }
 
-  #obey(pair: ClonePair): void {
+  #resolve(pair: ClonePair): void {
     if (pair.laterId === this.#id) this.#stop(pair.earlierAddress);
     else this.#alarm.raise(this.#node.identity.nodeId, pair);
   }
@@ -134,11 +134,11 @@ export async function probe(
   question: { readonly address: Address; readonly hello: Hello; readonly signal: AbortSignal },
 ): Promise<HelloReply | null> {
   if (question.signal.aborted) return null;
-  const answers = await askNode(runtime, {
+  const result = await callNode(runtime, {
     ...question,
-    ask: () => null,
+    request: () => null,
     connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
     timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
   }).catch(() => null);
-  return answers?.reply ?? null;
+  return result?.reply ?? null;
 }

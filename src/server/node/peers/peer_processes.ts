@@ -11,7 +11,7 @@
  * @module
  */
 import { DeniedError } from "../../../base/errors.ts";
-import { HELLO_TIMEOUT_MS } from "../../../base/limits.ts";
+import { HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { InstanceId, NodeId } from "../../../base/types.ts";
@@ -23,7 +23,7 @@ import { confirmPair, otherInPair, proposePair, remember, type SeenProcess } fro
 import { probe } from "./own_process.ts";
 
 /** Shorter than the peer's handshake timeout, so that a delayed reply still arrives in time. */
-const WAIT_MS_MAX = HELLO_TIMEOUT_MS / 2;
+const WAIT_MS_MAX = HANDSHAKE_TIMEOUT_MS / 2;
 
 /** How often a leader tries to start a new term after it has accepted a clone. */
 const NEW_TERM_ATTEMPTS = 5;

@@ -11,9 +11,9 @@ import { verifiedMessage } from "../../../core/driver/message_intake.ts";
 import { HelloRefusedError } from "../../../core/transport/peer_connection.ts";
 import { DurationHistogram, type PeerReadings } from "../../../core/observability/node_readings.ts";
 import { TcpTransport } from "../../../core/transport/tcp_transport.ts";
-import { clusterObjection, dialerObjection } from "../../../core/transport/node_identity.ts";
+import { clusterProblem, dialerProblem } from "../../../core/transport/node_identity.ts";
 import type {
-  GreetedConnection,
+  InboundConnection,
   PeerCounts,
   TransportHandler,
 } from "../../../core/transport/transport.ts";
@@ -26,48 +26,48 @@ import {
 } from "../../../core/wire/messages/hello.ts";
 import type { PeerFrame } from "../../../core/wire/messages/peer_codec.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
-import type { Birth } from "../cluster/birth.ts";
+import type { Initialization } from "../cluster/birth.ts";
 import type { Members } from "../cluster/members.ts";
-import { MistakenFounder } from "../cluster/mistaken_founder.ts";
-import { programWordOf } from "../options/derived_options.ts";
+import { BootstrapGuard } from "../cluster/mistaken_founder.ts";
+import { declarationOf } from "../options/derived_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { OwnProcess } from "./own_process.ts";
 import { PeerProcesses } from "./peer_processes.ts";
 import { CloneAlarm } from "./clone_alarm.ts";
-import { commonProtocol, judgeHello } from "../cluster/hello_policy.ts";
+import { checkHello, commonProtocol } from "../cluster/hello_policy.ts";
 import type { ForeignConnection, Service } from "../port/port.ts";
 import { codeOf, CodeWarnings } from "../cluster/code_warnings.ts";
 import type { NodeService } from "../node_service.ts";
 
 export class PeerService implements NodeService, Service, TransportHandler {
   /** Called with the hello reply, or rejection, of every outgoing connection. */
-  answered: (peer: NodeId, reply: HelloReply) => void = () => {};
+  onReply: (peer: NodeId, reply: HelloReply) => void = () => {};
   readonly code: CodeWarnings;
   readonly cloneAlarm: CloneAlarm;
   readonly ownProcess: OwnProcess;
   readonly #processes: PeerProcesses;
   readonly #node: ThisNode;
   readonly #members: Members;
-  readonly #birth: Birth;
-  readonly #founder: MistakenFounder;
+  readonly #init: Initialization;
+  readonly #bootstrapGuard: BootstrapGuard;
   readonly #counts = new Map<NodeId, PeerCounts & { readonly roundTrips: DurationHistogram }>();
   /** The last logged failure of each peer, so that an unreachable peer does not flood the log. */
   readonly #failures = new Map<NodeId, string>();
 
   /** Also creates `node.transport`. */
-  constructor(node: ThisNode, members: Members, birth: Birth) {
+  constructor(node: ThisNode, members: Members, init: Initialization) {
     this.code = new CodeWarnings(node);
     this.cloneAlarm = new CloneAlarm(node);
     this.ownProcess = new OwnProcess(node, this.cloneAlarm);
     this.#processes = new PeerProcesses(node, this.cloneAlarm);
     this.#node = node;
     this.#members = members;
-    this.#birth = birth;
-    this.#founder = new MistakenFounder(node, members);
+    this.#init = init;
+    this.#bootstrapGuard = new BootstrapGuard(node, members);
     node.transport = new TcpTransport({
       runtime: node.runtime,
       nodeId: node.options.nodeId,
-      silenceMs: 3 * node.timing.electionTimeoutMs,
+      livenessMs: 3 * node.timing.electionTimeoutMs,
       unreceivedBytesMax: node.options.unreceivedBytesMax,
       handler: this,
       countsOf: (peer) => {
@@ -104,7 +104,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
   reply(hello: Hello): HelloReply {
     const { etcdUrl, identity, logTimeMs, options } = this.#node;
     const members = this.#members;
-    const verdict = judgeHello(hello, {
+    const verdict = checkHello(hello, {
       ...identity,
       instanceOf: (id) => members.instanceOf(id),
       isMember: (id) => members.isKnown(id),
@@ -143,7 +143,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
   }
 
   /** Takes the connections of peers, and any connection whose certificate must be rejected. */
-  take(connection: GreetedConnection | ForeignConnection): boolean {
+  take(connection: InboundConnection | ForeignConnection): boolean {
     if (connection.hello === null) return false;
     const { hello } = connection;
     const objection = this.#certificateObjection(connection);
@@ -152,7 +152,9 @@ export class PeerService implements NodeService, Service, TransportHandler {
     if (objection === null) this.ownProcess.receive(hello);
     if (reply.refusal !== "none") {
       this.#node.port.refuse(connection, reply);
-      if (hello.role === "peer" && reply.refusal === "wrongCluster") this.#founder.dialed(hello);
+      if (hello.role === "peer" && reply.refusal === "wrongCluster") {
+        this.#bootstrapGuard.dialed(hello);
+      }
       return true;
     }
     const check = this.#processes.check(hello);
@@ -163,7 +165,7 @@ export class PeerService implements NodeService, Service, TransportHandler {
   }
 
   /** Accepts the connection of a peer, unless it comes from a clone. */
-  #admit(connection: GreetedConnection, membersReply: HelloReply): void {
+  #admit(connection: InboundConnection, membersReply: HelloReply): void {
     const { hello } = connection;
     const reply = membersReply.refusal === "none"
       ? { ...membersReply, ...this.#processes.admit(hello) }
@@ -177,16 +179,16 @@ export class PeerService implements NodeService, Service, TransportHandler {
   }
 
   /** The certificate must belong to this cluster and, for a peer, match the node in the hello. */
-  #certificateObjection({ hello, stream }: GreetedConnection): string | null {
+  #certificateObjection({ hello, stream }: InboundConnection): string | null {
     const { port: { certificate }, options } = this.#node;
     if (certificate === null) return null;
     const { nodeId: id, role } = hello;
     const shown = stream.certificate ?? null;
     if (shown === null) return options.tlsOptional === true ? null : "no certificate was presented";
     const own = certificate.facts?.own;
-    const foreign = own === undefined ? null : clusterObjection(own, shown);
+    const foreign = own === undefined ? null : clusterProblem(own, shown);
     if (foreign !== null || role === "client") return foreign;
-    return dialerObjection(shown, { id, address: this.#members.addressOf(id) || hello.address });
+    return dialerProblem(shown, { id, address: this.#members.addressOf(id) || hello.address });
   }
 
   #deny(hello: Hello, objection: string): HelloReply {
@@ -199,11 +201,11 @@ export class PeerService implements NodeService, Service, TransportHandler {
     const driver = this.#driver;
     if (frame.type === "stateHash") {
       driver?.stuckNodes.applied(from, frame.index);
-      return driver?.states.heard(from, frame);
+      return driver?.states.receive(from, frame);
     }
     if (frame.type === "stuck") {
-      driver?.stuckNodes.heard(from, frame);
-      return driver?.states.tellPast(frame.index);
+      driver?.stuckNodes.receive(from, frame);
+      return driver?.states.sendPast(frame.index);
     }
     const message = verifiedMessage(frame);
     driver?.push({ type: "message", from, message });
@@ -216,17 +218,17 @@ export class PeerService implements NodeService, Service, TransportHandler {
     this.ownProcess.receive(reply);
     members.checkInstance(peer, reply.instanceId);
     this.#processes.connected(reply);
-    members.checkProgram(peer, reply);
+    members.checkRelease(peer, reply);
     members.connected(peer);
-    this.code.heard(peer, reply);
-    this.answered(peer, reply);
+    this.code.checkPeer(peer, reply);
+    this.onReply(peer, reply);
     this.#node.logger.info("Connected to a peer", {
       event: "connected",
       peer,
       address: reply.address,
     });
     // After bootstrap, the log determines the instance ids.
-    if (driver === null) this.#birth.accepted(peer, reply.instanceId);
+    if (driver === null) this.#init.accepted(peer, reply.instanceId);
     // Messages sent before this connection were dropped. Make the core resend them now.
     driver?.push({ type: "connectionLost", peer });
     driver?.push({ type: "peerReached", peer, formatWord: reply });
@@ -241,19 +243,19 @@ export class PeerService implements NodeService, Service, TransportHandler {
   }
 
   /** Records in the core's trace that an extra heartbeat overtook entries in flight. */
-  wentAhead(peer: NodeId, message: AppendEntriesRequest): void {
-    this.#node.running?.consensus.repeated(peer, message);
+  sentAhead(peer: NodeId, message: AppendEntriesRequest): void {
+    this.#node.running?.consensus.heartbeatRepeated(peer, message);
   }
 
   /** Called if no process listens at the address at which a peer is dialed. */
   gone(peer: NodeId): void {
     // A failure at an alternative address does not prove that the peer is down.
-    if (this.#members.addresses.isAtHome(peer)) this.#driver?.push({ type: "peerGone", peer });
+    if (this.#members.addresses.isAtKnown(peer)) this.#driver?.push({ type: "peerGone", peer });
   }
 
   refused(peer: NodeId, reply: HelloReply): void {
     this.ownProcess.receive(reply);
-    this.answered(peer, reply);
+    this.onReply(peer, reply);
     this.#members.refused(peer, reply);
     // The reply comes from a shared port that serves only other clusters, so the peer is down.
     if (reply.refusal === "notReady" && reply.instanceId === "") this.gone(peer);
@@ -287,20 +289,20 @@ export class PeerService implements NodeService, Service, TransportHandler {
       instanceId,
       address,
       process: this.ownProcess.current,
-      ...programWordOf(options),
+      ...declarationOf(options),
       ...(code !== undefined && { code }),
     };
   }
 
-  #accept(connection: GreetedConnection, reply: HelloReply): void {
+  #accept(connection: InboundConnection, reply: HelloReply): void {
     const { nodeId } = connection.hello;
     this.#failures.delete(nodeId);
-    this.code.heard(nodeId, connection.hello);
+    this.code.checkPeer(nodeId, connection.hello);
     this.#node.port.accepted(nodeId);
     this.#node.transport.accept(connection, reply);
   }
 
-  #defer(connection: GreetedConnection, ready: Promise<void>, proceed: () => void): void {
+  #defer(connection: InboundConnection, ready: Promise<void>, proceed: () => void): void {
     const { stream } = connection;
     let isGone = false;
     connection.handOver({

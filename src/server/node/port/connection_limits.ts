@@ -11,16 +11,16 @@
  * @module
  */
 import { hostOf } from "../../../base/address.ts";
-import { commandWords } from "../../../base/advice.ts";
+import { cliText } from "../../../base/advice.ts";
 import { allowMoreFix } from "../../../core/driver/driver_advice.ts";
 import { assert } from "../../../base/assert.ts";
 import {
   ADDRESS_CONNECTIONS_SHARE,
   CONNECTIONS_MAX,
   MEMBERS_MAX,
-  OPEN_FILES_KEPT_MIN,
-  OPEN_FILES_KEPT_SHARE,
   PEER_CONNECTIONS_SHARE,
+  RESERVED_FILES_MIN,
+  RESERVED_FILES_SHARE,
 } from "../../../base/limits.ts";
 import type { LimitReports } from "../../../core/observability/limit_reports.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
@@ -51,7 +51,7 @@ interface Limit {
   readonly clientsMax: number;
 }
 
-interface Neighbour {
+interface HostCounts {
   openCount: number;
   clientCount: number;
 }
@@ -81,13 +81,13 @@ export class ConnectionLimits {
   readonly #clients = new Map<ByteStream, ServedClients>();
   /** The client counts of each node, if several nodes share the port. */
   readonly #sharers = new Set<ServedClients>();
-  readonly #neighbours = new Map<string, Neighbour>();
+  readonly #hosts = new Map<string, HostCounts>();
   #openFilesMax: number | null = null;
   #limit: Limit;
   /** The number of connections rejected in the current overload, or 0. */
-  #crowdedCount = 0;
+  #rejectedCount = 0;
   /** The client limit that applied at the last rejection. */
-  #crowdedMax = 0;
+  #overloadMax = 0;
 
   constructor(bounds: ConnectionBounds, logger: Logger, reports: LimitReports) {
     this.#bounds = bounds;
@@ -128,33 +128,33 @@ export class ConnectionLimits {
   began(stream: ByteStream): boolean {
     this.#streams.add(stream);
     const host = hostOf(stream.remoteAddress);
-    const neighbour = this.#neighbours.get(host) ?? { openCount: 0, clientCount: 0 };
-    this.#neighbours.set(host, neighbour);
-    neighbour.openCount += 1;
+    const counts = this.#hosts.get(host) ?? { openCount: 0, clientCount: 0 };
+    this.#hosts.set(host, counts);
+    counts.openCount += 1;
     if (this.#streams.size > this.#limit.connectionsMax) {
-      this.#crowded();
+      this.#overloaded();
       return false;
     }
     // Before its handshake, a connection may belong to a peer, so allow `MEMBERS_MAX` more.
-    const clientsMax = Math.max(this.#perAddressMax, neighbour.clientCount);
-    if (neighbour.openCount <= clientsMax + MEMBERS_MAX) return true;
-    this.#refuseNeighbour(host);
+    const clientsMax = Math.max(this.#perAddressMax, counts.clientCount);
+    if (counts.openCount <= clientsMax + MEMBERS_MAX) return true;
+    this.#refuseHost(host);
     return false;
   }
 
   /** Returns the reason for rejecting a client, or counts the client and returns null. */
   refusalOfClient(stream: ByteStream, clients: ServedClients): string | null {
-    const clientsMax = this.#limit.clientsMax - this.#keptFrom(clients);
+    const clientsMax = this.#limit.clientsMax - this.#reservedForOthers(clients);
     if (this.#streams.size > clientsMax) {
-      this.#crowded(clientsMax);
+      this.#overloaded(clientsMax);
       return `the node has reached its limit of ${clientsMax} connections: close some, or use ` +
         "another node";
     }
     const host = hostOf(stream.remoteAddress);
-    const neighbour = this.#neighbours.get(host);
-    assert(neighbour !== undefined, () => `nobody is connected from ${host}`);
-    if (clients.at(host) >= this.#perAddressMax) return this.#refuseNeighbour(host);
-    neighbour.clientCount += 1;
+    const counts = this.#hosts.get(host);
+    assert(counts !== undefined, () => `nobody is connected from ${host}`);
+    if (clients.at(host) >= this.#perAddressMax) return this.#refuseHost(host);
+    counts.clientCount += 1;
     clients.add(host, 1);
     this.#clients.set(stream, clients);
     return null;
@@ -163,21 +163,21 @@ export class ConnectionLimits {
   ended(stream: ByteStream): void {
     if (!this.#streams.delete(stream)) return;
     const host = hostOf(stream.remoteAddress);
-    const neighbour = this.#neighbours.get(host)!;
-    neighbour.openCount -= 1;
+    const counts = this.#hosts.get(host)!;
+    counts.openCount -= 1;
     const clients = this.#clients.get(stream);
     if (clients !== undefined) {
       this.#clients.delete(stream);
       clients.add(host, -1);
-      neighbour.clientCount -= 1;
+      counts.clientCount -= 1;
     }
-    if (neighbour.openCount === 0) this.#neighbours.delete(host);
-    this.#relieved();
+    if (counts.openCount === 0) this.#hosts.delete(host);
+    this.#checkRecovery();
   }
 
   /** Suppresses the "Accepting new connections again" message during shutdown. */
   close(): void {
-    this.#crowdedCount = 0;
+    this.#rejectedCount = 0;
   }
 
   get #isShortOfFiles(): boolean {
@@ -192,29 +192,29 @@ export class ConnectionLimits {
   }
 
   /** Returns the number of unused slots that are reserved for other nodes on the port. */
-  #keptFrom(clients: ServedClients): number {
+  #reservedForOthers(clients: ServedClients): number {
     const share = Math.floor(this.#limit.clientsMax / (2 * this.#sharers.size));
-    let keptCount = 0;
+    let reserved = 0;
     for (const other of this.#sharers) {
-      if (other !== clients) keptCount += Math.max(0, share - other.count);
+      if (other !== clients) reserved += Math.max(0, share - other.count);
     }
-    return keptCount;
+    return reserved;
   }
 
-  #refuseNeighbour(host: string): string {
+  #refuseHost(host: string): string {
     const max = this.#perAddressMax;
     const reason = `${host} has reached the limit of ${max} client connections per address`;
-    const fix = `close some, ${commandWords(allowMoreFix("connectionsPerAddress"))}`;
+    const fix = `close some, ${cliText(allowMoreFix("connectionsPerAddress"))}`;
     this.#reports.refused("connections_per_address", { client: host, reason, fix });
     return `${reason}: ${fix}`;
   }
 
   /** Logs only the first rejection of an overload, because rejected clients keep retrying. */
-  #crowded(clientsMax = this.#limit.clientsMax): void {
+  #overloaded(clientsMax = this.#limit.clientsMax): void {
     this.#reports.count("connections");
-    this.#crowdedMax = clientsMax;
-    this.#crowdedCount += 1;
-    if (this.#crowdedCount > 1) return;
+    this.#overloadMax = clientsMax;
+    this.#rejectedCount += 1;
+    if (this.#rejectedCount > 1) return;
     const openFilesMax = this.#openFilesMax;
     this.#logger.error("Connection limit reached, rejecting new connections", {
       ...this.#limit,
@@ -223,11 +223,11 @@ export class ConnectionLimits {
     });
   }
 
-  #relieved(): void {
-    const refusedCount = this.#crowdedCount;
+  #checkRecovery(): void {
+    const refusedCount = this.#rejectedCount;
     // End the overload only at 75% of the limit, so that one client cannot flood the log.
-    if (refusedCount === 0 || this.#streams.size > this.#crowdedMax * 0.75) return;
-    this.#crowdedCount = 0;
+    if (refusedCount === 0 || this.#streams.size > this.#overloadMax * 0.75) return;
+    this.#rejectedCount = 0;
     this.#logger.info("Accepting new connections again", { refusedCount });
   }
 }
@@ -235,8 +235,8 @@ export class ConnectionLimits {
 function limitOf(bounds: ConnectionBounds, openFilesMax: number | null): Limit {
   const wanted = bounds.connectionsMax ?? CONNECTIONS_MAX;
   const files = openFilesMax ?? Infinity;
-  const kept = Math.max(OPEN_FILES_KEPT_MIN, files * OPEN_FILES_KEPT_SHARE);
-  const allowed = files === Infinity ? wanted : Math.floor(files - kept);
+  const reserved = Math.max(RESERVED_FILES_MIN, files * RESERVED_FILES_SHARE);
+  const allowed = files === Infinity ? wanted : Math.floor(files - reserved);
   const connectionsMax = Math.max(1, Math.min(wanted, allowed));
   const forPeers = Math.min(MEMBERS_MAX, Math.floor(connectionsMax * PEER_CONNECTIONS_SHARE));
   const clientsMax = connectionsMax - forPeers;

@@ -8,7 +8,7 @@
  * @module
  */
 import { hostOf, joinAddress } from "../../../base/address.ts";
-import { ROUTE_KEPT_MS, ROUTE_RETRY_MS } from "../../../base/limits.ts";
+import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../base/limits.ts";
 import { NetworkError, type Routes, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 import { ABSENT_CODES, type NamedListenerOptions, type Opened } from "./named_listener.ts";
@@ -58,7 +58,7 @@ export class Ipv6Listener {
     // Keep the current listeners during a DNS outage.
     if (found !== null) await this.#listenOn(hasIpv4 ? [] : found);
     if (hasIpv4 || host !== this.#host) return;
-    const delayMs = this.#listeners.size > 0 ? ROUTE_KEPT_MS : ROUTE_RETRY_MS;
+    const delayMs = this.#listeners.size > 0 ? ROUTE_CACHE_MS : ROUTE_RETRY_MS;
     this.#clearTimer();
     this.#timer = clock.setTimer(() => void this.#refresh(host), delayMs);
   }

@@ -57,7 +57,7 @@ export class MemoryLimit {
   begin(): void {
     this.#timer ??= this.#clock.setTimer(() => {
       this.#timer = null;
-      this.#look();
+      this.#check();
     }, CHECK_MS);
   }
 
@@ -65,7 +65,7 @@ export class MemoryLimit {
     if (this.#timer !== null) this.#clock.clearTimer(this.#timer);
   }
 
-  #look(): void {
+  #check(): void {
     let heldBytes = 0;
     const clients = new Map<string, number>();
     for (const { clientName = "", heldBytes: bytes } of this.#holders) {

@@ -23,7 +23,7 @@ import {
   joinAddress,
 } from "../../../base/address.ts";
 import { ownNameFix } from "../membership_advice.ts";
-import { ROUTE_KEPT_MS, ROUTE_RETRY_MS } from "../../../base/limits.ts";
+import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../base/limits.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import {
   type Clock,
@@ -47,7 +47,7 @@ export interface NamedListenerOptions<One extends Opened> {
   readonly logger: Logger;
 }
 
-export interface Neighbours {
+export interface NodeAddresses {
   readonly own: Address;
   readonly all: () => readonly Address[];
 }
@@ -75,10 +75,10 @@ async function sourcesTo(
   addresses: readonly string[],
 ): Promise<readonly string[] | null> {
   if (addresses.length > 0 && addresses.every(isLoopbackHost)) return [];
-  const outer = addresses.filter(isOuter);
-  const found = await Promise.all(outer.map((one) => routes.sourceFor(one)));
-  const sources = found.filter((source) => source !== null).filter(isOuter)
-    .filter((source) => isPrivate(source) || !outer.some(isPrivate));
+  const external = addresses.filter(isExternal);
+  const found = await Promise.all(external.map((one) => routes.sourceFor(one)));
+  const sources = found.filter((source) => source !== null).filter(isExternal)
+    .filter((source) => isPrivate(source) || !external.some(isPrivate));
   return sources.length === 0 ? null : [...new Set(sources)];
 }
 
@@ -89,12 +89,12 @@ function isPrivate(address: string): boolean {
 }
 
 /** Excludes loopback, wildcards and IPv6 link-local addresses, which need an interface name. */
-function isOuter(address: string): boolean {
+function isExternal(address: string): boolean {
   return !isLoopbackHost(address) && !/^(?:fe80:|0\.0\.0\.0$|::$)/i.test(address);
 }
 
 /** The cached route to a host. `hosts` has the local source addresses, or null if unknown. */
-interface Way {
+interface Route {
   hosts: readonly string[] | null;
   /** The remote host's addresses when the route was looked up, sorted and joined. */
   to: string;
@@ -109,8 +109,8 @@ export class NamedListener<One extends Opened> {
   /** The listeners on the addresses that the host name resolves to. */
   readonly #named: ReadonlyMap<string, One>;
   /** The listeners on the interfaces that route to other nodes. */
-  readonly #outer = new Map<string, One>();
-  readonly #sources = new Map<string, Way>();
+  readonly #external = new Map<string, One>();
+  readonly #sources = new Map<string, Route>();
   /** The addresses whose bind failure has already been logged. */
   readonly #failed = new Set<string>();
   #exposed: (address: Address) => void = () => {};
@@ -155,7 +155,7 @@ export class NamedListener<One extends Opened> {
   /** Calls `exposed` for every current and future listening address that is not loopback. */
   onExposed(exposed: (address: Address) => void): void {
     this.#exposed = exposed;
-    for (const host of [...this.#named.keys(), ...this.#outer.keys()]) {
+    for (const host of [...this.#named.keys(), ...this.#external.keys()]) {
       if (!isLoopbackHost(host)) exposed(this.#at(host));
     }
   }
@@ -165,7 +165,7 @@ export class NamedListener<One extends Opened> {
    * advertised name and resolves only to loopback. Resolves after the first lookups have finished
    * or timed out.
    */
-  async follow({ own, all }: Neighbours): Promise<void> {
+  async follow({ own, all }: NodeAddresses): Promise<void> {
     const { routes, clock, logger } = this.#options;
     const name = this.#host.toLowerCase();
     const isOwnName = hostOf(own).toLowerCase() === name && !isNameOfLoopback(name);
@@ -178,13 +178,13 @@ export class NamedListener<One extends Opened> {
         resolve();
         if (this.#isClosed) return;
         this.#timer = clock.setTimer(again, ROUTE_RETRY_MS);
-        void this.#look(routes, others());
+        void this.#refresh(routes, others());
       };
       this.#timer = clock.setTimer(again, ROUTE_RETRY_MS);
-      void this.#look(routes, others()).then(resolve);
+      void this.#refresh(routes, others()).then(resolve);
     });
     const unknown = [...this.#sources].filter(([, { hosts }]) => hosts === null);
-    if (this.#outer.size > 0 || this.#failed.size > 0) return;
+    if (this.#external.size > 0 || this.#failed.size > 0) return;
     // All nodes run on this host.
     if (unknown.length === 0 && all().some((address) => address !== own)) return;
     logger.warn(
@@ -216,7 +216,7 @@ export class NamedListener<One extends Opened> {
   /**
    * Refreshes each route independently, so that one hanging DNS lookup does not delay the others.
    */
-  async #look(routes: Routes, hosts: readonly string[]): Promise<void> {
+  async #refresh(routes: Routes, hosts: readonly string[]): Promise<void> {
     const { clock } = this.#options;
     for (const host of this.#sources.keys()) if (!hosts.includes(host)) this.#sources.delete(host);
     await Promise.all(hosts.map(async (host) => {
@@ -230,7 +230,7 @@ export class NamedListener<One extends Opened> {
       const found = isKnown ? known.hosts : await sourcesTo(routes, addresses);
       // Keep the previous route during a DNS outage.
       if (found !== null) [known.hosts, known.to] = [found, to];
-      known.dueMs = clock.nowMs() + (found === null ? 0 : ROUTE_KEPT_MS);
+      known.dueMs = clock.nowMs() + (found === null ? 0 : ROUTE_CACHE_MS);
       await this.#change();
     }));
   }
@@ -239,20 +239,20 @@ export class NamedListener<One extends Opened> {
     return this.#changing = this.#changing.then(async () => {
       const sources = this.#isClosed ? [] : [...this.#sources.values()];
       const wanted = new Set(sources.flatMap(({ hosts }) => hosts ?? []));
-      for (const [host, one] of this.#outer) {
+      for (const [host, one] of this.#external) {
         if (wanted.has(host)) continue;
-        this.#outer.delete(host);
+        this.#external.delete(host);
         await one.close();
       }
-      for (const host of wanted) if (!this.#outer.has(host)) await this.#openOuter(host);
+      for (const host of wanted) if (!this.#external.has(host)) await this.#openExternal(host);
     });
   }
 
-  async #openOuter(host: string): Promise<void> {
+  async #openExternal(host: string): Promise<void> {
     const { open, logger } = this.#options;
     const fields = { name: this.#host, address: this.#at(host) };
     try {
-      this.#outer.set(host, await open({ host, port: this.first.port }));
+      this.#external.set(host, await open({ host, port: this.first.port }));
     } catch (error) {
       if (this.#failed.has(host)) return;
       this.#failed.add(host);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { programWords, type Words } from "../../../base/advice.ts";
+import { libraryText, type Words } from "../../../base/advice.ts";
 import {
   AUTHORITY_RENEWAL_FIX,
   certificateDatesFix,
@@ -17,22 +17,18 @@ import type { Logger } from "../../../core/observability/logger.ts";
 import type { CertificateReadings } from "../../../core/observability/node_readings.ts";
 import type { Clock, Runtime, TimerHandle, TlsFacts } from "../../../base/runtime/runtime.ts";
 import {
-  dateObjection,
+  dateProblem,
   dayOf,
   formatTimeLeft,
   isRenewalDue,
 } from "../../../core/transport/certificate_expiry.ts";
 import { Credentials, type TlsSource } from "../../../core/transport/credentials.ts";
-import {
-  hostNamedBy,
-  hostObjection,
-  nameObjection,
-} from "../../../core/transport/node_identity.ts";
+import { hostNamedBy, hostProblem, nameProblem } from "../../../core/transport/node_identity.ts";
 import { securedNetwork } from "../../../core/transport/secured_network.ts";
 import { type Address, ANY_ID, type NodeId } from "../../../base/types.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 
-const LOOK_MS = 5_000;
+const RELOAD_MS = 5_000;
 
 export interface NodeCertificateOptions {
   readonly nodeId: NodeId;
@@ -53,7 +49,7 @@ export class NodeCertificate {
   #isClosed = false;
   #opening: Promise<void> | null = null;
   /** Why the last reload failed, or "". Each reason is logged only once. */
-  #refusal = "";
+  #failure = "";
 
   /** `open` loads the certificate. */
   constructor(runtime: Runtime, options: NodeCertificateOptions) {
@@ -91,8 +87,8 @@ export class NodeCertificate {
 
   async #open(): Promise<void> {
     await this.#credentials.read();
-    this.#credentials.follow(() => this.#changed());
-    this.#look();
+    this.#credentials.subscribe(() => this.#changed());
+    this.#scheduleReload();
   }
 
   /** Sets the advertised address. Throws a DeniedError if the certificate does not match it. */
@@ -106,7 +102,7 @@ export class NodeCertificate {
    * this rejects and the previous one stays in use.
    */
   renew(): Promise<boolean> {
-    this.#refusal = "";
+    this.#failure = "";
     return this.#renew();
   }
 
@@ -115,8 +111,8 @@ export class NodeCertificate {
   }
 
   get #problems(): string[] {
-    const refused = this.#refusal === "" ? [] : [
-      `the new certificate cannot be used, so the previous one remains in use: ${this.#refusal}`,
+    const refused = this.#failure === "" ? [] : [
+      `the new certificate cannot be used, so the previous one remains in use: ${this.#failure}`,
     ];
     const { facts } = this;
     if (facts === null) return refused;
@@ -125,10 +121,12 @@ export class NodeCertificate {
     const notes = refused;
     const nowMs = this.#clock.wallMs();
     if (isRenewalDue({ ...own, expiresAtMs }, { nowMs, isAuthority: false })) {
-      notes.push(`its certificate ${this.#end(expiresAtMs)}: ${certificateRenewalFix(holder)}`);
+      notes.push(
+        `its certificate ${this.#expiryText(expiresAtMs)}: ${certificateRenewalFix(holder)}`,
+      );
     }
     if (isRenewalDue(authority, { nowMs, isAuthority: true })) {
-      const end = this.#end(authority.expiresAtMs);
+      const end = this.#expiryText(authority.expiresAtMs);
       const { commonName } = authority;
       notes.push(`the certificate authority "${commonName}" ${end}: ${AUTHORITY_RENEWAL_FIX}`);
     }
@@ -154,15 +152,15 @@ export class NodeCertificate {
   async #renew(): Promise<boolean> {
     const { logger } = this.#options;
     try {
-      const isNew = await this.#credentials.readAfresh();
-      this.#refusal = "";
+      const isNew = await this.#credentials.reload();
+      this.#failure = "";
       return isNew;
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      if (this.#refusal !== reason) {
+      if (this.#failure !== reason) {
         logger.error("Cannot use the new certificate, keeping the previous one", { reason });
       }
-      this.#refusal = reason;
+      this.#failure = reason;
       throw error;
     }
   }
@@ -176,17 +174,17 @@ export class NodeCertificate {
     });
   }
 
-  #look(): void {
+  #scheduleReload(): void {
     if (this.#isClosed || "ca" in this.#options.tls) return;
     this.#timer = this.#clock.setTimer(
       () => {
-        this.#renew().catch(() => {}).finally(() => this.#look());
+        this.#renew().catch(() => {}).finally(() => this.#scheduleReload());
       },
-      LOOK_MS,
+      RELOAD_MS,
     );
   }
 
-  #end(expiresAtMs: number): string {
+  #expiryText(expiresAtMs: number): string {
     const leftMs = expiresAtMs - this.#clock.wallMs();
     if (leftMs <= 0) return `expired on ${dayOf(expiresAtMs)}`;
     return `expires in ${formatTimeLeft(leftMs)}, on ${dayOf(expiresAtMs)}`;
@@ -206,8 +204,8 @@ export class NodeCertificate {
 
   #checkHolder({ own, isTrusted }: TlsFacts): void {
     const { nodeId } = this.#options;
-    const objection = nameObjection(own, nodeId) ??
-      (this.#isHostChecked ? hostObjection(own, this.#address) : null) ??
+    const objection = nameProblem(own, nodeId) ??
+      (this.#isHostChecked ? hostProblem(own, this.#address) : null) ??
       // The peers probably trust the same CA certificates as this node.
       (this.facts?.isTrusted && !isTrusted
         ? "its issuer is not among the new trusted CA certificates"
@@ -218,18 +216,18 @@ export class NodeCertificate {
   #checkDates(facts: TlsFacts): void {
     const { nodeId, logger } = this.#options;
     const nowMs = this.#clock.wallMs();
-    const objection = dateObjection(facts, nowMs);
+    const objection = dateProblem(facts, nowMs);
     if (objection === null) return;
     const { reason } = objection;
     const fix = certificateDatesFix(hostNamedBy(facts.own) ?? nodeId, { ...objection, nowMs });
     // An invalid CA date causes only a warning at startup, but must not replace a valid chain.
-    const isFormerValid = this.facts !== null && dateObjection(this.facts, nowMs) === null;
-    if (isFormerValid || dateObjection({ ...facts, signers: [] }, nowMs) !== null) {
+    const isFormerValid = this.facts !== null && dateProblem(this.facts, nowMs) === null;
+    if (isFormerValid || dateProblem({ ...facts, signers: [] }, nowMs) !== null) {
       throw this.#denial(reason, fix);
     }
     logger.warn("Peers and clients will reject this node's certificate until its chain is valid", {
       reason,
-      fix: fix.map(programWords).join("; or "),
+      fix: fix.map(libraryText).join("; or "),
     });
   }
 

@@ -6,7 +6,7 @@
  */
 import { type HostAndPort, hostOf, joinAddress } from "../../../base/address.ts";
 import { NO_TLS, PLAIN_FIX } from "../../../base/security_advice.ts";
-import { HELLO_TIMEOUT_MS, MEMBERS_MAX, STOP_GRACE_MS } from "../../../base/limits.ts";
+import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX, STOP_GRACE_MS } from "../../../base/limits.ts";
 import { LimitReports } from "../../../core/observability/limit_reports.ts";
 import { type Logger, silentLogger } from "../../../core/observability/logger.ts";
 import {
@@ -20,26 +20,26 @@ import {
 import { beginsWithTls } from "../../../base/runtime/tls_start.ts";
 import type { TlsSource } from "../../../core/transport/credentials.ts";
 import { writeTlsRefusal } from "../../../core/transport/tls_refusal.ts";
-import type { GreetedConnection } from "../../../core/transport/transport.ts";
+import type { InboundConnection } from "../../../core/transport/transport.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import { FrameDecoder, HELLO_FRAME_BYTES_MAX } from "../../../core/wire/format/frame.ts";
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";
 import {
   decodeHelloFrame,
-  encodeGreeting,
+  encodeHandshake,
   RefusedByDialerError,
 } from "../../../core/wire/messages/hello_codec.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import { type ConnectionBounds, ConnectionLimits, ServedClients } from "./connection_limits.ts";
 import { MemoryLimit } from "./memory_limit.ts";
 import { Ipv6Listener } from "./ipv6_listener.ts";
-import { NamedListener, type Neighbours } from "./named_listener.ts";
+import { NamedListener, type NodeAddresses } from "./named_listener.ts";
 import { NodeCertificate } from "./node_certificate.ts";
 
 const LINGER_CHECK_MS = 5;
 
 /** A connection that does not start with a hello. The decoder holds all bytes received so far. */
-export interface ForeignConnection extends Omit<GreetedConnection, "hello"> {
+export interface ForeignConnection extends Omit<InboundConnection, "hello"> {
   readonly hello: null;
 }
 
@@ -48,13 +48,13 @@ export interface Service {
   /**
    * To take a connection, the service must call `handOver` or close the stream, and return true.
    */
-  take(connection: GreetedConnection | ForeignConnection): boolean;
+  take(connection: InboundConnection | ForeignConnection): boolean;
   /** Called when the node stops, after all pending requests have received a response. */
   stop?(): void;
 }
 
 /** Returns a service that passes every client connection to `serve`. */
-export function clientService(serve: (connection: GreetedConnection) => void): Service {
+export function clientService(serve: (connection: InboundConnection) => void): Service {
   return {
     take: (connection) => {
       if (connection.hello === null || connection.hello.role !== "client") return false;
@@ -90,7 +90,7 @@ export class Port {
   readonly memory: MemoryLimit;
   readonly clients = new ServedClients();
   /** Set by `listen`. */
-  greet!: (hello: Hello) => HelloReply;
+  replyTo!: (hello: Hello) => HelloReply;
   #listener: NamedListener<Listener> | null = null;
   #ipv6: Ipv6Listener | null = null;
   /**
@@ -124,14 +124,14 @@ export class Port {
   }
 
   /** `replyTo` builds the reply to a hello that no service takes. Rejects with a NetworkError. */
-  async listen(greet: (hello: Hello) => HelloReply): Promise<void> {
-    this.greet = greet;
+  async listen(replyTo: (hello: Hello) => HelloReply): Promise<void> {
+    this.replyTo = replyTo;
     const options: Omit<ListenOptions, keyof HostAndPort> = {
       refusal: writeTlsRefusal,
       onConnection: (stream) => this.#accept(stream),
     };
     this.#listener = await this.openListener(this.#options.listen, options);
-    this.#listener.onExposed((address) => this.warnOfStrangers(address));
+    this.#listener.onExposed((address) => this.warnOfNoTls(address));
     this.connections.allowFiles(this.#listener.first.openFilesMax);
     const { network, clock } = this.runtime;
     if (this.#options.listen.host !== "0.0.0.0" || network.routes === undefined) return;
@@ -141,7 +141,7 @@ export class Port {
       clock,
       logger: this.#logger,
       port: this.#listener.first.port,
-      onListening: (address) => this.warnOfStrangers(address),
+      onListening: (address) => this.warnOfNoTls(address),
     });
   }
 
@@ -160,12 +160,12 @@ export class Port {
   }
 
   /** Adds the listeners that other nodes need. See {@linkcode NamedListener}. */
-  async follow(neighbours: Neighbours): Promise<void> {
+  async follow(neighbours: NodeAddresses): Promise<void> {
     this.advertise(neighbours.own);
     await this.#listener?.follow(neighbours);
   }
 
-  warnOfStrangers(address: Address): void {
+  warnOfNoTls(address: Address): void {
     const { insecure = false } = this.#options;
     if (this.certificate !== null || insecure) return;
     this.#logger.warn(
@@ -199,17 +199,17 @@ export class Port {
     for (const stream of this.connections.streams) stream.destroy();
   }
 
-  take(connection: GreetedConnection | ForeignConnection): boolean {
+  take(connection: InboundConnection | ForeignConnection): boolean {
     return this.#services.some((service) => service.take(connection));
   }
 
   /** Sends a rejection and closes the connection. */
-  refuse({ hello, stream }: GreetedConnection, reply: HelloReply): void {
+  refuse({ hello, stream }: InboundConnection, reply: HelloReply): void {
     const { nodeId, role } = hello;
     const { reason, refusal } = reply;
-    stream.write(encodeGreeting({ type: "helloReply", reply }));
+    stream.write(encodeHandshake({ type: "helloReply", reply }));
     stream.close();
-    if (this.#isNews(nodeId, reason)) {
+    if (this.#isNewReason(nodeId, reason)) {
       const { remoteAddress } = stream;
       // `notReady` is normal if nodes start at the same time, and the peer retries.
       const level = role !== "client" && refusal === "notReady" ? "debug" : "warn";
@@ -232,9 +232,9 @@ export class Port {
     const isTaken = this.connections.began(stream);
     const timer = clock.setTimer(() => {
       if (handler !== null) return;
-      this.#tellEnd(stream, `no handshake within ${HELLO_TIMEOUT_MS} ms`);
+      this.#logClose(stream, `no handshake within ${HANDSHAKE_TIMEOUT_MS} ms`);
       stream.destroy();
-    }, HELLO_TIMEOUT_MS);
+    }, HANDSHAKE_TIMEOUT_MS);
     stream.start({
       data: (chunk) => {
         if (handler !== null) return handler.data(chunk);
@@ -242,14 +242,14 @@ export class Port {
         const hello = readHello(decoder, chunk);
         if (hello === null) return;
         clock.clearTimer(timer);
-        if (!(hello instanceof Error)) return this.greeted({ stream, hello, decoder, handOver });
-        const whole = new FrameDecoder();
-        for (const part of chunks) whole.push(part);
-        if (this.take({ stream, hello: null, decoder: whole, handOver })) return;
+        if (!(hello instanceof Error)) return this.dispatch({ stream, hello, decoder, handOver });
+        const replay = new FrameDecoder();
+        for (const part of chunks) replay.push(part);
+        if (this.take({ stream, hello: null, decoder: replay, handOver })) return;
         const isTls = beginsWithTls(chunks[0]!);
         // Log TLS problems only once per host, because the remote side keeps retrying.
-        if (isTls || hello instanceof RefusedByDialerError) this.tellOnce(stream, hello.message);
-        else this.#tellEnd(stream, describeReceiveFailure(hello));
+        if (isTls || hello instanceof RefusedByDialerError) this.logOnce(stream, hello.message);
+        else this.#logClose(stream, describeReceiveFailure(hello));
         if (!isTls) return stream.destroy();
         // The first byte of this response shows a TLS client that this port does not use TLS.
         stream.write(writeTlsRefusal(NO_TLS, "tls_unsupported"));
@@ -260,19 +260,19 @@ export class Port {
         this.connections.ended(stream);
         if (handler !== null) return handler.closed(error);
         const isTls = error instanceof NetworkError && error.code.startsWith("ETLS");
-        if (isTls) this.tellOnce(stream, error.message);
+        if (isTls) this.logOnce(stream, error.message);
       },
     });
     if (!isTaken) stream.destroy();
   }
 
   /** Passes a connection to a service. Rejects it if it exceeds a limit or no service takes it. */
-  greeted(connection: GreetedConnection): void {
+  dispatch(connection: InboundConnection): void {
     const { hello, stream } = connection;
     const isClient = hello.role === "client";
     const reason = isClient ? this.connections.refusalOfClient(stream, this.clients) : null;
     if (reason === null && this.take(connection)) return;
-    const reply = this.greet(hello);
+    const reply = this.replyTo(hello);
     if (reason === null) {
       this.refuse(connection, {
         ...reply,
@@ -282,28 +282,28 @@ export class Port {
       return;
     }
     const refusal = "tooManyConnections";
-    stream.write(encodeGreeting({ type: "helloReply", reply: { ...reply, refusal, reason } }));
+    stream.write(encodeHandshake({ type: "helloReply", reply: { ...reply, refusal, reason } }));
     stream.close();
   }
 
-  #tellEnd({ remoteAddress }: ByteStream, reason: string): void {
+  #logClose({ remoteAddress }: ByteStream, reason: string): void {
     this.#logger.warn("Closed a connection", { remoteAddress, reason });
   }
 
   /**
    * Logs once per host and reason, because processes on one host may fail for different reasons.
    */
-  tellOnce(stream: ByteStream, reason: string): void {
-    const who = `${hostOf(stream.remoteAddress)}: ${reason}`;
-    if (this.#isNews(who, reason)) this.#tellEnd(stream, reason);
+  logOnce(stream: ByteStream, reason: string): void {
+    const key = `${hostOf(stream.remoteAddress)}: ${reason}`;
+    if (this.#isNewReason(key, reason)) this.#logClose(stream, reason);
   }
 
-  #isNews(who: NodeId | string, reason: string): boolean {
-    if (this.#refusals.get(who) === reason) return false;
-    this.#refusals.delete(who);
+  #isNewReason(key: NodeId | string, reason: string): boolean {
+    if (this.#refusals.get(key) === reason) return false;
+    this.#refusals.delete(key);
     const oldest = this.#refusals.keys().next();
     if (this.#refusals.size >= MEMBERS_MAX && !oldest.done) this.#refusals.delete(oldest.value);
-    this.#refusals.set(who, reason);
+    this.#refusals.set(key, reason);
     return true;
   }
 }

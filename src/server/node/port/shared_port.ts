@@ -15,10 +15,10 @@ import { InvalidRequestError } from "../../../base/errors.ts";
 import type { ByteStream, Runtime } from "../../../base/runtime/runtime.ts";
 import { readIdentity } from "../../../core/storage/directory/identity_file.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
-import type { GreetedConnection } from "../../../core/transport/transport.ts";
+import type { InboundConnection } from "../../../core/transport/transport.ts";
 import type { Address } from "../../../base/types.ts";
 import { type Hello, type HelloReply, refuseHello } from "../../../core/wire/messages/hello.ts";
-import type { Neighbours } from "./named_listener.ts";
+import type { NodeAddresses } from "./named_listener.ts";
 import { Port, type PortOptions } from "./port.ts";
 
 export interface SharedPortOptions extends PortOptions {
@@ -108,10 +108,10 @@ export class SharedPort extends Port {
     return this.#stopping ??= this.#stop();
   }
 
-  override greeted(connection: GreetedConnection): void {
+  override dispatch(connection: InboundConnection): void {
     const group = this.#groupOf(connection.hello);
     if (group === null) this.refuse(connection, this.#absent(connection.hello));
-    else group.greeted(connection);
+    else group.dispatch(connection);
   }
 
   async #stop(): Promise<void> {
@@ -133,7 +133,7 @@ export class SharedPort extends Port {
   /** A group's reply gives its id and name, and shows whether it replaced the requested cluster. */
   #groupOf(hello: Hello): GroupPort | null {
     const groups = [...this.groups];
-    const replies = groups.map((group) => group.greet(hello));
+    const replies = groups.map((group) => group.replyTo(hello));
     const byId = replies.findIndex(({ clusterId, refusal }) =>
       refusal === "formerCluster" || (clusterId !== "" && clusterId === hello.clusterId)
     );
@@ -163,7 +163,7 @@ export class SharedPort extends Port {
 /** One group's view of the shared port. Closing it leaves the shared listener open. */
 class GroupPort extends Port {
   /** Returns the addresses of the nodes in this group's cluster. */
-  nodes: Neighbours["all"] = () => [];
+  nodes: NodeAddresses["all"] = () => [];
   readonly #shared: SharedPort;
   readonly #clusterName: string | undefined;
   readonly #streams = new WeakSet<ByteStream>();
@@ -176,7 +176,7 @@ class GroupPort extends Port {
 
   /** The group's reply to an anonymous client, which contains its cluster id and name. */
   get identity(): HelloReply {
-    return this.greet(helloOfClient({ clusterId: "", clusterName: "" }));
+    return this.replyTo(helloOfClient({ clusterId: "", clusterName: "" }));
   }
 
   override get address(): Address {
@@ -184,7 +184,7 @@ class GroupPort extends Port {
   }
 
   override listen(greet: (hello: Hello) => HelloReply): Promise<void> {
-    this.greet = greet;
+    this.replyTo = greet;
     const name = this.#clusterName;
     if (name !== undefined && this.identity.clusterName !== name) {
       const error = `Cannot find this cluster by the name "${name}": it was created without a name`;
@@ -195,14 +195,14 @@ class GroupPort extends Port {
     return Promise.resolve();
   }
 
-  override follow({ all }: Neighbours): Promise<void> {
+  override follow({ all }: NodeAddresses): Promise<void> {
     this.nodes = all;
     return this.#shared.followGroups();
   }
 
-  override greeted(connection: GreetedConnection): void {
+  override dispatch(connection: InboundConnection): void {
     this.#streams.add(connection.stream);
-    super.greeted(connection);
+    super.dispatch(connection);
   }
 
   override close(): Promise<void> {

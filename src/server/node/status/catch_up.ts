@@ -14,7 +14,7 @@
  * @module
  */
 import { isVoter } from "../../../core/consensus/quorum.ts";
-import type { Birth } from "../cluster/birth.ts";
+import type { Initialization } from "../cluster/birth.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import type { NodeService } from "../node_service.ts";
 
@@ -26,16 +26,16 @@ const LEADER_WAIT_ELECTION_TIMEOUTS = 3;
 
 export class CatchUp implements NodeService {
   readonly #node: ThisNode;
-  readonly #birth: Pick<Birth, "isJoining">;
+  readonly #init: Pick<Initialization, "isJoining">;
   #startedAtMs = 0;
   /** Never reset, so that a later partition or election does not make the node unready. */
   #hasCaughtUp = false;
   /** Never reset, so that a later apply backlog does not make the node unready. */
   #hasApplied = false;
 
-  constructor(node: ThisNode, birth: Pick<Birth, "isJoining">) {
+  constructor(node: ThisNode, init: Pick<Initialization, "isJoining">) {
     this.#node = node;
-    this.#birth = birth;
+    this.#init = init;
   }
 
   onCoreCreated(): void {
@@ -67,7 +67,7 @@ export class CatchUp implements NodeService {
   #lacksLog(): boolean {
     const { identity, running } = this.#node;
     if (identity.isWitness === true || this.#hasCaughtUp) return false;
-    if (running === null) return this.#birth.isJoining;
+    if (running === null) return this.#init.isJoining;
     if (!running.consensus.membership.hasJoined) return true;
     this.#hasCaughtUp = this.#isCurrent(running);
     return !this.#hasCaughtUp && !this.#isReadyWithoutLeader(running);

@@ -1,14 +1,14 @@
 /**
  * The events that a node emits to the application.
  *
- * Components of the node only signal that something may have changed. `NodeNews` checks the state
+ * Components of the node only signal that something may have changed. `NodeEmitter` checks the state
  * at the end of the event loop iteration, and emits an event for each actual change. As a result,
  * listeners never see the node in the middle of an update, many applied entries produce a single
  * event, and events without listeners cost nothing.
  *
  * @module
  */
-import { checkWord, invalid } from "../../../base/checks.ts";
+import { checkEnum, invalid } from "../../../base/checks.ts";
 import type { LeaderHint } from "../../../core/driver/requests/requests.ts";
 import type { Logger } from "../../../core/observability/logger.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
@@ -20,7 +20,7 @@ import {
   type KnownLeader,
   knownLeader,
   type StatusMember,
-  type ToldStatus,
+  type WireStatus,
 } from "../../../core/wire/messages/node_status.ts";
 
 /** Emitted when the leader changes or becomes unknown. */
@@ -104,18 +104,18 @@ export interface RaftEvents {
 /** The name of an event that a `Raft` node emits. */
 export type RaftEventName = keyof RaftEvents;
 
-export interface ToldNode {
+export interface ObservedNode {
   readonly nodeId: NodeId;
   readonly leader: LeaderHint | null;
   readonly appliedIndex: Index;
-  afterApplied(tell: () => void): void;
-  status(): Pick<ToldStatus, "term" | "members" | "alarms" | "stuck">;
+  afterApplied(emit: () => void): void;
+  status(): Pick<WireStatus, "term" | "members" | "alarms" | "stuck">;
 }
 
 /** An event is emitted only if its key has changed since the last event of that name. */
 const views: {
   readonly [Name in Exclude<RaftEventName, "alarm">]: (
-    node: ToldNode,
+    node: ObservedNode,
   ) => { readonly key: string | number; readonly event: () => RaftEvents[Name] };
 } = {
   leader: (node) => {
@@ -153,45 +153,45 @@ export type ListenerOptions = boolean | {
   readonly signal?: AbortSignal;
 };
 
-export class NodeNews {
-  readonly #node: ToldNode;
-  readonly #world: { readonly clock: Clock; readonly logger: Logger };
-  readonly #tell: (event: Event) => void;
+export class NodeEmitter {
+  readonly #node: ObservedNode;
+  readonly #env: { readonly clock: Clock; readonly logger: Logger };
+  readonly #emit: (event: Event) => void;
   /** The last key (see `views`) of each event name that has ever had a listener. */
-  readonly #told = new Map<RaftEventName, string | number>();
+  readonly #lastKeys = new Map<RaftEventName, string | number>();
   readonly #due = new Set<RaftEventName>();
   readonly #guards = new WeakMap<object, (event: Event) => void>();
   /** The alarms that each listener has already received. */
-  readonly #alarmsHeard = new WeakMap<object, Set<string>>();
+  readonly #seenAlarms = new WeakMap<object, Set<string>>();
 
   constructor(
-    node: ToldNode,
-    world: { readonly clock: Clock; readonly logger: Logger },
-    tell: (event: Event) => void,
+    node: ObservedNode,
+    env: { readonly clock: Clock; readonly logger: Logger },
+    emit: (event: Event) => void,
   ) {
     this.#node = node;
-    this.#world = world;
-    this.#tell = tell;
+    this.#env = env;
+    this.#emit = emit;
   }
 
   /** Starts tracking an event. Throws an InvalidRequestError if the name is unknown. */
   watch(name: RaftEventName): void {
-    checkWord("the event", name, [...Object.keys(views), "alarm"]);
+    checkEnum("the event", name, [...Object.keys(views), "alarm"]);
     if (name === "alarm") {
       // Emit the existing alarms too, because a node may get stuck before a listener is added.
-      this.#told.set(name, "");
+      this.#lastKeys.set(name, "");
       return this.changed(name);
     }
-    if (this.#told.has(name)) return;
-    this.#told.set(name, views[name](this.#node).key);
+    if (this.#lastKeys.has(name)) return;
+    this.#lastKeys.set(name, views[name](this.#node).key);
     if (name === "applied") this.#node.afterApplied(() => this.changed(name));
   }
 
   /** Schedules a check for this event at the end of the event loop iteration. */
   changed(name: RaftEventName): void {
-    if (!this.#told.has(name) || this.#due.has(name)) return;
+    if (!this.#lastKeys.has(name) || this.#due.has(name)) return;
     this.#due.add(name);
-    if (this.#due.size === 1) this.#world.clock.defer(() => this.#tellDue());
+    if (this.#due.size === 1) this.#env.clock.defer(() => this.#emitDue());
   }
 
   /**
@@ -205,13 +205,13 @@ export class NodeNews {
     let guard = this.#guards.get(listener);
     if (guard === undefined) {
       guard = async (event) => {
-        if (event instanceof AlarmEvent && !this.#isNews(listener, event.alarm)) return;
+        if (event instanceof AlarmEvent && !this.#isNewAlarm(listener, event.alarm)) return;
         try {
-          const told = event as never;
-          await (typeof listener === "function" ? listener(told) : listener.handleEvent(told));
+          const item = event as never;
+          await (typeof listener === "function" ? listener(item) : listener.handleEvent(item));
         } catch (error) {
           const reason = error instanceof Error ? error.stack ?? error.message : String(error);
-          this.#world.logger.error("An event listener threw an error", {
+          this.#env.logger.error("An event listener threw an error", {
             event: event.type,
             reason,
           });
@@ -225,34 +225,34 @@ export class NodeNews {
     return guard;
   }
 
-  #isNews(listener: object, { node, index }: Alarm): boolean {
-    const heard = this.#alarmsHeard.get(listener) ?? new Set();
-    const isNews = !heard.has(`${node} ${index}`);
-    this.#alarmsHeard.set(listener, heard.add(`${node} ${index}`));
-    return isNews;
+  #isNewAlarm(listener: object, { node, index }: Alarm): boolean {
+    const seen = this.#seenAlarms.get(listener) ?? new Set();
+    const isNew = !seen.has(`${node} ${index}`);
+    this.#seenAlarms.set(listener, seen.add(`${node} ${index}`));
+    return isNew;
   }
 
-  #tellAlarms(): void {
+  #emitAlarms(): void {
     const status = this.#node.status();
-    for (const told of status.alarms) {
-      const isOwn = told.nodeId === this.#node.nodeId;
-      const isStuck = isStuckAlarm(status, told);
-      this.#tell(new AlarmEvent({ alarm: alarmOf(told), isOwn, isStuck }));
+    for (const item of status.alarms) {
+      const isOwn = item.nodeId === this.#node.nodeId;
+      const isStuck = isStuckAlarm(status, item);
+      this.#emit(new AlarmEvent({ alarm: alarmOf(item), isOwn, isStuck }));
     }
   }
 
-  #tellDue(): void {
+  #emitDue(): void {
     const due = [...this.#due];
     this.#due.clear();
     for (const name of due) {
       if (name === "alarm") {
-        this.#tellAlarms();
+        this.#emitAlarms();
         continue;
       }
       const { key, event } = views[name](this.#node);
-      if (this.#told.get(name) === key) continue;
-      this.#told.set(name, key);
-      this.#tell(event());
+      if (this.#lastKeys.get(name) === key) continue;
+      this.#lastKeys.set(name, key);
+      this.#emit(event());
     }
   }
 }

@@ -12,7 +12,7 @@ import type { NodeId } from "../../../base/types.ts";
 import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { noteFields } from "../../../core/wire/messages/status_notes.ts";
-import type { Birth } from "../cluster/birth.ts";
+import type { Initialization } from "../cluster/birth.ts";
 import { codeOf } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
 import type { Running, ThisNode } from "../this_node.ts";
@@ -32,7 +32,7 @@ export function runningStatus(
   const machine = machineStatus(node, running);
   const stuck = driver.stuckNodes.all;
   const { log, snapshots } = node.storage;
-  const { writer, trouble } = driver;
+  const { writer, faults } = driver;
   const core = consensus.status();
   const witness = watch.statusOf(core);
   const members = allMembers(core.configuration);
@@ -45,7 +45,7 @@ export function runningStatus(
     ...notes,
     ...writer.notes,
     ...driver.witness?.notes ?? [],
-    ...trouble.notes,
+    ...faults.notes,
     ...applyLagNotes(running),
     ...certificateNotes(node),
   ];
@@ -102,7 +102,7 @@ export function runningStatus(
 /** Returns the status of a node that has not bootstrapped or joined its cluster yet. */
 export function formingStatus(
   node: ThisNode,
-  { isJoining, members, notes }: Pick<Birth, "isJoining" | "members" | "notes">,
+  { isJoining, members, notes }: Pick<Initialization, "isJoining" | "members" | "notes">,
 ): RaftStatus {
   return {
     ...common(node),
@@ -182,7 +182,7 @@ function reach(
 }
 
 export function readRaft({ consensus, driver, gate }: Running): RaftReadings {
-  const { writer, proposals, taker, trouble, states, contact } = driver;
+  const { writer, proposals, taker, faults, states, contact } = driver;
   const { stateAgeMs } = contact;
   return {
     durableIndex: consensus.status().durableIndex,
@@ -190,7 +190,7 @@ export function readRaft({ consensus, driver, gate }: Running): RaftReadings {
     stateAgeMs: Number.isFinite(stateAgeMs) ? stateAgeMs : null,
     syncs: writer.durations.read(),
     proposals: proposals.readings,
-    snapshots: { ...taker.readings, ...trouble.readings },
+    snapshots: { ...taker.readings, ...faults.readings },
     deviates: states.deviatesSince > 0,
     isStuck: driver.stuckNodes.isStuck,
     isStalled: writer.isStalled,
@@ -198,6 +198,6 @@ export function readRaft({ consensus, driver, gate }: Running): RaftReadings {
     isDirectoryGone: writer.isDirectoryGone,
     isRestoring: driver.isRestoring,
     sessions: gate.sessionCount,
-    rememberedAnswers: gate.answerCount,
+    rememberedAnswers: gate.resultCount,
   };
 }

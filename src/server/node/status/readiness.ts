@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { checkWord } from "../../../base/checks.ts";
+import { checkEnum } from "../../../base/checks.ts";
 
 /**
  * A startup stage of a node: it accepts connections (`listening`), is a member of the cluster
@@ -29,7 +29,7 @@ export class ReadinessWaiters {
 
   /** Rejects if the node has stopped. */
   async wait(readiness: Readiness, owner: object = {}): Promise<void> {
-    checkWord("readiness", readiness, ["listening", "joined", "leader"]);
+    checkEnum("readiness", readiness, ["listening", "joined", "leader"]);
     if (this.#failure !== null) throw this.#failure;
     if (this.#isReady(readiness)) return;
     await new Promise<void>((resolve, reject) => {

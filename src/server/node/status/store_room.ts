@@ -15,16 +15,16 @@ import type { ThisNode } from "../this_node.ts";
 
 const STATES = ["", "The store is nearly full", "The store is full, and rejects writes"] as const;
 
-export class StoreRoom {
+export class QuotaWatch {
   readonly #node: ThisNode;
   readonly #store: KeyValueStore;
-  #told: Fullness = 0;
+  #reported: Fullness = 0;
 
   constructor(node: ThisNode, store: KeyValueStore) {
     this.#node = node;
     this.#store = store;
-    node.afterApplied.add(this.#look);
-    store.quotaChanged = () => void node.afterApplied.add(this.#look);
+    node.afterApplied.add(this.#check);
+    store.quotaChanged = () => void node.afterApplied.add(this.#check);
   }
 
   get notes(): Note[] {
@@ -34,12 +34,12 @@ export class StoreRoom {
     return [{ code: fullness === 1 ? "store_nearly_full" : "store_full", message }];
   }
 
-  readonly #look = (): void => {
+  readonly #check = (): void => {
     const { fullness, usedBytes, quotaBytes } = this.#store.quota;
-    if (quotaBytes === 0) this.#node.afterApplied.delete(this.#look);
-    const before = this.#told;
+    if (quotaBytes === 0) this.#node.afterApplied.delete(this.#check);
+    const before = this.#reported;
     if (fullness === before) return;
-    this.#told = fullness;
+    this.#reported = fullness;
     if (!this.#node.running?.consensus.isLeader) return;
     const { logger } = this.#node;
     const fields = { event: "quota", reason: quotaUse(usedBytes, quotaBytes) };

@@ -35,7 +35,7 @@ export const UNKNOWN_WITNESS: Omit<WitnessStatus, "id"> = {
   electionTimeoutMs: 0,
 };
 
-interface Look {
+interface Sample {
   readonly index: Index;
   readonly wallMs: number;
 }
@@ -50,14 +50,14 @@ export class WitnessWatch implements NodeService {
   readonly #parts: WitnessWatchParts;
   #timer: TimerHandle | null = null;
   #isClosed = false;
-  #last: Look;
+  #last: Sample;
   /** A server that lacks this entry has been behind for at least one election timeout. */
   #dueIndex: Index = 0;
   /** The last wall-clock time at which another server had all committed entries, if known. */
   #copiedMs: number | null = null;
   readonly #startedMs: number;
   /** The conditions that have begun and not yet ended, so that each transition is logged once. */
-  readonly #told = new Set<string>();
+  readonly #active = new Set<string>();
 
   constructor(node: ThisNode, parts: WitnessWatchParts) {
     this.#node = node;
@@ -70,10 +70,10 @@ export class WitnessWatch implements NodeService {
   follow(): void {
     const { clock, running, timing } = this.#node;
     if (this.#timer !== null || this.#isClosed) return;
-    if (running?.consensus.configuration.witness === undefined) return this.#told.clear();
+    if (running?.consensus.configuration.witness === undefined) return this.#active.clear();
     this.#timer = clock.setTimer(() => {
       this.#timer = null;
-      this.#look(running.consensus.status());
+      this.#check(running.consensus.status());
       this.follow();
     }, timing.electionTimeoutMs);
   }
@@ -116,7 +116,7 @@ export class WitnessWatch implements NodeService {
       followers.some((follower) => follower.id === id && follower.matchIndex >= index);
   }
 
-  #look(core: ConsensusStatus): void {
+  #check(core: ConsensusStatus): void {
     const { nodeId, leaderId, configuration, commitIndex } = core;
     const { index, wallMs } = this.#last;
     const others = allMembers(configuration).map(({ id }) => id)
@@ -124,16 +124,16 @@ export class WitnessWatch implements NodeService {
     if (others.some((id) => id === leaderId || this.#has(core, id, index))) this.#copiedMs = wallMs;
     this.#dueIndex = index;
     this.#last = { index: commitIndex, wallMs: Math.floor(this.#node.clock.wallMs()) };
-    this.#tell(this.#parts.status());
+    this.#report(this.#parts.status());
   }
 
-  #tell(status: RaftStatus): void {
+  #report(status: RaftStatus): void {
     const { logger } = this.#node;
     const view = viewWitness([status]);
     if (view === null) return;
-    const begins = (what: string, isSo: boolean): boolean =>
-      isSo && !this.#told.has(what) && !!this.#told.add(what);
-    const ends = (what: string, isOver: boolean): boolean => isOver && this.#told.delete(what);
+    const begins = (name: string, isTrue: boolean): boolean =>
+      isTrue && !this.#active.has(name) && !!this.#active.add(name);
+    const ends = (name: string, isOver: boolean): boolean => isOver && this.#active.delete(name);
     const [filling, oneCopy] = ["witness_filling", "one_copy"].map((name) =>
       view.alarms.find((alarm) => alarm.name === name)
     );
@@ -159,7 +159,7 @@ export class WitnessWatch implements NodeService {
     for (const { id: node, voter: isListed } of status.members) {
       // A server that is being demoted is still listed as a voter of the old configuration.
       const voter = isListed && !status.promotions.includes(node);
-      const wasMissed = this.#told.has(`missed ${node}`);
+      const wasMissed = this.#active.has(`missed ${node}`);
       if (begins(`vote ${node}`, wasMissed && status.promotions.includes(node))) {
         logger.warn(
           "A server that missed writes loses its vote until it catches up, so the witness no " +

@@ -11,21 +11,21 @@
 import type { TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 
-const LOOK_MS = 1_000;
+const CHECK_MS = 1_000;
 
 export function watchDirectory({ clock, directory, stopped }: ThisNode, { driver }: Running): void {
-  const place = directory.watchPlace((loss) => driver.placeChanged(loss));
+  const watcher = directory.watchPlace((loss) => driver.directoryChanged(loss));
   let hasStopped = false;
   let timer: TimerHandle;
-  const lookLater = (): void => {
-    timer = clock.setTimer(() => void look(), LOOK_MS);
+  const schedule = (): void => {
+    timer = clock.setTimer(() => void check(), CHECK_MS);
     clock.unref?.(timer);
   };
-  const look = async (): Promise<void> => {
-    await place.look();
-    if (!hasStopped) lookLater();
+  const check = async (): Promise<void> => {
+    await watcher.look();
+    if (!hasStopped) schedule();
   };
-  lookLater();
+  schedule();
   void stopped.then(() => {
     hasStopped = true;
     clock.clearTimer(timer);

@@ -5,7 +5,7 @@
  * @module
  */
 import { BlackBox, type BlackBoxOptions } from "../../../core/black_box/black_box.ts";
-import { readLeftFile } from "../../../core/black_box/box_file.ts";
+import { readSavedFile } from "../../../core/black_box/box_file.ts";
 import { BLACK_BOX_BYTES_DEFAULT } from "../../../base/limits.ts";
 import type { File } from "../../../base/runtime/runtime.ts";
 import type { ThisNode } from "../this_node.ts";
@@ -27,7 +27,7 @@ async function openFile(
   let file: File | null = null;
   try {
     file = await directory.openBlackBox();
-    return { saved: await readLeftFile(file, bytesMax) };
+    return { saved: await readSavedFile(file, bytesMax) };
   } catch (error) {
     await file?.close().catch(() => {});
     const reason = error instanceof Error ? error.message : String(error);

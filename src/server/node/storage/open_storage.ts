@@ -22,7 +22,7 @@ import { neededVersions } from "../../../core/storage/needed_versions.ts";
 import { openSnapshotObjects } from "../../../core/storage/snapshots/object_files.ts";
 import type { SnapshotMeta } from "../../../core/storage/snapshots/snapshot_format.ts";
 import type { SnapshotStore } from "../../../core/storage/snapshots/snapshot_store.ts";
-import { checkFormatVersion, NoRoomError } from "../../../core/storage/storage_errors.ts";
+import { checkFormatVersion, NoSpaceError } from "../../../core/storage/storage_errors.ts";
 import { checkNoGap, checkTerm, type RaftStorage } from "../../../core/storage/stores.ts";
 import {
   type Configuration,
@@ -162,7 +162,7 @@ async function lowerFormat(
   try {
     await directory.saveIdentity({ ...identity, formatVersion });
   } catch (error) {
-    if (!(error instanceof NoRoomError)) throw error;
+    if (!(error instanceof NoSpaceError)) throw error;
   }
 }
 

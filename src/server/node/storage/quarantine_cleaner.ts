@@ -61,7 +61,7 @@ async function deleteOne(
   const freeBytes = await files.freeBytes(node.directory.path) ?? Infinity;
   if (node.stopping.aborted || driver.writer.isDirectoryGone) return false;
   const snapshotBytes = snapshots.latest?.totalBytes ?? 0;
-  const isCatchUpFailing = driver.trouble.readings.notReceived;
+  const isCatchUpFailing = driver.faults.readings.notReceived;
   const isBlocked = driver.writer.isFull || freeBytes < snapshotBytes + segmentBytes ||
     (isCatchUpFailing && freeBytes < bytes);
   // The next snapshot can be as large as all live data, and the log grows while it is written.

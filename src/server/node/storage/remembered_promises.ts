@@ -37,13 +37,13 @@ export async function allowPromises(
 ): Promise<void> {
   const { identity } = directory;
   const promiseMs = promiseMsOf(timing);
-  const notedMs = identity.promiseMs ?? 0;
-  if (notedMs > timing.electionTimeoutMs) {
+  const storedMs = identity.promiseMs ?? 0;
+  if (storedMs > timing.electionTimeoutMs) {
     logger?.warn("Not voting until the leader lease from before the restart has expired", {
-      forMs: notedMs,
+      forMs: storedMs,
     });
   }
-  if (promiseMs > notedMs) await directory.saveIdentity({ ...identity, promiseMs });
+  if (promiseMs > storedMs) await directory.saveIdentity({ ...identity, promiseMs });
 }
 
 /**
@@ -58,23 +58,23 @@ export function owedMsOf(
 }
 
 /** Stores this run's promise duration after all promises of earlier runs have expired. */
-export function notePromises(
+export function savePromiseLater(
   { clock, identity, members, stopped, ...timing }: RaftTiming & {
     readonly clock: Clock;
     readonly identity: Pick<DataDirectory["identity"], "promiseMs">;
-    readonly members: Pick<Members, "promisesAtMost">;
+    readonly members: Pick<Members, "savePromise">;
     readonly stopped: Promise<unknown>;
   },
 ): void {
   const promiseMs = promiseMsOf(timing);
   if (identity.promiseMs === promiseMs) return;
   const owedMs = owedMsOf(identity, timing);
-  const timer = clock.setTimer(() => members.promisesAtMost(promiseMs), owedMs);
+  const timer = clock.setTimer(() => members.savePromise(promiseMs), owedMs);
   void stopped.then(() => clock.clearTimer(timer));
 }
 
 /** True if the node has been the only voter since bootstrap, and so has no promise to keep. */
-export function isAloneFromBirth(nodeId: NodeId, contents: LogContents): boolean {
+export function wasAlwaysAlone(nodeId: NodeId, contents: LogContents): boolean {
   const latest = contents.configurations[contents.configurations.length - 1];
   if (latest === undefined || latest.index > 1) return false;
   const { voters, votersOld } = latest.configuration;

@@ -8,7 +8,7 @@ import type { NodeService } from "../node_service.ts";
 import type { ThisNode } from "../this_node.ts";
 import { watchDirectory } from "./directory_watch.ts";
 import { cleanQuarantine } from "./quarantine_cleaner.ts";
-import { notePromises } from "./remembered_promises.ts";
+import { savePromiseLater } from "./remembered_promises.ts";
 import { watchWitnessDisk } from "./witness_disk_watch.ts";
 
 /** The tasks end when `node.stopping` is aborted or `node.stopped` resolves. */
@@ -17,7 +17,7 @@ export function storageService(node: ThisNode, members: Members): NodeService {
   return {
     onListening: () => void cleanQuarantine(node),
     onDriverStarted: (running) => {
-      notePromises({ ...timing, clock, identity: node.identity, members, stopped });
+      savePromiseLater({ ...timing, clock, identity: node.identity, members, stopped });
       watchDirectory(node, running);
       const { witness } = running.driver;
       if (witness === null) return;

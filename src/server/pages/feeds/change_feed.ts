@@ -21,7 +21,7 @@ const CHANGES_MAX = 20;
 const REVISIONS_MAX = 20;
 
 /** The minimum time between two polls. */
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 
 /** The maximum number of changes that one poll reads. A single revision can contain millions. */
 const READ_MAX = 50;
@@ -42,8 +42,8 @@ export class ChangeFeed {
   #readTo: Index = 0;
   /** The number of revisions that the next poll reads. Halved if a poll reaches the byte limit. */
   #span = REVISIONS_MAX;
-  #isLooking = false;
-  #lookedMs = -Infinity;
+  #isPolling = false;
+  #polledMs = -Infinity;
 
   constructor({ client, clock }: { client: Proposer; clock: Clock }) {
     this.#store = new KeyValueClient(client);
@@ -56,11 +56,11 @@ export class ChangeFeed {
   }
 
   /** Does nothing if a poll is running or the last one was too recent. Never rejects. */
-  async look(): Promise<void> {
+  async poll(): Promise<void> {
     const nowMs = this.#clock.nowMs();
-    if (this.#isLooking || nowMs - this.#lookedMs < LOOK_MS) return;
-    this.#lookedMs = nowMs;
-    this.#isLooking = true;
+    if (this.#isPolling || nowMs - this.#polledMs < POLL_MS) return;
+    this.#polledMs = nowMs;
+    this.#isPolling = true;
     try {
       const options = { consistency: "stale", timeoutMs: TIMEOUT_MS } as const;
       const { revision, keptFrom } = await this.#store.history(options);
@@ -73,7 +73,7 @@ export class ChangeFeed {
     } catch {
       // The next poll may reach a node that responds.
     } finally {
-      this.#isLooking = false;
+      this.#isPolling = false;
     }
   }
 

@@ -13,7 +13,7 @@
  */
 import { alarmMessages } from "../../../client/administration/cluster_alarms.ts";
 import type { ProbeFailure } from "../../../client/pending/probe_failure.ts";
-import { type Probe, readSurvey } from "../../../client/health/survey.ts";
+import { clusterStateOf, type Probe } from "../../../client/health/survey.ts";
 import { assessCluster } from "../../../client/health/verdict.ts";
 import type { RaftClient } from "../../../client/raft_client.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
@@ -24,7 +24,7 @@ import {
   type LiveView,
 } from "../../../core/wire/messages/live_view.ts";
 import {
-  isOfWitness,
+  isFromWitness,
   knownMatchIndex,
   type NodeStatus,
   type StatusMember,
@@ -33,10 +33,10 @@ import { ChangeFeed } from "./change_feed.ts";
 import { EventFeed } from "./event_feed.ts";
 import { liveWitnessOf, notesBesideWitness } from "./live_witness.ts";
 
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
 /** The poll interval under heavy write load, where each poll takes time away from the writes. */
-const BUSY_LOOK_MS = 500;
+const BUSY_POLL_MS = 500;
 
 /** The load is heavy if at least this many entries are appended between two polls. */
 const BUSY_ENTRIES_MIN = 250;
@@ -45,12 +45,12 @@ const BUSY_ENTRIES_MIN = 250;
 const WATCHED_MS = 5_000;
 
 /** The minimum time between the previous poll and a poll that an event triggers. */
-const NEWS_MS = 50;
+const EVENT_POLL_MS = 50;
 
 /** A response is overdue after the poll interval, two round trips and this grace period. */
 const LATE_MS = 250;
 
-const ANSWER_MS = 2_000;
+const TIMEOUT_MS = 2_000;
 
 /** The failure of a node that is connected but whose response is overdue. */
 const OVERDUE: ProbeFailure = { code: "no_response", detail: "request timed out" };
@@ -62,10 +62,10 @@ export interface ClusterWatcherOptions {
   readonly servedBy: NodeId | null;
 }
 
-interface Answerer {
-  isAsked: boolean;
+interface Target {
+  isPending: boolean;
   status: NodeStatus | null;
-  answeredMs: number;
+  receivedMs: number;
   /** The time at which the next response becomes overdue. */
   dueMs: number;
 }
@@ -73,13 +73,13 @@ interface Answerer {
 export class ClusterWatcher {
   readonly #options: ClusterWatcherOptions;
   readonly #seeds: readonly Address[];
-  readonly #answerers = new Map<Address, Answerer>();
+  readonly #targets = new Map<Address, Target>();
   readonly #events: EventFeed;
   readonly #changes: ChangeFeed;
   /** Null while there are no viewers. */
   #timer: TimerHandle | null = null;
-  #lookedMs = 0;
-  #pauseMs = LOOK_MS;
+  #polledMs = 0;
+  #intervalMs = POLL_MS;
   /** The last log index seen at the previous poll. */
   #lastIndex = Infinity;
   #wantedMs = 0;
@@ -87,17 +87,17 @@ export class ClusterWatcher {
   #trustedMs = -Infinity;
   /** The requests that are waiting for the next view. */
   #waiting: (() => void)[] = [];
-  #toldMs = 0;
-  #look = 0;
+  #publishedMs = 0;
+  #viewId = 0;
   /** The last view from before polling resumed. It must not be returned. */
-  #formerLook = 0;
+  #staleViewId = 0;
   /** Built lazily on the first request. */
   #view: LiveView | null = null;
 
   constructor(options: ClusterWatcherOptions) {
     this.#options = options;
     this.#seeds = options.client.observations.map(({ address }) => address);
-    this.#events = new EventFeed({ ...options, heard: () => this.#lookSoon() });
+    this.#events = new EventFeed({ ...options, onEvents: () => this.#pollSoon() });
     this.#changes = new ChangeFeed(options);
   }
 
@@ -111,11 +111,11 @@ export class ClusterWatcher {
     this.#wantedMs = clock.nowMs();
     if (isTrusted) this.#trustedMs = this.#wantedMs;
     if (this.#timer === null) {
-      this.#formerLook = this.#look;
-      this.#toldMs = this.#wantedMs;
-      this.#lookAgain();
+      this.#staleViewId = this.#viewId;
+      this.#publishedMs = this.#wantedMs;
+      this.#poll();
     }
-    if (this.#look === seen || this.#look === this.#formerLook) {
+    if (this.#viewId === seen || this.#viewId === this.#staleViewId) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
     return this.#view ??= this.#draw(clock.nowMs());
@@ -125,23 +125,23 @@ export class ClusterWatcher {
   close(): void {
     if (this.#timer !== null) this.#options.clock.clearTimer(this.#timer);
     this.#timer = null;
-    this.#answerers.clear();
-    this.#events.rest();
-    this.#tell();
+    this.#targets.clear();
+    this.#events.pause();
+    this.#publish();
   }
 
-  #lookAgain(): void {
+  #poll(): void {
     const { clock } = this.#options;
     if (clock.nowMs() - this.#wantedMs > WATCHED_MS) return this.close();
-    this.#lookedMs = clock.nowMs();
-    const isLate = this.#lookedMs - this.#toldMs >= this.#pauseMs + LATE_MS;
-    this.#pauseMs = this.#isBusy() ? BUSY_LOOK_MS : LOOK_MS;
-    this.#lookIn(this.#pauseMs);
-    this.#askAll();
-    this.#events.follow([...this.#answerers.keys()].filter((address) => this.#isThere(address)));
+    this.#polledMs = clock.nowMs();
+    const isLate = this.#polledMs - this.#publishedMs >= this.#intervalMs + LATE_MS;
+    this.#intervalMs = this.#isBusy() ? BUSY_POLL_MS : POLL_MS;
+    this.#pollIn(this.#intervalMs);
+    this.#requestAll();
+    this.#events.follow([...this.#targets.keys()].filter((address) => this.#isUp(address)));
     const isTrusted = clock.nowMs() - this.#trustedMs <= WATCHED_MS;
-    if (isTrusted && this.#hasStore) void this.#changes.look();
-    if (!this.#isAwaited || isLate) this.#tell();
+    if (isTrusted && this.#hasStore) void this.#changes.poll();
+    if (!this.#isAwaited || isLate) this.#publish();
   }
 
   /** True if at least `BUSY_ENTRIES_MIN` entries were appended since the last call. */
@@ -152,60 +152,60 @@ export class ClusterWatcher {
     return entries >= BUSY_ENTRIES_MIN;
   }
 
-  #lookIn(durationMs: number): void {
+  #pollIn(durationMs: number): void {
     const { clock } = this.#options;
-    this.#timer = clock.setTimer(() => this.#lookAgain(), durationMs);
+    this.#timer = clock.setTimer(() => this.#poll(), durationMs);
     clock.unref?.(this.#timer);
   }
 
   /** After an event from one member, the other members may have changed too. */
-  #lookSoon(): void {
+  #pollSoon(): void {
     const { clock } = this.#options;
     if (this.#timer === null) return;
     clock.clearTimer(this.#timer);
-    this.#lookIn(Math.max(0, this.#lookedMs + NEWS_MS - clock.nowMs()));
+    this.#pollIn(Math.max(0, this.#polledMs + EVENT_POLL_MS - clock.nowMs()));
   }
 
-  #askAll(): void {
+  #requestAll(): void {
     const addresses = this.#addresses;
-    for (const address of this.#answerers.keys()) {
-      if (!addresses.has(address)) this.#answerers.delete(address);
+    for (const address of this.#targets.keys()) {
+      if (!addresses.has(address)) this.#targets.delete(address);
     }
-    for (const address of addresses) void this.#ask(address);
+    for (const address of addresses) void this.#request(address);
   }
 
-  async #ask(endpoint: Address): Promise<void> {
+  async #request(endpoint: Address): Promise<void> {
     const { client, clock } = this.#options;
-    const answerer = this.#answerers.get(endpoint) ??
-      { isAsked: false, status: null, answeredMs: 0, dueMs: 0 };
-    this.#answerers.set(endpoint, answerer);
-    if (answerer.isAsked) return;
-    answerer.isAsked = true;
-    const askedMs = clock.nowMs();
+    const target = this.#targets.get(endpoint) ??
+      { isPending: false, status: null, receivedMs: 0, dueMs: 0 };
+    this.#targets.set(endpoint, target);
+    if (target.isPending) return;
+    target.isPending = true;
+    const sentMs = clock.nowMs();
     try {
-      answerer.status = await client.status({
+      target.status = await client.status({
         endpoint,
-        timeoutMs: ANSWER_MS,
+        timeoutMs: TIMEOUT_MS,
         activity: true,
       });
-      const answeredMs = clock.nowMs();
-      answerer.answeredMs = answeredMs;
-      answerer.dueMs = answeredMs + this.#pauseMs + LATE_MS + 2 * (answeredMs - askedMs);
+      const receivedMs = clock.nowMs();
+      target.receivedMs = receivedMs;
+      target.dueMs = receivedMs + this.#intervalMs + LATE_MS + 2 * (receivedMs - sentMs);
     } catch {
       // The client records the cause, and the member will be shown as unreachable.
     }
-    answerer.isAsked = false;
+    target.isPending = false;
     if (this.#timer === null) return;
     // The response may list new members, and the view should wait for them.
     for (const address of this.#addresses) {
-      if (!this.#answerers.has(address)) void this.#ask(address);
+      if (!this.#targets.has(address)) void this.#request(address);
     }
-    if (!this.#isAwaited) this.#tell();
+    if (!this.#isAwaited) this.#publish();
   }
 
-  #tell(): void {
-    this.#toldMs = this.#options.clock.nowMs();
-    this.#look += 1;
+  #publish(): void {
+    this.#publishedMs = this.#options.clock.nowMs();
+    this.#viewId += 1;
     this.#view = null;
     const waiting = this.#waiting;
     this.#waiting = [];
@@ -215,9 +215,9 @@ export class ClusterWatcher {
   /** True if a reachable member has yet to respond. The first view waits for every member. */
   get #isAwaited(): boolean {
     return [...this.#addresses].some((address) => {
-      const answerer = this.#answerers.get(address);
-      if (!answerer?.status) return this.#look === this.#formerLook;
-      return answerer.isAsked && this.#isThere(address);
+      const target = this.#targets.get(address);
+      if (!target?.status) return this.#viewId === this.#staleViewId;
+      return target.isPending && this.#isUp(address);
     });
   }
 
@@ -229,20 +229,20 @@ export class ClusterWatcher {
     const members = this.#newest?.members ?? [];
     const addresses = new Set(members.map(({ address }) => address));
     for (const seed of this.#seeds) {
-      const id = this.#answerers.get(seed)?.status?.nodeId;
+      const id = this.#targets.get(seed)?.status?.nodeId;
       const own = members.find((member) => member.id === id)?.address;
-      if (own === undefined || !this.#isThere(own)) addresses.add(seed);
+      if (own === undefined || !this.#isUp(own)) addresses.add(seed);
     }
     return addresses;
   }
 
-  #isThere(address: Address): boolean {
+  #isUp(address: Address): boolean {
     const { client, clock } = this.#options;
-    const answerer = this.#answerers.get(address);
-    if (answerer === undefined || answerer.status === null) return false;
+    const target = this.#targets.get(address);
+    if (target === undefined || target.status === null) return false;
     const seen = client.observations.find((one) => one.address === address);
     if (seen?.reached === false) return false;
-    return clock.nowMs() < answerer.dueMs;
+    return clock.nowMs() < target.dueMs;
   }
 
   /** The received status with the newest configuration. The higher term breaks a tie. */
@@ -252,12 +252,12 @@ export class ClusterWatcher {
 
   /** Ignores the witness, whose log and version do not represent the servers. */
   get #newestServer(): NodeStatus | null {
-    return this.#newestOf((status) => !isOfWitness(status));
+    return this.#newestOf((status) => !isFromWitness(status));
   }
 
   #newestOf(counts: (status: NodeStatus) => boolean): NodeStatus | null {
     let newest: NodeStatus | null = null;
-    for (const { status } of this.#answerers.values()) {
+    for (const { status } of this.#targets.values()) {
       if (status === null || !counts(status)) continue;
       const difference = status.configurationIndex - (newest?.configurationIndex ?? -1);
       if (difference > 0 || (difference === 0 && status.term > newest!.term)) newest = status;
@@ -274,17 +274,17 @@ export class ClusterWatcher {
     const { clock, servedBy } = this.#options;
     const newest = this.#newest;
     const members = newest?.members ?? [];
-    const speaking = [...this.#answerers].flatMap(([address, { status }]) =>
-      status !== null && this.#isThere(address) ? status : []
+    const responding = [...this.#targets].flatMap(([address, { status }]) =>
+      status !== null && this.#isUp(address) ? status : []
     );
-    const told = new Map(speaking.map((status) => [status.nodeId, status])).values();
-    const statuses = [...told].sort((a, b) => a.nodeId - b.nodeId);
+    const unique = new Map(responding.map((status) => [status.nodeId, status])).values();
+    const statuses = [...unique].sort((a, b) => a.nodeId - b.nodeId);
     const leader =
       statuses.filter(({ role }) => role === "leader").sort((a, b) => b.term - a.term)[0];
     const { witness, alarms } = liveWitnessOf(statuses);
-    const state = readSurvey(this.#probes);
+    const state = clusterStateOf(this.#probes);
     return {
-      look: this.#look,
+      look: this.#viewId,
       atMs: clock.wallMs(),
       clusterName: newest?.cluster?.name ?? null,
       servedBy,
@@ -310,8 +310,8 @@ export class ClusterWatcher {
   /** One probe for each address that failed, and one for each node that responded. */
   get #probes(): Probe[] {
     const { observations } = this.#options.client;
-    const probes = [...this.#answerers].map(([address, { status }]): Probe => {
-      if (this.#isThere(address)) return { address, id: status!.nodeId, status, failure: null };
+    const probes = [...this.#targets].map(([address, { status }]): Probe => {
+      if (this.#isUp(address)) return { address, id: status!.nodeId, status, failure: null };
       const seen = observations.find((one) => one.address === address && !one.reached);
       return { address, id: null, status: null, failure: seen?.failure ?? OVERDUE };
     });
@@ -325,18 +325,18 @@ export class ClusterWatcher {
     nowMs: number,
   ): Omit<LiveMember, "lag"> {
     // Do not show the status of a replacement that has reused this member's address.
-    const isHeir = (nodeId = id): boolean =>
+    const isSuccessor = (nodeId = id): boolean =>
       nodeId !== id &&
       this.#newest!.members.some((one) => one.id === nodeId && one.address === address);
-    const ways = [...this.#answerers].filter(([at, { status }]) =>
-      (at === address && !isHeir(status?.nodeId)) || status?.nodeId === id
+    const matches = [...this.#targets].filter(([at, { status }]) =>
+      (at === address && !isSuccessor(status?.nodeId)) || status?.nodeId === id
     );
-    const way = ways.find(([at]) => this.#isThere(at)) ?? ways[0];
-    const status = way?.[1].status ?? null;
-    const ageMs = status === null ? null : Math.round(nowMs - way![1].answeredMs);
+    const match = matches.find(([at]) => this.#isUp(at)) ?? matches[0];
+    const status = match?.[1].status ?? null;
+    const ageMs = status === null ? null : Math.round(nowMs - match![1].receivedMs);
     const isSpare = this.#newest!.spares?.includes(id);
     const known = { id, address, isVoter, ageMs, ...(isSpare && { isSpare }) };
-    if (status !== null && this.#isThere(way![0])) {
+    if (status !== null && this.#isUp(match![0])) {
       const { activity = null } = status;
       return { ...known, status: liveStatusOf(status), activity, problem: null };
     }

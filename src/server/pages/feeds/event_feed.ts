@@ -26,17 +26,17 @@ export class EventFeed {
   #stop: AbortController | null = null;
   #events: LiveEvent[] = [];
 
-  constructor({ client, clock, heard }: EventFollowerOptions) {
+  constructor({ client, clock, onEvents }: EventFollowerOptions) {
     this.#clock = clock;
-    this.#follower = new EventFollower({ client, clock, heard });
+    this.#follower = new EventFollower({ client, clock, onEvents });
   }
 
   /** The latest events, oldest first. */
   get events(): readonly LiveEvent[] {
-    const told = this.#follower.take(this.#clock.wallMs() - EVENT_HOLD_MS);
-    if (told.length > 0) {
+    const taken = this.#follower.take(this.#clock.wallMs() - EVENT_HOLD_MS);
+    if (taken.length > 0) {
       // An event that arrives late can be older than events already in the list.
-      const all = [...this.#events, ...told.map(liveEventOf)].sort((a, b) => a.atMs - b.atMs);
+      const all = [...this.#events, ...taken.map(liveEventOf)].sort((a, b) => a.atMs - b.atMs);
       this.#events = all.slice(-EVENTS_MAX);
     }
     return this.#events;
@@ -48,7 +48,7 @@ export class EventFeed {
   }
 
   /** Cancels all subscriptions, but keeps the events received so far. */
-  rest(): void {
+  pause(): void {
     this.#stop?.abort();
     this.#stop = null;
   }

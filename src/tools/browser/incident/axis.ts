@@ -11,14 +11,14 @@ const GAP_MS = 2_000;
 
 /** Counts the items whose time is at most `atMs`. The items must be sorted by time. */
 export function countUntil<Thing>(
-  things: readonly Thing[],
+  items: readonly Thing[],
   atMs: number,
-  timeOf: (thing: Thing) => number,
+  timeOf: (item: Thing) => number,
 ): number {
-  let [low, high] = [0, things.length];
+  let [low, high] = [0, items.length];
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (timeOf(things[middle]!) <= atMs) low = middle + 1;
+    if (timeOf(items[middle]!) <= atMs) low = middle + 1;
     else high = middle;
   }
   return low;
@@ -47,12 +47,12 @@ export class Axis {
     this.length = Math.max(1, lastMs - skippedMs);
   }
 
-  placeOf(atMs: number): number {
+  positionOf(atMs: number): number {
     return this.#convert(atMs, 0);
   }
 
-  timeAt(place: number): number {
-    return this.#convert(place, 1);
+  timeAt(position: number): number {
+    return this.#convert(position, 1);
   }
 
   #convert(value: number, from: 0 | 1): number {

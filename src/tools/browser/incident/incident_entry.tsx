@@ -10,5 +10,5 @@ import "../parts/controls.css";
 import "./incident.css";
 import { IncidentPage } from "./incident_page.tsx";
 
-const story = JSON.parse(document.getElementById("story")!.textContent!);
-render(<IncidentPage story={story} />, document.body.appendChild(document.createElement("div")));
+const report = JSON.parse(document.getElementById("story")!.textContent!);
+render(<IncidentPage report={report} />, document.body.appendChild(document.createElement("div")));

@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import type { Story } from "../../incident/story/story.ts";
+import type { IncidentReport } from "../../incident/story/story.ts";
 import { dayAndTime, timeOfDay } from "../../incident/story/wording.ts";
 import { Announcement } from "../parts/announcement.tsx";
 import { type KeyEffects, KeyList, type KeyListProps, useKeys } from "../parts/keys.tsx";
@@ -18,12 +18,12 @@ import { ShareButton } from "../parts/share_button.tsx";
 import { SteadyText } from "../parts/steady_text.tsx";
 import { TimeBar } from "../parts/time_bar.tsx";
 import { ENTRIES_MAX, pictureOf } from "./incident_picture.ts";
-import { Contents, Moments, Summary } from "./texts.tsx";
+import { Contents, EventList, Summary } from "./texts.tsx";
 import { Slider, Timeline } from "./timeline.tsx";
 import { type Player, speeds, usePlayer } from "./use_player.ts";
 
 /** The minimum real time for which a message is shown in flight. */
-const SEEN_MS = 300;
+const VISIBLE_MS = 300;
 
 const keys: KeyListProps["keys"] = [
   ["P or space", "Play, pause"],
@@ -33,14 +33,14 @@ const keys: KeyListProps["keys"] = [
   ["+ -", "Zoom the timeline"],
 ];
 
-function keyEffectsOf({ toggle, step, turn, zoom, speed, setSpeed }: Player): KeyEffects {
+function keyEffectsOf({ toggle, step, reverse, zoom, speed, setSpeed }: Player): KeyEffects {
   const shift = (by: number) => () => setSpeed(speeds[speeds.indexOf(speed) + by] ?? speed);
   const effects = new Map([
     ["P", toggle],
     [" ", toggle],
     ["ARROWLEFT", () => step(-1)],
     ["ARROWRIGHT", () => step(1)],
-    ["B", turn],
+    ["B", reverse],
     ["S", shift(-1)],
     ["F", shift(1)],
     ["+", () => zoom(1 / 3)],
@@ -50,7 +50,7 @@ function keyEffectsOf({ toggle, step, turn, zoom, speed, setSpeed }: Player): Ke
 }
 
 function Cluster({ player, picture }: { player: Player; picture: Picture }): JSX.Element {
-  const { story, axis, nowMs } = player;
+  const { report, axis, nowMs } = player;
   const [selected, select] = useState<number | null>(null);
   const isInGap = axis.gaps.some(([fromMs, untilMs]) => fromMs < nowMs && nowMs < untilMs);
   const notes = picture.nodes.filter(({ note }) => note !== "")
@@ -59,7 +59,7 @@ function Cluster({ player, picture }: { player: Player; picture: Picture }): JSX
     ? "No node has a recording of this time. The nodes are shown in their last known state."
     : [pictureSentence(picture), ...notes].join(" ");
   const node = picture.nodes.find(({ id }) => id === selected);
-  const name = story.nodes.find(({ id }) => id === selected)?.name;
+  const name = report.nodes.find(({ id }) => id === selected)?.name;
   return (
     <section class="cluster panel" aria-label="The cluster">
       <p class="state">
@@ -77,13 +77,13 @@ function Cluster({ player, picture }: { player: Player; picture: Picture }): JSX
   );
 }
 
-export function IncidentPage({ story }: { readonly story: Story }): JSX.Element {
-  const player = usePlayer(story);
+export function IncidentPage({ report }: { readonly report: IncidentReport }): JSX.Element {
+  const player = usePlayer(report);
   const [isOn, setOn] = useKeys(keyEffectsOf(player));
-  const { nowMs, speed, isBackwards, turn, share } = player;
-  const picture = pictureOf(story, { nowMs, shownMs: speed * SEEN_MS });
-  const [from, until] = [0, story.durationMs].map((atMs) => dayAndTime(story.startsAtMs + atMs));
-  const names = story.nodes.filter(({ name }) => name !== "");
+  const { nowMs, speed, isBackwards, reverse, share } = player;
+  const picture = pictureOf(report, { nowMs, shownMs: speed * VISIBLE_MS });
+  const [from, until] = [0, report.durationMs].map((atMs) => dayAndTime(report.startsAtMs + atMs));
+  const names = report.nodes.filter(({ name }) => name !== "");
   return (
     <main class="incident">
       <div class="overview">
@@ -99,7 +99,7 @@ export function IncidentPage({ story }: { readonly story: Story }): JSX.Element 
         <Cluster player={player} picture={picture} />
       </div>
       <div class="beside">
-        <Moments {...player} />
+        <EventList {...player} />
         <div class="row">
           <ShareButton share={share} command="raft incident show FILE --html PAGE" />
         </div>
@@ -107,15 +107,15 @@ export function IncidentPage({ story }: { readonly story: Story }): JSX.Element 
       <Panel title="Raft logs">
         <Logs picture={picture} columnsMax={ENTRIES_MAX} />
       </Panel>
-      {useMemo(() => <Contents story={story} />, [story])}
+      {useMemo(() => <Contents report={report} />, [report])}
       <KeyList keys={keys} isOn={isOn} setOn={setOn} />
       <TimeBar
         {...{ ...player, speeds }}
         stepNames={["Previous event", "Next event"]}
         isAtStart={nowMs === 0}
-        time={timeOfDay(story.startsAtMs + nowMs)}
+        time={timeOfDay(report.startsAtMs + nowMs)}
       >
-        <button type="button" aria-pressed={isBackwards} aria-keyshortcuts="B" onClick={turn}>
+        <button type="button" aria-pressed={isBackwards} aria-keyshortcuts="B" onClick={reverse}>
           Backwards
         </button>
         <Slider {...player} />

@@ -5,20 +5,20 @@
  */
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
-import { type Story, WEIGHTS } from "../../incident/story/story.ts";
+import { type IncidentReport, WEIGHTS } from "../../incident/story/story.ts";
 import { dayAndTime, timeOfDay } from "../../incident/story/wording.ts";
 import { Panel } from "../parts/panel.tsx";
 import { countUntil } from "./axis.ts";
 import type { Player } from "./use_player.ts";
 
 /** Shows the impact and its cause, followed by the episodes (groups of related events). */
-export function Summary({ story, play }: Player): JSX.Element {
-  const { startsAtMs, headline, verdict, episodes } = story;
+export function Summary({ report, play }: Player): JSX.Element {
+  const { startsAtMs, headline, verdict, episodes } = report;
   const list = useRef<HTMLDivElement>(null);
   useLayoutEffect(() => {
     const main = list.current?.querySelector<HTMLElement>(".is-main");
     if (main) list.current!.scrollTop = main.offsetTop;
-  }, [story]);
+  }, [report]);
   return useMemo(() => (
     <section class="summary panel" aria-label="Summary">
       <h2 class="headline">{headline}</h2>
@@ -52,11 +52,11 @@ export function Summary({ story, play }: Player): JSX.Element {
         })}
       </div>
     </section>
-  ), [story]);
+  ), [report]);
 }
 
 /** Lists all events, and keeps the current one in view. */
-export function Moments({ story: { moments, startsAtMs }, nowMs, seek }: Player): JSX.Element {
+export function EventList({ report: { moments, startsAtMs }, nowMs, seek }: Player): JSX.Element {
   const list = useRef<HTMLOListElement>(null);
   const count = countUntil(moments, nowMs, ({ atMs }) => atMs);
   const currentMs = moments[count - 1]?.atMs;
@@ -90,8 +90,8 @@ export function Moments({ story: { moments, startsAtMs }, nowMs, seek }: Player)
 }
 
 /** Helps the user decide whether to share the file and how far to trust it. */
-export function Contents({ story }: { readonly story: Story }): JSX.Element {
-  const { nodes, limits, messages, messagesCount } = story;
+export function Contents({ report }: { readonly report: IncidentReport }): JSX.Element {
+  const { nodes, limits, messages, messagesCount } = report;
   const named = nodes.filter(({ name }) => name !== "");
   return (
     <Panel class="contents" title="What this file contains">

@@ -6,21 +6,26 @@
  */
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
-import { type Span, type Story, type StoryNode, WEIGHTS } from "../../incident/story/story.ts";
+import {
+  type IncidentReport,
+  type ReportNode,
+  type Span,
+  WEIGHTS,
+} from "../../incident/story/story.ts";
 import { durationOf, lasting, timeOfDay } from "../../incident/story/wording.ts";
 import { Panel } from "../parts/panel.tsx";
 import { termClass } from "../parts/term_class.ts";
 import { useWidth } from "../parts/use_width.ts";
-import { AILMENTS } from "./incident_picture.ts";
+import { FAULTS } from "./incident_picture.ts";
 import type { Player } from "./use_player.ts";
 
-const [LABEL_PX, TOP_PX, ROLE_PX, AILMENT_PX, FOOT_PX] = [58, 40, 17, 14, 18];
+const [LABEL_PX, TOP_PX, ROLE_PX, FAULT_PX, FOOT_PX] = [58, 40, 17, 14, 18];
 /** The approximate width of one character, and the width reserved for one time label. */
 const [LETTER_PX, TICK_PX] = [6.6, 120];
-const STEPS = 1_000;
+const SLIDER_STEPS = 1_000;
 
 /** Returns the top of a lane. Large clusters get narrower lanes to fit on the first screen. */
-function laneY({ nodes }: Story, lane: number): number {
+function laneY({ nodes }: IncidentReport, lane: number): number {
   return TOP_PX + lane * (nodes.length > 5 ? 34 : 40);
 }
 
@@ -33,31 +38,31 @@ interface BarProps {
   readonly height: number;
   readonly look: string;
   /** Alternative labels, longest first. The first one that fits is drawn. */
-  readonly words: readonly string[];
+  readonly labels: readonly string[];
 }
 
 function bars(all: readonly BarProps[], { x, width }: { x: Scale; width: number }): JSX.Element[] {
-  return all.flatMap(({ span, y, height, look, words }, key) => {
+  return all.flatMap(({ span, y, height, look, labels }, key) => {
     const [left, right] = [Math.max(LABEL_PX, x(span[0])), Math.min(width, x(span[1]))];
     if (right < left) return [];
-    const word = words.find(({ length }) => length * LETTER_PX + 8 < right - left);
+    const label = labels.find(({ length }) => length * LETTER_PX + 8 < right - left);
     return (
       <g key={key} class={`bar ${look}`}>
         <rect x={left} y={y} width={Math.max(2, right - left)} height={height} />
-        {word && <text x={left + 4} y={y + height / 2 + 4}>{word}</text>}
+        {label && <text x={left + 4} y={y + height / 2 + 4}>{label}</text>}
       </g>
     );
   });
 }
 
-function barsOfNode({ id, states, runs }: StoryNode, { story }: Player, y: number): BarProps[] {
-  const changes = states.filter(({ role, term }, place) =>
-    role !== states[place - 1]?.role || term !== states[place - 1]?.term
+function barsOfNode({ id, states, runs }: ReportNode, { report }: Player, y: number): BarProps[] {
+  const changes = states.filter(({ role, term }, at) =>
+    role !== states[at - 1]?.role || term !== states[at - 1]?.term
   );
-  const roles = changes.map(({ atMs, role, term }, place) => ({
-    span: [atMs, changes[place + 1]?.atMs ?? story.durationMs] as const,
+  const roles = changes.map(({ atMs, role, term }, at) => ({
+    span: [atMs, changes[at + 1]?.atMs ?? report.durationMs] as const,
     look: `is-${role} ${termClass(term)}`,
-    words: role === "leader"
+    labels: role === "leader"
       ? [`leader, term ${term}`, `${term}`]
       : role === "follower"
       ? [`term ${term}`, `${term}`]
@@ -65,42 +70,42 @@ function barsOfNode({ id, states, runs }: StoryNode, { story }: Player, y: numbe
       ? ["candidate"]
       : [],
   }));
-  const unrecorded = [...runs, [story.durationMs]].map(([fromMs], place) => ({
-    span: [runs[place - 1]?.[1] ?? 0, fromMs!] as const,
+  const unrecorded = [...runs, [report.durationMs]].map(([fromMs], at) => ({
+    span: [runs[at - 1]?.[1] ?? 0, fromMs!] as const,
     look: "unrecorded",
-    words: [],
+    labels: [],
   })).filter(({ span }) =>
-    span[1] - span[0] > 0 && (span[1] < story.durationMs || span[1] - span[0] > 250)
+    span[1] - span[0] > 0 && (span[1] < report.durationMs || span[1] - span[0] > 250)
   );
-  const ailments = story.moments
-    .filter(({ kind, nodes, weight }) => kind in AILMENTS && nodes.includes(id) && weight > 0)
+  const faults = report.moments
+    .filter(({ kind, nodes, weight }) => kind in FAULTS && nodes.includes(id) && weight > 0)
     .map(({ kind, atMs, untilMs = atMs, weight }) => ({
       span: [atMs, untilMs] as const,
       look: weight >= WEIGHTS.trouble ? "fault" : "notable",
-      words: [`${AILMENTS[kind]}, ${lasting(untilMs - atMs)}`, AILMENTS[kind]!],
+      labels: [`${FAULTS[kind]}, ${lasting(untilMs - atMs)}`, FAULTS[kind]!],
     }));
   return [
     ...[...roles, ...unrecorded].map((bar) => ({ ...bar, y, height: ROLE_PX })),
-    ...ailments.map((bar) => ({ ...bar, y: y + ROLE_PX + 1, height: AILMENT_PX })),
+    ...faults.map((bar) => ({ ...bar, y: y + ROLE_PX + 1, height: FAULT_PX })),
   ];
 }
 
 /** Renders the part of the timeline that does not change during playback. */
 function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.Element {
-  const { story, axis, view } = player;
-  const footY = laneY(story, story.nodes.length);
-  const outages = story.outages.map((outage) => {
+  const { report, axis, view } = player;
+  const footY = laneY(report, report.nodes.length);
+  const outages = report.outages.map((outage) => {
     const duration = durationOf(outage);
     const isConfirmed = outage.certainty !== "unconfirmed";
-    const words = [`${isConfirmed ? "unavailable" : "no commit seen"} for ${duration}`, duration];
+    const labels = [`${isConfirmed ? "unavailable" : "no commit seen"} for ${duration}`, duration];
     const look = isConfirmed ? "fault" : "notable";
-    return { span: outage.span, y: 20, height: AILMENT_PX, look, words };
+    return { span: outage.span, y: 20, height: FAULT_PX, look, labels: labels };
   });
   const gaps = axis.gaps.map((span) => {
     const long = lasting(span[1] - span[0]);
-    return { span, y: 0, height: footY, look: "gap", words: [`${long} not recorded`, long] };
+    return { span, y: 0, height: footY, look: "gap", labels: [`${long} not recorded`, long] };
   });
-  const marks = story.moments.filter(({ atMs }) => x(atMs) >= LABEL_PX && x(atMs) <= width)
+  const marks = report.moments.filter(({ atMs }) => x(atMs) >= LABEL_PX && x(atMs) <= width)
     .sort((a, b) => a.weight - b.weight);
   const ticksCount = Math.max(1, Math.floor((width - LABEL_PX) / TICK_PX));
   return (
@@ -108,10 +113,11 @@ function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.E
       <text y="13">Events</text>
       <text y="31">Writes</text>
       <line class="rule" x1={LABEL_PX} x2={width} y1="27" y2="27" />
-      {story.nodes.map(({ id }, lane) => <text key={id} y={laneY(story, lane) + 13}>Node {id}
-      </text>)}
+      {report.nodes.map(({ id }, lane) => (
+        <text key={id} y={laneY(report, lane) + 13}>Node {id}</text>
+      ))}
       {bars([
-        ...story.nodes.flatMap((node, lane) => barsOfNode(node, player, laneY(story, lane))),
+        ...report.nodes.flatMap((node, lane) => barsOfNode(node, player, laneY(report, lane))),
         ...gaps,
         ...outages,
       ], { x, width })}
@@ -132,7 +138,7 @@ function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.E
         return (
           <g key={tick} transform={`translate(${x(atMs)} ${footY})`}>
             <line class="rule" y2={FOOT_PX} />
-            <text x="4" y="13">{timeOfDay(story.startsAtMs + atMs)}</text>
+            <text x="4" y="13">{timeOfDay(report.startsAtMs + atMs)}</text>
           </g>
         );
       })}
@@ -141,12 +147,12 @@ function lanes(player: Player, { x, width }: { x: Scale; width: number }): JSX.E
 }
 
 export function Timeline(player: Player): JSX.Element {
-  const { story, axis, view: [from, until], nowMs, seek, zoom } = player;
+  const { report, axis, view: [from, until], nowMs, seek, zoom } = player;
   const [frame, width] = useWidth<HTMLDivElement>();
   const pixels = Math.max(1, width - LABEL_PX);
-  const x: Scale = (atMs) => LABEL_PX + pixels * (axis.placeOf(atMs) - from) / (until - from);
-  const still = useMemo(() => lanes(player, { x, width }), [story, from, until, width]);
-  const height = laneY(story, story.nodes.length) + FOOT_PX;
+  const x: Scale = (atMs) => LABEL_PX + pixels * (axis.positionOf(atMs) - from) / (until - from);
+  const still = useMemo(() => lanes(player, { x, width }), [report, from, until, width]);
+  const height = laneY(report, report.nodes.length) + FOOT_PX;
   const point = ({ target, clientX, buttons, type }: PointerEvent) => {
     if (buttons !== 1) return;
     const marked = type === "pointerdown" ? (target as SVGElement).dataset.at : undefined;
@@ -189,15 +195,15 @@ export function Timeline(player: Player): JSX.Element {
   );
 }
 
-export function Slider({ story, axis, view: [from, until], nowMs, seek }: Player): JSX.Element {
-  const stepMs = (until - from) / STEPS;
+export function Slider({ report, axis, view: [from, until], nowMs, seek }: Player): JSX.Element {
+  const stepMs = (until - from) / SLIDER_STEPS;
   return (
     <input
       type="range"
       aria-label="Time"
-      aria-valuetext={timeOfDay(story.startsAtMs + nowMs)}
-      max={STEPS}
-      value={Math.round((axis.placeOf(nowMs) - from) / stepMs)}
+      aria-valuetext={timeOfDay(report.startsAtMs + nowMs)}
+      max={SLIDER_STEPS}
+      value={Math.round((axis.positionOf(nowMs) - from) / stepMs)}
       onInput={({ currentTarget }) =>
         seek(axis.timeAt(from + stepMs * Number(currentTarget.value)))}
     />

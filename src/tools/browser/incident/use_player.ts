@@ -4,7 +4,7 @@
  * @module
  */
 import { useEffect, useMemo, useState } from "preact/hooks";
-import type { Episode, Span, Story } from "../../incident/story/story.ts";
+import type { Episode, IncidentReport, Span } from "../../incident/story/story.ts";
 import { usePlaying } from "../parts/use_playing.ts";
 import { Axis } from "./axis.ts";
 
@@ -14,7 +14,7 @@ export const speeds: readonly number[] = [0.0002, 0.001, 0.01, 0.1, 0.25, 1, 10,
 /** The minimum visible length of the axis, and the minimum margin shown around an episode. */
 const [VIEW_MS_MIN, MARGIN_MS] = [2, 500];
 
-interface Position {
+interface Playback {
   readonly nowMs: number;
   /** The range of axis positions that the timeline shows. */
   readonly view: Span;
@@ -23,13 +23,13 @@ interface Position {
   readonly speed: number;
 }
 
-export interface Player extends Position {
-  readonly story: Story;
+export interface Player extends Playback {
+  readonly report: IncidentReport;
   readonly axis: Axis;
   readonly seek: (atMs: number) => void;
   readonly step: (direction: -1 | 1) => void;
   readonly toggle: () => void;
-  readonly turn: () => void;
+  readonly reverse: () => void;
   readonly setSpeed: (speed: number) => void;
   /** Multiplies the visible length of the axis by `factor`. */
   readonly zoom: (factor: number) => void;
@@ -39,51 +39,55 @@ export interface Player extends Position {
   readonly share: () => string;
 }
 
-function viewFrom(axis: Axis, [from, until]: Span): Span {
+function clampView(axis: Axis, [from, until]: Span): Span {
   const length = Math.min(axis.length, Math.max(VIEW_MS_MIN, until - from));
   const first = Math.max(0, Math.min(from, axis.length - length));
   return [first, first + length];
 }
 
 function viewOf(axis: Axis, { span }: Episode): Span {
-  const [from, until] = [axis.placeOf(span[0]), axis.placeOf(span[1])];
+  const [from, until] = [axis.positionOf(span[0]), axis.positionOf(span[1])];
   // Show only the first minute of a long episode, such as a fault that never ends.
   const length = Math.min(until - from, 60_000);
   const margin = Math.max(MARGIN_MS, length / 8);
-  return viewFrom(axis, [from - margin, from + length + margin]);
+  return clampView(axis, [from - margin, from + length + margin]);
 }
 
 /** Moves to `atMs`, and recenters the view if that time is outside it. */
 function moved(
-  { story, axis }: Pick<Player, "story" | "axis">,
-  at: Position,
+  { report, axis }: Pick<Player, "report" | "axis">,
+  at: Playback,
   atMs: number,
-): Position {
-  const nowMs = Math.max(0, Math.min(atMs, story.durationMs));
-  const place = axis.placeOf(nowMs);
+): Playback {
+  const nowMs = Math.max(0, Math.min(atMs, report.durationMs));
+  const center = axis.positionOf(nowMs);
   const [from, until] = at.view;
   const half = (until - from) / 2;
-  const isInView = from <= place && place <= until;
-  return { ...at, nowMs, view: isInView ? at.view : viewFrom(axis, [place - half, place + half]) };
+  const isInView = from <= center && center <= until;
+  return {
+    ...at,
+    nowMs,
+    view: isInView ? at.view : clampView(axis, [center - half, center + half]),
+  };
 }
 
 /** Starts at the time in the URL fragment, or otherwise at the main episode. */
-function opened(story: Story, axis: Axis): Position {
+function initialState(report: IncidentReport, axis: Axis): Playback {
   const linkedMs = Number(/^#t=([\d.]+)$/.exec(location.hash)?.[1]);
   const episode = Number.isFinite(linkedMs)
-    ? story.episodes.findLast(({ span }) => span[0] <= linkedMs && linkedMs <= span[1])
-    : story.episodes.find(({ isMain }) => isMain);
+    ? report.episodes.findLast(({ span }) => span[0] <= linkedMs && linkedMs <= span[1])
+    : report.episodes.find(({ isMain }) => isMain);
   const view = episode === undefined ? [0, axis.length] as const : viewOf(axis, episode);
   const at = { nowMs: 0, view, isPlaying: false, isBackwards: false, speed: 0.25 };
-  const atMs = Number.isFinite(linkedMs) ? linkedMs : episode?.span[0] ?? story.durationMs / 2;
-  return moved({ story, axis }, at, atMs);
+  const atMs = Number.isFinite(linkedMs) ? linkedMs : episode?.span[0] ?? report.durationMs / 2;
+  return moved({ report, axis }, at, atMs);
 }
 
-export function usePlayer(story: Story): Player {
-  const axis = useMemo(() => new Axis(story.recorded), [story]);
-  const [position, set] = useState(() => opened(story, axis));
-  const move = (at: Position, atMs: number) => moved({ story, axis }, at, atMs);
-  const endOf = ({ isBackwards }: Position) => isBackwards ? 0 : story.durationMs;
+export function usePlayer(report: IncidentReport): Player {
+  const axis = useMemo(() => new Axis(report.recorded), [report]);
+  const [position, set] = useState(() => initialState(report, axis));
+  const move = (at: Playback, atMs: number) => moved({ report, axis }, at, atMs);
+  const endOf = ({ isBackwards }: Playback) => isBackwards ? 0 : report.durationMs;
   useEffect(() => {
     const showLinked = () => {
       if (location.hash !== "") {
@@ -91,13 +95,13 @@ export function usePlayer(story: Story): Player {
       }
     };
     const open = () => {
-      set(opened(story, axis));
+      set(initialState(report, axis));
       showLinked();
     };
     showLinked();
     addEventListener("hashchange", open);
     return () => removeEventListener("hashchange", open);
-  }, [story]);
+  }, [report]);
   usePlaying(position.isPlaying, (elapsedMs) =>
     set((at) => {
       if (!at.isPlaying) return at;
@@ -110,31 +114,31 @@ export function usePlayer(story: Story): Player {
     }));
   return {
     ...position,
-    story,
+    report,
     axis,
     seek: (atMs) => set((at) => ({ ...move(at, atMs), isPlaying: false })),
     step: (direction) =>
       set((at) => {
         const atMs = direction > 0
-          ? story.moments.find(({ atMs }) => atMs > at.nowMs)?.atMs ?? story.durationMs
-          : story.moments.findLast(({ atMs }) => atMs < at.nowMs)?.atMs ?? 0;
+          ? report.moments.find(({ atMs }) => atMs > at.nowMs)?.atMs ?? report.durationMs
+          : report.moments.findLast(({ atMs }) => atMs < at.nowMs)?.atMs ?? 0;
         return { ...move(at, atMs), isPlaying: false };
       }),
     toggle: () =>
       set((at) => {
         const isOver = !at.isPlaying && at.nowMs === endOf(at);
         return {
-          ...(isOver ? move(at, story.durationMs - at.nowMs) : at),
+          ...(isOver ? move(at, report.durationMs - at.nowMs) : at),
           isPlaying: !at.isPlaying,
         };
       }),
-    turn: () => set((at) => ({ ...at, isBackwards: !at.isBackwards })),
+    reverse: () => set((at) => ({ ...at, isBackwards: !at.isBackwards })),
     setSpeed: (speed) => set((at) => ({ ...at, speed })),
     zoom: (factor) =>
       set((at) => {
-        const place = axis.placeOf(at.nowMs);
+        const center = axis.positionOf(at.nowMs);
         const half = Math.min(2 * axis.length, factor * (at.view[1] - at.view[0])) / 2;
-        return { ...at, view: viewFrom(axis, [place - half, place + half]) };
+        return { ...at, view: clampView(axis, [center - half, center + half]) };
       }),
     play: (episode) =>
       set((at) => {

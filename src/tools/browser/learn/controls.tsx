@@ -6,26 +6,26 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Panel } from "../parts/panel.tsx";
-import { type Deed, healing, nodeDeeds, perform, proposing } from "./deeds.ts";
+import { healAction, nodeActions, perform, sendAction, type UserAction } from "./deeds.ts";
 import { Key } from "../parts/keys.tsx";
 import type { OpenSession } from "./use_session.ts";
 
 /** Keeps commands short enough to be readable in the drawing of a log. */
 const COMMAND_LENGTH_MAX = 12;
 
-function DeedButton(
-  { deed, session, change }: OpenSession & { readonly deed: Deed },
+function ActionButton(
+  { control, session, change }: OpenSession & { readonly control: UserAction },
 ): JSX.Element {
   return (
     <button
       type="button"
-      aria-keyshortcuts={deed.key}
+      aria-keyshortcuts={control.key}
       // Unlike `disabled`, `aria-disabled` lets the button keep the keyboard focus.
-      aria-disabled={deed.actionOf(session) === null}
-      onClick={() => change((session) => perform(deed, session))}
+      aria-disabled={control.actionOf(session) === null}
+      onClick={() => change((session) => perform(control, session))}
     >
-      {deed.labelOf(session)}
-      <Key name={deed.key} />
+      {control.labelOf(session)}
+      <Key name={control.key} />
     </button>
   );
 }
@@ -36,7 +36,7 @@ function CommandForm({ session, change }: OpenSession): JSX.Element {
       class="row"
       onSubmit={(event) => {
         event.preventDefault();
-        change((session) => perform(proposing, session));
+        change((session) => perform(sendAction, session));
       }}
     >
       <input
@@ -47,9 +47,9 @@ function CommandForm({ session, change }: OpenSession): JSX.Element {
         required
         onInput={({ currentTarget }) => change((session) => session.draft = currentTarget.value)}
       />
-      <button type="submit" aria-keyshortcuts={proposing.key}>
-        {proposing.labelOf(session)}
-        <Key name={proposing.key} />
+      <button type="submit" aria-keyshortcuts={sendAction.key}>
+        {sendAction.labelOf(session)}
+        <Key name={sendAction.key} />
       </button>
     </form>
   );
@@ -94,12 +94,12 @@ export function Controls(props: OpenSession): JSX.Element {
     <Panel class="controls" title={`Node ${session.node}${role === "leader" ? ", leader" : ""}`}>
       <CommandForm {...props} />
       <div class="row">
-        {nodeDeeds.filter(({ key }) =>
+        {nodeActions.filter(({ key }) =>
           key !== "M" || hasSpares
-        ).map((deed) => <DeedButton key={deed.key} deed={deed} {...props} />)}
+        ).map((control) => <ActionButton key={control.key} control={control} {...props} />)}
       </div>
       <div class="row">
-        <DeedButton deed={healing} {...props} />
+        <ActionButton control={healAction} {...props} />
       </div>
       <SplitForm {...props} />
     </Panel>

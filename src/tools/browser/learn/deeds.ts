@@ -10,7 +10,7 @@ import type { Action } from "./world.ts";
 
 const SLOW_FACTOR = 5;
 
-export interface Deed {
+export interface UserAction {
   readonly key: string;
   /** The description in the list of keyboard shortcuts. */
   readonly summary: string;
@@ -23,7 +23,7 @@ function nodeOf({ facts, node }: LearnSession): DrawnNode {
   return facts.picture.nodes.find(({ id }) => id === node) ?? facts.picture.nodes[0]!;
 }
 
-function lastOf<T extends Action["type"]>(
+function lastAction<T extends Action["type"]>(
   { facts, tape, node }: LearnSession,
   ...types: readonly T[]
 ): Extract<Action, { type: T }> | undefined {
@@ -34,25 +34,25 @@ function lastOf<T extends Action["type"]>(
 }
 
 function isDead(session: LearnSession): boolean {
-  return lastOf(session, "kill", "restart")?.type === "kill";
+  return lastAction(session, "kill", "restart")?.type === "kill";
 }
 
 function isSlow(session: LearnSession): boolean {
-  return (lastOf(session, "slow")?.factor ?? 1) !== 1;
+  return (lastAction(session, "slow")?.factor ?? 1) !== 1;
 }
 
 function isMember({ facts, node }: LearnSession): boolean {
   return facts.voters.includes(node);
 }
 
-function isWhole({ facts }: LearnSession): boolean {
-  const living = facts.picture.nodes.filter(({ role }) => role !== "silent");
-  return living.every(({ id, reaches }) =>
-    living.every((other) => other.id === id || reaches.includes(other.id))
+function isHealed({ facts }: LearnSession): boolean {
+  const running = facts.picture.nodes.filter(({ role }) => role !== "silent");
+  return running.every(({ id, reaches }) =>
+    running.every((other) => other.id === id || reaches.includes(other.id))
   );
 }
 
-export const nodeDeeds: readonly Deed[] = [
+export const nodeActions: readonly UserAction[] = [
   {
     key: "K",
     summary: "Kill or restart the node",
@@ -92,14 +92,14 @@ export const nodeDeeds: readonly Deed[] = [
   },
 ];
 
-export const healing: Deed = {
+export const healAction: UserAction = {
   key: "H",
   summary: "Heal the network",
   labelOf: () => "Heal the network",
-  actionOf: (session) => isWhole(session) ? null : { type: "heal" },
+  actionOf: (session) => isHealed(session) ? null : { type: "heal" },
 };
 
-export const proposing: Deed = {
+export const sendAction: UserAction = {
   key: "C",
   summary: "Send the node a command",
   labelOf: () => "Send command",
@@ -109,7 +109,7 @@ export const proposing: Deed = {
   },
 };
 
-export function perform({ actionOf }: Deed, session: LearnSession): void {
+export function perform({ actionOf }: UserAction, session: LearnSession): void {
   const action = actionOf(session);
   if (action !== null) session.act(action);
 }

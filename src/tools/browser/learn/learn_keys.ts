@@ -4,19 +4,19 @@
  * @module
  */
 import type { KeyEffects, KeyListProps } from "../parts/keys.tsx";
-import { type Deed, healing, nodeDeeds, perform, proposing } from "./deeds.ts";
+import { healAction, nodeActions, perform, sendAction, type UserAction } from "./deeds.ts";
 import type { LearnSession } from "./learn_session.ts";
 import type { OpenSession } from "./use_session.ts";
 
-const deeds: readonly Deed[] = [...nodeDeeds, healing, proposing];
+const actions: readonly UserAction[] = [...nodeActions, healAction, sendAction];
 
 function effectOf(key: string): ((session: LearnSession) => void) | undefined {
-  const deed = deeds.find((deed) => deed.key === key.toUpperCase());
-  if (deed !== undefined) return (session) => perform(deed, session);
+  const action = actions.find((action) => action.key === key.toUpperCase());
+  if (action !== undefined) return (session) => perform(action, session);
   if (/^[1-9]$/.test(key)) {
     return (session) => {
-      const isThere = session.facts.picture.nodes.some(({ id }) => id === Number(key));
-      if (isThere) session.chosen = Number(key);
+      const exists = session.facts.picture.nodes.some(({ id }) => id === Number(key));
+      if (exists) session.selected = Number(key);
     };
   }
   if (key === "ArrowLeft") return (session) => session.step(-1);
@@ -38,5 +38,5 @@ export const learnKeys: KeyListProps["keys"] = [
   ["1 to 9", "Select a node"],
   ["P or space", "Play, pause"],
   ["← →", "Step back and forward"],
-  ...deeds.map(({ key, summary }) => [key, summary] as const),
+  ...actions.map(({ key, summary }) => [key, summary] as const),
 ];

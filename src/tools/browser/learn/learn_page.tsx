@@ -21,18 +21,18 @@ import { LessonText } from "./lesson_text.tsx";
 import { secondsOf, TimeControls } from "./time_controls.tsx";
 import { type OpenSession, useSession } from "./use_session.ts";
 
-const HAPPENINGS_MAX = 30;
+const EVENTS_MAX = 30;
 
-function Happenings({ session, change }: OpenSession): JSX.Element {
+function EventList({ session, change }: OpenSession): JSX.Element {
   const { startMs } = session.tape.scenario;
-  const told = session.facts.happenings.filter(({ atMs }) => atMs >= startMs);
-  const newest = told.slice(-HAPPENINGS_MAX).reverse();
+  const events = session.facts.events.filter(({ atMs }) => atMs >= startMs);
+  const newest = events.slice(-EVENTS_MAX).reverse();
   return (
     <Panel class="happenings" title="What happened">
       {newest.length === 0 && <p>Nothing yet.</p>}
       <ol reversed>
         {newest.map(({ atMs, text }, position) => (
-          <li key={told.length - position}>
+          <li key={events.length - position}>
             <button
               type="button"
               title="Go back to this moment"
@@ -66,11 +66,11 @@ function Question({ lesson }: { readonly lesson: Lesson }): JSX.Element {
 export function LearnPage(): JSX.Element {
   const open = useSession();
   const [isOn, setOn] = useKeys(keyEffectsOf(open));
-  const { session, solved, complaint, change } = open;
+  const { session, solved, linkError, change } = open;
   const { violation } = session.facts;
   const state = pictureSentence(session.facts.picture);
   const alarm = violation === null
-    ? complaint
+    ? linkError
     : "You found a bug in this program. Please report it and include a link to this moment: " +
       `${violation}`;
   return (
@@ -101,7 +101,7 @@ export function LearnPage(): JSX.Element {
             <Ring
               picture={session.facts.picture}
               selected={session.node}
-              onSelect={(id) => change((session) => session.chosen = id)}
+              onSelect={(id) => change((session) => session.selected = id)}
             />
           </section>
           <TimeControls {...open} />
@@ -111,7 +111,7 @@ export function LearnPage(): JSX.Element {
         </div>
         <div class="side">
           <Controls {...open} />
-          <Happenings {...open} />
+          <EventList {...open} />
         </div>
       </main>
     </>

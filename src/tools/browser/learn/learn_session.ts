@@ -6,7 +6,7 @@
  */
 import { leaderOf } from "../parts/picture.ts";
 import type { Lesson, Note } from "./lesson.ts";
-import type { Action, Happening, Tape, TimedAction, WorldFacts } from "./world.ts";
+import type { Action, Tape, TimedAction, WorldEvent, WorldFacts } from "./world.ts";
 
 export class LearnSession {
   facts: WorldFacts;
@@ -16,10 +16,10 @@ export class LearnSession {
   /** The lesson paragraphs whose display condition has been met. */
   readonly notes = new Set<Note>();
   /** These lists cover the whole recording, including the part after the displayed time. */
-  happenings: readonly Happening[];
+  events: readonly WorldEvent[];
   actions: readonly TimedAction[];
   /** The node that the user selected. If null, the controls apply to the leader. */
-  chosen: number | null = null;
+  selected: number | null = null;
   /** The command that the user has typed. If null, a suggested command is used. */
   draft: string | null = null;
 
@@ -30,14 +30,14 @@ export class LearnSession {
     const { nowMs } = tape;
     // A shared link can point to the middle of a recording, but the time bar marks all events.
     tape.seek(tape.endMs);
-    ({ happenings: this.happenings, actions: this.actions } = tape.facts());
+    ({ events: this.events, actions: this.actions } = tape.facts());
     tape.seek(nowMs);
     this.facts = tape.facts();
-    this.#look();
+    this.#refresh();
   }
 
   get node(): number {
-    return this.chosen ?? leaderOf(this.facts.picture)?.id ?? 1;
+    return this.selected ?? leaderOf(this.facts.picture)?.id ?? 1;
   }
 
   get command(): string {
@@ -45,7 +45,7 @@ export class LearnSession {
     return this.draft ?? `x=${sent + 1}`;
   }
 
-  pass(elapsedMs: number): void {
+  advance(elapsedMs: number): void {
     const wantedMs = this.tape.nowMs + this.#fractionMs + elapsedMs;
     this.seek(Math.floor(wantedMs));
     this.#fractionMs = wantedMs % 1;
@@ -55,20 +55,20 @@ export class LearnSession {
 
   seek(atMs: number): void {
     this.tape.seek(atMs);
-    this.#look();
+    this.#refresh();
   }
 
   step(direction: 1 | -1): void {
     this.isPlaying = false;
     this.tape.step(direction);
-    this.#look();
+    this.#refresh();
   }
 
   /** Performs an action at the displayed time, and discards the recording after that time. */
   act(action: Action): void {
     const ends = this.facts.picture.nodes.map(({ lastIndex }) => lastIndex);
     this.tape.act(action);
-    this.#look();
+    this.#refresh();
     if (action.type === "propose") {
       // Keep a rejected command in the input field, so that the user can send it to another node.
       const isTaken = this.facts.picture.nodes.some(({ lastIndex }, at) => lastIndex > ends[at]!);
@@ -76,14 +76,14 @@ export class LearnSession {
     } else if ("node" in action) {
       // Keep the node selected. Otherwise the selection would move to the new leader after the user
       // kills the old one.
-      this.chosen = action.node;
+      this.selected = action.node;
     }
   }
 
-  #look(): void {
+  #refresh(): void {
     this.facts = this.tape.facts();
     if (this.facts.nowMs >= this.tape.endMs) {
-      this.happenings = this.facts.happenings;
+      this.events = this.facts.events;
       this.actions = this.facts.actions;
     }
     for (const note of this.lesson.notes) {

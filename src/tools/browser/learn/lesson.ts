@@ -40,7 +40,7 @@ export interface Lesson {
 }
 
 /** Returns the nodes that are down or partitioned from the leader, if there is a leader. */
-export function awayFromLeader(picture: Picture): DrawnNode[] {
+export function unreachableNodes(picture: Picture): DrawnNode[] {
   const leader = leaderOf(picture);
   if (leader === undefined) return [];
   const side = sidesOf(picture).find((ids) => ids.includes(leader.id)) ?? [];

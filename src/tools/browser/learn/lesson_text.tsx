@@ -12,9 +12,10 @@ import type { OpenSession } from "./use_session.ts";
 
 const PAPER = "https://raft.github.io/raft.pdf";
 
-function Text({ words }: { readonly words: Words }): JSX.Element {
-  return <>{words.split("*").map((part, at) => at % 2 === 0 ? part : <dfn key={at}>{part}</dfn>)}
-  </>;
+function Text({ markup }: { readonly markup: Words }): JSX.Element {
+  return (
+    <>{markup.split("*").map((part, at) => at % 2 === 0 ? part : <dfn key={at}>{part}</dfn>)}</>
+  );
 }
 
 function Task({ session }: { readonly session: LearnSession }): JSX.Element | null {
@@ -24,20 +25,20 @@ function Task({ session }: { readonly session: LearnSession }): JSX.Element | nu
     <section class={session.isSolved ? "task is-solved" : "task"}>
       <h3>{session.isSolved ? "✓ Solved" : "Your task"}</h3>
       <p>
-        <Text words={goal.task} />
+        <Text markup={goal.task} />
       </p>
       {!session.isSolved && (
         <details>
           <summary>Hint</summary>
           <p>
-            <Text words={goal.hint} />
+            <Text markup={goal.hint} />
           </p>
         </details>
       )}
       <div role="status">
         {session.isSolved && (
           <p>
-            <span class="unseen">Solved.</span> <Text words={goal.conclusion} />
+            <span class="unseen">Solved.</span> <Text markup={goal.conclusion} />
           </p>
         )}
       </div>
@@ -67,7 +68,7 @@ export function LessonText(open: OpenSession): JSX.Element {
       <div aria-live="polite">
         {lesson.notes.filter((note) => session.notes.has(note)).map(({ text }) => (
           <p key={text}>
-            <Text words={text} />
+            <Text markup={text} />
           </p>
         ))}
       </div>

@@ -4,13 +4,13 @@
  * @module
  */
 import { leaderOf, type Picture, sidesOf } from "../parts/picture.ts";
-import { awayFromLeader, haveSameLog, type Lesson, termAt } from "./lesson.ts";
+import { haveSameLog, type Lesson, termAt, unreachableNodes } from "./lesson.ts";
 import type { WorldFacts } from "./world.ts";
-import { type Cast, Director, figure8 } from "./world_scenarios.ts";
+import { figure8, Script, type Setup } from "./world_scenarios.ts";
 
 /** Makes node 1 the leader, so that the lesson text can refer to the leader by id. */
-function ledByNodeOne(cast: Cast): Director {
-  return new Director(cast).elect(1).until(({ picture }) => isSettled(picture, cast.voters));
+function ledByNodeOne(setup: Setup): Script {
+  return new Script(setup).elect(1).until(({ picture }) => isSettled(picture, setup.voters));
 }
 
 /** True if there are exactly `voters` voters, all with the same non-empty, committed log. */
@@ -66,7 +66,7 @@ function isCommittedWithoutTwo({ picture, committed }: WorldFacts): boolean {
   const leader = leaderOf(picture);
   return leader?.entries.some(({ index, text }) =>
     index <= leader.commitIndex && committed.includes(text) &&
-    awayFromLeader(picture).filter(({ lastIndex }) => lastIndex < index).length >= 2
+    unreachableNodes(picture).filter(({ lastIndex }) => lastIndex < index).length >= 2
   ) ?? false;
 }
 
@@ -89,7 +89,7 @@ const minority: Lesson = {
         "be lost. Only then does the leader report success to the client.",
     },
     {
-      when: ({ picture }) => awayFromLeader(picture).length > 0,
+      when: ({ picture }) => unreachableNodes(picture).length > 0,
       text: "A node that is down does not respond. The leader keeps retrying, but does not wait " +
         "for that node.",
     },
@@ -108,7 +108,7 @@ const minority: Lesson = {
   paper: { section: "5.3", title: "Log replication" },
 };
 
-function isWhole(picture: Picture): boolean {
+function isHealed(picture: Picture): boolean {
   return sidesOf(picture)[0]?.length === picture.nodes.length;
 }
 
@@ -140,7 +140,7 @@ const heal: Lesson = {
         "conflicting commands.",
     },
     {
-      when: ({ picture }) => isWhole(picture) && (leaderOf(picture)?.term ?? 0) > 1,
+      when: ({ picture }) => isHealed(picture) && (leaderOf(picture)?.term ?? 0) > 1,
       text:
         "The higher term wins: a node that sees it follows the new leader. The leader's entries " +
         "replace conflicting entries that were never committed.",
@@ -152,7 +152,7 @@ const heal: Lesson = {
       "and wait for the logs to catch up.",
     isReached: ({ picture, committed, actions }) =>
       actions.some(({ action }) => action.type === "propose" && committed.includes(action.text)) &&
-      isWhole(picture) && haveSameLog(picture.nodes),
+      isHealed(picture) && haveSameLog(picture.nodes),
     conclusion: `All five logs are identical, and no committed entry is missing. If "red" is ` +
       "gone, no guarantee was broken: its client never received an acknowledgement.",
   },

@@ -57,27 +57,27 @@ class WorldTape implements Tape {
     if (direction === -1) return this.seek(this.#run.lastBefore(this.nowMs));
     const nextMs = this.#run.firstAfter(this.nowMs);
     if (nextMs !== undefined) return this.seek(nextMs);
-    this.#run.goOn();
+    this.#run.step();
     this.seek(this.endMs);
   }
 
   act(action: Action): void {
-    if (this.nowMs < this.endMs) this.#run.goBack(this.nowMs);
+    if (this.nowMs < this.endMs) this.#run.rewind(this.nowMs);
     this.#run.act(action);
   }
 
   facts(): WorldFacts {
-    const actions = this.#done.filter(({ atMs }) => atMs <= this.nowMs);
+    const actions = this.#userActions.filter(({ atMs }) => atMs <= this.nowMs);
     return { ...this.#run.factsAt(this.nowMs), actions };
   }
 
   toText(): string {
     const { scenario, nowMs } = this;
-    const words = writeTape({ scenario, nowMs, actions: this.#done });
-    return `${words}-${digestOf(words + essenceOf(this.facts()))}`;
+    const text = writeTape({ scenario, nowMs, actions: this.#userActions });
+    return `${text}-${digestOf(text + stateText(this.facts()))}`;
   }
 
-  get #done(): TimedAction[] {
+  get #userActions(): TimedAction[] {
     return this.#run.actions.slice(this.scenario.before.length);
   }
 }
@@ -86,7 +86,7 @@ class WorldTape implements Tape {
  * Serializes the state that a link must reproduce. Display text is excluded, so that rewording it
  * does not break links.
  */
-function essenceOf({ picture: { nodes }, committed, voters }: WorldFacts): string {
+function stateText({ picture: { nodes }, committed, voters }: WorldFacts): string {
   const states = nodes.map(({ role, term, votedFor, commitIndex, entries }) => [
     ...[role, term, votedFor, commitIndex],
     entries.map((entry) => entry.term),

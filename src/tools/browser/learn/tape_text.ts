@@ -12,7 +12,7 @@
 import type { Action, Scenario, TimedAction } from "./world.ts";
 import { worldSettings } from "./world_settings.ts";
 
-export interface TapeWords {
+export interface TapeData {
   readonly scenario: Scenario;
   readonly actions: readonly TimedAction[];
   readonly nowMs: number;
@@ -47,14 +47,14 @@ const letters: Readonly<Record<Action["type"], string>> = {
 };
 
 /** The caller appends the digest. */
-export function writeTape({ scenario, actions, nowMs }: TapeWords): string {
+export function writeTape({ scenario, actions, nowMs }: TapeData): string {
   const { seed, voters, spares, before, startMs } = scenario;
   const numbers = [seed, voters, spares, startMs, nowMs].map((one) => one.toString(36));
   return [VERSION, ...numbers, writeActions(before, 0), writeActions(actions, startMs)].join("-");
 }
 
 /** Throws a {@linkcode LinkError} if the text is invalid. */
-export function readTape(text: string): TapeWords {
+export function readTape(text: string): TapeData {
   const [version, seed, voters, spares, start, now, before, actions, ...rest] = text.split("-");
   if (version !== VERSION || actions === undefined || rest.length > 0) throw new LinkError();
   const { lengthMaxMs, nodesMax } = worldSettings;

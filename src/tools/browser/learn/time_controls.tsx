@@ -24,18 +24,16 @@ function Line({ session, change }: OpenSession): JSX.Element {
   const { nowMs } = session.facts;
   let lengthMs = LINE_MS_MIN;
   while (startMs + lengthMs <= session.tape.endMs) lengthMs *= 2;
-  const placeOf = (atMs: number) =>
+  const offsetOf = (atMs: number) =>
     `${(100 * Math.round(MARKS_MAX * (atMs - startMs) / lengthMs)) / MARKS_MAX}%`;
-  const marksOf = (moments: readonly { readonly atMs: number }[]) => [
-    ...new Set(moments.filter(({ atMs }) => atMs >= startMs).map(({ atMs }) => placeOf(atMs))),
+  const marksOf = (events: readonly { readonly atMs: number }[]) => [
+    ...new Set(events.filter(({ atMs }) => atMs >= startMs).map(({ atMs }) => offsetOf(atMs))),
   ];
   return (
     <div class="line">
       <svg aria-hidden="true">
-        <rect class="recorded" width={placeOf(session.tape.endMs)} height="100%" />
-        {marksOf(session.happenings).map((at) => (
-          <line key={at} x1={at} x2={at} y1="50%" y2="100%" />
-        ))}
+        <rect class="recorded" width={offsetOf(session.tape.endMs)} height="100%" />
+        {marksOf(session.events).map((at) => <line key={at} x1={at} x2={at} y1="50%" y2="100%" />)}
         {marksOf(session.actions).map((at) => (
           <line key={`deed ${at}`} class="deed" x1={at} x2={at} y1="0" y2="100%" />
         ))}
@@ -49,9 +47,7 @@ function Line({ session, change }: OpenSession): JSX.Element {
         step={100}
         value={nowMs - startMs}
         onInput={({ currentTarget }) =>
-          change((session) =>
-            session.seek(startMs + Number(currentTarget.value))
-          )}
+          change((session) => session.seek(startMs + Number(currentTarget.value)))}
       />
     </div>
   );

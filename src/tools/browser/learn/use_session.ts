@@ -17,7 +17,7 @@ export interface OpenSession {
   readonly solved: ReadonlySet<string>;
   readonly speed: number;
   readonly setSpeed: (speed: number) => void;
-  readonly complaint: string | null;
+  readonly linkError: string | null;
   /** Applies a change to the session and redraws the page. */
   readonly change: (what: (session: LearnSession) => void) => void;
   readonly restart: () => void;
@@ -26,15 +26,15 @@ export interface OpenSession {
 }
 
 /** If the shared recording is invalid, starts the lesson from the beginning with an error. */
-function sessionFor(fragment: string): { session: LearnSession; complaint: string | null } {
+function sessionFor(fragment: string): { session: LearnSession; linkError: string | null } {
   const { lesson: wanted, world } = parseFragment(fragment);
   const lesson = lessons.find(({ id }) => id === wanted) ?? lessons[0]!;
-  const anew = () => new LearnSession(lesson, openTape(lesson.scenario));
-  if (world === "") return { session: anew(), complaint: null };
+  const fresh = () => new LearnSession(lesson, openTape(lesson.scenario));
+  if (world === "") return { session: fresh(), linkError: null };
   try {
-    return { session: new LearnSession(lesson, tapeFromText(world)), complaint: null };
+    return { session: new LearnSession(lesson, tapeFromText(world)), linkError: null };
   } catch (error) {
-    return { session: anew(), complaint: error instanceof Error ? error.message : String(error) };
+    return { session: fresh(), linkError: error instanceof Error ? error.message : String(error) };
   }
 }
 
@@ -44,7 +44,7 @@ export function useSession(): OpenSession {
   const [, setDrawn] = useState(0);
   const redraw = () => setDrawn((drawn) => drawn + 1);
   const solved = useRef(loadSolved());
-  const { session, complaint } = opened;
+  const { session, linkError } = opened;
   const { id } = session.lesson;
   if (session.isSolved && !solved.current.has(id)) {
     solved.current = new Set([...solved.current, id]);
@@ -56,7 +56,7 @@ export function useSession(): OpenSession {
     return () => removeEventListener("hashchange", open);
   }, []);
   usePlaying(session.isPlaying, (elapsedMs) => {
-    if (session.isPlaying) session.pass(speed * elapsedMs);
+    if (session.isPlaying) session.advance(speed * elapsedMs);
     redraw();
   });
   return {
@@ -64,7 +64,7 @@ export function useSession(): OpenSession {
     solved: solved.current,
     speed,
     setSpeed,
-    complaint,
+    linkError,
     change(what) {
       what(session);
       redraw();

@@ -41,7 +41,7 @@ export interface Scenario {
   readonly startMs: number;
 }
 
-export interface Happening {
+export interface WorldEvent {
   readonly atMs: number;
   readonly node: number | null;
   readonly text: string;
@@ -55,7 +55,7 @@ export interface WorldFacts {
   readonly committed: readonly string[];
   /** The voters in the latest committed configuration. */
   readonly voters: readonly number[];
-  readonly happenings: readonly Happening[];
+  readonly events: readonly WorldEvent[];
   /** The user's actions since `startMs`, in order. */
   readonly actions: readonly TimedAction[];
   /** The violated safety property (Figure 3 of the Raft paper). A violation stops the run. */

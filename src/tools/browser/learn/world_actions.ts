@@ -7,16 +7,16 @@ import { unreachable } from "../../../base/assert.ts";
 import type { MemberAction, NodeId } from "../../../base/types.ts";
 import { memberChange, refusalMessage } from "../../simulator/cores/cluster.ts";
 import { listOf } from "../parts/sentences.ts";
-import type { Action, Happening } from "./world.ts";
+import type { Action, WorldEvent } from "./world.ts";
 import type { WorldCluster } from "./world_cluster.ts";
 
-export function perform(cluster: WorldCluster, action: Action): Omit<Happening, "atMs"> {
-  const told = carryOut(cluster, action);
+export function perform(cluster: WorldCluster, action: Action): Omit<WorldEvent, "atMs"> {
+  const event = applyAction(cluster, action);
   cluster.armTimers();
-  return told;
+  return event;
 }
 
-function carryOut(cluster: WorldCluster, action: Action): Omit<Happening, "atMs"> {
+function applyAction(cluster: WorldCluster, action: Action): Omit<WorldEvent, "atMs"> {
   const { type } = action;
   switch (type) {
     case "kill":
@@ -63,14 +63,14 @@ function carryOut(cluster: WorldCluster, action: Action): Omit<Happening, "atMs"
   }
 }
 
-function kill(cluster: WorldCluster, node: NodeId): Omit<Happening, "atMs"> {
+function kill(cluster: WorldCluster, node: NodeId): Omit<WorldEvent, "atMs"> {
   if (!cluster.node(node).isUp) return { node, text: `Node ${node} is already down` };
   cluster.crash(node);
   breakAll(cluster, node);
   return { node, text: `Node ${node} is killed` };
 }
 
-function restart(cluster: WorldCluster, node: NodeId): Omit<Happening, "atMs"> {
+function restart(cluster: WorldCluster, node: NodeId): Omit<WorldEvent, "atMs"> {
   if (cluster.node(node).isUp) return { node, text: `Node ${node} is already running` };
   cluster.restart(node);
   breakAll(cluster, node);
@@ -102,7 +102,7 @@ function heal(cluster: WorldCluster): void {
   for (const [a, b] of pairs) if (a! < b!) cluster.disconnect(a!, b!);
 }
 
-function expire(cluster: WorldCluster, node: NodeId): Omit<Happening, "atMs"> {
+function expire(cluster: WorldCluster, node: NodeId): Omit<WorldEvent, "atMs"> {
   const { isUp } = cluster.node(node);
   if (!isUp || cluster.node(node).core.isLeader) {
     return {
@@ -115,7 +115,7 @@ function expire(cluster: WorldCluster, node: NodeId): Omit<Happening, "atMs"> {
   return { node, text: `The election timer of node ${node} expires` };
 }
 
-function propose(cluster: WorldCluster, node: NodeId, text: string): Omit<Happening, "atMs"> {
+function propose(cluster: WorldCluster, node: NodeId, text: string): Omit<WorldEvent, "atMs"> {
   if (!cluster.node(node).isUp) {
     return {
       node,
@@ -138,11 +138,11 @@ function changeMembers(
   cluster: WorldCluster,
   action: MemberAction & ("add" | "remove"),
   node: NodeId,
-): Omit<Happening, "atMs"> {
+): Omit<WorldEvent, "atMs"> {
   const { leader } = cluster;
   const what = action === "add" ? `add node ${node}` : `remove node ${node}`;
   if (leader === null) return { node, text: `Cannot ${what}: there is no leader` };
-  if (action === "add" && cluster.dismissed.has(node)) cluster.restart(node);
+  if (action === "add" && cluster.removed.has(node)) cluster.restart(node);
   const change = memberChange({ id: node, action });
   const outcome = cluster.change(leader.id, [change]);
   if (outcome?.type === "refused") {

@@ -17,7 +17,7 @@ import type { NodeId } from "../../../base/types.ts";
 import type { Scenario } from "./world.ts";
 import { timerMs, worldSettings } from "./world_settings.ts";
 
-export interface Journey extends InFlight {
+export interface Transit extends InFlight {
   readonly number: number;
   /** The displayed departure time. Queueing on the link can make it later than the real send. */
   readonly sentMs: number;
@@ -33,9 +33,9 @@ export interface Deadline {
   readonly durationMs: number;
 }
 
-type Due =
+type NextStep =
   & { readonly atMs: number }
-  & ({ readonly journey: Journey } | { readonly id: NodeId; readonly timer: Timer });
+  & ({ readonly transit: Transit } | { readonly id: NodeId; readonly timer: Timer });
 
 export class WorldCluster extends CoreCluster {
   nowMs = 0;
@@ -43,14 +43,14 @@ export class WorldCluster extends CoreCluster {
   readonly touched = new Set<NodeId>();
   readonly slowness = new Map<NodeId, number>();
   /** The nodes that stopped after learning that they were removed. */
-  readonly dismissed = new Set<NodeId>();
+  readonly removed = new Set<NodeId>();
   /** Lost messages, kept for drawing until the time at which they would have arrived. */
-  #lost: Journey[] = [];
+  #lost: Transit[] = [];
   readonly #deadlines = new Map<NodeId, Map<Timer, Deadline>>();
-  readonly #chance = new Map<NodeId, Prng>();
+  readonly #random = new Map<NodeId, Prng>();
   #sent = 0;
   /** The cached next step. Null if there is none, and undefined if it must be recomputed. */
-  #due: Due | null | undefined;
+  #due: NextStep | null | undefined;
 
   constructor({ seed, voters, spares }: Scenario) {
     super({
@@ -60,7 +60,7 @@ export class WorldCluster extends CoreCluster {
     });
     for (const id of this.nodes.keys()) {
       this.#deadlines.set(id, new Map());
-      this.#chance.set(id, new Prng(`${seed}/${id}`));
+      this.#random.set(id, new Prng(`${seed}/${id}`));
     }
     this.armTimers();
   }
@@ -70,8 +70,8 @@ export class WorldCluster extends CoreCluster {
   }
 
   /** The messages to draw, both in flight and lost. */
-  get journeys(): Journey[] {
-    return [...this.inFlight as Journey[], ...this.#lost];
+  get transits(): Transit[] {
+    return [...this.inFlight as Transit[], ...this.#lost];
   }
 
   /** The time of the next step, or Infinity if no step is pending. */
@@ -89,10 +89,10 @@ export class WorldCluster extends CoreCluster {
     this.nowMs = this.nextMs;
     const due = this.#due;
     if (!due) return;
-    if ("journey" in due) {
-      this.take((one) => one === due.journey);
-      if (this.#isOfStranger(due.journey)) this.#dismiss(due.journey.from);
-      else this.hand(due.journey);
+    if ("transit" in due) {
+      this.take((one) => one === due.transit);
+      if (this.#isFromRemoved(due.transit)) this.#stopRemoved(due.transit.from);
+      else this.deliverOne(due.transit);
     } else {
       this.#deadlines.get(due.id)!.delete(due.timer);
       this.node(due.id).fire(due.timer);
@@ -111,7 +111,7 @@ export class WorldCluster extends CoreCluster {
         const baseMs = timerMs[timer];
         if (baseMs === null || deadlines.get(timer)?.arming === arming) continue;
         const durationMs = timer === "election"
-          ? this.#chance.get(node.id)!.range(baseMs, 2 * baseMs)
+          ? this.#random.get(node.id)!.range(baseMs, 2 * baseMs)
           : baseMs;
         deadlines.set(timer, { arming, atMs: this.nowMs + durationMs, durationMs });
       }
@@ -128,7 +128,7 @@ export class WorldCluster extends CoreCluster {
     const from = node.id;
     const factor = Math.max(this.slowness.get(from) ?? 1, this.slowness.get(to) ?? 1);
     // Messages on one connection arrive in the order in which they were sent.
-    const arrivesMs = this.#on(from, to).reduce(
+    const arrivesMs = this.#onLink(from, to).reduce(
       (laterMs, one) => Math.max(laterMs, one.arrivesMs + worldSettings.spacingMs * factor),
       this.nowMs + worldSettings.latencyMs * factor,
     );
@@ -137,14 +137,14 @@ export class WorldCluster extends CoreCluster {
     super.sent(node, to, message);
     const isCut = this.inFlight.length === before;
     const lostMs = isCut || !this.node(to).isUp ? this.nowMs : Infinity;
-    const journey = { number: this.#sent += 1, from, to, message, sentMs, arrivesMs, lostMs };
-    if (isCut) this.#lost.push(journey);
-    else this.inFlight[before] = journey;
+    const transit = { number: this.#sent += 1, from, to, message, sentMs, arrivesMs, lostMs };
+    if (isCut) this.#lost.push(transit);
+    else this.inFlight[before] = transit;
   }
 
   /** Keeps the dropped messages, to draw them as lost. */
   override drop(which: (one: InFlight) => boolean = () => true): void {
-    for (const one of this.inFlight as Journey[]) {
+    for (const one of this.inFlight as Transit[]) {
       if (!which(one)) continue;
       one.lostMs = Math.min(one.lostMs, this.nowMs);
       this.#lost.push(one);
@@ -156,7 +156,7 @@ export class WorldCluster extends CoreCluster {
   override note(): void {}
 
   override restart(id: NodeId): void {
-    this.dismissed.delete(id);
+    this.removed.delete(id);
     super.restart(id);
   }
 
@@ -166,28 +166,28 @@ export class WorldCluster extends CoreCluster {
   }
 
   /** True if the sender has been removed, and only the receiver knows this. */
-  #isOfStranger({ from, to }: Journey): boolean {
+  #isFromRemoved({ from, to }: Transit): boolean {
     const [sender, receiver] = [this.node(from), this.node(to)];
     const isMember = (node: CoreNode) =>
       node.isUp && memberOf(node.core.configuration, from) !== null;
     return receiver.isUp && isMember(sender) && !isMember(receiver) && !this.checker.needs(sender);
   }
 
-  #dismiss(id: NodeId): void {
-    this.dismissed.add(id);
+  #stopRemoved(id: NodeId): void {
+    this.removed.add(id);
     this.touched.add(id);
     this.crash(id);
   }
 
-  #on(from: NodeId, to: NodeId): Journey[] {
-    return (this.inFlight as Journey[]).filter((one) => one.from === from && one.to === to);
+  #onLink(from: NodeId, to: NodeId): Transit[] {
+    return (this.inFlight as Transit[]).filter((one) => one.from === from && one.to === to);
   }
 
-  #next(): Due | null {
-    let next: Due | null = null;
-    for (const journey of this.inFlight as Journey[]) {
-      const { arrivesMs: atMs } = journey;
-      if (next === null || atMs < next.atMs) next = { atMs, journey };
+  #next(): NextStep | null {
+    let next: NextStep | null = null;
+    for (const transit of this.inFlight as Transit[]) {
+      const { arrivesMs: atMs } = transit;
+      if (next === null || atMs < next.atMs) next = { atMs, transit };
     }
     for (const [id, deadlines] of this.#deadlines) {
       for (const [timer, { atMs }] of deadlines) {

@@ -6,28 +6,28 @@
  */
 import type { Configuration, NodeId } from "../../../base/types.ts";
 import type { DrawnNode, Picture } from "../parts/picture.ts";
-import type { Action, Happening, Scenario, TimedAction, WorldFacts } from "./world.ts";
+import type { Action, Scenario, TimedAction, WorldEvent, WorldFacts } from "./world.ts";
 import { perform } from "./world_actions.ts";
-import { type Journey, WorldCluster } from "./world_cluster.ts";
-import { type NodeShot, takeShot } from "./world_shot.ts";
-import { kindOf, membersStory, storyOf, wordsOf } from "./world_story.ts";
+import { type Transit, WorldCluster } from "./world_cluster.ts";
+import { captureNode, type NodeCapture } from "./world_shot.ts";
+import { describeChange, describeMembers, kindOf, labelOf } from "./world_story.ts";
 
 interface Frame {
   readonly atMs: number;
-  readonly shots: readonly NodeShot[];
-  readonly journeys: readonly Journey[];
+  readonly captures: readonly NodeCapture[];
+  readonly transits: readonly Transit[];
   /** The number of committed entries. */
   readonly committed: number;
   readonly configuration: Configuration;
   /** The number of events recorded up to this frame. */
-  happenings: number;
+  events: number;
 }
 
 export class WorldRun {
   /** The time up to which the simulation has run. */
   nowMs = 0;
   readonly actions: TimedAction[] = [];
-  readonly happenings: Happening[] = [];
+  readonly events: WorldEvent[] = [];
   violation: string | null = null;
   readonly #scenario: Scenario;
   #cluster: WorldCluster;
@@ -59,7 +59,7 @@ export class WorldRun {
     if (this.violation === null) this.nowMs = Math.max(this.nowMs, atMs);
   }
 
-  goOn(): void {
+  step(): void {
     this.goTo(this.#cluster.nextMs);
   }
 
@@ -67,7 +67,7 @@ export class WorldRun {
    * Rewinds to `atMs` and discards everything after it. A Raft core cannot be rewound, so a new
    * cluster replays the actions, without recording frames.
    */
-  goBack(atMs: number): void {
+  rewind(atMs: number): void {
     const later = this.actions.findIndex((one) => one.atMs > atMs);
     if (later >= 0) this.actions.length = later;
     this.#cluster = new WorldCluster(this.#scenario);
@@ -77,7 +77,7 @@ export class WorldRun {
     }
     this.#cluster.goTo(atMs);
     this.#frames.length = this.#positionAt(atMs) + 1;
-    this.happenings.length = this.#frames[this.#frames.length - 1]!.happenings;
+    this.events.length = this.#frames[this.#frames.length - 1]!.events;
     this.violation = null;
     this.nowMs = atMs;
   }
@@ -87,13 +87,13 @@ export class WorldRun {
     if ("node" in action) this.#cluster.node(action.node);
     this.actions.push({ atMs: this.nowMs, action });
     this.#guard(() => {
-      const { length: position } = this.happenings;
+      const { length: position } = this.events;
       this.#cluster.goTo(this.nowMs);
-      const happening = perform(this.#cluster, action);
+      const event = perform(this.#cluster, action);
       this.#record(true);
       // List the action before the events that it caused.
-      this.happenings.splice(position, 0, { atMs: this.nowMs, ...happening });
-      this.#frames[this.#frames.length - 1]!.happenings = this.happenings.length;
+      this.events.splice(position, 0, { atMs: this.nowMs, ...event });
+      this.#frames[this.#frames.length - 1]!.events = this.events.length;
     });
   }
 
@@ -117,7 +117,7 @@ export class WorldRun {
         .filter(({ configuration, isNoop }) => configuration === undefined && isNoop !== true)
         .map(({ payload }) => payload),
       voters: frame.configuration.voters.map(({ id }) => id).sort((a, b) => a - b),
-      happenings: this.happenings.slice(0, frame.happenings),
+      events: this.events.slice(0, frame.events),
       violation: atMs < this.nowMs ? null : this.violation,
     };
   }
@@ -128,27 +128,27 @@ export class WorldRun {
       step();
     } catch (error) {
       this.violation = error instanceof Error ? error.message : String(error);
-      this.#tell(null, `Safety violation (a bug in this program): ${this.violation}`);
+      this.#addEvent(null, `Safety violation (a bug in this program): ${this.violation}`);
       const last = this.#frames[this.#frames.length - 1]!;
-      this.#frames.push({ ...last, atMs: this.nowMs, happenings: this.happenings.length });
+      this.#frames.push({ ...last, atMs: this.nowMs, events: this.events.length });
     }
   }
 
-  #tell(node: NodeId | null, text: string): void {
-    this.happenings.push({ atMs: this.nowMs, node, text });
+  #addEvent(node: NodeId | null, text: string): void {
+    this.events.push({ atMs: this.nowMs, node, text });
   }
 
   /** A user action can affect any node, so all nodes are captured again after one. */
   #record(isAction = false): void {
     const cluster = this.#cluster;
     const last = this.#frames[this.#frames.length - 1];
-    const shots = [...cluster.nodes.values()].map((node, position) => {
-      const before = last?.shots[position];
+    const captures = [...cluster.nodes.values()].map((node, position) => {
+      const before = last?.captures[position];
       if (before !== undefined && !isAction && !cluster.touched.has(node.id)) return before;
-      const shot = takeShot(cluster, node, before);
-      const story = before === undefined ? null : storyOf(before, shot, this.nowMs);
-      if (story !== null) this.#tell(node.id, story);
-      return shot;
+      const capture = captureNode(cluster, node, before);
+      const text = before === undefined ? null : describeChange(before, capture, this.nowMs);
+      if (text !== null) this.#addEvent(node.id, text);
+      return capture;
     });
     cluster.touched.clear();
     const { committed } = cluster.checker;
@@ -156,11 +156,11 @@ export class WorldRun {
     for (let position = last?.committed ?? 0; position < committed.length; position += 1) {
       const entry = committed[position]!;
       if (entry.configuration !== undefined) {
-        const story = membersStory(configuration, entry.configuration);
+        const text = describeMembers(configuration, entry.configuration);
         configuration = entry.configuration;
-        if (story !== null) this.#tell(null, story);
+        if (text !== null) this.#addEvent(null, text);
       } else if (entry.isNoop !== true) {
-        this.#tell(
+        this.#addEvent(
           cluster.leader?.id ?? null,
           `A majority has stored "${entry.payload}": it is ` +
             "committed",
@@ -170,11 +170,11 @@ export class WorldRun {
     if (last?.atMs === this.nowMs) this.#frames.pop();
     this.#frames.push({
       atMs: this.nowMs,
-      shots,
-      journeys: cluster.journeys,
+      captures,
+      transits: cluster.transits,
       committed: committed.length,
       configuration,
-      happenings: this.happenings.length,
+      events: this.events.length,
     });
   }
 
@@ -190,11 +190,11 @@ export class WorldRun {
   }
 }
 
-function pictureOf({ shots, journeys }: Frame, nowMs: number): Picture {
+function pictureOf({ captures, transits }: Frame, nowMs: number): Picture {
   return {
     nowMs,
-    nodes: shots.map((shot) => drawnNode(shot, nowMs)),
-    messages: journeys.filter(({ sentMs, arrivesMs, lostMs }) =>
+    nodes: captures.map((capture) => drawnNode(capture, nowMs)),
+    messages: transits.filter(({ sentMs, arrivesMs, lostMs }) =>
       sentMs <= nowMs && (lostMs > nowMs || arrivesMs > nowMs)
     ).map((
       { number, from, to, message, sentMs, arrivesMs, lostMs },
@@ -203,7 +203,7 @@ function pictureOf({ shots, journeys }: Frame, nowMs: number): Picture {
       from,
       to,
       kind: kindOf(message),
-      text: wordsOf(message),
+      text: labelOf(message),
       sentMs,
       arrivesMs,
       isLost: lostMs <= nowMs,
@@ -211,7 +211,7 @@ function pictureOf({ shots, journeys }: Frame, nowMs: number): Picture {
   };
 }
 
-function drawnNode({ drawn, deadline }: NodeShot, nowMs: number): DrawnNode {
+function drawnNode({ drawn, deadline }: NodeCapture, nowMs: number): DrawnNode {
   if (deadline === null) return { ...drawn, timer: null };
   const { atMs, durationMs } = deadline;
   return { ...drawn, timer: { leftMs: Math.max(0, atMs - nowMs), durationMs } };

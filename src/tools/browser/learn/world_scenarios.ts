@@ -10,16 +10,16 @@ import { openTape } from "./tape.ts";
 import type { Action, Scenario, Tape, WorldFacts } from "./world.ts";
 import { worldSettings } from "./world_settings.ts";
 
-export type Cast = Pick<Scenario, "seed" | "voters" | "spares">;
+export type Setup = Pick<Scenario, "seed" | "voters" | "spares">;
 
 /** The maximum simulated time to wait for a condition. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
-export class Director {
+export class Script {
   readonly #tape: Tape;
 
-  constructor(cast: Cast) {
-    this.#tape = openTape({ ...cast, before: [], startMs: 0 });
+  constructor(setup: Setup) {
+    this.#tape = openTape({ ...setup, before: [], startMs: 0 });
   }
 
   act(action: Action): this {
@@ -36,7 +36,7 @@ export class Director {
     const startMs = this.#tape.nowMs;
     while (!what(this.#tape.facts())) {
       this.#tape.step(1);
-      assert(this.#tape.nowMs < startMs + PATIENCE_MS, () => `never so: ${what}`);
+      assert(this.#tape.nowMs < startMs + TIMEOUT_MS, () => `never so: ${what}`);
     }
     return this;
   }
@@ -47,7 +47,7 @@ export class Director {
       picture.nodes.some((node) => node.id === id && node.role === role);
     const startMs = this.#tape.nowMs;
     while (!is("leader")(this.#tape.facts())) {
-      assert(this.#tape.nowMs < startMs + PATIENCE_MS, () => `nobody elects node ${id}`);
+      assert(this.#tape.nowMs < startMs + TIMEOUT_MS, () => `nobody elects node ${id}`);
       if (is("candidate")(this.#tape.facts())) this.#tape.step(1);
       else this.act({ type: "expire", node: id });
     }
@@ -75,7 +75,7 @@ export class Director {
 export function figure8(): Scenario {
   const has = (id: number, index: number) => ({ picture }: WorldFacts) =>
     picture.nodes.some((node) => node.id === id && node.lastIndex === index);
-  return new Director({ seed: 8, voters: 5, spares: 0 })
+  return new Script({ seed: 8, voters: 5, spares: 0 })
     .elect(1)
     .until(({ picture }) => picture.nodes.every(({ commitIndex }) => commitIndex === 1))
     .act({ type: "split", nodes: [1, 2] })

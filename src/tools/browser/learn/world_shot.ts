@@ -13,7 +13,7 @@ import type { DrawnEntry, DrawnNode, DrawnRole } from "../parts/picture.ts";
 import type { Deadline, WorldCluster } from "./world_cluster.ts";
 import { worldSettings } from "./world_settings.ts";
 
-export interface NodeShot {
+export interface NodeCapture {
   readonly drawn: Omit<DrawnNode, "timer">;
   readonly deadline: Deadline | null;
   /** The role that the core reports, or null if the node is down. */
@@ -22,14 +22,14 @@ export interface NodeShot {
   /** The node's current configuration, or its last configuration if the node is down. */
   readonly configuration: Configuration;
   /** True if the node has started an election or a pre-vote since it last knew a leader. */
-  readonly hasStood: boolean;
+  readonly hasCampaigned: boolean;
 }
 
-export function takeShot(
+export function captureNode(
   cluster: WorldCluster,
   node: CoreNode,
-  before: NodeShot | undefined,
-): NodeShot {
+  before: NodeCapture | undefined,
+): NodeCapture {
   const { id, log, isUp, storage } = node;
   const core = isUp ? node.core : null;
   const role = isUp ? node.role : null;
@@ -37,7 +37,7 @@ export function takeShot(
   const isMember = memberOf(configuration, id) !== null;
   const isVoter = hasVote(configuration, id);
   const leaderId = core?.leaderId ?? null;
-  const stands = role !== null && role !== "follower";
+  const campaigns = role !== null && role !== "follower";
   return {
     drawn: {
       id,
@@ -58,7 +58,7 @@ export function takeShot(
     role,
     leaderId,
     configuration,
-    hasStood: isUp && leaderId === null && (stands || before?.hasStood === true),
+    hasCampaigned: isUp && leaderId === null && (campaigns || before?.hasCampaigned === true),
   };
 }
 
@@ -76,7 +76,7 @@ function roleOf(
 }
 
 function noteOf(cluster: WorldCluster, node: CoreNode, isMember: boolean): string {
-  if (!node.isUp) return cluster.dismissed.has(node.id) ? "removed" : "killed";
+  if (!node.isUp) return cluster.removed.has(node.id) ? "removed" : "killed";
   if (!isMember) return node.log.length === 0 ? "not a member" : "removed";
   const factor = cluster.slowness.get(node.id) ?? 1;
   return factor === 1 ? "" : `${factor} times slower`;
@@ -84,7 +84,7 @@ function noteOf(cluster: WorldCluster, node: CoreNode, isMember: boolean): strin
 
 function entriesOf(
   log: readonly CoreEntry[],
-  before: NodeShot["drawn"] | undefined,
+  before: NodeCapture["drawn"] | undefined,
 ): readonly DrawnEntry[] {
   // Two logs with the same last index and term are identical (Log Matching, §5.3).
   const isSame = before?.lastIndex === log.length &&

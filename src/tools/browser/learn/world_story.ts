@@ -9,10 +9,14 @@ import type { CoreEntriesSource } from "../../simulator/cores/log.ts";
 import type { Configuration } from "../../../base/types.ts";
 import type { DrawnMessageKind } from "../parts/picture.ts";
 import { listOf } from "../parts/sentences.ts";
-import { type NodeShot, textOf } from "./world_shot.ts";
+import { type NodeCapture, textOf } from "./world_shot.ts";
 
 /** Returns null if nothing notable changed. */
-export function storyOf(before: NodeShot, after: NodeShot, nowMs: number): string | null {
+export function describeChange(
+  before: NodeCapture,
+  after: NodeCapture,
+  nowMs: number,
+): string | null {
   const { role, drawn: { id, term, isVoter, note } } = after;
   const name = `Node ${id}`;
   if (before.role === null) return null;
@@ -28,16 +32,16 @@ export function storyOf(before: NodeShot, after: NodeShot, nowMs: number): strin
     return `${name} has lost contact with the majority and steps down`;
   }
   if (role === "candidate" && isNewTerm) return `${name} requests votes in term ${term}`;
-  if (role === "preCandidate" && !before.hasStood) {
+  if (role === "preCandidate" && !before.hasCampaigned) {
     const { atMs, durationMs } = before.deadline ?? { atMs: Infinity, durationMs: 0 };
     const silence = (durationMs / 1_000).toFixed(1);
     const reason = atMs <= nowMs ? `has had no heartbeat for ${silence} s and ` : "";
     return `${name} ${reason}requests pre-votes`;
   }
-  return lossOf(before.drawn, after.drawn);
+  return describeLoss(before.drawn, after.drawn);
 }
 
-export function membersStory(before: Configuration, after: Configuration): string | null {
+export function describeMembers(before: Configuration, after: Configuration): string | null {
   const idsOf = (members: Configuration["voters"]) =>
     members.map(({ id }) => id).sort((a, b) => a - b);
   // A joint configuration is only an intermediate step (§6).
@@ -51,7 +55,7 @@ export function membersStory(before: Configuration, after: Configuration): strin
   return `The voters are now ${listOf(idsOf(after.voters))}`;
 }
 
-function lossOf(before: NodeShot["drawn"], after: NodeShot["drawn"]): string | null {
+function describeLoss(before: NodeCapture["drawn"], after: NodeCapture["drawn"]): string | null {
   if (before.entries === after.entries) return null;
   const first = after.entries[0]?.index ?? 1;
   const lost = before.entries.filter(({ index, term }) =>
@@ -78,7 +82,7 @@ export function kindOf(message: Message): DrawnMessageKind {
   }
 }
 
-export function wordsOf(message: Message): string {
+export function labelOf(message: Message): string {
   const { term } = message;
   switch (message.type) {
     case "appendEntriesRequest": {

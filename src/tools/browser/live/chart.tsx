@@ -21,7 +21,7 @@ export interface ChartProps {
   /** The minimum upper bound of the y axis, so that small values look small. */
   readonly scaleMin: number;
   /** Formats a sample for the caption, such as "12 entries". */
-  readonly say: (sample: Sample | undefined) => string;
+  readonly caption: (sample: Sample | undefined) => string;
   /** Formats the upper bound of the y axis. */
   readonly format: (value: number) => string;
 }
@@ -30,7 +30,9 @@ const [WIDTH, HEIGHT] = [120, 30];
 /** The x axis grows with the data from this span, so that a new chart is not mostly empty. */
 const WINDOW_MS_MIN = 15_000;
 
-export function Chart({ title, samples, lines, scaleMin, say, format }: ChartProps): JSX.Element {
+export function Chart(
+  { title, samples, lines, scaleMin, caption, format }: ChartProps,
+): JSX.Element {
   const [pointedMs, setPointedMs] = useState<number | null>(null);
   const endMs = samples.at(-1)?.atMs ?? 0;
   const values = samples.flatMap((sample) => lines.map((line) => line.valueOf(sample) ?? 0));
@@ -49,7 +51,7 @@ export function Chart({ title, samples, lines, scaleMin, say, format }: ChartPro
     <figure class="chart">
       <figcaption>
         <span>{title}</span>
-        <b>{say(pointed ?? samples.at(-1))}</b>
+        <b>{caption(pointed ?? samples.at(-1))}</b>
       </figcaption>
       <div class="plot" onPointerMove={point} onPointerLeave={() => setPointedMs(null)}>
         <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} preserveAspectRatio="none" aria-hidden="true">
@@ -89,11 +91,11 @@ function secondsAgo(durationMs: number): string {
 /** Returns an SVG path through the points, with a gap for each sample that has no value. */
 function pathOf(
   samples: readonly Sample[],
-  place: (sample: Sample) => readonly [number, number] | null,
+  pointOf: (sample: Sample) => readonly [number, number] | null,
 ): string {
   let isBroken = true;
   return samples.map((sample) => {
-    const point = place(sample);
+    const point = pointOf(sample);
     const step = point === null
       ? ""
       : `${isBroken ? "M" : "L"}${point.map(toHundredths).join(" ")}`;

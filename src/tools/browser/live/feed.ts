@@ -23,18 +23,18 @@ export function useFeed<T>(token: string, take: (view: LiveView) => T): Feed<T> 
       address: "live",
       token,
       signal: end.signal,
-      untilSeen,
-      answered: (view) => {
+      untilVisible,
+      onView: (view) => {
         if (!end.signal.aborted) setFeed({ newest: take(view), isSilent: false });
       },
-      failed: () => setFeed(({ newest }) => ({ newest, isSilent: true })),
+      onError: () => setFeed(({ newest }) => ({ newest, isSilent: true })),
     });
     return () => end.abort();
   }, [token]);
   return feed;
 }
 
-async function untilSeen(): Promise<void> {
+async function untilVisible(): Promise<void> {
   while (document.hidden) {
     await new Promise((resolve) =>
       document.addEventListener("visibilitychange", resolve, { once: true })

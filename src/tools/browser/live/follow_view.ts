@@ -10,7 +10,7 @@ import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 const PAUSE_MS = 250;
 /** Faster updates would not be visible to the user. */
 const PAUSE_MS_MIN = 50;
-const ANSWER_MS_MAX = 3_000;
+const TIMEOUT_MS = 3_000;
 
 export interface FollowViewOptions {
   /** The URL of `/live`, either absolute or relative to the page. */
@@ -19,41 +19,41 @@ export interface FollowViewOptions {
   readonly token: string;
   readonly signal: AbortSignal;
   /** Awaited before each request, so that a background tab adds no load to the cluster. */
-  readonly untilSeen: () => Promise<void>;
-  readonly answered: (view: LiveView) => void;
-  readonly failed: () => void;
+  readonly untilVisible: () => Promise<void>;
+  readonly onView: (view: LiveView) => void;
+  readonly onError: () => void;
 }
 
 export async function followView(options: FollowViewOptions): Promise<void> {
-  const { signal, untilSeen, answered, failed } = options;
+  const { signal, untilVisible, onView, onError } = options;
   let look = 0;
   while (!signal.aborted) {
-    await untilSeen();
-    const askedMs = performance.now();
+    await untilVisible();
+    const startMs = performance.now();
     let pauseMs = PAUSE_MS;
     try {
-      const view = await ask(options, look);
+      const view = await fetchView(options, look);
       // Rendering takes time, so defer the callback and let the next request start first.
-      setTimeout(answered, 0, view);
-      if (view.look !== look) pauseMs = askedMs + PAUSE_MS_MIN - performance.now();
+      setTimeout(onView, 0, view);
+      if (view.look !== look) pauseMs = startMs + PAUSE_MS_MIN - performance.now();
       look = view.look;
     } catch {
       if (signal.aborted) return;
-      failed();
+      onError();
     }
     if (pauseMs > 0) await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
 
-async function ask(
+async function fetchView(
   { address, token, signal }: FollowViewOptions,
   look: number,
 ): Promise<LiveView> {
-  const answer = await fetch(`${address}?after=${look}`, {
-    signal: AbortSignal.any([signal, AbortSignal.timeout(ANSWER_MS_MAX)]),
+  const response = await fetch(`${address}?after=${look}`, {
+    signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
     cache: "no-store",
     headers: token === "" ? {} : { authorization: `Bearer ${token}` },
   });
-  if (!answer.ok) throw new Error(`The server responded with status ${answer.status}`);
-  return await answer.json();
+  if (!response.ok) throw new Error(`The server responded with status ${response.status}`);
+  return await response.json();
 }

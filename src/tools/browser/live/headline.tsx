@@ -11,12 +11,12 @@ import { commandsIn, type Remedy, type Situation, type Tone } from "./situation.
 import "./headline.css";
 
 /** The height is the same in every state, so that the drawing below does not move. */
-export function Headline({ tone, headline, meaning }: Omit<Situation, "troubles">): JSX.Element {
+export function Headline({ tone, headline, meaning }: Omit<Situation, "problems">): JSX.Element {
   return (
     <div class={`headline ${tone}`}>
       <svg viewBox="0 0 24 24" aria-hidden="true">
         <circle cx="12" cy="12" r="11" />
-        <path d={signs[tone]} />
+        <path d={icons[tone]} />
       </svg>
       <h1>
         <SteadyText text={keepTogether(headline)} />
@@ -34,21 +34,21 @@ function keepTogether(headline: string): string {
 }
 
 /** A check mark, an exclamation mark, three dots and a cross. */
-const signs: Readonly<Record<Tone, string>> = {
+const icons: Readonly<Record<Tone, string>> = {
   well: "M7 12.5l3.5 3.5L17 8.5",
   warning: "M12 6v7.5M12 17v.5",
   waiting: "M7 12h.01M12 12h.01M17 12h.01",
   alarm: "M8 8l8 8M16 8l-8 8",
 };
 
-export function Troubles(
-  { troubles, tone }: Pick<Situation, "troubles" | "tone">,
+export function Problems(
+  { problems, tone }: Pick<Situation, "problems" | "tone">,
 ): JSX.Element | null {
-  if (troubles.length === 0) return null;
+  if (problems.length === 0) return null;
   return (
     <Panel title="To do" class={`troubles ${tone}`}>
       <ul>
-        {troubles.map(({ key, what, remedies }) => (
+        {problems.map(({ key, what, remedies }) => (
           <li key={key}>
             <p>{what}</p>
             <Remedies remedies={remedies} />

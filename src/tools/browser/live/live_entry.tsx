@@ -10,13 +10,13 @@ import { Announcement } from "../parts/announcement.tsx";
 import { Panel } from "../parts/panel.tsx";
 import { Ring } from "../parts/ring.tsx";
 import { useFeed } from "./feed.ts";
-import { Headline, Notes, Troubles } from "./headline.tsx";
+import { Headline, Notes, Problems } from "./headline.tsx";
 import { LiveLogs } from "./live_logs.tsx";
 import { Members } from "./members.tsx";
 import { NodeDetails } from "./node_details.tsx";
 import { Numbers } from "./numbers.tsx";
-import { Observer, type Seen } from "./observer.ts";
-import { atCluster, leaderOf, notesBesideTroubles, serverSilent } from "./situation.ts";
+import { Observer, type PageState } from "./observer.ts";
+import { atCluster, leaderOf, otherNotes, serverDown } from "./situation.ts";
 import { Changes, Events, timeOf, TokenForm } from "./story.tsx";
 import { useTab } from "./tab.ts";
 import { useToken } from "./token.ts";
@@ -55,7 +55,7 @@ function Page(): JSX.Element {
 }
 
 interface ClusterProps {
-  readonly seen: Seen;
+  readonly seen: PageState;
   readonly isSilent: boolean;
   readonly token: string;
   readonly setToken: (token: string) => void;
@@ -64,8 +64,8 @@ interface ClusterProps {
 function Cluster({ seen, isSilent, token, setToken }: ClusterProps): JSX.Element {
   const { view, picture, samples, entriesPerBox } = seen;
   const situation = isSilent
-    ? serverSilent(view, timeOf(view.atMs))
-    : { ...seen.situation, meaning: `${seen.situation.meaning} ${sayLeadership(view)}` };
+    ? serverDown(view, timeOf(view.atMs))
+    : { ...seen.situation, meaning: `${seen.situation.meaning} ${termText(view)}` };
   const [selected, setSelected] = useState<number | null>(null);
   const commandFor = (command: string) => atCluster(command, view);
   const [follow, watch] = [commandFor("raft events --follow"), commandFor("raft watch")];
@@ -89,8 +89,8 @@ function Cluster({ seen, isSilent, token, setToken }: ClusterProps): JSX.Element
         </div>
         <div class="column">
           <LiveLogs {...{ view, picture, entriesPerBox }} />
-          <Troubles {...situation} />
-          <Notes notes={notesBesideTroubles(view)} />
+          <Problems {...situation} />
+          <Notes notes={otherNotes(view)} />
           <Numbers samples={samples} selected={selected} command={commandFor("raft top")} />
           <div class="story">
             {view.events !== null && <Events events={view.events} command={follow} />}
@@ -113,7 +113,7 @@ function Cluster({ seen, isSilent, token, setToken }: ClusterProps): JSX.Element
 }
 
 /** Describes the current term, with the time of the election if the events include it. */
-function sayLeadership(view: LiveView): string {
+function termText(view: LiveView): string {
   const leader = leaderOf(view);
   const elected = view.events?.findLast(({ name }) => name === "leader");
   if (leader === null) return "";

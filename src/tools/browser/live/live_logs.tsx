@@ -8,7 +8,7 @@ import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { Logs } from "../parts/logs.tsx";
 import { Panel } from "../parts/panel.tsx";
 import type { Picture } from "../parts/picture.ts";
-import { sayMissing, sayWitness } from "./missing_logs.ts";
+import { missingTexts, witnessText } from "./missing_logs.ts";
 
 interface LiveLogsProps {
   readonly view: LiveView;
@@ -18,14 +18,14 @@ interface LiveLogsProps {
 
 export function LiveLogs({ view, picture, entriesPerBox }: LiveLogsProps): JSX.Element {
   const shown = picture.nodes.filter(({ entries }) => entries.length > 0);
-  const witness = sayWitness(view);
+  const witness = witnessText(view);
   return (
     <Panel title="Raft logs" class="log">
       {shown.length > 0 && (
         <Logs picture={{ ...picture, nodes: shown }} entriesPerBox={entriesPerBox} />
       )}
       {witness !== null && <p class="none">{witness}</p>}
-      {sayMissing(view, picture).map((reason) => <p key={reason} class="none">{reason}</p>)}
+      {missingTexts(view, picture).map((reason) => <p key={reason} class="none">{reason}</p>)}
     </Panel>
   );
 }

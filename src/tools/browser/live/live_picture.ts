@@ -15,7 +15,7 @@ import { leaderOf } from "./situation.ts";
 /** How long a message is shown in flight. */
 const FLIGHT_MS = 500;
 /** The delay before a message is drawn. The next update arrives within this time. */
-const LATER_MS = 600;
+const DELAY_MS = 600;
 /** The minimum interval between two drawn messages of the same kind on the same link. */
 const GAP_MS = 220;
 const ENTRIES_MAX = 60;
@@ -57,18 +57,18 @@ export class LivePicture {
       const { to } = message;
       const kind = message.agrees === null ? message.kind : "answer";
       // Draw a response only after the animation of its request has ended.
-      const laterMs = kind === "answer" ? LATER_MS + FLIGHT_MS : LATER_MS;
-      const sentMs = nowMs - (ageMs ?? 0) - message.ageMs + laterMs;
-      const way = `${id} ${to} ${kind} ${message.kind}`;
-      if (sentMs - (this.#drawnMs.get(way) ?? -Infinity) < GAP_MS) return [];
-      this.#drawnMs.set(way, sentMs);
+      const delayMs = kind === "answer" ? DELAY_MS + FLIGHT_MS : DELAY_MS;
+      const sentMs = nowMs - (ageMs ?? 0) - message.ageMs + delayMs;
+      const link = `${id} ${to} ${kind} ${message.kind}`;
+      if (sentMs - (this.#drawnMs.get(link) ?? -Infinity) < GAP_MS) return [];
+      this.#drawnMs.set(link, sentMs);
       const isLost = view.members.find((other) => other.id === to)?.status === null;
       return [{
         key: `${id} ${message.number} ${Math.round(sentMs)}`,
         from: id,
         to,
         kind,
-        text: sayMessage(message),
+        text: messageText(message),
         sentMs,
         arrivesMs: sentMs + FLIGHT_MS,
         isLost,
@@ -77,7 +77,7 @@ export class LivePicture {
   }
 }
 
-function sayMessage({ kind, entries, firstIndex, agrees }: ShownMessage): string {
+function messageText({ kind, entries, firstIndex, agrees }: ShownMessage): string {
   if (kind === "vote" && agrees !== null) return agrees ? "vote granted" : "vote rejected";
   if (kind !== "entries") return kind;
   return entries === 1 ? `entry ${firstIndex}` : `${entries} entries, starting at ${firstIndex}`;

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { wordFor } from "../../../base/counted.ts";
+import { plural } from "../../../base/counted.ts";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { leaderOf } from "./situation.ts";
 
@@ -21,7 +21,7 @@ const SAMPLE_MS = 1_000;
 /** A jump in the commit index of this size is not throughput. It comes from a restore. */
 const ENTRIES_MAX = 1e9;
 
-export class Measures {
+export class Sampler {
   #last: { readonly atMs: number; readonly commitIndex: number } | null = null;
   #samples: readonly Sample[] = [];
 
@@ -58,8 +58,8 @@ export function countOf(count: number | null | undefined): string {
   return count < 1e6 ? `${(count / 1e3).toFixed(0)}k` : `${(count / 1e6).toFixed(1)}M`;
 }
 
-export function sayRate(entriesPerSecond: number | null | undefined): string {
-  return `${countOf(entriesPerSecond)} ${wordFor(Math.round(entriesPerSecond ?? 0), "entry")}/s`;
+export function rateText(entriesPerSecond: number | null | undefined): string {
+  return `${countOf(entriesPerSecond)} ${plural(Math.round(entriesPerSecond ?? 0), "entry")}/s`;
 }
 
 function medianOf(numbers: readonly number[]): number | null {

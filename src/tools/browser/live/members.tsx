@@ -70,7 +70,7 @@ function Row({ member, witness }: RowProps): JSX.Element {
             </td>
             <td>
               {isIdle ? "–" : status.lastIndex.toLocaleString("en")}
-              <small>{isIdle ? witness.doing : sayLag(member, lag)}</small>
+              <small>{isIdle ? witness.doing : lagText(member, lag)}</small>
             </td>
             <td class="more">
               {durationOf(status.uptimeMs)}
@@ -82,7 +82,7 @@ function Row({ member, witness }: RowProps): JSX.Element {
   );
 }
 
-function sayLag({ status }: LiveMember, lag: number | null): string {
+function lagText({ status }: LiveMember, lag: number | null): string {
   if (lag === null || status?.role === "leader") return "";
   return lag === 0 ? "up to date" : `${countOf(lag)} behind`;
 }

@@ -10,33 +10,33 @@ import { capital, nodesOf } from "../parts/sentences.ts";
 interface Reason {
   readonly holds: (member: LiveMember) => boolean;
   /** The explanation in singular and in plural form. */
-  readonly words: readonly [string, string];
+  readonly texts: readonly [string, string];
 }
 
 const reasons: readonly Reason[] = [
   {
     holds: ({ status }) => status === null,
-    words: [
+    texts: [
       "has not responded since this page was opened",
       "have not responded since this page was opened",
     ],
   },
   {
     holds: ({ activity }) => activity === null,
-    words: [
+    texts: [
       "runs an older version, which does not report log details",
       "run an older version, which does not report log details",
     ],
   },
-  { holds: () => true, words: ["has no entries yet", "have no entries yet"] },
+  { holds: () => true, texts: ["has no entries yet", "have no entries yet"] },
 ];
 
-export function sayWitness({ witness }: LiveView): string | null {
+export function witnessText({ witness }: LiveView): string | null {
   return witness === undefined ? null : `Node ${witness.id}, the witness: ${witness.doing}.`;
 }
 
 /** Returns one sentence for each reason why a member's log is not shown. */
-export function sayMissing(view: LiveView, { nodes }: Pick<Picture, "nodes">): string[] {
+export function missingTexts(view: LiveView, { nodes }: Pick<Picture, "nodes">): string[] {
   const empty = nodes.filter(({ entries }) => entries.length === 0).map(({ id }) => id);
   // The log of the witness is empty in a healthy cluster.
   const missing = view.members.filter(({ id }) => empty.includes(id) && id !== view.witness?.id);
@@ -45,6 +45,6 @@ export function sayMissing(view: LiveView, { nodes }: Pick<Picture, "nodes">): s
       .map(({ id }) => id);
     return ids.length === 0
       ? []
-      : `${capital(nodesOf(ids))} ${reason.words[ids.length === 1 ? 0 : 1]}.`;
+      : `${capital(nodesOf(ids))} ${reason.texts[ids.length === 1 ? 0 : 1]}.`;
   });
 }

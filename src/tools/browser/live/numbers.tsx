@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import { Panel } from "../parts/panel.tsx";
 import { Chart } from "./chart.tsx";
-import { countOf, type Sample, sayRate } from "./measures.ts";
+import { countOf, rateText, type Sample } from "./measures.ts";
 
 interface NumbersProps {
   readonly samples: readonly Sample[];
@@ -28,7 +28,7 @@ export function Numbers({ samples, selected, command }: NumbersProps): JSX.Eleme
             isMarked: true,
             valueOf: ({ entriesPerSecond }) => entriesPerSecond,
           }]}
-          say={(sample) => sayRate(sample?.entriesPerSecond)}
+          caption={(sample) => rateText(sample?.entriesPerSecond)}
           format={countOf}
         />
         <Chart
@@ -36,7 +36,7 @@ export function Numbers({ samples, selected, command }: NumbersProps): JSX.Eleme
           samples={samples}
           scaleMin={1}
           lines={[{ name: "time", isMarked: true, valueOf: ({ commitMs }) => commitMs }]}
-          say={(sample) => sample?.commitMs ? `${sample.commitMs.toFixed(1)} ms` : "–"}
+          caption={(sample) => sample?.commitMs ? `${sample.commitMs.toFixed(1)} ms` : "–"}
           format={(value) => `${value} ms`}
         />
         {followers.length > 0 && (
@@ -49,7 +49,7 @@ export function Numbers({ samples, selected, command }: NumbersProps): JSX.Eleme
               isMarked: id === selected,
               valueOf: ({ lags }) => lags.get(id) ?? null,
             }))}
-            say={sayLag}
+            caption={lagText}
             format={countOf}
           />
         )}
@@ -58,7 +58,7 @@ export function Numbers({ samples, selected, command }: NumbersProps): JSX.Eleme
   );
 }
 
-function sayLag(sample: Sample | undefined): string {
+function lagText(sample: Sample | undefined): string {
   const lags = [...sample?.lags ?? []].filter(([, lag]) => lag !== null);
   if (lags.length === 0) return "–";
   const [id, lag] = lags.reduce((worst, one) => one[1]! > worst[1]! ? one : worst);

@@ -6,10 +6,10 @@
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import type { Picture } from "../parts/picture.ts";
 import { LivePicture } from "./live_picture.ts";
-import { Measures, type Sample } from "./measures.ts";
+import { type Sample, Sampler } from "./measures.ts";
 import { type Situation, situationOf } from "./situation.ts";
 
-export interface Seen {
+export interface PageState {
   readonly view: LiveView;
   /** Its timestamps use the `performance.now()` clock. */
   readonly picture: Picture;
@@ -24,13 +24,13 @@ const BOXES_PER_SECOND_MAX = 20;
 
 export class Observer {
   readonly #picture = new LivePicture();
-  readonly #measures = new Measures();
+  readonly #sampler = new Sampler();
   #entriesPerBox = 1;
 
-  take(view: LiveView): Seen {
+  take(view: LiveView): PageState {
     // Use the monotonic clock, because the charts would freeze if the wall clock were set back.
     const nowMs = performance.now();
-    const samples = this.#measures.take(view, nowMs);
+    const samples = this.#sampler.take(view, nowMs);
     const entriesPerBox = this.#fitBox(samples.at(-1)?.entriesPerSecond ?? 0);
     const picture = this.#picture.take(view, nowMs, entriesPerBox);
     return { view, picture, situation: situationOf(view), samples, entriesPerBox };
@@ -39,8 +39,8 @@ export class Observer {
   #fitBox(entriesPerSecond: number): number {
     const fitting = boxOf(entriesPerSecond);
     // Shrink the box only if it would also suit twice the rate. This prevents flicker.
-    const hasRoom = boxOf(2 * entriesPerSecond) < this.#entriesPerBox;
-    if (fitting > this.#entriesPerBox || hasRoom) this.#entriesPerBox = fitting;
+    const canShrink = boxOf(2 * entriesPerSecond) < this.#entriesPerBox;
+    if (fitting > this.#entriesPerBox || canShrink) this.#entriesPerBox = fitting;
     return this.#entriesPerBox;
   }
 }

@@ -22,7 +22,7 @@ export interface Remedy {
   readonly command: string | null;
 }
 
-export interface Trouble {
+export interface Problem {
   readonly key: string;
   readonly what: string;
   readonly remedies: readonly Remedy[];
@@ -33,10 +33,10 @@ export interface Situation {
   readonly headline: string;
   /** Explains the impact on the users of the cluster. */
   readonly meaning: string;
-  readonly troubles: readonly Trouble[];
+  readonly problems: readonly Problem[];
 }
 
-type Summary = Omit<Situation, "troubles">;
+type Summary = Omit<Situation, "problems">;
 
 /** For more nodes than this, a headline shows a count instead of ids. */
 const NAMED_MAX = 2;
@@ -46,23 +46,23 @@ const IN_HEADLINE: readonly FindingCode[] = ["no_response", "no_leader", "witnes
 
 export function situationOf(view: LiveView): Situation {
   if (isForming(view)) return forming(view);
-  const troubles = view.health.findings
+  const problems = view.health.findings
     .filter(({ code, severity }) => severity !== "info" && !IN_HEADLINE.includes(code))
-    .map((finding) => troubleOf(finding, view));
-  return { ...summaryOf(view), troubles };
+    .map((finding) => problemOf(finding, view));
+  return { ...summaryOf(view), problems };
 }
 
 /** Returns the notes and informational findings that are not already listed as problems. */
-export function notesBesideTroubles({ notes, health }: LiveView): string[] {
+export function otherNotes({ notes, health }: LiveView): string[] {
   const messagesOf = (isInfo: boolean): string[] =>
     health.findings.filter(({ severity }) => (severity === "info") === isInfo)
       .map(({ message }) => message);
-  const troubles = health.status === "unknown" ? [] : messagesOf(false);
-  return [...new Set([...notes, ...messagesOf(true)])].filter((note) => !troubles.includes(note));
+  const problems = health.status === "unknown" ? [] : messagesOf(false);
+  return [...new Set([...notes, ...messagesOf(true)])].filter((note) => !problems.includes(note));
 }
 
 /** `view` is the last response of the page's server, and `time` is when it arrived. */
-export function serverSilent(view: LiveView, time: string): Situation {
+export function serverDown(view: LiveView, time: string): Situation {
   const server = view.members.find(({ id }) => id === view.servedBy);
   const endpoints = view.endpoints.filter((endpoint) => endpoint !== server?.address);
   const who = isDemo(view)
@@ -80,7 +80,7 @@ export function serverSilent(view: LiveView, time: string): Situation {
     tone: "waiting",
     headline: `No response from ${who}`,
     meaning: `The data shown is from ${time}. The page reconnects automatically.`,
-    troubles: [{ key: "server", what: "This page is not receiving updates.", remedies: [remedy] }],
+    problems: [{ key: "server", what: "This page is not receiving updates.", remedies: [remedy] }],
   };
 }
 
@@ -104,7 +104,7 @@ function forming({ members }: LiveView): Situation {
     tone: "waiting",
     headline: "No cluster yet",
     meaning: `The cluster forms after all initial members have started.${missing}`,
-    troubles: absent.map(({ id, address }) => ({
+    problems: absent.map(({ id, address }) => ({
       key: `missing ${id}`,
       what: `Node ${id} at ${address} has not responded yet.`,
       remedies: [{
@@ -198,7 +198,7 @@ function problemText({ health: { findings }, witness }: LiveView): string {
     : "the cluster is degraded";
 }
 
-function troubleOf(finding: HealthFinding, view: LiveView): Trouble {
+function problemOf(finding: HealthFinding, view: LiveView): Problem {
   const { code, nodes, message, actions } = finding;
   const named = commandsIn(message).map((command) => ({ text: "", command }));
   const remedies = isDemo(view)
@@ -245,11 +245,11 @@ const DEFAULT_ENDPOINT = "127.0.0.1:7238";
  * enough, because the client learns the other members from it.
  */
 export function atCluster(command: string, { endpoints, members, witness }: LiveView): string {
-  const answers = (address: string) =>
+  const responds = (address: string) =>
     members.some((member) => member.address === address && member.status !== null);
   const witnessAddress = members.find(({ id }) => id === witness?.id)?.address;
-  const answering = endpoints.filter(answers);
-  const endpoint = answering.find((address) => address !== witnessAddress) ?? answering[0] ??
+  const responding = endpoints.filter(responds);
+  const endpoint = responding.find((address) => address !== witnessAddress) ?? responding[0] ??
     endpoints[0] ?? DEFAULT_ENDPOINT;
   return endpoint === DEFAULT_ENDPOINT ? command : `${command} -e ${endpoint}`;
 }

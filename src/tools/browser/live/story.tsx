@@ -46,7 +46,7 @@ export function Changes(
                 <code title={key}>{key}</code>
                 {operation === "put"
                   ? <code class="value" title={value ?? ""}>{value}</code>
-                  : <i>{gone[operation]}</i>}
+                  : <i>{removals[operation]}</i>}
               </li>
             ))}
           </ol>
@@ -55,7 +55,7 @@ export function Changes(
   );
 }
 
-const gone = { delete: "deleted", expire: "expired" } as const;
+const removals = { delete: "deleted", expire: "expired" } as const;
 
 interface TokenFormProps {
   /** The name of the hidden data, which the CLI `commands` also show. */

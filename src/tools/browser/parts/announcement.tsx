@@ -7,15 +7,15 @@
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 
-const PAUSE_MS = 4000;
+const THROTTLE_MS = 4000;
 
 export function Announcement({ text }: { readonly text: string }): JSX.Element {
-  const [told, setTold] = useState({ text, atMs: -Infinity });
+  const [last, setLast] = useState({ text, atMs: -Infinity });
   useEffect(() => {
-    if (text === told.text) return;
-    const waitMs = Math.max(0, told.atMs + PAUSE_MS - performance.now());
-    const timer = setTimeout(() => setTold({ text, atMs: performance.now() }), waitMs);
+    if (text === last.text) return;
+    const waitMs = Math.max(0, last.atMs + THROTTLE_MS - performance.now());
+    const timer = setTimeout(() => setLast({ text, atMs: performance.now() }), waitMs);
     return () => clearTimeout(timer);
-  }, [text, told]);
-  return <div class="unseen" role="status">{told.text}</div>;
+  }, [text, last]);
+  return <div class="unseen" role="status">{last.text}</div>;
 }

@@ -24,14 +24,16 @@ export function Ballots({ nodes, layout }: BallotsProps): JSX.Element {
     <g aria-hidden="true">
       {shown.map((node) => {
         const { id, votedFor } = node;
-        const { x, y } = layout.places.get(id)!;
+        const { x, y } = layout.centers.get(id)!;
         const radius = radiusOf(node, layout);
-        const away = 1.04 * radius;
+        const offset = 1.04 * radius;
         return (
           <g
             key={id}
             class="ballot"
-            style={{ transform: `translate(${x + away}px, ${y + away}px) scale(${radius / 50})` }}
+            style={{
+              transform: `translate(${x + offset}px, ${y + offset}px) scale(${radius / 50})`,
+            }}
           >
             <path d="M0-13 13 0 0 13-13 0Z" />
             <text y="5">{votedFor}</text>

@@ -6,17 +6,17 @@
  */
 import type { JSX } from "preact";
 import { type DrawnNode, isConnected } from "./picture.ts";
-import { type Place, radiusOf, type RingLayout, type Side } from "./ring_layout.ts";
+import { type Point, radiusOf, type RingLayout, type Side } from "./ring_layout.ts";
 
 export function Sides({ layout }: { readonly layout: RingLayout }): JSX.Element {
   return (
     <g class="sides" aria-hidden="true">
-      {layout.sides.map((side) => <Island key={side.nodes.join()} side={side} layout={layout} />)}
+      {layout.sides.map((side) => <Outline key={side.nodes.join()} side={side} layout={layout} />)}
     </g>
   );
 }
 
-interface IslandProps {
+interface OutlineProps {
   readonly side: Side;
   readonly layout: RingLayout;
 }
@@ -24,12 +24,14 @@ interface IslandProps {
 /** With more sides than this, the labels with the voter counts would not fit. */
 const COUNTED_SIDES_MAX = 3;
 
-function Island({ side, layout: { width, places, radius, sides } }: IslandProps): JSX.Element {
-  const stands = side.nodes.map((id) => places.get(id)!);
-  const points = stands.map(({ x, y }) => `${x},${y}`);
+function Outline(
+  { side, layout: { width, centers: places, radius, sides } }: OutlineProps,
+): JSX.Element {
+  const centers = side.nodes.map((id) => places.get(id)!);
+  const points = centers.map(({ x, y }) => `${x},${y}`);
   // Duplicate a single point, because SVG draws no stroke for a polygon with one point.
   const outline = (points.length === 1 ? [...points, ...points] : points).join(" ");
-  const lowest = stands.reduce((a, b) => b.y > a.y ? b : a);
+  const lowest = centers.reduce((a, b) => b.y > a.y ? b : a);
   const isMajority = 2 * side.votes > side.allVotes;
   const text = `${side.votes} of ${side.allVotes}${isMajority ? ": majority" : ""}`;
   const length = text.length * 7 + 14;
@@ -54,24 +56,24 @@ interface ConnectionsProps {
 }
 
 export function Connections({ nodes, layout }: ConnectionsProps): JSX.Element {
-  const { places, sides } = layout;
-  const standing = sides.map((side) => side.nodes.join()).join("|");
-  const speaking = nodes.filter(({ role }) => role !== "silent");
-  const pairs = speaking.flatMap((one, i) =>
-    speaking.slice(i + 1).filter((other) => isConnected(nodes, one.id, other.id))
+  const { centers, sides } = layout;
+  const partition = sides.map((side) => side.nodes.join()).join("|");
+  const reachable = nodes.filter(({ role }) => role !== "silent");
+  const pairs = reachable.flatMap((one, i) =>
+    reachable.slice(i + 1).filter((other) => isConnected(nodes, one.id, other.id))
       .map((other) => [one, other] as const)
   );
   return (
     <g class="connections">
       {pairs.map(([one, other]) => {
-        const [start, end] = [places.get(one.id)!, places.get(other.id)!];
+        const [start, end] = [centers.get(one.id)!, centers.get(other.id)!];
         const from = towards(start, end, 1.2 * radiusOf(one, layout));
         const to = towards(end, start, 1.2 * radiusOf(other, layout));
         const isMain = one.role === "leader" || other.role === "leader";
         return (
           <line
             // The key includes the partition, so that lines fade in again when the nodes move.
-            key={`${one.id} ${other.id} ${places.size} ${standing}`}
+            key={`${one.id} ${other.id} ${centers.size} ${partition}`}
             class={isMain ? "main" : ""}
             x1={from.x}
             y1={from.y}
@@ -85,7 +87,7 @@ export function Connections({ nodes, layout }: ConnectionsProps): JSX.Element {
 }
 
 /** Returns the point at distance `by` from `from`, in the direction of `to`. */
-function towards(from: Place, to: Place, by: number): Place {
+function towards(from: Point, to: Point, by: number): Point {
   const share = by / Math.hypot(to.x - from.x, to.y - from.y);
   return { x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share };
 }

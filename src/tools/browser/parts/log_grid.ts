@@ -39,7 +39,7 @@ export interface LogGrid {
 }
 
 /** Returns the leader or, without one, the node with the most up-to-date log (§5.4.1). */
-function logThatCounts(nodes: readonly DrawnNode[]): DrawnNode | undefined {
+function referenceNode(nodes: readonly DrawnNode[]): DrawnNode | undefined {
   const lastTerm = ({ entries }: DrawnNode) => entries.at(-1)?.term ?? 0;
   return leaderOf({ nodes }) ??
     [...nodes].sort((a, b) => lastTerm(b) - lastTerm(a) || b.lastIndex - a.lastIndex)[0];
@@ -47,21 +47,21 @@ function logThatCounts(nodes: readonly DrawnNode[]): DrawnNode | undefined {
 
 export function gridOf(nodes: readonly DrawnNode[], columnsMax: number): LogGrid {
   const last = Math.max(0, ...nodes.map(({ lastIndex }) => lastIndex));
-  const told = nodes.flatMap(({ entries }) => entries.slice(0, 1).map(({ index }) => index));
-  const first = Math.max(1, last - columnsMax + 1, Math.min(last, ...told));
+  const starts = nodes.flatMap(({ entries }) => entries.slice(0, 1).map(({ index }) => index));
+  const first = Math.max(1, last - columnsMax + 1, Math.min(last, ...starts));
   const indexes = Array.from({ length: last - first + 1 }, (_, i) => first + i);
-  const counts = logThatCounts(nodes);
-  const counted = new Map(counts?.entries.map(({ index, term }) => [index, term]));
+  const reference = referenceNode(nodes);
+  const terms = new Map(reference?.entries.map(({ index, term }) => [index, term]));
   const rows = nodes.map((node) => {
     const entries = new Map(node.entries.map((entry) => [entry.index, entry]));
-    const wantedIndex = (node.duty ?? "active") === "active" ? counts?.lastIndex ?? 0 : 0;
+    const wantedIndex = (node.duty ?? "active") === "active" ? reference?.lastIndex ?? 0 : 0;
     const stateAt = (index: number): CellState => {
       if (index < node.firstIndex) return node.duty === undefined ? "snapshot" : "none";
       if (index > node.lastIndex) return index <= wantedIndex ? "missing" : "none";
       const term = entries.get(index)?.term;
       if (index <= node.commitIndex) return "committed";
-      const isDifferent = index > (counts?.lastIndex ?? 0) ||
-        term !== undefined && counted.has(index) && counted.get(index) !== term;
+      const isDifferent = index > (reference?.lastIndex ?? 0) ||
+        term !== undefined && terms.has(index) && terms.get(index) !== term;
       return isDifferent ? "different" : "uncommitted";
     };
     return {

@@ -7,7 +7,7 @@ import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { type Cell, type CellState, gridOf } from "./log_grid.ts";
 import type { DrawnNode, Picture } from "./picture.ts";
-import { roleWord } from "./sentences.ts";
+import { roleLabel } from "./sentences.ts";
 import { termClass } from "./term_class.ts";
 import { useWidth } from "./use_width.ts";
 import "./logs.css";
@@ -103,7 +103,7 @@ function Rows({ nodes, columnsMax, entriesPerBox }: RowsProps): JSX.Element {
               <small>
                 {behind > 0
                   ? `${(behind * entriesPerBox).toLocaleString("en")} behind`
-                  : roleWord(node)}
+                  : roleLabel(node)}
               </small>
             </th>
             {cells.map((cell) => (
@@ -118,7 +118,7 @@ function Rows({ nodes, columnsMax, entriesPerBox }: RowsProps): JSX.Element {
   );
 }
 
-const words: Readonly<Record<CellState, string>> = {
+const labels: Readonly<Record<CellState, string>> = {
   committed: "committed",
   uncommitted: "uncommitted",
   different: "conflicting",
@@ -134,7 +134,7 @@ function Entry({ cell: { state, entry } }: { readonly cell: Cell }): JSX.Element
     <span class={`entry ${state} ${tint}`} title={entry?.text ?? ""}>
       {entry?.term}
       {entry?.text ? <small>{entry.text}</small> : null}
-      {state === "committed" ? null : <span class="unseen">{words[state]}</span>}
+      {state === "committed" ? null : <span class="unseen">{labels[state]}</span>}
     </span>
   );
 }
@@ -146,7 +146,7 @@ function LogLegend(): JSX.Element {
       {shown.map((state) => (
         <li key={state}>
           <span class={`entry ${state}`} aria-hidden="true" />
-          {words[state]}
+          {labels[state]}
         </li>
       ))}
       <li>

@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import type { DrawnMessageKind } from "./picture.ts";
 
-const forms: Readonly<Record<DrawnMessageKind, JSX.Element>> = {
+const shapes: Readonly<Record<DrawnMessageKind, JSX.Element>> = {
   heartbeat: <circle r="5" />,
   entries: <rect x="-7" y="-7" width="14" height="14" rx="3" />,
   vote: <path d="M0-9 9 0 0 9-9 0Z" />,
@@ -21,7 +21,7 @@ interface MessageMarkProps {
 
 export function MessageMark({ kind }: MessageMarkProps): JSX.Element {
   // The animation sets attributes directly on the DOM, so rendering must not overwrite them.
-  return <g class={`message ${kind}`}>{forms[kind]}</g>;
+  return <g class={`message ${kind}`}>{shapes[kind]}</g>;
 }
 
 const legend: readonly (readonly [DrawnMessageKind, string])[] = [

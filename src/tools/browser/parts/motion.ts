@@ -16,7 +16,7 @@ function useMedia(query: string): boolean {
   return matches;
 }
 
-export function useCalm(): boolean {
+export function useReducedMotion(): boolean {
   return useMedia("(prefers-reduced-motion: reduce)");
 }
 

@@ -7,7 +7,7 @@
 import type { JSX } from "preact";
 import { useRef } from "preact/hooks";
 import { MessageMark } from "./message_mark.tsx";
-import { useCalm, useFrames } from "./motion.ts";
+import { useFrames, useReducedMotion } from "./motion.ts";
 import { placeMessages, placeTimers } from "./moving_parts.ts";
 import type { DrawnMessage, Picture } from "./picture.ts";
 import { radiusOf, type RingLayout } from "./ring_layout.ts";
@@ -25,7 +25,7 @@ export function MovingLayer({ picture, layout, scale, now }: MovingLayerProps): 
   const timers = useRef<HTMLDivElement>(null);
   const marks = useRef<HTMLDivElement>(null);
   // With reduced motion, show one static mark per link and message kind instead of the animation.
-  const isStill = useCalm() && now !== undefined;
+  const isStill = useReducedMotion() && now !== undefined;
   const messages = isStill ? oneOfEach(picture.messages) : picture.messages;
   useFrames(() => {
     const nowMs = isStill ? null : now?.() ?? picture.nowMs;
@@ -38,7 +38,7 @@ export function MovingLayer({ picture, layout, scale, now }: MovingLayerProps): 
         {picture.nodes.map((node) => {
           const { id, role, timer } = node;
           const size = 2.4 * radiusOf(node, layout) * scale;
-          const { x, y } = layout.places.get(id)!;
+          const { x, y } = layout.centers.get(id)!;
           const [left, top] = [x * scale - size / 2, y * scale - size / 2];
           return (
             <svg

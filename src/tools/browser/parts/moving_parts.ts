@@ -45,20 +45,20 @@ export function placeMessages(marks: Elements, { messages, layout, scale, nowMs 
   messages.forEach((message, i) => {
     const { style } = marks[i] as SVGElement;
     const share = nowMs === null ? STILL_SHARE : shareOf(message, nowMs);
-    const from = layout.places.get(message.from);
-    const to = layout.places.get(message.to);
-    const isThere = share >= 0 && share <= 1 && from !== undefined && to !== undefined;
+    const from = layout.centers.get(message.from);
+    const to = layout.centers.get(message.to);
+    const isVisible = share >= 0 && share <= 1 && from !== undefined && to !== undefined;
     const faded = message.isLost ? (share - FADES_FROM) / (FADES_TO - FADES_FROM) : 0;
-    const opacity = isThere ? Math.max(0, Math.min(1, 1 - faded)) : 0;
+    const opacity = isVisible ? Math.max(0, Math.min(1, 1 - faded)) : 0;
     style.opacity = opacity.toFixed(2);
     if (opacity === 0) return;
     const length = Math.hypot(to!.x - from!.x, to!.y - from!.y);
     const [alongX, alongY] = [(to!.x - from!.x) / length, (to!.y - from!.y) / length];
     // The path runs between the edges of the two nodes, not between their centres.
     const edge = layout.radius + 4;
-    const way = edge + share * (length - 2 * edge);
-    const x = scale * (from!.x + alongX * way - alongY * LANE_PX);
-    const y = scale * (from!.y + alongY * way + alongX * LANE_PX);
+    const distance = edge + share * (length - 2 * edge);
+    const x = scale * (from!.x + alongX * distance - alongY * LANE_PX);
+    const y = scale * (from!.y + alongY * distance + alongX * LANE_PX);
     style.transform = `translate(${x.toFixed(1)}px, ${y.toFixed(1)}px) scale(${size.toFixed(2)})`;
   });
 }

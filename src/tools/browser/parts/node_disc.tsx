@@ -6,15 +6,15 @@
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 import type { DrawnNode } from "./picture.ts";
-import type { Place } from "./ring_layout.ts";
-import { lastLineOf, nodeSentence, roleWord } from "./sentences.ts";
+import type { Point } from "./ring_layout.ts";
+import { lastLineOf, nodeSentence, roleLabel } from "./sentences.ts";
 import { termClass } from "./term_class.ts";
 
 interface NodeDiscProps {
   readonly node: DrawnNode;
   /** Used to count the votes for this node. */
   readonly nodes: readonly DrawnNode[];
-  readonly place: Place;
+  readonly center: Point;
   readonly radius: number;
   readonly isSelected: boolean;
   readonly isTabStop: boolean;
@@ -28,7 +28,7 @@ const LINE_WIDTH_MAX = 70;
 const LETTER_WIDTH = 0.56;
 
 export function NodeDisc(
-  { node, nodes, place: { x, y }, radius, isSelected, isTabStop }: NodeDiscProps,
+  { node, nodes, center: { x, y }, radius, isSelected, isTabStop }: NodeDiscProps,
 ): JSX.Element {
   const { id, role, term, duty } = node;
   const votes = nodes.filter((other) => other.isVoter)
@@ -55,7 +55,7 @@ export function NodeDisc(
           <circle class="track" r="56.5" />
           {bodies[duty !== undefined && role === "learner" ? "follower" : role]}
           <text class="id" y="-14" font-size={Math.min(26, 110 / `${id}`.length)}>{id}</text>{" "}
-          <text class="role" y="6">{roleWord(node)}</text>
+          <text class="role" y="6">{roleLabel(node)}</text>
           {last.startsWith("term") && (
             <rect
               class={`term ${termClass(term)}`}

@@ -6,17 +6,17 @@
 import type { ComponentChildren, JSX } from "preact";
 import "./notice.css";
 
-const signs = { alarm: "!", note: "i", good: "✓" } as const;
+const icons = { alarm: "!", note: "i", good: "✓" } as const;
 
 interface NoticeProps {
-  readonly kind: keyof typeof signs;
+  readonly kind: keyof typeof icons;
   readonly children: ComponentChildren;
 }
 
 export function Notice({ kind, children }: NoticeProps): JSX.Element {
   return (
     <div class={`notice ${kind}`}>
-      <span class="sign" aria-hidden="true">{signs[kind]}</span>
+      <span class="sign" aria-hidden="true">{icons[kind]}</span>
       <div>{children}</div>
     </div>
   );

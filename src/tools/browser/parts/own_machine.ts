@@ -5,9 +5,9 @@
  */
 
 /** Matches `localhost`, loopback addresses and the unspecified address. */
-const OWN_HOST =
+const LOCAL_HOST =
   /^(?:(?:.+\.)?localhost\.?|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\]|\[::ffff:7f\w\w:\w+\])$/;
 
-export function isOnThisMachine({ protocol, hostname }: URL): boolean {
-  return !protocol.startsWith("http") || OWN_HOST.test(hostname);
+export function isLocalUrl({ protocol, hostname }: URL): boolean {
+  return !protocol.startsWith("http") || LOCAL_HOST.test(hostname);
 }

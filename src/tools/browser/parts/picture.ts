@@ -72,16 +72,16 @@ export function leaderOf({ nodes }: Pick<Picture, "nodes">): DrawnNode | undefin
  * directly or through other nodes.
  */
 export function sidesOf({ nodes }: Pick<Picture, "nodes">): number[][] {
-  const speaking = nodes.filter(({ role }) => role !== "silent");
+  const reachable = nodes.filter(({ role }) => role !== "silent");
   const sides: number[][] = [];
   const seen = new Set<number>();
-  for (const { id } of speaking) {
+  for (const { id } of reachable) {
     if (seen.has(id)) continue;
     seen.add(id);
     const side = [id];
     for (const member of side) {
-      for (const other of speaking) {
-        if (seen.has(other.id) || !isConnected(speaking, member, other.id)) continue;
+      for (const other of reachable) {
+        if (seen.has(other.id) || !isConnected(reachable, member, other.id)) continue;
         seen.add(other.id);
         side.push(other.id);
       }

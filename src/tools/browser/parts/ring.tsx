@@ -54,7 +54,7 @@ export function Ring({ picture, selected, onSelect, now }: RingProps): JSX.Eleme
                   key={node.id}
                   node={node}
                   nodes={nodes}
-                  place={layout.places.get(node.id)!}
+                  center={layout.centers.get(node.id)!}
                   radius={radiusOf(node, layout)}
                   isSelected={node.id === selected}
                   isTabStop={node.id === tabStop}

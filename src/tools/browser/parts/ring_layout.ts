@@ -7,7 +7,7 @@
 import { type DrawnNode, sidesOf } from "./picture.ts";
 
 /** A point in the drawing, relative to its top left corner. */
-export interface Place {
+export interface Point {
   readonly x: number;
   readonly y: number;
 }
@@ -25,7 +25,7 @@ export interface RingLayout {
   /** The radius of a node. */
   readonly radius: number;
   /** The centre of each node, by node id. */
-  readonly places: ReadonlyMap<number, Place>;
+  readonly centers: ReadonlyMap<number, Point>;
   /** Empty if there is no partition. */
   readonly sides: readonly Side[];
 }
@@ -42,11 +42,11 @@ const spreads: readonly (readonly [along: number, out: number])[] = [
   [1.1, 0.4],
 ];
 /** The minimum gap between the outlines of two sides. */
-const WATER_PX = 26;
+const GAP_PX = 26;
 /** The rotations to try for a partitioned ring, in degrees. */
 const turns: readonly number[] = [0, 20, -20, 40, -40];
 /** A later layout replaces the best one only if its nodes are farther apart by this factor. */
-const WORTH = 1.05;
+const GAIN_MIN = 1.05;
 const RADIUS_MAX_PX = 58;
 /** The maximum height of a drawing with one or two nodes. */
 const FEW_HEIGHT_PX = 200;
@@ -68,14 +68,14 @@ export function radiusOf({ duty }: DrawnNode, { radius }: Pick<RingLayout, "radi
   return duty === undefined ? radius : WITNESS_SHARE * radius;
 }
 
-type Points = ReadonlyMap<number, Place>;
+type Points = ReadonlyMap<number, Point>;
 
 export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayout {
   const height = nodes.length < 3 ? Math.min(width / 2, FEW_HEIGHT_PX) : Math.round(0.9 * width);
   const sides = sidesOf({ nodes });
   if (sides.length < 2) {
-    const { radius, places } = fit(placeAround(nodes), width, height);
-    return { width, height, radius, places, sides: [] };
+    const { radius, centers } = fit(placeAround(nodes), width, height);
+    return { width, height, radius, centers, sides: [] };
   }
   const votesOf = (ids: readonly number[]) =>
     nodes.filter(({ id, isVoter }) => isVoter && ids.includes(id)).length;
@@ -85,14 +85,14 @@ export function layOutRing(nodes: readonly DrawnNode[], width: number): RingLayo
   const groups = [...sides, ...silent].sort(([a], [b]) => a! - b!);
   const fitted = spreads.flatMap((spread) => placeGroups(nodes, groups, spread))
     .map((points) => fit(points, width, height - VOTES_PX));
-  const apart = fitted.filter((one) => waterOf(one, groups) >= WATER_PX);
-  const { radius, places } = (apart.length > 0 ? apart : fitted.slice(-1))
-    .reduce((best, next) => next.nearest > WORTH * best.nearest ? next : best);
+  const apart = fitted.filter((one) => gapOf(one, groups) >= GAP_PX);
+  const { radius, centers } = (apart.length > 0 ? apart : fitted.slice(-1))
+    .reduce((best, next) => next.nearest > GAIN_MIN * best.nearest ? next : best);
   return {
     width,
     height,
     radius,
-    places,
+    centers,
     sides: sides.map((side) => ({ nodes: side, votes: votesOf(side), allVotes })),
   };
 }
@@ -110,7 +110,7 @@ function angleOf(i: number, count: number): number {
   return first + 2 * Math.PI * i / count;
 }
 
-function pointAt(angle: number, radius = 1): Place {
+function pointAt(angle: number, radius = 1): Point {
   return { x: radius * Math.cos(angle), y: radius * Math.sin(angle) };
 }
 
@@ -132,10 +132,10 @@ function placeGroups(
     const turn = least + degrees * Math.PI / 180;
     return new Map(groups.flatMap((group) => {
       const all = group.map((id) => angles.get(id)! + turn);
-      const away = pointAt((all[0]! + all.at(-1)!) / 2, out);
+      const shift = pointAt((all[0]! + all.at(-1)!) / 2, out);
       return group.map((id, i) => {
         const { x, y } = pointAt(all[i]!);
-        return [id, { x: x + away.x, y: y + away.y }] as const;
+        return [id, { x: x + shift.x, y: y + shift.y }] as const;
       });
     }));
   });
@@ -153,20 +153,20 @@ function leastTurn(nodes: readonly DrawnNode[], angles: ReadonlyMap<number, numb
 }
 
 /** Returns the smallest gap between the outlines of any two groups. */
-function waterOf({ radius, places }: Fitted, groups: readonly number[][]): number {
-  const at = (id: number) => places.get(id)!;
-  const ways = groups.flatMap((group) =>
+function gapOf({ radius, centers }: Fitted, groups: readonly number[][]): number {
+  const at = (id: number) => centers.get(id)!;
+  const distances = groups.flatMap((group) =>
     groups.filter((other) => other !== group).flatMap((other) =>
       group.flatMap((id) =>
-        other.flatMap((from) => other.map((to) => wayTo(at(id), at(from), at(to))))
+        other.flatMap((from) => other.map((to) => distanceTo(at(id), at(from), at(to))))
       )
     )
   );
-  return Math.min(...ways) - 2 * (radius + MARGIN_PX);
+  return Math.min(...distances) - 2 * (radius + MARGIN_PX);
 }
 
 /** Returns the distance from a point to the line segment between `from` and `to`. */
-function wayTo(point: Place, from: Place, to: Place): number {
+function distanceTo(point: Point, from: Point, to: Point): number {
   const [x, y] = [to.x - from.x, to.y - from.y];
   const along = ((point.x - from.x) * x + (point.y - from.y) * y) / (x * x + y * y || 1);
   const share = Math.max(0, Math.min(1, along));
@@ -174,7 +174,7 @@ function wayTo(point: Place, from: Place, to: Place): number {
 }
 
 /** `nearest` is the smallest distance between the centres of two nodes. */
-interface Fitted extends Pick<RingLayout, "radius" | "places"> {
+interface Fitted extends Pick<RingLayout, "radius" | "centers"> {
   readonly nearest: number;
 }
 
@@ -191,27 +191,27 @@ function fit(
     2,
     ...all.flatMap((a, i) => all.slice(i + 1).map((b) => Math.hypot(a.x - b.x, a.y - b.y))),
   );
-  const [roomX, roomY] = [width - 2 * MARGIN_PX, height - 2 * MARGIN_PX];
+  const [spaceX, spaceY] = [width - 2 * MARGIN_PX, height - 2 * MARGIN_PX];
   const [extentX, extentY] = [right - left, bottom - top];
   const radiusFor = (share: number) =>
     share * nearest *
-    Math.min(roomX / (extentX + 2 * share * nearest), roomY / (extentY + 2 * share * nearest));
+    Math.min(spaceX / (extentX + 2 * share * nearest), spaceY / (extentY + 2 * share * nearest));
   const radius = Math.min(
     RADIUS_MAX_PX,
     Math.max(radiusFor(SHARE), Math.min(RADIUS_WANTED_PX, radiusFor(SHARE_MAX))),
   );
   // One node has no extent, and two nodes have no vertical extent.
-  const scaleFor = (room: number, extent: number) =>
-    extent < 0.001 ? Infinity : (room - 2 * radius) / extent;
+  const scaleFor = (space: number, extent: number) =>
+    extent < 0.001 ? Infinity : (space - 2 * radius) / extent;
   const scale = Math.min(
-    scaleFor(roomX, extentX),
-    scaleFor(roomY, extentY),
+    scaleFor(spaceX, extentX),
+    scaleFor(spaceY, extentY),
     DISTANCE_MAX * radius / nearest,
   );
-  const place = ({ x, y }: Place): Place => ({
+  const place = ({ x, y }: Point): Point => ({
     x: Math.round(width / 2 + (x - (left + right) / 2) * scale),
     y: Math.round(height / 2 + (y - (top + bottom) / 2) * scale),
   });
-  const places = new Map([...points].map(([id, point]) => [id, place(point)]));
-  return { radius, places, nearest: nearest * scale };
+  const centers = new Map([...points].map(([id, point]) => [id, place(point)]));
+  return { radius, centers, nearest: nearest * scale };
 }

@@ -5,7 +5,7 @@
  */
 import { type DrawnNode, type DrawnRole, leaderOf, type Picture, sidesOf } from "./picture.ts";
 
-const roleWords: Readonly<Record<DrawnRole, string>> = {
+const roleLabels: Readonly<Record<DrawnRole, string>> = {
   leader: "Leader",
   candidate: "Candidate",
   follower: "Follower",
@@ -13,9 +13,9 @@ const roleWords: Readonly<Record<DrawnRole, string>> = {
   silent: "Unreachable",
 };
 
-export function roleWord({ role, duty }: Pick<DrawnNode, "role" | "duty">): string {
-  const isStanding = role === "leader" || role === "candidate";
-  return duty === undefined || isStanding ? roleWords[role] : "Witness";
+export function roleLabel({ role, duty }: Pick<DrawnNode, "role" | "duty">): string {
+  const showsRole = role === "leader" || role === "candidate";
+  return duty === undefined || showsRole ? roleLabels[role] : "Witness";
 }
 
 /** The maximum number of characters that fit in the last text line of a drawn node. */
@@ -35,7 +35,7 @@ export function nodeSentence(node: DrawnNode): string {
   const last = lastLineOf(node);
   const voted = votedFor === id ? "voted for itself" : `voted for node ${votedFor}`;
   return [
-    `Node ${id}: ${roleWord(node).toLowerCase()}`,
+    `Node ${id}: ${roleLabel(node).toLowerCase()}`,
     last,
     votedFor === null || role === "silent" ? "" : voted,
     note === last ? "" : note,

@@ -7,7 +7,7 @@
 import type { JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Command, copyText } from "./command.tsx";
-import { isOnThisMachine } from "./own_machine.ts";
+import { isLocalUrl } from "./own_machine.ts";
 
 /** Limits only the display. The whole URL fragment is copied. */
 const SHOWN_CHARACTERS_MAX = 20;
@@ -26,10 +26,10 @@ interface ShareButtonProps {
 
 export function ShareButton({ share, command }: ShareButtonProps): JSX.Element {
   const [shared, setShared] = useState<Shared | null>(null);
-  const answer = useRef<HTMLDivElement>(null);
+  const result = useRef<HTMLDivElement>(null);
   // The result would be off screen if the button is at the bottom of the window.
   useLayoutEffect(() => {
-    answer.current!.firstElementChild?.scrollIntoView({ block: "nearest" });
+    result.current!.firstElementChild?.scrollIntoView({ block: "nearest" });
   }, [shared]);
   const copy = async () => {
     const link = share();
@@ -38,16 +38,16 @@ export function ShareButton({ share, command }: ShareButtonProps): JSX.Element {
   return (
     <>
       <button type="button" onClick={copy}>Copy link to this moment</button>
-      <div class="shared" role="status" ref={answer}>
-        {shared !== null && <Answer {...shared} command={command} />}
+      <div class="shared" role="status" ref={result}>
+        {shared !== null && <Result {...shared} command={command} />}
       </div>
     </>
   );
 }
 
-function Answer({ link, isCopied, command }: Shared & { readonly command: string }): JSX.Element {
+function Result({ link, isCopied, command }: Shared & { readonly command: string }): JSX.Element {
   const done = isCopied ? "Copied" : "Copy the link from the browser's address bar";
-  if (!isOnThisMachine(link)) return <p>{done}. The link opens the page at this moment.</p>;
+  if (!isLocalUrl(link)) return <p>{done}. The link opens the page at this moment.</p>;
   const { hash, protocol } = link;
   const shown = hash.length > SHOWN_CHARACTERS_MAX
     ? `${hash.slice(0, SHOWN_CHARACTERS_MAX)}…`

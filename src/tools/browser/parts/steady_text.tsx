@@ -22,17 +22,17 @@ interface SteadyTextProps {
  * needs more. The fit is measured, because the user's font is not known in advance.
  */
 export function SteadyText({ text, children }: SteadyTextProps): JSX.Element {
-  const [room, width] = useWidth<HTMLSpanElement>();
+  const [box, width] = useWidth<HTMLSpanElement>();
   useLayoutEffect(() => {
-    const words = room.current!.firstElementChild as HTMLElement;
-    const roomPx = parseFloat(getComputedStyle(room.current!).minHeight);
+    const inner = box.current!.firstElementChild as HTMLElement;
+    const boxPx = parseFloat(getComputedStyle(box.current!).minHeight);
     for (const percent of SIZES_PERCENT) {
-      words.style.fontSize = `${percent}%`;
-      if (words.offsetHeight <= Math.ceil(roomPx)) break;
+      inner.style.fontSize = `${percent}%`;
+      if (inner.offsetHeight <= Math.ceil(boxPx)) break;
     }
   }, [text, width, Boolean(children)]);
   return (
-    <span class="steady" ref={room}>
+    <span class="steady" ref={box}>
       <span>{children}{text}</span>
     </span>
   );

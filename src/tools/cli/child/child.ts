@@ -18,7 +18,7 @@ export interface ChildOptions {
 const NOT_EXECUTABLE = 126;
 const NOT_FOUND = 127;
 
-export const ENDING_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
+export const EXIT_SIGNALS: readonly SignalName[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
 
 const FORWARDED = ["SIGTERM", "SIGHUP", "SIGUSR1", "SIGUSR2"] as const;
 
@@ -69,6 +69,6 @@ export function startChild(host: HostProcess, options: ChildOptions): ProcessGro
     id: group.id,
     isAlive: () => group.isAlive(),
     signal: (name) => group.signal(name),
-    outOfReach: () => group.outOfReach(),
+    foreignProcesses: () => group.foreignProcesses(),
   };
 }

@@ -13,8 +13,8 @@
  */
 import type { HostProcess, SignalName } from "../../../base/runtime/process.ts";
 import { signalExitCode } from "../terminal.ts";
-import { ENDING_SIGNALS, forwardSignals } from "./child.ts";
-import { PARTNER_WORD, readMessages, sendMessage } from "./partner_messages.ts";
+import { EXIT_SIGNALS, forwardSignals } from "./child.ts";
+import { readMessages, sendMessage, SUPERVISOR_FLAG } from "./partner_messages.ts";
 
 /** The longest lease time that {@linkcode GuardedChild.stop} reports to the supervisor. */
 const STOP_TTL_MS_MAX = 10_000;
@@ -33,7 +33,7 @@ export interface GuardedChildOptions {
   /** The name of the resource that the lease protects, for messages, such as `lock "backup"`. */
   readonly what: string;
   /** Called once if a process of the command runs as another user and cannot be signalled. */
-  readonly onOutOfReach: (who: string) => void;
+  readonly onUnstoppable: (who: string) => void;
   /** Called if the command has exited but some of its descendants are still running. */
   readonly onLeftovers: () => void;
 }
@@ -55,9 +55,9 @@ export interface GuardedChild {
 
 /** The command inherits standard input. */
 export function startGuardedChild(host: HostProcess, options: GuardedChildOptions): GuardedChild {
-  const { command, environment, lease, what, onOutOfReach, onLeftovers } = options;
-  const partner = host.startPartner([PARTNER_WORD]);
-  const { line } = partner;
+  const { command, environment, lease, what, onUnstoppable, onLeftovers } = options;
+  const supervisor = host.startHelper([SUPERVISOR_FLAG]);
+  const { line } = supervisor;
   const renewed = (lease: LeaseTime): void => {
     // Read the clock before `remainingMs`. A pause between the two reads then makes the deadline
     // too early, which is safe.
@@ -70,7 +70,7 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
   const signal = (name: SignalName): void => {
     if (isStarted) sendMessage(line, { type: "signal", name });
   };
-  const releases = ENDING_SIGNALS.map((name) =>
+  const releases = EXIT_SIGNALS.map((name) =>
     host.onSignal(name, () => {
       if (!isStarted) stoppedBy ??= name;
     })
@@ -90,11 +90,11 @@ export function startGuardedChild(host: HostProcess, options: GuardedChildOption
       if (message.type === "started") group = message.group;
       if (message.type === "ended") code = message.code;
       if (message.type === "cutShort") isCutShort = true;
-      if (message.type === "outOfReach") onOutOfReach(message.who);
+      if (message.type === "outOfReach") onUnstoppable(message.who);
       if (message.type === "leftovers") onLeftovers();
     }
     line.close();
-    await partner.ended;
+    await supervisor.ended;
     releases.forEach((release) => release());
     if (code !== null) return code;
     // The supervisor reported no exit code, so the command may be running unsupervised.

@@ -4,11 +4,11 @@
  *
  * @module
  */
-import type { PartnerLine, SignalName } from "../../../base/runtime/process.ts";
+import type { HelperPipe, SignalName } from "../../../base/runtime/process.ts";
 import { splitLines } from "../terminal.ts";
 
 /** The hidden argument that starts the CLI as a supervisor process. */
-export const PARTNER_WORD = "--partner";
+export const SUPERVISOR_FLAG = "--partner";
 
 /** Sent to the supervisor. The deadline is on the {@linkcode HostProcess.uptimeMs} clock. */
 export interface LeaseMessage {
@@ -26,7 +26,7 @@ export interface StartMessage {
   readonly environment: Readonly<Record<string, string>>;
 }
 
-export type PartnerMessage =
+export type PipeMessage =
   | LeaseMessage
   | StartMessage
   | { readonly type: "signal"; readonly name: SignalName }
@@ -44,12 +44,12 @@ export type PartnerMessage =
   /** The command has exited, but some of its descendants are still running. */
   | { readonly type: "leftovers" };
 
-export function sendMessage(line: PartnerLine, message: PartnerMessage): void {
-  line.write(`${JSON.stringify(message)}\n`);
+export function sendMessage(pipe: HelperPipe, message: PipeMessage): void {
+  pipe.write(`${JSON.stringify(message)}\n`);
 }
 
-export async function* readMessages(line: PartnerLine): AsyncGenerator<PartnerMessage, void> {
-  for await (const bytes of splitLines(line.chunks())) {
+export async function* readMessages(pipe: HelperPipe): AsyncGenerator<PipeMessage, void> {
+  for await (const bytes of splitLines(pipe.chunks())) {
     yield JSON.parse(new TextDecoder().decode(bytes));
   }
 }

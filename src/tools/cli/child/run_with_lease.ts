@@ -53,7 +53,7 @@ function lostFailure({ what, lease }: Held, exit: ExitCode): CommandFailure {
  * @throws {CommandFailure} If the lease was lost. The command has then been stopped.
  */
 export async function runWithLease(
-  { host, talk, isInShell }: CommandContext,
+  { host, info, isInShell }: CommandContext,
   held: Held,
   program: Program,
 ): Promise<CommandResult> {
@@ -64,13 +64,13 @@ export async function runWithLease(
     ...program,
     lease,
     what,
-    onOutOfReach: (who) =>
-      talk(
+    onUnstoppable: (who) =>
+      info(
         `${who} runs as another user, so raft may be unable to stop it if ${what} is lost: ` +
           "run sudo raft … -- CMD instead of raft … -- sudo CMD",
       ),
     onLeftovers: () =>
-      talk(`the command exited, but its child processes are still running: ${what} is still held`),
+      info(`the command exited, but its child processes are still running: ${what} is still held`),
   });
   const release = lease.onRenewal(child.renewed);
   // If the cluster is only unreachable, the lease is still valid. The supervisor then stops the

@@ -39,7 +39,7 @@ const PROBE = new Uint8Array();
 const SURVEY_SHARE = 0.75;
 
 /** Keeps an unresponsive member from using up the time for the linearizable read. */
-export function leavingTimeForRead(times: StatusOfAllOptions): StatusOfAllOptions {
+export function reserveReadTime(times: StatusOfAllOptions): StatusOfAllOptions {
   const shareMs = Math.ceil(times.timeoutMs! * SURVEY_SHARE);
   return { ...times, patienceMs: Math.min(times.patienceMs ?? Infinity, shareMs) };
 }
@@ -49,7 +49,7 @@ export function leavingTimeForRead(times: StatusOfAllOptions): StatusOfAllOption
  */
 export async function checkHealth(
   context: CommandContext,
-  times: StatusOfAllOptions = leavingTimeForRead(surveyTimes(context)),
+  times: StatusOfAllOptions = reserveReadTime(surveyTimes(context)),
 ): Promise<HealthCheck> {
   const cluster = await context.cluster();
   let probes: readonly MemberStatus[];

@@ -10,7 +10,7 @@ import { withoutOtherCodeFix } from "../../../core/wire/messages/legacy_text.ts"
 import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
 import {
   alarmMessages,
-  differenceAlarms,
+  divergenceAlarms,
   stuckEntries,
   type StuckEntry,
 } from "../../../client/administration/cluster_alarms.ts";
@@ -19,9 +19,9 @@ import { drainedText } from "../../../client/health/member_findings.ts";
 import { witnessOfState } from "../../../client/health/reported_findings.ts";
 import {
   type ClusterState,
+  clusterStateOf,
   type MemberState,
   type Presence,
-  readSurvey,
 } from "../../../client/health/survey.ts";
 import { namedNodes } from "../../../base/counted.ts";
 import { DeniedError } from "../../../base/errors.ts";
@@ -30,7 +30,7 @@ import {
   type Alarm,
   alarmOf,
   type FormatWait,
-  isOfWitness,
+  isFromWitness,
   knownMatchIndex,
   lagOf,
   type NodeStatus,
@@ -104,7 +104,7 @@ export interface ClusterView {
   readonly drained: readonly NodeId[];
 }
 
-function nobodyAnswered(statuses: readonly MemberStatus[]): CommandFailure {
+function noResponseError(statuses: readonly MemberStatus[]): CommandFailure {
   const denied = statuses.some(({ error }) => error instanceof DeniedError);
   const why = statuses.map(({ address, failure }) => `${address}  ${describeFailure(failure)}`);
   const { what, fix } = unanswered(statuses.map(({ failure }) => failure?.code));
@@ -142,7 +142,7 @@ function viewMember(member: MemberState, state: ClusterState): MemberView {
     presence,
     matchIndex,
     lag: leader !== null && matchIndex !== null ? lagOf(leader, { id, matchIndex }) : null,
-    applyLag: leader !== null && own !== null && !isOfWitness(own)
+    applyLag: leader !== null && own !== null && !isFromWitness(own)
       ? Math.max(0, leader.commitIndex - own.appliedIndex)
       : null,
     snapshotIndex: id === reference.witness?.id ? null : own?.snapshotIndex ?? null,
@@ -150,7 +150,7 @@ function viewMember(member: MemberState, state: ClusterState): MemberView {
   };
 }
 
-function viewStranger(status: NodeStatus, address: Address): MemberView {
+function viewNonMember(status: NodeStatus, address: Address): MemberView {
   return {
     id: status.nodeId,
     address,
@@ -172,13 +172,13 @@ function viewStranger(status: NodeStatus, address: Address): MemberView {
 
 /** Throws a {@linkcode CommandFailure} if no node responded. */
 export function viewCluster(probes: readonly MemberStatus[]): ClusterView {
-  const state = readSurvey(probes);
-  if (state === null) throw nobodyAnswered(probes);
+  const state = clusterStateOf(probes);
+  if (state === null) throw noResponseError(probes);
   const { reference, statuses, leaderId } = state;
   const members = state.members.map((member) => viewMember(member, state));
-  const strangers = probes.flatMap(({ status, address }) =>
+  const nonMembers = probes.flatMap(({ status, address }) =>
     status !== null && !members.some(({ id }) => id === status.nodeId)
-      ? [viewStranger(status, address)]
+      ? [viewNonMember(status, address)]
       : []
   );
   const leaderAddress = members.find(({ id }) => id === leaderId)?.address ??
@@ -190,7 +190,7 @@ export function viewCluster(probes: readonly MemberStatus[]): ClusterView {
     leader: leaderId === null ? null : { id: leaderId, address: leaderAddress },
     term: reference.term,
     commitIndex: Math.max(...statuses.map(({ commitIndex }) => commitIndex)),
-    members: [...members, ...strangers].sort((a, b) => a.id - b.id),
+    members: [...members, ...nonMembers].sort((a, b) => a.id - b.id),
     configurationIndex: reference.configurationIndex,
     joint: reference.joint,
     transferTarget: reference.successor,
@@ -213,22 +213,22 @@ function viewAlarms(
   const ofStuck = stuck.flatMap(({ nodes, index, ...entry }) =>
     nodes.map((nodeId) => ({ nodeId, index, message: stuckMessage([nodeId], entry) }))
   );
-  const alarms = [...differenceAlarms(statuses), ...ofStuck].map(alarmOf);
+  const alarms = [...divergenceAlarms(statuses), ...ofStuck].map(alarmOf);
   const witness = witnessOfState(state);
   const ofWitness = witness?.alarms.map(({ message }) => message) ?? [];
   return { alarms, alarmMessages: [...ofWitness, ...alarmMessages(statuses)], stuck, witness };
 }
 
 /** Merges identical warnings from different nodes, and lists `OTHER_CODE_FIX` once, at the end. */
-function uniqueWarnings(answers: readonly NodeStatus[]): string[] {
-  const sorted = [...answers].sort((a, b) => a.nodeId - b.nodeId);
+function uniqueWarnings(statuses: readonly NodeStatus[]): string[] {
+  const sorted = [...statuses].sort((a, b) => a.nodeId - b.nodeId);
   const all = [...new Set(sorted.flatMap(({ warnings = [] }) => warnings))];
-  const told = all.map((warning) => {
-    const tellers = sorted.filter(({ warnings }) => warnings?.includes(warning));
-    return `${namedNodes(tellers.map(({ nodeId }) => nodeId))}: ${withoutOtherCodeFix(warning)}`;
+  const merged = all.map((warning) => {
+    const reporters = sorted.filter(({ warnings }) => warnings?.includes(warning));
+    return `${namedNodes(reporters.map(({ nodeId }) => nodeId))}: ${withoutOtherCodeFix(warning)}`;
   });
   const hasFix = all.some((warning) => withoutOtherCodeFix(warning) !== warning);
-  return hasFix ? [...told, OTHER_CODE_FIX] : told;
+  return hasFix ? [...merged, OTHER_CODE_FIX] : merged;
 }
 
 export function isStuck({ stuck }: Pick<ClusterView, "stuck">, id: NodeId): boolean {
@@ -253,7 +253,7 @@ export function voteOf(
   return voter ? "yes" : "no";
 }
 
-export function changesUnderWay(view: ClusterView): string[] {
+export function pendingChanges(view: ClusterView): string[] {
   const { joint, transferTarget, format, formatWaits, drained } = view;
   return [
     ...formatWaits.map(({ id, reason }) =>

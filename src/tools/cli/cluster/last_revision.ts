@@ -19,8 +19,8 @@ export async function lastRevision(
   const cluster = await context.cluster();
   try {
     const { result, index } = await cluster.query(query, readOptions(context));
-    const answer = decodeKvResult(result);
-    if (answer.type === "leaseNotFound") return { revision: answer.revision, index };
+    const response = decodeKvResult(result);
+    if (response.type === "leaseNotFound") return { revision: response.revision, index };
   } catch (error) {
     if (!(error instanceof ProtocolError || error instanceof InvalidRequestError)) throw error;
   }

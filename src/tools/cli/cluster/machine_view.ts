@@ -28,7 +28,7 @@ export interface MachineView {
 }
 
 /** The versions assumed for a state machine that declares none. */
-const SILENT: MemberMachine = {
+const UNVERSIONED: MemberMachine = {
   version: MACHINE_VERSION_MIN,
   oldest: MACHINE_VERSION_MIN,
   newest: MACHINE_VERSION_MIN,
@@ -38,23 +38,23 @@ const SILENT: MemberMachine = {
 /** Covers the servers in the configuration of `chosen`. Returns null if none reports versions. */
 export function viewMachine(chosen: NodeStatus, all: readonly NodeStatus[]): MachineView | null {
   const servers = chosen.members.filter(({ id }) => id !== chosen.witness?.id);
-  const answers = all.filter(({ nodeId, configurationIndex }) =>
+  const statuses = all.filter(({ nodeId, configurationIndex }) =>
     configurationIndex > 0 && servers.some(({ id }) => id === nodeId)
   ).sort((a, b) => a.nodeId - b.nodeId);
   // A leader on an older release does not report state machine versions.
-  const teller = [chosen, ...answers].find(({ machine }) => machine !== undefined);
-  if (teller?.machine === undefined) return null;
-  const members = new Map(answers.map(({ nodeId, machine }): [NodeId, MemberMachine] => {
-    const { version, oldest, newest, needed } = machine ?? SILENT;
+  const source = [chosen, ...statuses].find(({ machine }) => machine !== undefined);
+  if (source?.machine === undefined) return null;
+  const members = new Map(statuses.map(({ nodeId, machine }): [NodeId, MemberMachine] => {
+    const { version, oldest, newest, needed } = machine ?? UNVERSIONED;
     return [nodeId, { version, oldest, newest, needed }];
   }));
-  const told = [...members.values()];
-  const version = Math.max(teller.machine.version, ...told.map((one) => one.version));
+  const reported = [...members.values()];
+  const version = Math.max(source.machine.version, ...reported.map((one) => one.version));
   const unknown = servers.map(({ id }) => id).filter((id) => !members.has(id));
   return {
     version,
-    waits: teller.machine.waits,
-    needed: unknown.length > 0 ? null : Math.min(version, ...told.map(({ needed }) => needed)),
+    waits: source.machine.waits,
+    needed: unknown.length > 0 ? null : Math.min(version, ...reported.map(({ needed }) => needed)),
     neededBy: [...members].filter(([, { needed }]) => needed < version).map(([id]) => id),
     unknown: unknown.sort((a, b) => a - b),
     members,
@@ -81,7 +81,7 @@ export function needNotes({ version, neededBy, unknown, members }: MachineView):
     notes.push(
       `the log or snapshot of ${namedNodes(neededBy)} still requires the state machine code ` +
         `from version ${oldest} on; before you delete that code, take a new snapshot: ` +
-        `${endNeedFix(neededBy)}`,
+        `${snapshotFix(neededBy)}`,
     );
   }
   if (unknown.length > 0) {
@@ -99,6 +99,6 @@ export function needNotes({ version, neededBy, unknown, members }: MachineView):
 }
 
 /** After a new snapshot, these members no longer require older state machine versions. */
-export function endNeedFix(ids: readonly NodeId[]): string {
+export function snapshotFix(ids: readonly NodeId[]): string {
   return ids.map((id) => `raft snapshot trigger ${id}`).join("; ");
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { freeId, whereItRuns } from "../../../base/advice.ts";
+import { freeId, holderStatus } from "../../../base/advice.ts";
 import type {
   ClusterMember,
   Membership,
@@ -20,13 +20,13 @@ import type { Address, Index, NodeId } from "../../../base/types.ts";
 import type { MemberAction, MemberChange } from "../../../core/wire/messages/client_messages.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
-import { typedAgain } from "../line/typed_again.ts";
+import { commandHint } from "../line/typed_again.ts";
 import { ownStatusOf } from "./own_status.ts";
 
 /** Slightly longer than the leader's maximum delay between attempts to reconnect to a peer. */
 const REDIAL_MS = 1_200;
 
-const LOOK_PAUSE_MS = 100;
+const POLL_MS = 100;
 
 export async function membersOf(context: CommandContext): Promise<Membership> {
   const cluster = await context.cluster();
@@ -69,7 +69,7 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
       `Cannot use ${address} for node ${id}: node ${holder.id} already has that address`,
       {
         exit: ExitCode.refused,
-        why: [whereItRuns({ ...holder, isUp: holder.reachable })],
+        why: [holderStatus({ ...holder, isUp: holder.reachable })],
         fix: [
           "use another address: each member needs its own",
           ...(holder.reachable ? [] : [
@@ -79,13 +79,13 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
       },
     );
   }
-  const far = members.find((other) => other.id !== id && !isLoopback(other.address));
-  if (isLoopback(address) && far !== undefined) {
+  const remote = members.find((other) => other.id !== id && !isLoopback(other.address));
+  if (isLoopback(address) && remote !== undefined) {
     const what =
       `Cannot use ${address} for node ${id}: other machines cannot reach a loopback address`;
     throw new CommandFailure(what, {
       exit: ExitCode.refused,
-      why: [`node ${far.id} is at ${far.address}`],
+      why: [`node ${remote.id} is at ${remote.address}`],
       fix: ["use the address at which the other nodes reach it"],
     });
   }
@@ -117,12 +117,12 @@ export function checkNewMember(
       `Cannot add node ${id} at ${address}: it is already a member at ${known.address}`,
       {
         exit: ExitCode.refused,
-        why: [whereItRuns({ ...known, isUp: known.reachable })],
+        why: [holderStatus({ ...known, isUp: known.reachable })],
         fix: [
           "if this is a new node, use an unused id: " +
-          typedAgain(context, [`member ${verb} ${free} ${address}${flags}`]),
+          commandHint(context, [`member ${verb} ${free} ${address}${flags}`]),
           "if the node has moved with its data: " +
-          typedAgain(context, [`member set ${id} --address ${address}`]),
+          commandHint(context, [`member set ${id} --address ${address}`]),
         ],
       },
     );
@@ -156,7 +156,7 @@ export async function changeMembers(
   }
 }
 
-function answerLost(
+function responseLost(
   cause: UnknownOutcomeError,
   outcome: string,
   fix: readonly string[],
@@ -174,7 +174,7 @@ function answerLost(
 /** Adds an explanation and suggested fixes to the errors of a membership change. */
 export function explainChange(error: unknown, request: ChangeRequest): unknown {
   if (error instanceof UnknownOutcomeError) {
-    return answerLost(error, "the membership change may have been applied", [
+    return responseLost(error, "the membership change may have been applied", [
       "check the result: raft member ls",
       "the command is safe to repeat",
     ]);
@@ -182,7 +182,7 @@ export function explainChange(error: unknown, request: ChangeRequest): unknown {
   if (!(error instanceof RefusedError)) return error;
   const { forceCommand, changes } = request;
   if (forceCommand !== undefined && changes.some(({ action }) => action === "setAddress")) {
-    return notReached(error, forceCommand);
+    return addressRefused(error, forceCommand);
   }
   // A witness joins without a vote, so adding it cannot endanger the quorum.
   const down = changes[0]?.action === "addWitness" ? [] : votersDown(request);
@@ -196,7 +196,10 @@ export function explainChange(error: unknown, request: ChangeRequest): unknown {
 }
 
 /** Either the member is unreachable at the new address, or too few other members are reachable. */
-function notReached({ message, why, cause }: RefusedError, forceCommand: string): CommandFailure {
+function addressRefused(
+  { message, why, cause }: RefusedError,
+  forceCommand: string,
+): CommandFailure {
   return new CommandFailure(message, {
     exit: ExitCode.refused,
     why,
@@ -224,7 +227,7 @@ export async function requireQuorumWithout(
     const refusal = quorumWithout(await withWitnessDisk(context, now, id), id);
     if (refusal === null) return;
     if (clock.nowMs() >= endMs) throw refusal;
-    await sleep(clock, LOOK_PAUSE_MS);
+    await sleep(clock, POLL_MS);
   }
 }
 
@@ -353,7 +356,7 @@ export async function moveLeadership(
 
 function explainTransfer(error: unknown): unknown {
   if (error instanceof UnknownOutcomeError) {
-    return answerLost(error, "leadership may have been transferred", [
+    return responseLost(error, "leadership may have been transferred", [
       "check the current leader: raft leader",
     ]);
   }

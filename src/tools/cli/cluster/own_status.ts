@@ -7,7 +7,7 @@ import type { ClusterMember } from "../../../client/administration/membership.ts
 import { RaftError } from "../../../base/errors.ts";
 import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 import type { CommandContext } from "../command.ts";
-import { PATIENCE_MS } from "./survey_times.ts";
+import { STATUS_WAIT_MS } from "./survey_times.ts";
 
 /** Returns null if the member is down or this client cannot reach it. */
 export async function ownStatusOf(
@@ -16,7 +16,7 @@ export async function ownStatusOf(
 ): Promise<NodeStatus | null> {
   if (!reachable) return null;
   const cluster = await context.cluster();
-  const timeoutMs = Math.max(1, Math.min(PATIENCE_MS, context.remainingMs() / 4));
+  const timeoutMs = Math.max(1, Math.min(STATUS_WAIT_MS, context.remainingMs() / 4));
   try {
     const status = await cluster.status({ endpoint: address, timeoutMs });
     return status.nodeId === id ? status : null;

@@ -10,22 +10,22 @@ import type { CommandContext } from "../command.ts";
  * The default wait for an unresponsive member after other members have responded. A dead member
  * must not delay the output for the others.
  */
-export const PATIENCE_MS = 1_500;
+export const STATUS_WAIT_MS = 1_500;
 
 /** For a single survey. An explicit `--timeout` gives every member the full time. */
 export function surveyTimes(context: CommandContext): StatusOfAllOptions {
   const timeoutMs = context.remainingMs();
   const timeout = context.resolved.find(({ field }) => field.flag === "timeout");
   const isGiven = timeout !== undefined && timeout.source !== "default";
-  return isGiven ? { timeoutMs } : { timeoutMs, patienceMs: PATIENCE_MS };
+  return isGiven ? { timeoutMs } : { timeoutMs, patienceMs: STATUS_WAIT_MS };
 }
 
 /** For a polling loop. The wait for each member is short, because the next poll tries again. */
-export function lookTimes(context: CommandContext): StatusOfAllOptions {
-  return { timeoutMs: context.remainingMs(), patienceMs: PATIENCE_MS };
+export function pollTimes(context: CommandContext): StatusOfAllOptions {
+  return { timeoutMs: context.remainingMs(), patienceMs: STATUS_WAIT_MS };
 }
 
 /** For surveys that repeat without an overall deadline. Each one gets the full `--timeout`. */
 export function repeatTimes({ globals }: CommandContext): StatusOfAllOptions {
-  return { timeoutMs: globals.timeoutMs, patienceMs: PATIENCE_MS };
+  return { timeoutMs: globals.timeoutMs, patienceMs: STATUS_WAIT_MS };
 }

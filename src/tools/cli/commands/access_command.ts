@@ -17,9 +17,9 @@ const NAME = {
   summary: "The common name of a certificate; * for all clients",
 };
 
-const CLOSED =
+const ACCESS_ON_NOTE =
   "access control is now on: clients other than operators can do only what a rule allows";
-const OPEN =
+const NO_RULES_NOTE =
   "there are no access rules: each client can do everything that its certificate's role allows";
 
 function resultOf({ rules, revision }: KvAccessResult): CommandResult {
@@ -35,7 +35,7 @@ function resultOf({ rules, revision }: KvAccessResult): CommandResult {
       })),
       revision,
     },
-    text: lines.join("") || `${OPEN}\n`,
+    text: lines.join("") || `${NO_RULES_NOTE}\n`,
     table: { columns: ["name", "may", "prefix"], rows },
   };
 }
@@ -101,7 +101,7 @@ export const accessAllow = declareCommand({
       ...rules.filter((rule) => rule.name !== name || !isSameBytes(rule.prefix, prefix)),
       { name, may, prefix },
     ]);
-    return { ...resultOf(after), notes: before.rules.length === 0 ? [CLOSED] : [] };
+    return { ...resultOf(after), notes: before.rules.length === 0 ? [ACCESS_ON_NOTE] : [] };
   },
 });
 

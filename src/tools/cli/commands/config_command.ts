@@ -76,7 +76,7 @@ export const configShow = declareCommand({
     const entries = rows.map(({ name, value, source, variable }) =>
       [name, explain ? { value, source, variable } : value] as const
     );
-    const { startRefusals } = await import("./start/node_plan.ts");
+    const { startErrors: startRefusals } = await import("./start/node_plan.ts");
     const refusals = await startRefusals(context, context.resolved);
     return {
       notes: refusals.map((refusal) => `raft start would reject these settings: ${refusal}`),
@@ -121,7 +121,7 @@ export const configCheck = declareCommand({
       )
       : await readConfigurationFile(host.files, file);
     const keys = checkConfigurationFile(content);
-    const { startRefusals } = await import("./start/node_plan.ts");
+    const { startErrors: startRefusals } = await import("./start/node_plan.ts");
     const sources = { flags: {}, environment: {}, file: content };
     const resolved = resolveFields(startSettings, sources);
     const refusals = await startRefusals(context, resolved);

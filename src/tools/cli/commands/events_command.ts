@@ -13,13 +13,13 @@ import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 import { viewCluster } from "../cluster/cluster_view.ts";
-import { lookTimes, surveyTimes } from "../cluster/survey_times.ts";
+import { pollTimes, surveyTimes } from "../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import { timeLeftMs } from "../output/repeated_view.ts";
 
 /** Interval between checks for new or restarted members during `--follow`. */
-const LOOK_MS = 2_000;
+const PROBE_MS = 2_000;
 
 class Reporter {
   readonly #context: CommandContext;
@@ -27,7 +27,7 @@ class Reporter {
   readonly #clock: Clock;
   readonly #follower: EventFollower;
   /** The failed probes, if no member responded and at least one denied access. */
-  #refusals: readonly MemberStatus[] | null = null;
+  #denials: readonly MemberStatus[] | null = null;
 
   constructor(
     context: CommandContext,
@@ -39,12 +39,12 @@ class Reporter {
     this.#follower = new EventFollower({ client: cluster, clock });
   }
 
-  async hearPast(nodes: readonly Address[]): Promise<void> {
+  async fetchPast(nodes: readonly Address[]): Promise<void> {
     const { signal } = this.#context;
     const times = { waitMs: 0, timeoutMs: this.#context.remainingMs(), signal };
     await Promise.all(
       nodes.map((endpoint) =>
-        this.#follower.ask(endpoint, times).catch((error) => this.#explain(endpoint, error))
+        this.#follower.poll(endpoint, times).catch((error) => this.#explain(endpoint, error))
       ),
     );
   }
@@ -65,27 +65,27 @@ class Reporter {
    */
   async follow(): Promise<void> {
     const { signal } = this.#context;
-    let lookedMs = this.#clock.nowMs();
+    let probedMs = this.#clock.nowMs();
     let isRead = true;
     const release = this.#context.host.onReaderGone(() => isRead = false);
-    while (isRead && this.#refusals === null && !signal.aborted && timeLeftMs(this.#context) > 0) {
+    while (isRead && this.#denials === null && !signal.aborted && timeLeftMs(this.#context) > 0) {
       await pause(EVENT_HOLD_MS, { clock: this.#clock, signal });
       isRead &&= await this.#print(this.#clock.wallMs() - EVENT_HOLD_MS);
-      if (this.#clock.nowMs() < lookedMs + LOOK_MS) continue;
-      lookedMs = this.#clock.nowMs();
-      void this.#look();
+      if (this.#clock.nowMs() < probedMs + PROBE_MS) continue;
+      probedMs = this.#clock.nowMs();
+      void this.#probe();
     }
     release();
     // `viewCluster` throws an error that explains why access was denied.
-    if (this.#refusals !== null) viewCluster(this.#refusals);
+    if (this.#denials !== null) viewCluster(this.#denials);
   }
 
   /** Subscribes to the events of new or restarted members. */
-  async #look(): Promise<void> {
-    const times = { ...lookTimes(this.#context), timeoutMs: LOOK_MS };
+  async #probe(): Promise<void> {
+    const times = { ...pollTimes(this.#context), timeoutMs: PROBE_MS };
     const statuses = await this.#cluster.statusOfAll(times);
     const isDenied = statuses.some(({ error }) => error instanceof DeniedError);
-    if (isDenied && statuses.every(({ status }) => status === null)) this.#refusals = statuses;
+    if (isDenied && statuses.every(({ status }) => status === null)) this.#denials = statuses;
     for (const { address, status } of statuses) {
       if (status !== null) void this.#follower.follow(address, this.#context.signal);
     }
@@ -93,7 +93,7 @@ class Reporter {
 
   #explain(endpoint: Address, error: unknown): void {
     if (!(error instanceof RaftError)) throw error;
-    this.#context.talk(`note: cannot get events from ${endpoint}: ${error.message}`);
+    this.#context.info(`note: cannot get events from ${endpoint}: ${error.message}`);
   }
 
   /** `untilMs` is a wall clock time. Returns false if the output pipe is closed. */
@@ -135,7 +135,7 @@ export const events = declareCommand({
     viewCluster(statuses);
     const nodes = statuses.flatMap(({ address, status }) => status === null ? [] : [address]);
     const reporter = new Reporter(context, { cluster, clock });
-    await reporter.hearPast(nodes);
+    await reporter.fetchPast(nodes);
     // Subscribe before printing the past events. A script that reads the output may stop a node
     // immediately, and that node's last events would otherwise be lost.
     if (follow) await reporter.listen(nodes);

@@ -42,7 +42,7 @@ import {
   revisionSetting,
   writeOptions,
 } from "../key_value_requests.ts";
-import { typedAgain } from "../line/typed_again.ts";
+import { commandHint } from "../line/typed_again.ts";
 import { readValue } from "../value_argument.ts";
 
 export const get = declareCommand({
@@ -84,7 +84,7 @@ export const get = declareCommand({
         fix: [
           ...await prefixHint(context, { key: bytes, words: ["ls --values", bytes] }),
           options.revision === undefined
-            ? `create it: ${typedAgain(context, ["put", bytes, toBytes("VALUE")])}`
+            ? `create it: ${commandHint(context, ["put", bytes, toBytes("VALUE")])}`
             : "to read the current value, omit --revision",
           "or print a default value: --default V",
         ],
@@ -221,12 +221,12 @@ export const put = declareCommand({
     const was = before === null ? "" : `, was ${before.value} (revision ${before.revision})`;
     const what = created ? "created" : "updated";
     const text = `${what} ${printable(bytes)}, revision ${revision}${was}`;
-    return { document, text, askedText: options.previous ? text : "" };
+    return { document, text, quietText: options.previous ? text : "" };
   },
 });
 
 /** The store rejects an increment if the value is not an integer or the sum is too large. */
-function explainSum(error: unknown, key: Uint8Array): never {
+function explainIncr(error: unknown, key: Uint8Array): never {
   if (!(error instanceof InvalidRequestError)) throw error;
   throw new CommandFailure(`Cannot increment "${printable(key)}": ${error.message}`, {
     exit: ExitCode.condition,
@@ -261,7 +261,7 @@ export const incr = declareCommand({
     const { keyValue } = await context.cluster();
     const send = { ...await writeOptions(context, options.requestId), amount: by ?? 1 };
     const { value, revision } = await keyValue.increment(bytes, send)
-      .catch((error) => explainSum(error, bytes));
+      .catch((error) => explainIncr(error, bytes));
     return { document: { ...keyFields(bytes), value, revision }, text: String(value) };
   },
 });

@@ -20,9 +20,9 @@ import {
   requestIdSetting,
   writeOptions,
 } from "../key_value_requests.ts";
-import { typedAgain } from "../line/typed_again.ts";
+import { commandHint } from "../line/typed_again.ts";
 
-const theLease = settings({ id: integer({ placeholder: "ID", summary: "The lease id", min: 1 }) });
+const leaseArgs = settings({ id: integer({ placeholder: "ID", summary: "The lease id", min: 1 }) });
 
 export const leaseGrant = declareCommand({
   name: "lease grant",
@@ -52,7 +52,7 @@ export const leaseGrant = declareCommand({
       text: String(id),
       notes: [
         `the lease expires in ${formatDuration(ttlMs)}; to keep it alive: ` +
-        `${typedAgain(context, [`lease keep ${id}`])}`,
+        `${commandHint(context, [`lease keep ${id}`])}`,
       ],
     };
   },
@@ -73,7 +73,7 @@ export const leaseKeep = declareCommand({
     "raft lease keep 42 -- ./worker": "run ./worker, and keep lease 42 alive until it exits",
   },
   arguments: settings({
-    ...theLease.shape,
+    ...leaseArgs.shape,
     command: program({ summary: "Keep the lease alive while this command runs" }),
   }),
   options: settings({ requestId: requestIdSetting() }),
@@ -103,7 +103,7 @@ export const leaseRevoke = declareCommand({
   description: "Deletes the lease and all its keys atomically. Exits with code 3 if the lease " +
     "does not exist.",
   examples: { "raft lease revoke 42": "delete lease 42 and its keys" },
-  arguments: theLease,
+  arguments: leaseArgs,
   options: settings({ requestId: requestIdSetting() }),
   async run(context, { arguments: { id }, options }) {
     const { keyValue } = await context.cluster();
@@ -147,7 +147,7 @@ export const leaseShow = declareCommand({
     "raft lease show 42": "the remaining time and the keys",
     "raft lease show 42 --field remainingMs": "milliseconds",
   },
-  arguments: theLease,
+  arguments: leaseArgs,
   options: settings({
     limit: optional(integer({
       placeholder: "N",
@@ -175,7 +175,7 @@ export const leaseShow = declareCommand({
         more,
       },
       text: `${lines.join("\n")}\n`,
-      notes: more ? [`to list all keys: ${typedAgain(context, [`lease show ${id}`])}`] : [],
+      notes: more ? [`to list all keys: ${commandHint(context, [`lease show ${id}`])}`] : [],
     };
   },
 });

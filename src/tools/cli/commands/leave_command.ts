@@ -17,12 +17,12 @@ import {
   witnessNotes,
 } from "../cluster/member_change.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
-import { typedAgain } from "../line/typed_again.ts";
+import { commandHint } from "../line/typed_again.ts";
 
 /** Throws if the endpoints may lead to several nodes, because the wrong node could be removed. */
 async function nodeAtEndpoint(context: CommandContext): Promise<NodeId> {
   const { endpoints } = context.reach;
-  const listIds = `list the node ids: ${typedAgain(context, ["member ls"])}`;
+  const listIds = `list the node ids: ${commandHint(context, ["member ls"])}`;
   if (endpoints.length > 1) {
     throw new UsageError("Cannot determine which node should leave: there are several endpoints", {
       why: [`the endpoints are ${endpoints.join(", ")}`],
@@ -33,12 +33,12 @@ async function nodeAtEndpoint(context: CommandContext): Promise<NodeId> {
   const cluster = await context.cluster();
   const { nodeId, members } = await cluster.status({ endpoint, timeoutMs: context.remainingMs() });
   const address = members.find(({ id }) => id === nodeId)?.address ?? endpoint;
-  if (await leadsOnlyTo(context, { endpoint, address })) return nodeId;
+  if (await routesOnlyTo(context, { endpoint, address })) return nodeId;
   throw new UsageError(
     `Cannot determine which node should leave: ${endpoint} may route to several nodes`,
     {
       why: [`node ${nodeId} responded at that endpoint, but its own address is ${address}`],
-      fix: [`to remove that node: ${typedAgain(context, [`leave ${nodeId}`])}`, listIds],
+      fix: [`to remove that node: ${commandHint(context, [`leave ${nodeId}`])}`, listIds],
     },
   );
 }
@@ -47,7 +47,7 @@ async function nodeAtEndpoint(context: CommandContext): Promise<NodeId> {
  * True if `endpoint` resolves only to loopback or to the IP addresses of `address`. False for a
  * load balancer.
  */
-async function leadsOnlyTo(
+async function routesOnlyTo(
   context: CommandContext,
   { endpoint, address }: { readonly endpoint: Address; readonly address: Address },
 ): Promise<boolean> {
@@ -89,19 +89,19 @@ export const leave = declareCommand({
     const { address, voter } = requireMember(membership, id);
     const { clock } = await context.runtime();
     const options = { id, membership, clock, timeoutMs: context.remainingMs() };
-    const { heir, configurationIndex } = await leaveCluster(await context.cluster(), options)
+    const { spareId, configurationIndex } = await leaveCluster(await context.cluster(), options)
       .catch((error) => {
         throw explainChange(error, { membership, changes: [memberChange("remove", id)] });
       });
-    const vote = heir !== null
-      ? `: node ${heir} replaces it as a voter`
+    const vote = spareId !== null
+      ? `: node ${spareId} replaces it as a voter`
       : voter
       ? ": the cluster has one fewer voter"
       : "";
     return {
-      document: { id, address, heir, configurationIndex },
+      document: { id, address, heir: spareId, configurationIndex },
       text: `node ${id} at ${address} has left the cluster${vote}`,
-      notes: heir === null ? witnessNotes(membership, id) : [],
+      notes: spareId === null ? witnessNotes(membership, id) : [],
     };
   },
 });

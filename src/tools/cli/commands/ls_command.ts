@@ -4,7 +4,7 @@ import type { KvItem } from "../../../core/wire/messages/kv_messages.ts";
 import { keyFields, printable, toBytes, valueFields } from "../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
 import { pageOptions, revisionSetting } from "../key_value_requests.ts";
-import { flagWithValue, typedAgain } from "../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../line/typed_again.ts";
 import type { JsonObject } from "../format/json.ts";
 
 interface ListFlags {
@@ -86,7 +86,7 @@ class Listing {
       );
     }
     if (this.more && this.last !== undefined) {
-      const next = typedAgain(context, [
+      const next = commandHint(context, [
         "ls",
         ...(values ? ["--values"] : []),
         ...(limit === undefined ? [] : [`--limit ${limit}`]),
@@ -120,7 +120,7 @@ async function printLines(context: CommandContext, flags: ListFlags): Promise<Co
     await sink.flush();
     if (sink.isAbandoned) return { document: {}, isPrinted: true };
   }
-  listing.notes(context).forEach((note) => context.talk(note));
+  listing.notes(context).forEach((note) => context.info(note));
   return { document: {}, isPrinted: true };
 }
 

@@ -17,17 +17,17 @@ function resultFields(bytes: Uint8Array) {
   return text === null ? { result: toBase64(bytes), encoding: "base64" } : { result: text };
 }
 
-function isKeyValueRefusal(answer: Uint8Array): boolean {
+function isKeyValueRefusal(response: Uint8Array): boolean {
   try {
-    return decodeKvResult(answer).type === "invalid";
+    return decodeKvResult(response).type === "invalid";
   } catch {
     return false;
   }
 }
 
 /** Throws if the cluster runs the key-value store, whose raw result would be unreadable. */
-function checkMachine(answer: Uint8Array): void {
-  if (!isKeyValueRefusal(answer)) return;
+function checkMachine(response: Uint8Array): void {
+  if (!isKeyValueRefusal(response)) return;
   throw new UsageError(
     "This cluster runs the key-value store: propose and query require a custom state machine",
     {
@@ -92,14 +92,14 @@ export const query = declareCommand({
   arguments: bytesArgument("The query; - reads standard input, @FILE reads a file"),
   options: settings({ literal }),
   async run(context, { arguments: { bytes }, options }) {
-    const question = await readValue(context, bytes, {
+    const request = await readValue(context, bytes, {
       command: "query",
       isLiteral: options.literal,
       bytesMax: ENTRY_BYTES_MAX,
     });
     const cluster = await context.cluster();
-    const answer = await cluster.query(question, readOptions(context));
-    const { result, servedBy, index, ageMs } = answer;
+    const response = await cluster.query(request, readOptions(context));
+    const { result, servedBy, index, ageMs } = response;
     checkMachine(result);
     const isStale = context.globals.consistency.level === "stale";
     const document = {

@@ -16,7 +16,7 @@ import {
 import { CLUSTER_DEFAULT } from "../../../core/config/start_settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
-import { changesUnderWay, viewCluster, voteOf } from "../cluster/cluster_view.ts";
+import { pendingChanges, viewCluster, voteOf } from "../cluster/cluster_view.ts";
 import {
   changeMembers,
   checkAddress,
@@ -30,7 +30,7 @@ import {
 } from "../cluster/member_change.ts";
 import { surveyTimes } from "../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
-import { typedAgain } from "../line/typed_again.ts";
+import { commandHint } from "../line/typed_again.ts";
 import { alignColumns } from "../format/style.ts";
 
 const COLUMNS = ["id", "address", "voter"];
@@ -38,7 +38,7 @@ const COLUMNS = ["id", "address", "voter"];
 const WITNESS_NOW =
   "now the witness; it votes once it is running, if the number of voting servers is even";
 
-const theMember = settings({
+const idArgument = settings({
   id: integer({ placeholder: "ID", summary: "The member id", min: 1 }),
 });
 
@@ -52,7 +52,7 @@ async function changeVote(
   return { wasVoter, document: { id, configurationIndex } };
 }
 
-function startNext(
+function startCommand(
   { clusterName, members }: Membership,
   { id, address, flags = "" }: { id: NodeId; address: Address; flags?: string },
 ): string {
@@ -104,7 +104,7 @@ export const memberLs = declareCommand({
       notes: [
         ...(view.leader === null ? ["no leader: this list may be out of date"] : []),
         ...witnessReasons(witness),
-        ...changesUnderWay(view),
+        ...pendingChanges(view),
       ],
     };
   },
@@ -153,7 +153,7 @@ export const memberAdd = declareCommand({
       memberChange(learner ? "addLearner" : witness ? "addWitness" : "add", id, address),
     ];
     const configurationIndex = await changeMembers(context, { membership, changes });
-    const next = startNext(membership, { id, address, flags });
+    const next = startCommand(membership, { id, address, flags });
     const becomes = learner ? "" : ", and becomes a voter once it has caught up";
     return {
       document: { id, address, voter: known?.voter ?? false, configurationIndex, next },
@@ -176,7 +176,7 @@ export const memberPromote = declareCommand({
     "raft member promote 4": "make node 4 a voter",
     "raft wait member 4 voter": "wait until it is a voter",
   },
-  arguments: theMember,
+  arguments: idArgument,
   async run(context, { arguments: { id } }) {
     const membership = await membersOf(context);
     const { wasVoter, document } = await changeVote(context, { action: "promote", id, membership });
@@ -202,7 +202,7 @@ export const memberDemote = declareCommand({
     "raft member demote 4": "make node 4 a learner",
     "raft drain 4": "remove the vote of node 4 temporarily, for maintenance",
   },
-  arguments: theMember,
+  arguments: idArgument,
   async run(context, { arguments: { id } }) {
     const membership = await membersOf(context);
     const { document } = await changeVote(context, { action: "demote", id, membership });
@@ -225,7 +225,7 @@ export const memberRemove = declareCommand({
     "raft member remove 3": "remove node 3 permanently",
     "raft member replace 3 4 10.0.0.4:7238": "remove node 3 and add node 4 in one step",
   },
-  arguments: theMember,
+  arguments: idArgument,
   options: settings({
     force: toggle({ summary: "Remove the node even if the cluster loses its quorum" }),
   }),
@@ -236,7 +236,7 @@ export const memberRemove = declareCommand({
       membership,
       changes: [memberChange("remove", id)],
       force,
-      ...(force ? {} : { forceCommand: typedAgain(context, [`member remove ${id} --force`]) }),
+      ...(force ? {} : { forceCommand: commandHint(context, [`member remove ${id} --force`]) }),
     });
     return {
       document: { id, address, configurationIndex },
@@ -272,7 +272,7 @@ export const memberReplace = declareCommand({
         {
           fix: [
             `check where node ${old} runs, and which ids are in use: ` +
-            `${typedAgain(context, ["status"])}`,
+            `${commandHint(context, ["status"])}`,
             `reuse id ${old} only if that node is permanently lost; see: raft help member remove`,
           ],
         },
@@ -292,7 +292,7 @@ export const memberReplace = declareCommand({
     // witness, even during joint consensus.
     if (isWitness) await changeMembers(context, { membership, changes: changes.splice(0, 1) });
     const configurationIndex = await changeMembers(context, { membership, changes });
-    const next = startNext(others, { id, address, flags: isWitness ? " --witness" : "" });
+    const next = startCommand(others, { id, address, flags: isWitness ? " --witness" : "" });
     return {
       document: { removed: old, id, address, voter: false, configurationIndex, next },
       text: [
@@ -321,7 +321,7 @@ export const memberSet = declareCommand({
     "raft member set 3 --address 10.0.1.3:7238":
       "record the new address of node 3 after it has moved",
   },
-  arguments: theMember,
+  arguments: idArgument,
   options: settings({
     address: addressSetting({ summary: "The new address at which other nodes reach the member" }),
     force: toggle({
@@ -339,7 +339,7 @@ export const memberSet = declareCommand({
       changes,
       force,
       ...(force ? {} : {
-        forceCommand: typedAgain(context, [`member set ${id} --address ${address} --force`]),
+        forceCommand: commandHint(context, [`member set ${id} --address ${address} --force`]),
       }),
     });
     return {
@@ -394,7 +394,7 @@ export const drain = declareCommand({
     "raft drain 2": "prepare node 2 to be stopped",
     "raft undrain 2": "afterwards",
   },
-  arguments: theMember,
+  arguments: idArgument,
   async run(context, { arguments: { id } }) {
     let membership = await membersOf(context);
     const { voter } = requireMember(membership, id);
@@ -408,7 +408,7 @@ export const drain = declareCommand({
     }
     if (membership.leaderId === id) {
       const { leaderId } = await moveLeadership(context, membership);
-      context.talk(`node ${leaderId} is now the leader`);
+      context.info(`node ${leaderId} is now the leader`);
       membership = await membersOf(context);
     }
     if (keepsVote) {
@@ -442,7 +442,7 @@ export const undrain = declareCommand({
     "wait for that, run raft wait member ID voter. A node that was a spare (a standby node " +
     "without a vote) before the drain becomes a spare again.",
   examples: { "raft undrain 2": "give node 2 its vote back after maintenance" },
-  arguments: theMember,
+  arguments: idArgument,
   async run(context, { arguments: { id } }) {
     const membership = await membersOf(context);
     if (id === membership.witness?.id) {

@@ -12,10 +12,10 @@ import { readOptions, requestIdSetting, writeOptions } from "../key_value_reques
 function resultOf({ usedBytes, quotaBytes, isFull, revision }: KvQuotaResult): CommandResult {
   const quota = quotaBytes === 0 ? null : quotaBytes;
   const share = quota === null ? "" : `, ${Math.round(100 * usedBytes / quota)} %`;
-  const most = quota === null ? "there is no quota" : `the quota is ${formatSize(quota)}`;
+  const limit = quota === null ? "there is no quota" : `the quota is ${formatSize(quota)}`;
   return {
     document: { used: usedBytes, quota, full: isFull, revision },
-    text: `${formatSize(usedBytes)} used${share}; ${most}\n` +
+    text: `${formatSize(usedBytes)} used${share}; ${limit}\n` +
       (isFull ? "the store is full: writes are refused until keys are deleted\n" : ""),
   };
 }

@@ -6,12 +6,12 @@
  */
 import { integer, optional, settings, text, texts, toggle } from "../../../core/config/settings.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
-import { isOrAre, wordFor } from "../../../base/counted.ts";
+import { isOrAre, plural } from "../../../base/counted.ts";
 import {
   recoverDirectory,
   type RecoverOutcome,
 } from "../../../core/storage/repair/recover_directory.ts";
-import { rejoinDirectory, type SoundParts } from "../../../core/storage/repair/rejoin_directory.ts";
+import { type IntactData, rejoinDirectory } from "../../../core/storage/repair/rejoin_directory.ts";
 import {
   planRecovery,
   readSurvivor,
@@ -28,8 +28,8 @@ import {
   requireDirectory,
   requireUsableDirectory,
 } from "./log/data_directory.ts";
-import { obstacleOf, rejoinObjection } from "./log/directory_advice.ts";
-import { givenRevisions } from "../../../server/backup/given_revisions.ts";
+import { obstacleOf, rejoinRefusal } from "./log/directory_advice.ts";
+import { issuedRevisions } from "../../../server/backup/given_revisions.ts";
 import type { JsonObject } from "../format/json.ts";
 import { type Progress, withProgress } from "../output/progress_bar.ts";
 import { alignColumns } from "../format/style.ts";
@@ -46,20 +46,20 @@ async function readAll(context: CommandContext, paths: readonly string[]): Promi
   return survivors;
 }
 
-function checkTogether(survivors: readonly Survivor[]): void {
+function checkSurvivors(survivors: readonly Survivor[]): void {
   const [first] = survivors;
   if (first === undefined) {
     throw new UsageError("No data directory to compare: expected at least one");
   }
   for (const survivor of survivors) {
     const { path, identity } = survivor;
-    const twin = survivors.find((other) =>
+    const duplicate = survivors.find((other) =>
       other !== survivor && other.identity.nodeId === identity.nodeId
     );
     if (identity.clusterId !== first.identity.clusterId) throw mixedClusters(first, survivor);
-    if (twin === undefined) continue;
+    if (duplicate === undefined) continue;
     throw new UsageError(
-      `Cannot compare "${path}" with "${twin.path}": both belong to node ${identity.nodeId}`,
+      `Cannot compare "${path}" with "${duplicate.path}": both belong to node ${identity.nodeId}`,
       { fix: ["pass one directory per node: the one that the node used last"] },
     );
   }
@@ -231,7 +231,7 @@ export const recoverPlan = declareCommand({
   }),
   async run(context, { arguments: { directories } }) {
     const survivors = await readAll(context, directories);
-    checkTogether(survivors);
+    checkSurvivors(survivors);
     const plan = planRecovery(survivors);
     const { clusterId, clusterName: cluster } = survivors[0]!.identity;
     const rows = survivors.map((survivor) => rowOf(survivor, plan));
@@ -240,7 +240,7 @@ export const recoverPlan = declareCommand({
     // Directories alone cannot show that the quorum is lost: one directory of a healthy cluster
     // gives the same plan.
     if (!plan.hasQuorum && addresses !== undefined && !context.isJson) {
-      context.talk(
+      context.info(
         `first check whether the cluster is still running: raft status -e ${addresses.join(",")}`,
       );
     }
@@ -278,7 +278,7 @@ function describe(outcome: RecoverOutcome, { id, data }: { id: number; data: str
   const { length } = lockedOut;
   const others = length === 0
     ? ""
-    : `; ${wordFor(length, "node")} ${lockedOut.join(", ")} ${isOrAre(length)} locked out of ` +
+    : `; ${plural(length, "node")} ${lockedOut.join(", ")} ${isOrAre(length)} locked out of ` +
       "the new cluster";
   const first = wasDone
     ? `cluster ${formerClusterId} was already recovered as ${clusterId}: nothing was changed`
@@ -337,7 +337,7 @@ export const recoverApply = declareCommand({
       nodeId: id,
       confirm: confirm ?? "",
       ...(above === undefined ? {} : { above }),
-      aboveOf: (kept) => givenRevisions(runtime, kept),
+      aboveOf: (kept) => issuedRevisions(runtime, kept),
     });
     const { clusterName: cluster, lockedOut, revision, wasDone, ...clusters } = outcome;
     return {
@@ -347,20 +347,20 @@ export const recoverApply = declareCommand({
   },
 });
 
-function describeKept({ snapshotIndex, lastIndex, damage, reason }: SoundParts): string {
+function describeKept({ snapshotIndex, lastIndex, damage, reason }: IntactData): string {
   const parts = [
     ...(snapshotIndex > 0 ? [`snapshot at index ${snapshotIndex}`] : []),
     ...(lastIndex > snapshotIndex ? [`log to index ${lastIndex}`] : []),
   ];
   const what = parts.length === 0 ? "nothing" : parts.join(", ");
   const why = reason === "" ? "" : `; ${reason}`;
-  const place = damage === null
+  const location = damage === null
     ? ""
     : `\ndamaged: ${damage.file}, starting at offset ${damage.offset}`;
-  return `reused from the old files: ${what}${why}${place}`;
+  return `reused from the old files: ${what}${why}${location}`;
 }
 
-function fieldsOf({ snapshotIndex, lastIndex, damage, reason }: SoundParts): JsonObject {
+function fieldsOf({ snapshotIndex, lastIndex, damage, reason }: IntactData): JsonObject {
   const { file: damagedSegment = null, offset: damagedOffset = null } = damage ?? {};
   return { snapshotIndex, lastIndex, damagedSegment, damagedOffset, reason };
 }
@@ -417,7 +417,7 @@ export const recoverRejoin = declareCommand({
         rejoinDirectory(runtime, {
           path,
           isNeeded: force || report.problems.some(({ isHarmless }) => isHarmless !== true),
-          objection: rejoinObjection(report, { path, isForced: force }),
+          objection: rejoinRefusal(report, { path, isForced: force }),
           keepsNothing: keepNothing,
           onProgress,
         }),

@@ -16,7 +16,7 @@ import { DeniedError, RaftError, RefusedError } from "../../../base/errors.ts";
 import { describeLast } from "../../../client/administration/fork_advice.ts";
 import { declareCommand } from "../command.ts";
 import { ExitCode } from "../errors/exit_codes.ts";
-import { typedAgain } from "../line/typed_again.ts";
+import { commandHint } from "../line/typed_again.ts";
 
 function describeMember({ id, address, status }: SideMember): string {
   if (status instanceof RaftError) return `node ${id} at ${address}: ${status.message}`;
@@ -81,14 +81,16 @@ export const recoverRetire = declareCommand({
         `Cannot retire cluster ${clusterId} without confirmation: pass its id or its name to ` +
           "--confirm",
         [...members.map(describeMember), "writes that only this cluster has would be lost"],
-        { fix: [typedAgain(context, confirmed, { endpoints })] },
+        { fix: [commandHint(context, confirmed, { endpoints })] },
       );
     }
     const results = await retireSide(runtime, { ...target, members });
     const left = results.filter(({ error }) => error !== null);
     const denied = left.find(({ error }) => error instanceof DeniedError);
     if (denied !== undefined && left.length === results.length) throw denied.error;
-    const again = typedAgain(context, confirmed, { endpoints: left.map(({ address }) => address) });
+    const again = commandHint(context, confirmed, {
+      endpoints: left.map(({ address }) => address),
+    });
     return {
       document: {
         clusterId,

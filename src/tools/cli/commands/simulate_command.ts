@@ -303,7 +303,7 @@ async function run(context: CommandContext, values: SimulateOptions): Promise<Co
       const outcome = await runOne(values, { seed, breathe, drain, tracer: trace?.tracer });
       if (outcome === null) break;
       outcomes.push(outcome);
-      if (host.standardError.isTerminal) context.talk(seedLine(outcome));
+      if (host.standardError.isTerminal) context.info(seedLine(outcome));
     }
   } finally {
     release();

@@ -17,18 +17,18 @@ import type { FindingCode, HealthVerdict } from "../../../core/wire/messages/hea
 import type { BackupStatus } from "../../../core/wire/messages/node_status.ts";
 import { NOTE_CODES } from "../../../core/wire/messages/note_codes.ts";
 import { notesOf } from "../../../core/wire/messages/status_notes.ts";
-import { doubtClock } from "../certificate_dates.ts";
+import { checkClientDates } from "../certificate_dates.ts";
 import {
   checkHealth,
   confirmVerdict,
   HEALTH_EXITS,
-  leavingTimeForRead,
+  reserveReadTime,
 } from "../cluster/cluster_health.ts";
 import {
-  changesUnderWay,
   type ClusterView,
   isStuck,
   type MemberView,
+  pendingChanges,
   roleOf,
   viewCluster,
   voteOf,
@@ -142,7 +142,7 @@ const NOTED: readonly FindingCode[] = [
   ...NOTE_CODES.filter((code) => code !== "one_copy" && code !== "witness_filling"),
 ];
 
-function pageOf(view: ClusterView, verdict: HealthVerdict, style: Style): string[] {
+function textOf(view: ClusterView, verdict: HealthVerdict, style: Style): string[] {
   const { cluster, clusterId, leader, term, commitIndex, machine } = view;
   // Skip findings that are shown elsewhere in the output.
   const findings = verdict.findings.filter(({ code, message }) =>
@@ -153,19 +153,19 @@ function pageOf(view: ClusterView, verdict: HealthVerdict, style: Style): string
     ...findings.map(({ message }) => message),
     ...otherClusterSteps(view),
     ...view.warnings,
-    ...changesUnderWay(view),
+    ...pendingChanges(view),
     ...machine === null ? [] : [...waitNotes(machine), ...needNotes(machine)],
   ]);
   const leads = leader === null
     ? style.red("no leader")
     : `leader ${style.green(`${leader.id}`)} at ${leader.address}`;
   const data = view.formatWaits.length === 0 ? "" : `, format ${view.format}`;
-  const inForce = machine === null ? "" : `, state machine version ${machine.version}`;
+  const active = machine === null ? "" : `, state machine version ${machine.version}`;
   const { columns, rows } = tableOf(view);
   const backup = backupOf(view);
   return [
     `cluster ${style.bold(cluster || "(no name)")} ${style.dim(clusterId)}`,
-    `${leads}, term ${term}, commit index ${commitIndex}${data}${inForce}`,
+    `${leads}, term ${term}, commit index ${commitIndex}${data}${active}`,
     "",
     alignColumns([columns.map((name) => name.toUpperCase()), ...rows]),
     "",
@@ -199,12 +199,12 @@ export const status = declareCommand({
   }),
   run(context, { options: { watch, intervalMs, count } }) {
     const isRepeated = watch || intervalMs !== undefined || count !== undefined;
-    if (!isRepeated) return lookAtStatus(context, leavingTimeForRead(surveyTimes(context)));
+    if (!isRepeated) return fetchStatus(context, reserveReadTime(surveyTimes(context)));
     return showRepeatedly(context, {
       intervalMs,
       count,
-      look: async () => {
-        const { document, text, ...rest } = await lookAtStatus(context, repeatTimes(context));
+      poll: async () => {
+        const { document, text, ...rest } = await fetchStatus(context, repeatTimes(context));
         const time = new Date().toISOString();
         return { document: { time, ...document }, text: [time, ...text], ...rest };
       },
@@ -212,7 +212,7 @@ export const status = declareCommand({
   },
 });
 
-async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) {
+async function fetchStatus(context: CommandContext, times: StatusOfAllOptions) {
   const cluster = await context.cluster();
   const probes = await cluster.statusOfAll(times);
   const view = viewCluster(probes);
@@ -256,7 +256,7 @@ async function lookAtStatus(context: CommandContext, times: StatusOfAllOptions) 
       ...(replacements && { replacements: replacements.map((pending) => ({ ...pending })) }),
       health: verdict,
     },
-    text: pageOf(view, verdict, context.style),
+    text: textOf(view, verdict, context.style),
     table: tableOf(view),
   };
 }
@@ -273,11 +273,11 @@ function colored(status: HealthVerdict["status"], style: Style): string {
 /**
  * If the client certificate is invalid now, a wrong local clock may explain why no node responds.
  */
-async function clockDoubts({ globals, runtime }: CommandContext): Promise<readonly string[]> {
+async function clockHints({ globals, runtime }: CommandContext): Promise<readonly string[]> {
   const files = tlsFilesOf(globals);
   if (files === undefined) return [];
-  const doubt = await doubtClock(await runtime(), files);
-  return doubt === null ? [] : [doubt.reason, ...doubt.fix];
+  const hint = await checkClientDates(await runtime(), files);
+  return hint === null ? [] : [hint.reason, ...hint.fix];
 }
 
 export const health = declareCommand({
@@ -298,8 +298,8 @@ export const health = declareCommand({
     const { verdict, failures } = await checkHealth(context);
     const { status } = verdict;
     const fields = verdictFields(verdict);
-    const doubts = status === "unknown" ? await clockDoubts(context) : [];
-    const reasons = [...fields.reasons, ...failures, ...doubts];
+    const hints = status === "unknown" ? await clockHints(context) : [];
+    const reasons = [...fields.reasons, ...failures, ...hints];
     const fix = fixLines(verdict);
     const isHealthy = status === "healthy";
     return {

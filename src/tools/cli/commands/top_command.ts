@@ -16,7 +16,7 @@ import { alignColumns, type Style } from "../format/style.ts";
 
 const COLUMNS = ["id", "address", "role", "applied/s", "lag", "round trip", "leader contact", "up"];
 
-interface Look {
+interface Sample {
   readonly atMs: number;
   readonly appliedIndex: number;
 }
@@ -54,18 +54,18 @@ function rowOf(member: MemberLoad, view: ClusterView): string[] {
 }
 
 /** Keeps the previous sample of each member to compute rates. */
-class Observer {
-  #looks = new Map<NodeId, Look>();
+class Sampler {
+  #samples = new Map<NodeId, Sample>();
 
-  see(statuses: readonly MemberStatus[], atMs: number, style: Style): CommandResult {
+  sample(statuses: readonly MemberStatus[], atMs: number, style: Style): CommandResult {
     const view = viewCluster(statuses);
-    const looks = new Map<NodeId, Look>();
+    const samples = new Map<NodeId, Sample>();
     const members = view.members.map((member): MemberLoad => {
       const { id, address, role, reachable, lag, isSpare } = member;
-      const answer = statuses.find(({ status }) => status?.nodeId === id);
-      const status = answer?.status ?? null;
+      const probe = statuses.find(({ status }) => status?.nodeId === id);
+      const status = probe?.status ?? null;
       if (status !== null && id !== view.witness?.id) {
-        looks.set(id, { atMs, appliedIndex: status.appliedIndex });
+        samples.set(id, { atMs, appliedIndex: status.appliedIndex });
       }
       return {
         id,
@@ -73,14 +73,14 @@ class Observer {
         role,
         reachable,
         lag,
-        appliedPerSecond: rateOf(this.#looks.get(id), looks.get(id)),
-        roundTripMs: toTenths(answer?.roundTripMs ?? null),
+        appliedPerSecond: rateOf(this.#samples.get(id), samples.get(id)),
+        roundTripMs: toTenths(probe?.roundTripMs ?? null),
         leaderContactAgeMs: status?.leaderContactAgeMs ?? null,
         uptimeMs: status?.uptimeMs ?? null,
         ...(isSpare && { spare: true }),
       };
     });
-    this.#looks = looks;
+    this.#samples = samples;
     const { leader, term, commitIndex } = view;
     const time = new Date().toISOString();
     const leads = leader === null ? style.red("no leader") : `leader ${leader.id}, term ${term}`;
@@ -103,7 +103,7 @@ class Observer {
   }
 }
 
-function rateOf(before: Look | undefined, now: Look | undefined): number | null {
+function rateOf(before: Sample | undefined, now: Sample | undefined): number | null {
   if (before === undefined || now === undefined || now.atMs <= before.atMs) return null;
   // The applied index can decrease, because a restarted node replays its log.
   const entries = Math.max(0, now.appliedIndex - before.appliedIndex);
@@ -127,13 +127,13 @@ export const top = declareCommand({
   async run(context, { options: { intervalMs, count } }) {
     const cluster = await context.cluster();
     const { clock } = await context.runtime();
-    const observer = new Observer();
+    const sampler = new Sampler();
     return showRepeatedly(context, {
       intervalMs,
       count,
-      look: async () => {
+      poll: async () => {
         const statuses = await cluster.statusOfAll(repeatTimes(context));
-        return observer.see(statuses, clock.nowMs(), context.style);
+        return sampler.sample(statuses, clock.nowMs(), context.style);
       },
     });
   },

@@ -4,15 +4,15 @@
  *
  * @module
  */
-import { commandWords } from "../../../base/advice.ts";
+import { cliText } from "../../../base/advice.ts";
 import { clockFix, EXPIRED_AUTHORITY_FIX } from "../../../base/security_advice.ts";
 import { requestReportOf } from "../../../client/pending/request_report.ts";
 import type { DeniedError } from "../../../base/errors.ts";
-import { isAboutDates, type ReasonCode } from "../../../base/reason_codes.ts";
+import { isValidityCode, type ReasonCode } from "../../../base/reason_codes.ts";
 import { SystemClock } from "../../../base/runtime/system_clock.ts";
 
 /** If endpoints give several reasons, the first one listed here wins. */
-const WAYS_OUT: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = [
+const FIXES: readonly (readonly [code: ReasonCode, fix: readonly string[]])[] = [
   ["tls_required", [
     "connect with a client certificate: --tls-dir DIR or RAFT_TLS_DIR",
     "if you have none, create one on the machine that has ca.key: raft tls client NAME",
@@ -31,7 +31,7 @@ const WAYS_OUT: readonly (readonly [code: ReasonCode, fix: readonly string[]])[]
   ["certificate_not_yet_valid", [
     "compare the clocks of this machine and the node (date -u), and correct the wrong one",
   ]],
-  ["authority_expired", [commandWords(EXPIRED_AUTHORITY_FIX)]],
+  ["authority_expired", [cliText(EXPIRED_AUTHORITY_FIX)]],
   ["certificate_expired", [
     "renew the certificate on the machine that has ca.key: raft tls client NAME --renew, " +
     "or for a node: raft tls issue ID --renew",
@@ -42,13 +42,13 @@ const WAYS_OUT: readonly (readonly [code: ReasonCode, fix: readonly string[]])[]
   ]],
 ];
 
-const CHECK = "check the endpoint, node id, cluster name and certificate (--tls-dir)";
+const DEFAULT_FIX = "check the endpoint, node id, cluster name and certificate (--tls-dir)";
 
 export function denialAdvice(reasons: readonly (ReasonCode | undefined)[]): readonly string[] {
-  const known = WAYS_OUT.find(([code]) => reasons.includes(code));
-  const fix = known?.[1] ?? [CHECK];
+  const known = FIXES.find(([code]) => reasons.includes(code));
+  const fix = known?.[1] ?? [DEFAULT_FIX];
   // The TLS handshake uses the system clock, even if the runtime has a different clock.
-  return reasons.some(isAboutDates) ? [...fix, clockFix(new SystemClock().wallMs())] : fix;
+  return reasons.some(isValidityCode) ? [...fix, clockFix(new SystemClock().wallMs())] : fix;
 }
 
 export function denialAdviceFor(error: DeniedError): readonly string[] {

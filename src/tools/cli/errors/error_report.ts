@@ -1,7 +1,7 @@
 /**
  * Converts any thrown value into the CLI's error report, and formats the report as text or JSON.
  */
-import { commandWords } from "../../../base/advice.ts";
+import { cliText } from "../../../base/advice.ts";
 import { AssertionError } from "../../../base/assert.ts";
 import { probeFailureCodeOf } from "../../../client/pending/probe_failure.ts";
 import {
@@ -18,6 +18,7 @@ import {
   BadDataError,
   ChangeInProgressError,
   DeniedError,
+  errorText,
   InternalError,
   InvalidRequestError,
   LeadershipLostError,
@@ -30,7 +31,6 @@ import {
   RefusedError,
   RequestExpiredError,
   RevisionCompactedError,
-  saidOf,
   SessionExpiredError,
   ShutdownError,
   StaleReadError,
@@ -76,9 +76,9 @@ export interface FailedCommand {
 }
 
 /** The report fields for an error class. `complete` fills in the others. */
-type Told = Partial<ErrorReport> & Pick<ErrorReport, "exit">;
+type Fields = Partial<ErrorReport> & Pick<ErrorReport, "exit">;
 
-type Mapper = (error: Error, command: FailedCommand) => Told;
+type Mapper = (error: Error, command: FailedCommand) => Fields;
 
 /** With a request id, an earlier attempt may have been applied. */
 function notApplied({ requestId }: FailedCommand): string {
@@ -96,7 +96,7 @@ export function listIds(ids: readonly number[], word: "and" | "or"): string {
   return others === "" ? `${last}` : `${others} ${word} ${last}`;
 }
 
-function joinMajority(report: RequestReport | null): readonly string[] {
+function networkAdvice(report: RequestReport | null): readonly string[] {
   const ids = leaderlessMajority(report?.observations ?? []).flatMap(({ id }) => id ?? []);
   if (ids.length < 2) return [];
   return [
@@ -127,11 +127,11 @@ function isSlow(report: RequestReport | null): boolean {
 }
 
 /** The leader is running, so the advice is about connectivity. */
-function leaderOutOfReach(
+function leaderUnreachable(
   { id, address }: EndpointObservation,
   report: RequestReport,
   command: FailedCommand,
-): Told {
+): Fields {
   const { isWrite } = command;
   const outcome = isWrite ? notApplied(command) : "the request could not be served";
   return {
@@ -163,12 +163,12 @@ function notJoinedAdvice(report: RequestReport | null): readonly string[] | null
   ];
 }
 
-function noQuorum(error: Error, command: FailedCommand): Told {
+function noQuorum(error: Error, command: FailedCommand): Fields {
   const { isWrite } = command;
   const report = requestReportOf(error);
   const lostLeader = report === null ? null : unreachedLeader(report.observations);
   if (report !== null && lostLeader !== null) {
-    return leaderOutOfReach(lostLeader, report, command);
+    return leaderUnreachable(lostLeader, report, command);
   }
   const isLed = isSlow(report);
   // Without a report, the error comes from a single node and does not prove that there is no
@@ -185,7 +185,7 @@ function noQuorum(error: Error, command: FailedCommand): Told {
     message: isOther && !isWrite ? what : `${what}: ${outcome}`,
     why: report === null ? [error.message] : lines(report),
     fix: notJoinedAdvice(report) ?? [
-      ...(isOther ? [] : joinMajority(report)),
+      ...(isOther ? [] : networkAdvice(report)),
       isOther
         ? "a node that has just started must replay its log first: wait longer with --timeout " +
           "1m, or see: raft status"
@@ -197,7 +197,7 @@ function noQuorum(error: Error, command: FailedCommand): Told {
 }
 
 /** Lists the nodes only if a missing voter or leader may have caused the backlog. */
-function overloaded(error: Error): Told {
+function overloaded(error: Error): Fields {
   const report = requestReportOf(error);
   const sharedCode = "no_quorum (exit 6) is also the code for a node or client that is too busy";
   return {
@@ -216,7 +216,7 @@ function stuckOf(error: Error & CodedReason): { reason: string; advice: string }
   return reason === undefined || advice === undefined ? null : { reason, advice };
 }
 
-function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Told {
+function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Fields {
   const report = requestReportOf(error);
   const requestId = report?.commandId ? formatRequestId(report.commandId) : undefined;
   const stuck = stuckOf(error);
@@ -241,7 +241,7 @@ function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Told 
 }
 
 /** If the nodes are stuck, the request itself is valid, so the exit code is a retryable one. */
-function refused(error: Error, command: FailedCommand): Told {
+function refused(error: Error, command: FailedCommand): Fields {
   const stuck = stuckOf(error);
   const seeStatus = "check the cluster: raft status";
   if (stuck === null) return { exit: ExitCode.refused, fix: [seeStatus] };
@@ -256,7 +256,7 @@ function refused(error: Error, command: FailedCommand): Told {
   };
 }
 
-function unreachable(error: Error & CodedReason, command: FailedCommand): Told {
+function unreachable(error: Error & CodedReason, command: FailedCommand): Fields {
   const report = requestReportOf(error);
   const why = report === null ? [error.message] : lines(report);
   const codes = report?.observations.map(({ failure }) => failure?.code);
@@ -272,7 +272,7 @@ function unreachable(error: Error & CodedReason, command: FailedCommand): Told {
   };
 }
 
-function answerForgotten(error: Error): Told {
+function resultExpired(error: Error): Fields {
   return {
     exit: ExitCode.failed,
     message: "your write was applied, but its result is no longer available",
@@ -282,7 +282,7 @@ function answerForgotten(error: Error): Told {
 }
 
 /** The first matching class is used. */
-const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Told | Mapper])[] = [
+const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Fields | Mapper])[] = [
   [UsageError, (_, { name }) => ({ exit: ExitCode.usage, fix: [seeHelp(name)] })],
   [CommandFailure, (error) => {
     const { exit, applied, isRetryable } = error as CommandFailure;
@@ -294,7 +294,7 @@ const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Tol
   [NotLeaderError, noQuorum],
   [UnknownOutcomeError, unknownOutcome],
   [LeadershipLostError, unknownOutcome],
-  [AnswerForgottenError, answerForgotten],
+  [AnswerForgottenError, resultExpired],
   [OverloadedError, overloaded],
   [ShutdownError, {
     exit: ExitCode.noQuorum,
@@ -395,22 +395,26 @@ function describeUnexpected(error: Error): string {
 }
 
 /** The error's own advice replaces the generic advice of its class. */
-function complete(error: Error, told: Told, { returnsProgramCode }: FailedCommand): ErrorReport {
+function complete(
+  error: Error,
+  fields: Fields,
+  { returnsProgramCode }: FailedCommand,
+): ErrorReport {
   const { why } = error as Error & Partial<Pick<ErrorReport, "why">>;
-  const { message, fix } = saidOf(error);
+  const { message, fix } = errorText(error);
   const keepsExit = error instanceof CommandFailure && error.keepsExit;
   return {
     applied: error instanceof RaftError ? error.applied : "no",
-    message: commandWords(message),
+    message: cliText(message),
     // If a node gave a final response, the state of the other endpoints is irrelevant.
-    why: why ?? (told.retryable === true ? lines(requestReportOf(error)) : []),
+    why: why ?? (fields.retryable === true ? lines(requestReportOf(error)) : []),
     retryable: false,
-    ...told,
-    fix: fix.length > 0 ? fix.map(commandWords) : told.fix ?? [],
-    code: exitCodeName(told.exit),
-    exit: returnsProgramCode === true && told.exit < ExitCode.lost && !keepsExit
+    ...fields,
+    fix: fix.length > 0 ? fix.map(cliText) : fields.fix ?? [],
+    code: exitCodeName(fields.exit),
+    exit: returnsProgramCode === true && fields.exit < ExitCode.lost && !keepsExit
       ? ExitCode.ownFailure
-      : told.exit,
+      : fields.exit,
   };
 }
 

@@ -33,7 +33,7 @@ const NO_INODES: FileFailure = {
   ],
 };
 
-const NOT_THERE: FileFailure = {
+const NOT_FOUND: FileFailure = {
   exit: ExitCode.notFound,
   fix: ["check the path: ls -ld PATH"],
 };
@@ -46,8 +46,8 @@ const NOT_ALLOWED: FileFailure = {
 };
 
 const FAILURES: ReadonlyMap<string, FileFailure> = new Map([
-  ["ENOENT", NOT_THERE],
-  ["ENOTDIR", NOT_THERE],
+  ["ENOENT", NOT_FOUND],
+  ["ENOTDIR", NOT_FOUND],
   [NO_WORKING_DIRECTORY, {
     exit: ExitCode.notFound,
     fix: [

@@ -10,7 +10,7 @@ const TOKEN = /[{}[\],:]|[^\s{}[\],:"]+/y;
 
 const STRING_STOP = /["\\\n\r\t]/g;
 
-const SHOWN_SIGNS_MAX = 40;
+const SHOWN_CHARS_MAX = 40;
 
 const SPACE = /[ \t\r\n]*/y;
 
@@ -102,8 +102,8 @@ function findJsonFault(text: string): JsonFault | null {
     const token = tokenAt(text, position);
     const next = step(token, expected, open);
     if (next === null) {
-      const isLong = token.length > SHOWN_SIGNS_MAX;
-      const shown = isLong ? `${token.slice(0, SHOWN_SIGNS_MAX)}…` : token;
+      const isLong = token.length > SHOWN_CHARS_MAX;
+      const shown = isLong ? `${token.slice(0, SHOWN_CHARS_MAX)}…` : token;
       const isBare = previous === "" && /^[\w}\]:,-]/.test(token);
       const reason = isBare
         ? `expected { at the start, found ${shown}`

@@ -90,23 +90,23 @@ function wrap(
   if (used + columnsOf(line) <= width) return line;
   const lines: string[] = [];
   let current = /^\s*/.exec(line)![0];
-  let room = width - used;
-  const place = (word: string, isInCommand: boolean, isLast: boolean): void => {
+  let limit = width - used;
+  const layout = (word: string, isInCommand: boolean, isLast: boolean): void => {
     const isFirst = current.trim() === "";
     // If the command continues, reserve two columns for a space and a backslash.
     const needed = columnsOf(current) + 1 + columnsOf(word) + (isInCommand && !isLast ? 2 : 0);
-    if (isFirst || needed <= room) {
+    if (isFirst || needed <= limit) {
       current += isFirst ? word : ` ${word}`;
       return;
     }
     lines.push(isInCommand ? `${current} \\` : current);
     current = `${" ".repeat(isInCommand ? indent + 2 : indent)}${word}`;
-    room = width;
+    limit = width;
   };
-  for (const word of line.slice(0, commandAt).match(/\S+/g) ?? []) place(word, false, false);
+  for (const word of line.slice(0, commandAt).match(/\S+/g) ?? []) layout(word, false, false);
   const command = line.slice(commandAt).match(SHELL_WORDS) ?? [];
   // A line break before the first word of the command needs no backslash.
-  command.forEach((word, i) => place(word, i > 0, i === command.length - 1));
+  command.forEach((word, i) => layout(word, i > 0, i === command.length - 1));
   return [...lines, current].join("\n");
 }
 
@@ -116,9 +116,9 @@ export function labeledLines(
   rows: readonly (readonly [label: string, text: string])[],
   { width }: Style,
 ): string {
-  const place = { width, used: LABELED_COLUMN, indent: LABELED_COLUMN };
+  const layout = { width, used: LABELED_COLUMN, indent: LABELED_COLUMN };
   return rows
-    .map(([label, text]) => label.padEnd(LABELED_COLUMN) + wrapMessage(text, place))
+    .map(([label, text]) => label.padEnd(LABELED_COLUMN) + wrapMessage(text, layout))
     .join("\n");
 }
 

@@ -5,7 +5,7 @@ import type { LineCompletion } from "../../../base/runtime/process.ts";
 import type { Catalogue, Command } from "../command.ts";
 import { shownFlags } from "./flag_sections.ts";
 import { helpTopics } from "./help.ts";
-import { nextWords } from "./parser.ts";
+import { subcommands } from "./parser.ts";
 
 export const completionShells = ["bash", "zsh", "fish"] as const;
 
@@ -312,8 +312,8 @@ async function completeArgument(
   );
   if (flag !== undefined && !flag.isSwitch) return flag.choices ?? [];
   const position = words.filter((word) => !word.startsWith("-")).length;
-  const places = fieldsOf(command.arguments);
-  const argument = places[position] ?? places.findLast(({ isRest }) => isRest);
+  const positionals = fieldsOf(command.arguments);
+  const argument = positionals[position] ?? positionals.findLast(({ isRest }) => isRest);
   if (argument === undefined) return [];
   if (argument.choices !== undefined) return argument.choices;
   const isKey = ["KEY", "PREFIX", "K", "K[=V]"].includes(argument.placeholder ?? "");
@@ -327,7 +327,7 @@ export async function completeLine(
 ): Promise<LineCompletion> {
   const words = text.split(/\s+/).filter((word) => word !== "");
   const partial = /\s$/.test(text) || text === "" ? "" : words.pop() ?? "";
-  const fitting = (candidates: readonly string[]): LineCompletion => ({
+  const matching = (candidates: readonly string[]): LineCompletion => ({
     candidates: [...new Set(candidates)].filter((one) => one.startsWith(partial)).map((one) =>
       `${one} `
     ),
@@ -340,9 +340,9 @@ export async function completeLine(
     const entry = catalogue.find(({ name }) => name === words.slice(0, length).join(" "));
     if (entry === undefined || words.length < length) continue;
     const rest = { words: words.slice(length), partial, findKeys };
-    const seconds = words.length === length ? nextWords(catalogue, entry.name) : [];
-    return fitting([...seconds, ...await completeArgument(await entry.load(), rest)]);
+    const seconds = words.length === length ? subcommands(catalogue, entry.name) : [];
+    return matching([...seconds, ...await completeArgument(await entry.load(), rest)]);
   }
-  const next = nextWords(catalogue, words.join(" "));
-  return fitting(words.length > 0 ? next : [...next, ...(isHelp ? helpTopics : SHELL_WORDS)]);
+  const next = subcommands(catalogue, words.join(" "));
+  return matching(words.length > 0 ? next : [...next, ...(isHelp ? helpTopics : SHELL_WORDS)]);
 }

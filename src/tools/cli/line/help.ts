@@ -46,7 +46,7 @@ function wrapAll(text: string, style: Style): string {
 }
 
 /** Wraps a line that ends with a shell command. */
-function pointer(line: string, style: Style): string {
+function hintLine(line: string, style: Style): string {
   return wrapMessage(line, { width: style.width, indent: 0 });
 }
 
@@ -124,7 +124,7 @@ function commandHelp(command: Command, style: Style): string {
   parts.push(comparisonSection(command.name, style));
   parts.push(
     `\n${
-      style.dim(pointer("Global flags, such as --endpoints and --config: raft help flags", style))
+      style.dim(hintLine("Global flags, such as --endpoints and --config: raft help flags", style))
     }\n`,
   );
   return parts.join("");
@@ -136,9 +136,9 @@ export function loadCommands(catalogue: Catalogue): Promise<Command[]> {
 
 async function overview(
   all: Catalogue,
-  { style, isWhole }: { readonly style: Style; readonly isWhole: boolean },
+  { style, showsAll }: { readonly style: Style; readonly showsAll: boolean },
 ): Promise<string> {
-  const catalogue = all.filter(({ isRare }) => isWhole || isRare !== true);
+  const catalogue = all.filter(({ isRare }) => showsAll || isRare !== true);
   const parts = [
     style.bold("raft"),
     wrapText(": a replicated, strongly consistent log and key-value store\n", {
@@ -156,7 +156,7 @@ async function overview(
   parts.push(heading("FIRST STEPS", style), columns(Object.entries(firstSteps), style, true));
   const others = `list all ${all.length} commands, including backups, leases, TLS and repair`;
   const more = [
-    ...(isWhole ? [] : [[`raft help ${ALL}`, others] as const]),
+    ...(showsAll ? [] : [[`raft help ${ALL}`, others] as const]),
     ["raft help COMMAND", "description, flags and examples of a command"],
     ["raft help flags", "global flags, environment variables and the --config file"],
     ["raft help exit-codes", "exit codes, and whether a retry is safe"],
@@ -184,7 +184,7 @@ function exitCodesPage(style: Style): string {
     [`${String(code).padStart(3)} ${name}`, `${meaning} (retry: ${retry})`] as const
   );
   return `${style.bold("Exit codes")}\n\n${columns(rows, style)}` +
-    `\n${pointer("Explain one code and what to do about it: raft error CODE", style)}\n`;
+    `\n${hintLine("Explain one code and what to do about it: raft error CODE", style)}\n`;
 }
 
 const recoverSteps: Rows = [
@@ -296,7 +296,7 @@ export async function helpPage(
   const style = { ...given, width: Math.min(WIDTH_MAX, given.width) };
   const name = topic.join(" ");
   if (name === "" || name === ALL) {
-    return await overview(catalogue, { style, isWhole: name === ALL });
+    return await overview(catalogue, { style, showsAll: name === ALL });
   }
   const entry = catalogue.find((candidate) => candidate.name === name);
   const inGroup = catalogue.filter((candidate) => candidate.name.startsWith(`${name} `));

@@ -21,7 +21,7 @@ import { type FlagSection, flagSections } from "./flag_sections.ts";
 import { flagLabel, flagText, loadCommands, PRECEDENCE } from "./help.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
-function plain(text: string): string {
+function troff(text: string): string {
   return text
     .replaceAll("\\", "\\e")
     .replaceAll("-", "\\-")
@@ -35,12 +35,12 @@ function plain(text: string): string {
 }
 
 function paragraphs(text: string): string {
-  return text.split("\n\n").map((paragraph) => plain(paragraph).replaceAll("\n", "\n.br\n"))
+  return text.split("\n\n").map((paragraph) => troff(paragraph).replaceAll("\n", "\n.br\n"))
     .join("\n.PP\n");
 }
 
 function item(term: string, text: string): string {
-  return `.TP\n.B ${plain(term)}\n${plain(text)}\n`;
+  return `.TP\n.B ${troff(term)}\n${troff(text)}\n`;
 }
 
 function flagItems(fields: readonly SettingField[]): string {
@@ -48,20 +48,20 @@ function flagItems(fields: readonly SettingField[]): string {
 }
 
 function flagPart({ topic, fields }: FlagSection): string {
-  return (topic === null ? "" : `.PP\n.I "${plain(topic)}"\n`) + flagItems(fields);
+  return (topic === null ? "" : `.PP\n.I "${troff(topic)}"\n`) + flagItems(fields);
 }
 
 function comparisonPart({ title, rows }: CommandComparison): string {
   const items = rows.map(([name, purpose]) => item(`raft ${name}`, `${purpose}.`));
-  return `.SS "${plain(title)}"\n${items.join("")}`;
+  return `.SS "${troff(title)}"\n${items.join("")}`;
 }
 
 function commandPart(command: Command): string {
   const examples = Object.entries(command.examples)
-    .map(([line, what]) => `${plain(line)}\n${plain(`    # ${what}`)}\n`);
+    .map(([line, what]) => `${troff(line)}\n${troff(`    # ${what}`)}\n`);
   return [
-    `.SS "${plain(usageLine(command)).replaceAll('"', '""')}"\n`,
-    `${plain(`${command.summary}.`)}\n.PP\n${paragraphs(command.description)}\n`,
+    `.SS "${troff(usageLine(command)).replaceAll('"', '""')}"\n`,
+    `${troff(`${command.summary}.`)}\n.PP\n${paragraphs(command.description)}\n`,
     ...fieldsOf(command.arguments).map((field) => item(placeholderOf(field), flagText(field))),
     ...flagSections(command).map(flagPart),
     `.PP\n.nf\n${examples.join("")}.fi\n`,
@@ -76,7 +76,7 @@ export async function manPage(catalogue: Catalogue, version: string): Promise<st
     return `.SH "${heading}"\n${commands.map(commandPart).join("")}`;
   }));
   return [
-    `.TH RAFT 1 "" "raft ${plain(version)}" "User Commands"\n`,
+    `.TH RAFT 1 "" "raft ${troff(version)}" "User Commands"\n`,
     ".SH NAME\nraft \\- a replicated, strongly consistent log and key\\-value store\n",
     ".SH SYNOPSIS\n.B raft\n.I COMMAND\n[\\fIARGUMENT\\fR...] [\\fIFLAG\\fR...]\n",
     ".SH DESCRIPTION\nThe raft program runs a node or acts as a client. It writes results to ",
@@ -85,7 +85,7 @@ export async function manPage(catalogue: Catalogue, version: string): Promise<st
     ...commandComparisons.map(comparisonPart),
     ...parts,
     `.SH "GLOBAL FLAGS"\n${flagItems(shownFields(globalSettings))}`,
-    `.PP\n${plain(PRECEDENCE)}\n`,
+    `.PP\n${troff(PRECEDENCE)}\n`,
     `.SH "EXIT STATUS"\n${
       namedExitCodes.map(({ code, name, meaning }) => item(`${code} ${name}`, `${meaning}.`)).join(
         "",

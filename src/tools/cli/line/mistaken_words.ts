@@ -17,7 +17,7 @@ const RESTART: readonly string[] = [
   "for a rolling restart or upgrade of all nodes: raft help restart",
 ];
 
-const WHO_MAY: readonly string[] = [
+const AUTH: readonly string[] = [
   "clients authenticate with TLS certificates: raft help tls client",
   "to list the access rules for keys: raft access ls",
 ];
@@ -27,7 +27,7 @@ const NO_COMMANDS: ReadonlyMap<string, readonly string[]> = new Map([
     [word, STOP] as const
   ),
   ...["restart", "reload", "upgrade", "update"].map((word) => [word, RESTART] as const),
-  ...["auth", "login", "user", "role", "passwd"].map((word) => [word, WHO_MAY] as const),
+  ...["auth", "login", "user", "role", "passwd"].map((word) => [word, AUTH] as const),
 ]);
 
 export function adviceFor(word: string): readonly string[] {
@@ -40,7 +40,7 @@ const DASHES = /^[-\u2010-\u2015\u2212]*[\u2010-\u2015\u2212][-\u2010-\u2015\u22
 const QUOTES = /[\u2018-\u201f]/;
 
 /** Returns advice if the argument has typographic dashes or curly quotes. */
-export function plainSigns(word: string): readonly string[] {
+export function pasteAdvice(word: string): readonly string[] {
   const name = word.replace(DASHES, "");
   if (name !== word) {
     const isShort = name.split("=")[0]!.length === 1;

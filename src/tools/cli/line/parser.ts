@@ -22,7 +22,7 @@ import { seeHelp, UsageError } from "../../../core/config/usage_error.ts";
 import type { Catalogue, Command } from "../command.ts";
 import { applyDataFlag, dataFlagOf } from "./data_flag.ts";
 import { rejectFlagAsValue } from "./missing_value.ts";
-import { adviceFor, plainSigns } from "./mistaken_words.ts";
+import { adviceFor, pasteAdvice } from "./mistaken_words.ts";
 import { usageLine } from "../settings/usage_line.ts";
 
 /** Unvalidated values from the command line, keyed by the property name of the setting. */
@@ -61,18 +61,18 @@ function wordParser(known: readonly SettingField[]): WordParser {
 }
 
 /** `unknown` holds the first unknown flag and the unparsed arguments after it. */
-interface SplitWords {
+interface SplitArgs {
   readonly flags: RawFlags;
   readonly operands: string[];
   readonly unknown: string[];
 }
 
 /** If `stopsAtOperand` is true, the arguments after the first operand are returned unparsed. */
-function splitWords(
+function splitArgs(
   words: readonly string[],
   known: readonly SettingField[],
   stopsAtOperand = false,
-): SplitWords {
+): SplitArgs {
   // Fast path, because creating a parser takes about a millisecond.
   const own = stopsAtOperand ? words.slice(0, 1) : words;
   if (!own.some((word) => word.startsWith("-"))) {
@@ -106,7 +106,7 @@ export function readFlags<S extends SettingShape>(
 ): { readonly operands: readonly string[]; readonly options: SettingValues<S> } {
   const known = fieldsOf(group);
   rejectFlagAsValue(words, known);
-  const { flags, operands, unknown } = splitWords(words, known);
+  const { flags, operands, unknown } = splitArgs(words, known);
   if (unknown[0] !== undefined) throw unknownFlag(unknown[0], "", known);
   const options = checkSettings({ group, raw: flags, nameOf: ({ flag }) => `--${flag}` });
   return { operands, options };
@@ -123,7 +123,7 @@ const OTHER_FLAGS = new Map<string, readonly string[]>([
   ["--http-port", ["--http"]],
 ]);
 
-function meantFlag(flag: string, known: readonly SettingField[]): string | undefined {
+function suggestFlag(flag: string, known: readonly SettingField[]): string | undefined {
   for (const other of OTHER_FLAGS.get(flag) ?? []) {
     const field = known.find((candidate) => `--${candidate.flag}` === other);
     if (field !== undefined) return `${other} ${field.placeholder}`;
@@ -165,7 +165,7 @@ function unknownFlag(
       fix: [`pass the value as an argument, without the flag: ${line}`, seeHelp(name)],
     });
   }
-  const near = command === undefined ? meantFlag(flag, known) : `raft ${command}`;
+  const near = command === undefined ? suggestFlag(flag, known) : `raft ${command}`;
   return new UsageError(`Unknown flag "${flag}"${where}`, {
     fix: [
       ...(near === undefined ? [] : [`did you mean ${near}?`]),
@@ -178,14 +178,14 @@ function unknownFlag(
 /**
  * Returns the subcommands of the group `prefix`, or the top-level commands if `prefix` is empty.
  */
-export function nextWords(catalogue: Catalogue, prefix: string): string[] {
+export function subcommands(catalogue: Catalogue, prefix: string): string[] {
   const start = prefix === "" ? "" : `${prefix} `;
   const names = catalogue.map(({ name }) => name).filter((name) => name.startsWith(start));
   return [...new Set(names.map((name) => name.slice(start.length).split(" ")[0]!))];
 }
 
 /** Accepted aliases. Each is unambiguous and takes the same arguments as its command. */
-const SAME_NAMES: ReadonlyMap<string, string> = new Map([
+const ALIASES: ReadonlyMap<string, string> = new Map([
   ["set", "put"],
   ["list", "ls"],
   ...["rm", "delete"].map((word) => [word, "del"] as const),
@@ -227,15 +227,15 @@ const OTHER_NAMES: ReadonlyMap<string, string> = new Map([
 ]);
 
 function unknownCommand(catalogue: Catalogue, prefix: string, word: string): UsageError {
-  const words = nextWords(catalogue, prefix);
+  const words = subcommands(catalogue, prefix);
   const full = prefix === "" ? "" : `${prefix} `;
-  const advice = [...(prefix === "" ? adviceFor(word) : []), ...plainSigns(word)];
+  const advice = [...(prefix === "" ? adviceFor(word) : []), ...pasteAdvice(word)];
   const near = advice.length > 0 ? undefined : nearestMatch(word, words);
-  const meant = OTHER_NAMES.get(`${full}${word}`) ?? (near && `${full}${near}`);
+  const suggestion = OTHER_NAMES.get(`${full}${word}`) ?? (near && `${full}${near}`);
   return new UsageError(`Unknown command "${full}${word}"`, {
     fix: [
       ...advice,
-      ...(meant === undefined ? [] : [`did you mean raft ${meant}?`]),
+      ...(suggestion === undefined ? [] : [`did you mean raft ${suggestion}?`]),
       ...(prefix === "" ? [] : [`expected one of: ${words.join(", ")}`]),
       seeHelp(prefix),
     ],
@@ -251,20 +251,20 @@ interface FoundCommand extends Pick<ParsedLine, "command" | "helpTopic"> {
  * True if the arguments continue with a subcommand of `name`. For example, both `lock` and `lock
  * ls` are commands.
  */
-function hasSecondWord(name: string, words: readonly string[], catalogue: Catalogue): boolean {
-  const seconds = nextWords(catalogue, name);
+function hasSubcommand(name: string, words: readonly string[], catalogue: Catalogue): boolean {
+  const seconds = subcommands(catalogue, name);
   if (seconds.length === 0) return false;
   const end = words.indexOf("--");
   // For compatibility with releases in which `once` had no subcommands, `raft once ls … -- CMD`
   // runs a job named "ls".
   if (name === "once" && end >= 0) return false;
   const own = end < 0 ? words : words.slice(0, end);
-  const { operands, unknown } = splitWords(own, fieldsOf(globalSettings), true);
+  const { operands, unknown } = splitArgs(own, fieldsOf(globalSettings), true);
   return unknown.length === 0 && seconds.includes(operands[0] ?? "");
 }
 
 /** `tail` must be a suffix of `words`. */
-function wordsBefore(words: readonly string[], tail: readonly string[]): readonly string[] {
+function argsBefore(words: readonly string[], tail: readonly string[]): readonly string[] {
   return words.slice(0, words.length - tail.length);
 }
 
@@ -276,44 +276,47 @@ async function findCommand(words: readonly string[], catalogue: Catalogue): Prom
   let rest: readonly string[] = words;
   let prefix = "";
   for (;;) {
-    const split = splitWords(rest, known, true);
-    rejectFlagAsValue(wordsBefore(rest, split.operands), known);
+    const split = splitArgs(rest, known, true);
+    rejectFlagAsValue(argsBefore(rest, split.operands), known);
     flags = { ...flags, ...split.flags };
     const [unknown] = split.unknown;
     if (unknown !== undefined) {
       const name = unknown.replace(/^-+/, "");
-      if (prefix !== "" || !nextWords(catalogue, "").includes(name)) {
+      if (prefix !== "" || !subcommands(catalogue, "").includes(name)) {
         throw unknownFlag(unknown, prefix, known);
       }
       throw new UsageError(`Unknown flag "${unknown}"`, { fix: [`did you mean raft ${name}?`] });
     }
     const typed = split.operands[0];
-    const same = SAME_NAMES.get(`${prefix} ${typed}`.trim()) ?? "";
-    const word = nextWords(catalogue, prefix).includes(same) ? same : typed;
+    const same = ALIASES.get(`${prefix} ${typed}`.trim()) ?? "";
+    const word = subcommands(catalogue, prefix).includes(same) ? same : typed;
     // `--version` ignores all other arguments. Even the file named by `--config` is not read.
     if (flags["version"] === true) return await findCommand(["version"], catalogue);
     const helpTopic = prefix === "" ? [] : [prefix];
     if (word === undefined) {
       // Treat `raft -v` without a command as `raft version`. `--verbose` has no effect there, and
       // many programs use `-v` for their version.
-      const isAsked = flags["verbose"] === true && flags["help"] !== true;
-      if (prefix === "" && isAsked) {
+      const isVersion = flags["verbose"] === true && flags["help"] !== true;
+      if (prefix === "" && isVersion) {
         const { verbose: _verbose, ...others } = flags;
         return { ...await findCommand(["version"], catalogue), flags: others };
       }
       if (prefix === "" || flags["help"] === true) {
         return { command: null, helpTopic, flags, rest: [] };
       }
-      const fix = [`expected one of: ${nextWords(catalogue, prefix).join(", ")}`, seeHelp(prefix)];
+      const fix = [
+        `expected one of: ${subcommands(catalogue, prefix).join(", ")}`,
+        seeHelp(prefix),
+      ];
       throw new UsageError(`Missing subcommand for raft ${prefix}`, { fix });
     }
     const name = prefix === "" ? word : `${prefix} ${word}`;
     rest = split.operands.slice(1);
     const entry = catalogue.find((candidate) => candidate.name === name);
-    if (entry !== undefined && !hasSecondWord(name, rest, catalogue)) {
+    if (entry !== undefined && !hasSubcommand(name, rest, catalogue)) {
       return { command: await entry.load(), helpTopic, flags, rest };
     }
-    if (!nextWords(catalogue, prefix).includes(word)) {
+    if (!subcommands(catalogue, prefix).includes(word)) {
       throw unknownCommand(catalogue, prefix, word);
     }
     prefix = name;
@@ -348,16 +351,16 @@ function splitProgram(command: Command, words: readonly string[]): {
 function splitTrailingPrefix(
   words: readonly string[],
   known: readonly SettingField[],
-): SplitWords | null {
+): SplitArgs | null {
   const position = words.indexOf("--prefix");
   if (position < 0 || words[position + 1]?.startsWith("-") === false) return null;
   const before = words.slice(0, position);
   if (before.includes("--")) return null;
   rejectFlagAsValue([...before, "--prefix"], known);
-  if (splitWords(before, known).operands.length === 0) return null;
+  if (splitArgs(before, known).operands.length === 0) return null;
   const others = [...before, ...words.slice(position + 1)];
   rejectFlagAsValue(others, known);
-  const { flags, operands: [prefix, ...excess], unknown } = splitWords(others, known);
+  const { flags, operands: [prefix, ...excess], unknown } = splitArgs(others, known);
   if (excess.length > 0 || flags["prefix"] !== undefined) {
     throw new UsageError("raft del takes only one prefix", {
       fix: ["write raft del KEY --prefix, or raft del --prefix P"],
@@ -374,14 +377,14 @@ function splitTrailingPrefix(
   return { flags: { ...flags, prefix }, operands: [], unknown };
 }
 
-function splitCommandWords(
+function splitCommandArgs(
   words: readonly string[],
   { command, known }: { readonly command: Command; readonly known: readonly SettingField[] },
-): SplitWords {
+): SplitArgs {
   const rewritten = command.name === "del" ? splitTrailingPrefix(words, known) : null;
   if (rewritten !== null) return rewritten;
   rejectFlagAsValue(words, known);
-  return splitWords(words, known);
+  return splitArgs(words, known);
 }
 
 /**
@@ -403,9 +406,9 @@ function assignOperands(command: Command, operands: readonly string[]): RawFlags
   const excess = operands[declared.length];
   if (excess !== undefined && !takesAll) {
     const runsProgram = declared.length < fieldsOf(command.arguments).length;
-    const signs = operands.flatMap(plainSigns);
-    const fix = signs.length > 0
-      ? [...new Set(signs)]
+    const advice = operands.flatMap(pasteAdvice);
+    const fix = advice.length > 0
+      ? [...new Set(advice)]
       : ADDRESS.test(excess)
       ? ["separate addresses with commas and no spaces: -e HOST:PORT,HOST:PORT"]
       : runsProgram
@@ -449,8 +452,8 @@ export async function parseCommandLine(
   onCommand(command, found.rest.includes("--"));
   const { own, program } = splitProgram(command, found.rest);
   // A global flag before the command name can also lack its value.
-  rejectFlagAsValue(wordsBefore(words, found.rest), [...fieldsOf(globalSettings), ...options]);
-  const split = splitCommandWords(own, { command, known });
+  rejectFlagAsValue(argsBefore(words, found.rest), [...fieldsOf(globalSettings), ...options]);
+  const split = splitCommandArgs(own, { command, known });
   const globalFlags: RawFlags = {};
   const optionFlags: RawFlags = {};
   for (const [key, value] of Object.entries({ ...found.flags, ...split.flags })) {

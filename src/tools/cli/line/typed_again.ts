@@ -9,7 +9,7 @@ import { shellWord, toBytes } from "../bytes_text.ts";
 import type { CommandContext } from "../command.ts";
 
 /** The flags that select the cluster, and those among them whose values are paths. */
-const REACH = /^(?:endpoints|cluster|tls-.*)$/;
+const CONNECTION_FLAG = /^(?:endpoints|cluster|tls-.*)$/;
 const PATH = /^tls-/;
 
 const DASH = 0x2d;
@@ -29,23 +29,23 @@ export function flagWithValue(flag: string, value: string | Uint8Array): string 
  * @param words Strings are printed unchanged. Byte arrays are positional arguments: they are
  * quoted, and moved after `--` if any starts with a dash.
  */
-export function typedAgain(
+export function commandHint(
   { resolved, host }: CommandContext,
   words: readonly (string | Uint8Array)[],
   { endpoints }: { readonly endpoints?: readonly string[] } = {},
 ): string {
   const flags = new Map<string, string>();
   for (const { field: { flag }, raw, source } of resolved) {
-    if (!REACH.test(flag) || source === "default" || typeof raw !== "string") continue;
+    if (!CONNECTION_FLAG.test(flag) || source === "default" || typeof raw !== "string") continue;
     const value = PATH.test(flag) ? host.files.absolute(raw) : raw;
     flags.set(flag === "endpoints" ? "-e" : `--${flag}`, value);
   }
   if (endpoints !== undefined) flags.set("-e", endpoints.join(","));
-  const reach = [...flags].map(([flag, value]) => flagWithValue(flag, value));
+  const connection = [...flags].map(([flag, value]) => flagWithValue(flag, value));
   const operands = words.filter((word) => typeof word !== "string");
   const ordered = operands.some((operand) => operand[0] === DASH)
-    ? [...words.filter((word) => typeof word === "string"), ...reach, "--", ...operands]
-    : [...words, ...reach];
+    ? [...words.filter((word) => typeof word === "string"), ...connection, "--", ...operands]
+    : [...words, ...connection];
   return ["raft", ...ordered.map((word) => typeof word === "string" ? word : shellWord(word))]
     .join(" ");
 }

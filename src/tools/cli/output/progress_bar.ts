@@ -9,7 +9,7 @@ import { formatSize } from "../../../core/config/units.ts";
 import type { HostProcess } from "../../../base/runtime/process.ts";
 import type { CommandContext } from "../command.ts";
 
-const PATIENCE_MS = 300;
+const SHOW_AFTER_MS = 300;
 const REDRAW_MS = 100;
 
 /** Reports the progress of an operation. Cheap enough to call often. */
@@ -29,17 +29,17 @@ export async function withProgress<Result>(
 ): Promise<Result> {
   if (!host.standardError.isTerminal || globals.quiet) return await work(() => {});
   const bar = await createBar(host, label);
-  let nextMs = host.nowMs() + PATIENCE_MS;
+  let nextMs = host.nowMs() + SHOW_AFTER_MS;
   let isShown = false;
   const update = (doneBytes: number, totalBytes: number): void => {
     const nowMs = host.nowMs();
     if (nowMs < nextMs) return;
     nextMs = nowMs + REDRAW_MS;
-    const words = { done: show(doneBytes), all: show(totalBytes) };
-    if (!isShown) bar.start(totalBytes, doneBytes, words);
+    const labels = { done: show(doneBytes), all: show(totalBytes) };
+    if (!isShown) bar.start(totalBytes, doneBytes, labels);
     isShown = true;
     bar.setTotal(totalBytes);
-    bar.update(doneBytes, words);
+    bar.update(doneBytes, labels);
     // The library's redraw timer does not fire while the event loop is busy.
     bar.render();
   };

@@ -41,7 +41,7 @@ export function timeLeftMs(context: CommandContext): number {
 }
 
 /** Calls `stop` when the `--timeout` flag expires. Returns a function that cancels the timer. */
-export function onTimeOver(context: CommandContext, clock: Clock, stop: () => void): () => void {
+export function onTimeout(context: CommandContext, clock: Clock, stop: () => void): () => void {
   const leftMs = timeLeftMs(context);
   if (leftMs === Infinity) return () => {};
   const timer = clock.setTimer(stop, leftMs);
@@ -51,7 +51,7 @@ export function onTimeOver(context: CommandContext, clock: Clock, stop: () => vo
 export interface RepeatedViewOptions {
   readonly intervalMs: number | undefined;
   readonly count: number | undefined;
-  readonly look: () => Promise<CommandResult>;
+  readonly poll: () => Promise<CommandResult>;
 }
 
 /**
@@ -60,19 +60,19 @@ export interface RepeatedViewOptions {
  */
 export async function showRepeatedly(
   context: CommandContext,
-  { intervalMs = INTERVAL_MS, count = Infinity, look }: RepeatedViewOptions,
+  { intervalMs = INTERVAL_MS, count = Infinity, poll }: RepeatedViewOptions,
 ): Promise<CommandResult> {
   const { host, style, isJson } = context;
   const { standardOutput } = host;
   const { clock } = await context.runtime();
   const isCleared = standardOutput.isTerminal && !isJson && host.environment["TERM"] !== "dumb";
-  const unread = new AbortController();
-  const signal = AbortSignal.any([context.signal, unread.signal]);
-  const release = host.onReaderGone(() => unread.abort());
+  const pipeClosed = new AbortController();
+  const signal = AbortSignal.any([context.signal, pipeClosed.signal]);
+  const release = host.onReaderGone(() => pipeClosed.abort());
   try {
     for (let shown = 0; !signal.aborted && !standardOutput.readerIsGone;) {
       const startMs = clock.nowMs();
-      const result = await look().catch((error): CommandResult => {
+      const result = await poll().catch((error): CommandResult => {
         if (shown === 0) throw error;
         const report = reportError(error);
         return { document: errorDocument(report), text: formatErrorText(report, style) };

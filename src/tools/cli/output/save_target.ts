@@ -16,7 +16,7 @@ export interface Target {
   discard(): Promise<void>;
 }
 
-interface Wanted {
+interface SaveOptions {
   /** The command group, which is also the extension of a generated file name. */
   readonly what: "snapshot" | "incident";
   /** The destination as the user typed it. */
@@ -27,9 +27,9 @@ interface Wanted {
 /** The returned `file` is the path that is written, or `-` for standard output. */
 export async function openTarget(
   context: CommandContext,
-  wanted: Wanted,
+  options: SaveOptions,
 ): Promise<{ readonly file: string; readonly target: Target }> {
-  const { what, named, overwrite } = wanted;
+  const { what, named, overwrite } = options;
   if (named === "-") {
     if (context.globals.field === undefined) {
       return { file: named, target: standardOutput(context, what) };
@@ -38,7 +38,7 @@ export async function openTarget(
       fix: ["remove --field, or save to a FILE"],
     });
   }
-  const file = await fileAt(context, wanted);
+  const file = await fileAt(context, options);
   const target = await context.host.files.isStream(file)
     ? await streamAt(context, file)
     : await SavedFile.create(await context.runtime(), { path: file, overwrite });
@@ -78,7 +78,10 @@ async function streamAt({ host }: CommandContext, path: string): Promise<Target>
 }
 
 /** Returns the path to write. For a directory, generates a file name from the current time. */
-async function fileAt(context: CommandContext, { what, named: path }: Wanted): Promise<string> {
+async function fileAt(
+  context: CommandContext,
+  { what, named: path }: SaveOptions,
+): Promise<string> {
   const runtime = await context.runtime();
   if (await isDirectory(runtime, path)) {
     const time = new Date(runtime.clock.wallMs()).toISOString().replace(/:|\.\d+/g, "");

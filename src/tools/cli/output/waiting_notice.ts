@@ -9,8 +9,8 @@ import { formatDuration } from "../../../core/config/units.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Cluster } from "../cluster_client.ts";
 
-const PATIENCE_MS = 1_000;
-const LOOK_MS = 100;
+const STALL_MS = 1_000;
+const POLL_MS = 100;
 
 const NODES_NAMED_MAX = 5;
 
@@ -19,24 +19,24 @@ export interface WaitingNoticeOptions {
   readonly cluster: Pick<Cluster, "observations" | "requestCounts">;
   /** Returns 0 if no timeout is pending. */
   readonly remainingMs: () => number;
-  readonly talk: (line: string) => void;
+  readonly info: (line: string) => void;
 }
 
 /** Describes the unreachable nodes. If all nodes are reachable, describes all of them. */
 function describeNodes(observations: readonly EndpointObservation[]): string {
-  const silent = observations.filter(({ reached }) => !reached);
-  const told = silent.length > 0 ? silent : observations;
-  const nodes = told.slice(0, NODES_NAMED_MAX).map(({ id, address, text }) =>
+  const unreachable = observations.filter(({ reached }) => !reached);
+  const shown = unreachable.length > 0 ? unreachable : observations;
+  const nodes = shown.slice(0, NODES_NAMED_MAX).map(({ id, address, text }) =>
     `${id === null ? "" : `node ${id} at `}${address}: ${text}`
   );
-  const more = told.length - nodes.length;
+  const more = shown.length - nodes.length;
   return [...nodes, ...(more > 0 ? [`and ${more} more`] : [])].join("; ");
 }
 
-function lackOf(observations: readonly EndpointObservation[]): string {
-  const there = observations.filter(({ reached }) => reached);
-  const isLed = there.some(({ isLeader }) => isLeader);
-  return there.length > 0 && !isLed ? "a leader" : "a response";
+function missingOf(observations: readonly EndpointObservation[]): string {
+  const reachable = observations.filter(({ reached }) => reached);
+  const hasLeader = reachable.some(({ isLeader }) => isLeader);
+  return reachable.length > 0 && !hasLeader ? "a leader" : "a response";
 }
 
 /**
@@ -66,22 +66,22 @@ export class WaitingNotice {
   }
 
   #arm(): void {
-    this.#timer = this.#options.clock.setTimer(() => this.#look(), LOOK_MS);
+    this.#timer = this.#options.clock.setTimer(() => this.#poll(), POLL_MS);
   }
 
-  #look(): void {
-    const { clock, cluster, remainingMs, talk } = this.#options;
+  #poll(): void {
+    const { clock, cluster, remainingMs, info } = this.#options;
     const { open, settled } = cluster.requestCounts;
     const isAnswered = open === 0 || settled !== this.#settledCount;
     this.#settledCount = settled;
     if (this.#awaited === null && isAnswered) this.#sinceMs = clock.nowMs();
-    if (clock.nowMs() - this.#sinceMs < PATIENCE_MS) return this.#arm();
+    if (clock.nowMs() - this.#sinceMs < STALL_MS) return this.#arm();
     this.#timer = null;
     const { observations } = cluster;
     const { what, why = describeNodes(observations) } = this.#awaited ??
-      { what: lackOf(observations) };
+      { what: missingOf(observations) };
     const leftMs = 1_000 * Math.ceil(remainingMs() / 1_000);
     const end = leftMs > 0 ? `, timeout in ${formatDuration(leftMs)} (--timeout)` : "";
-    talk(`waiting for ${what}${end}: ${why}`);
+    info(`waiting for ${what}${end}: ${why}`);
   }
 }

@@ -23,22 +23,22 @@ export type HomePaths = ReadonlyMap<string, string>;
 
 const HOME_PREFIX = /^~(?:\/|$)/;
 
-interface WrittenPath {
+interface TildePath {
   readonly path: string;
   readonly isDirectory: boolean;
   /** The name of the flag or argument, for use in warnings. */
   readonly name: string;
 }
 
-function beginsAtHome({ placeholder = "" }: SettingField, raw: unknown): raw is string {
+function isTildePath({ placeholder = "" }: SettingField, raw: unknown): raw is string {
   const kinds = placeholder.split("|");
-  // Skip backup destinations (`DIR|URL`). `openPlace` expands them, and no release has used them
+  // Skip backup destinations (`DIR|URL`). `openDestination` expands them, and no release has used them
   // literally.
   const isPath = placeholder === "DIR" || kinds.includes("FILE");
   return isPath && typeof raw === "string" && HOME_PREFIX.test(raw);
 }
 
-export interface Surroundings {
+export interface HomeContext {
   readonly files: Pick<FileSystem, "readDirectory" | "size">;
   readonly home: string | undefined;
   readonly warn: (line: string) => void;
@@ -49,30 +49,30 @@ export interface Surroundings {
  * counts too, because it may contain data.
  */
 async function isInUse(
-  { path, isDirectory }: WrittenPath,
-  { files }: Surroundings,
+  { path, isDirectory }: TildePath,
+  { files }: HomeContext,
 ): Promise<boolean> {
   const isMissing = ({ code }: { readonly code?: string }): boolean =>
     code === "ENOENT" || code === "ENOTDIR";
-  const look = !isDirectory
+  const check = !isDirectory
     ? files.size(path).then((bytes) => bytes !== null)
     : files.readDirectory(path).then((names) =>
       // A failed start leaves a lock file but no data.
       names.some((name) => !/^lock\b/.test(name))
     );
-  return await look.catch((error) => !isMissing(error));
+  return await check.catch((error) => !isMissing(error));
 }
 
 /** If the path must stay literal, prints a warning and returns undefined. */
-async function expand(written: WrittenPath, around: Surroundings): Promise<string | undefined> {
+async function expand(written: TildePath, context: HomeContext): Promise<string | undefined> {
   const { path, name } = written;
-  const { home, warn } = around;
+  const { home, warn } = context;
   const here = `./${path}`;
   if (home === undefined || home === "") {
     warn(`warning: ${name} resolves to ${here} because HOME is not set: use an absolute path`);
     return undefined;
   }
-  if (await isInUse(written, around)) {
+  if (await isInUse(written, context)) {
     warn(
       `warning: ${name} resolves to ${here}, not to the home directory, because a local ` +
         "directory named ~ already has data: to suppress this warning, write " +
@@ -86,35 +86,35 @@ async function expand(written: WrittenPath, around: Surroundings): Promise<strin
 /** Paths that stay literal are omitted from the result. */
 export async function findHomePaths(
   fields: readonly ResolvedField[],
-  around: Surroundings,
+  context: HomeContext,
 ): Promise<HomePaths> {
   const paths = new Map<string, string>();
   for (const { field, raw } of fields) {
-    if (!beginsAtHome(field, raw)) continue;
+    if (!isTildePath(field, raw)) continue;
     const isDirectory = field.placeholder === "DIR";
-    const path = await expand({ path: raw, isDirectory, name: `--${field.flag}` }, around);
+    const path = await expand({ path: raw, isDirectory, name: `--${field.flag}` }, context);
     if (path !== undefined) paths.set(field.key, path);
   }
   return paths;
 }
 
 /** Expands the path in `@FILE`. Shells do not expand `~` after `@`. */
-export async function expandValueFile(path: string, around: Surroundings): Promise<string> {
+export async function expandValueFile(path: string, context: HomeContext): Promise<string> {
   if (!HOME_PREFIX.test(path)) return path;
-  return await expand({ path, isDirectory: false, name: "@FILE" }, around) ?? path;
+  return await expand({ path, isDirectory: false, name: "@FILE" }, context) ?? path;
 }
 
 /** Expands `~` in positional arguments, because no system shell does so inside `raft shell`. */
 export async function expandArguments(
   values: Readonly<Record<string, unknown>>,
-  { group, around }: { readonly group: Settings; readonly around: Surroundings },
+  { group, context }: { readonly group: Settings; readonly context: HomeContext },
 ): Promise<Record<string, unknown>> {
   const expanded = { ...values };
   for (const field of fieldsOf(group)) {
     const expandOne = async (raw: unknown): Promise<unknown> => {
-      if (!beginsAtHome(field, raw)) return raw;
+      if (!isTildePath(field, raw)) return raw;
       const isDirectory = field.placeholder === "DIR";
-      return await expand({ path: raw, isDirectory, name: placeholderOf(field) }, around) ?? raw;
+      return await expand({ path: raw, isDirectory, name: placeholderOf(field) }, context) ?? raw;
     };
     const value = values[field.key];
     if (value === undefined) continue;

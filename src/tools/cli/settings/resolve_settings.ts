@@ -144,7 +144,7 @@ const CHILD_VARIABLES = ["RAFT_CHILD_", "RAFT_ELECT_", "RAFT_LOCK_", "RAFT_ONCE_
  * Returns a warning for each verbatim setting whose variable ends with an invisible carriage
  * return.
  */
-export function unseenEnds(environment: SettingSources["environment"]): string[] {
+export function crlfWarnings(environment: SettingSources["environment"]): string[] {
   const names = configurableFields()
     .flatMap(({ environment: name, isVerbatim }) => isVerbatim && name !== null ? [name] : []);
   return [...new Set(names)]
@@ -168,7 +168,10 @@ const SERVICE_VARIABLE = new RegExp(
 );
 
 /** True if Kubernetes or Docker created the variable to describe a service. */
-export function isOfService(name: string, environment: SettingSources["environment"]): boolean {
+export function isServiceVariable(
+  name: string,
+  environment: SettingSources["environment"],
+): boolean {
   return [...name.matchAll(/_/g)].some(({ index }) => {
     const service = name.slice(0, index);
     const isService = environment[`${service}_SERVICE_HOST`] !== undefined ||
@@ -188,7 +191,7 @@ export function unknownVariables(
   return Object.keys(environment)
     .filter((name) => name.startsWith("RAFT_") && !known.has(name))
     .filter((name) => !CHILD_VARIABLES.some((prefix) => name.startsWith(prefix)))
-    .filter((name) => !isOfService(name, environment))
+    .filter((name) => !isServiceVariable(name, environment))
     .map((name) => {
       const near = nearestMatch(name, known);
       const hint = near === undefined ? "see raft config show --explain" : `did you mean ${near}?`;

@@ -6,11 +6,11 @@
  */
 import { majority } from "../../../core/consensus/quorum.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { Scene } from "./scene.ts";
+import type { Context } from "./scene.ts";
 import { type Cut, type Members, type Moment, type Span, WEIGHTS } from "./story.ts";
 
 export interface Evidence {
-  readonly scene: Scene;
+  readonly context: Context;
   readonly moments: readonly Moment[];
   readonly cuts: readonly Cut[];
 }
@@ -28,22 +28,22 @@ export interface Interval {
 const NO_MEMBERS: Members = { atMs: 0, voters: [], voterSets: [], learners: [], witness: 0 };
 
 /** Divides a time span into intervals. A span of length 0 yields one interval. */
-export function intervalsOf(span: Span, { scene, moments, cuts: allCuts }: Evidence): Interval[] {
+export function intervalsOf(span: Span, { context, moments, cuts: allCuts }: Evidence): Interval[] {
   const [fromMs, untilMs] = span;
-  const nodes = [...scene.nodes.values()];
+  const nodes = [...context.nodes.values()];
   const faults = moments.filter((one) => isNodeFault(one) && overlaps(spanOf(one), span));
   const cuts = allCuts.filter((cut) => overlaps(cut.span, span));
   const changes = [
     ...faults.flatMap((fault) => [...spanOf(fault), fault.provenFromMs ?? fault.atMs]),
     ...cuts.flatMap((cut) => cut.span),
     ...nodes.flatMap(({ runs }) => runs.filter((run) => overlaps(run, span)).flat()),
-    ...scene.members.map(({ atMs }) => atMs),
+    ...context.members.map(({ atMs }) => atMs),
   ].filter((atMs) => fromMs < atMs && atMs < untilMs);
   const starts = [fromMs, ...new Set(changes)].sort((a, b) => a - b);
   return starts.map((startMs, index): Interval => {
     const endMs = starts[index + 1] ?? untilMs;
     const covers = ([from, until]: Span): boolean => from <= startMs && endMs <= until;
-    const members = scene.members.findLast(({ atMs }) => atMs <= startMs) ?? NO_MEMBERS;
+    const members = context.members.findLast(({ atMs }) => atMs <= startMs) ?? NO_MEMBERS;
     return {
       span: [startMs, endMs],
       members,

@@ -5,9 +5,9 @@
  * @module
  */
 import { counted } from "../../../base/counted.ts";
-import { STORY_MOMENTS_MAX } from "../../../base/limits.ts";
+import { TIMELINE_EVENTS_MAX } from "../../../base/limits.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { Scene } from "./scene.ts";
+import type { Context } from "./scene.ts";
 import { type Cut, type Moment, WEIGHTS } from "./story.ts";
 import { capital, lasting, named } from "./wording.ts";
 
@@ -37,9 +37,9 @@ interface Fault {
 }
 
 /** Adds the blockages to the timeline. Returns the links to draw as partitioned. */
-export function tellBlockages(blockages: readonly Blockage[], scene: Scene): Cut[] {
+export function reportBlockages(blockages: readonly Blockage[], context: Context): Cut[] {
   const faults: Fault[] = [];
-  const unexplained = blockages.filter((one) => !isExplained(one, scene));
+  const unexplained = blockages.filter((one) => !isExplained(one, context));
   for (const blockage of unexplained.sort((a, b) => a.fromMs - b.fromMs)) {
     const { fromMs, untilMs } = blockage;
     const last = faults.at(-1);
@@ -48,74 +48,77 @@ export function tellBlockages(blockages: readonly Blockage[], scene: Scene): Cut
       last.untilMs = Math.max(last.untilMs, untilMs);
     } else faults.push({ blockages: [blockage], fromMs, untilMs });
   }
-  return faults.flatMap((fault) => tellFault(fault, scene)).slice(0, STORY_MOMENTS_MAX);
+  return faults.flatMap((fault) => reportFault(fault, context)).slice(0, TIMELINE_EVENTS_MAX);
 }
 
-function isExplained({ from, to, fromMs, untilMs }: Blockage, scene: Scene): boolean {
-  const { heartbeatMs, electionTimeoutMs } = scene;
-  return [scene.node(from), scene.node(to)].some(({ standstills, starts }) =>
+function isExplained({ from, to, fromMs, untilMs }: Blockage, context: Context): boolean {
+  const { heartbeatMs, electionTimeoutMs } = context;
+  return [context.node(from), context.node(to)].some(({ pauses, starts }) =>
     // Allow a margin after a pause or a start, because connecting takes time.
-    [...standstills, ...starts.map((atMs) => [atMs, atMs] as const)].some(([beginMs, endMs]) =>
+    [...pauses, ...starts.map((atMs) => [atMs, atMs] as const)].some(([beginMs, endMs]) =>
       fromMs >= beginMs - 2 * heartbeatMs && fromMs <= endMs + electionTimeoutMs &&
       untilMs <= endMs + 2 * electionTimeoutMs
     )
   );
 }
 
-function tellFault({ blockages, fromMs, untilMs }: Fault, scene: Scene): Cut[] {
-  const ways = [...new Map(blockages.map((one) => [`${one.from} to ${one.to}`, one])).values()];
-  const nodes = [...new Set(ways.flatMap(({ from, to }) => [from, to]))];
+function reportFault({ blockages, fromMs, untilMs }: Fault, context: Context): Cut[] {
+  const links = [...new Map(blockages.map((one) => [`${one.from} to ${one.to}`, one])).values()];
+  const nodes = [...new Set(links.flatMap(({ from, to }) => [from, to]))];
   const lostCount = blockages.reduce((sum, one) => sum + one.lostCount, 0);
   const heldMs = blockages.reduce((most, one) => Math.max(most, one.heldMs), 0);
   const about = { atMs: fromMs, untilMs, nodes };
-  const where = ways.length > 2
+  const where = links.length > 2
     ? `between ${named(nodes)}`
-    : ways.map(({ from, to }) => `from node ${from} to node ${to}`).join(" and ");
+    : links.map(({ from, to }) => `from node ${from} to node ${to}`).join(" and ");
   // Treat a long delay of several messages as a partition. The sender was not paused, because it
   // kept sending, and a pause of the receiver would have been detected after this long.
-  const isHeldLong = heldMs >= 1.5 * scene.electionTimeoutMs && ways.some(({ count }) => count > 4);
+  const isHeldLong = heldMs >= 1.5 * context.electionTimeoutMs &&
+    links.some(({ count }) => count > 4);
   if (lostCount === 0 && !isHeldLong) {
-    scene.tellOnce("held", {
+    context.reportOnce("held", {
       ...about,
       kind: "held_up",
-      weight: heldMs >= scene.electionTimeoutMs ? WEIGHTS.fault : WEIGHTS.notable,
+      weight: heldMs >= context.electionTimeoutMs ? WEIGHTS.fault : WEIGHTS.notable,
       clause: `messages ${where} were delayed`,
       text: `Messages ${where} were delayed by up to ${lasting(heldMs)}. The network was slow, ` +
         "or a node was too busy to send or receive them.",
     });
     return [];
   }
-  if (!isHeldLong && untilMs - fromMs < scene.electionTimeoutMs / 2) {
+  if (!isHeldLong && untilMs - fromMs < context.electionTimeoutMs / 2) {
     const text = `The network lost ${counted(lostCount, "message")} ${where}.`;
-    scene.tellOnce("lost", { ...about, kind: "lost", weight: WEIGHTS.notable, text });
+    context.reportOnce("lost", { ...about, kind: "lost", weight: WEIGHTS.notable, text });
     return [];
   }
   const isOver = blockages.some((one) => one.isOver);
   const long = `for ${lasting(untilMs - fromMs)}${isOver ? "" : " or longer"}`;
-  const leaders = blockages.filter((one) => one.isOfLeader && one.fromMs < fromMs + LEADS_MS);
-  const told = describe(ways, { long, leaderId: leaders[0]?.from });
+  const leaders = blockages.filter((one) => one.isOfLeader && one.fromMs < fromMs + LEADER_MS);
+  const details = describe(links, { long, leaderId: leaders[0]?.from });
   const count = lostCount > 0
     ? `The network lost ${counted(lostCount, "message")}.`
     : "The messages arrived afterwards.";
-  const text = `${told.text} ${count}${isOver ? "" : " The recording does not show a recovery."}`;
-  scene.tell({ ...about, ...told, weight: WEIGHTS.fault, text });
+  const text = `${details.text} ${count}${
+    isOver ? "" : " The recording does not show a recovery."
+  }`;
+  context.report({ ...about, ...details, weight: WEIGHTS.fault, text });
   if (isOver) {
     const text = `The network between ${named(nodes)} recovered.`;
-    scene.tell({ kind: "recovered", atMs: untilMs, nodes, weight: WEIGHTS.detail, text });
+    context.report({ kind: "recovered", atMs: untilMs, nodes, weight: WEIGHTS.detail, text });
   }
-  return ways.map(({ from, to }) => ({ from, to, span: [fromMs, untilMs] }));
+  return links.map(({ from, to }) => ({ from, to, span: [fromMs, untilMs] }));
 }
 
 /** A node that sends as leader this soon after a fault starts counts as the leader at that time. */
-const LEADS_MS = 250;
+const LEADER_MS = 250;
 
 function describe(
-  ways: readonly Blockage[],
+  links: readonly Blockage[],
   { long, leaderId }: { readonly long: string; readonly leaderId: NodeId | undefined },
 ): Pick<Moment, "kind" | "text"> & Partial<Moment> & { readonly clause: string } {
-  const sides = sidesOf(ways);
+  const sides = sidesOf(links);
   if (sides === null) {
-    const nodes = new Set(ways.flatMap(({ from, to }) => [from, to]));
+    const nodes = new Set(links.flatMap(({ from, to }) => [from, to]));
     const clause = `the network between ${named(nodes)} was partitioned`;
     return { kind: "cut_off", clause, text: `${capital(clause)} ${long}.` };
   }
@@ -123,15 +126,15 @@ function describe(
   const name = (side: readonly NodeId[]): string =>
     side.length === 1 && side[0] === leaderId ? `${named(side)}, the leader,` : named(side);
   const nodes = few.length < many.length ? few : [...few, ...many];
-  const outCount = ways.filter(({ from }) => few.includes(from)).length;
-  if (outCount > 0 && outCount < ways.length) {
+  const outCount = links.filter(({ from }) => few.includes(from)).length;
+  if (outCount > 0 && outCount < links.length) {
     const clause = `${name(few)} ${few.length === 1 ? "was" : "were"} cut off from ${named(many)}`;
     const text = `${capital(clause)} ${long}, in both directions, and kept running.`;
     return { kind: "cut_off", nodes, clause: `${clause} by a network partition`, text };
   }
   const [senders, receivers] = outCount > 0 ? [few, many] : [many, few];
   const clause = `no message from ${name(senders)} reached ${named(receivers)}`;
-  const isOneWay = ways.some(({ worksBack }) => worksBack);
+  const isOneWay = links.some(({ worksBack }) => worksBack);
   const text = isOneWay
     ? `The network worked in one direction only: ${clause} ${long}.`
     : `${capital(clause)} ${long}. The recording does not show whether the other direction worked.`;
@@ -142,16 +145,16 @@ function describe(
  * Splits the nodes into two groups so that every blocked link runs between them. Returns the
  * smaller group first, or null if no such split exists.
  */
-function sidesOf(ways: readonly Blockage[]): [NodeId[], NodeId[]] | null {
-  const sides = new Map([[ways[0]!.from, true]]);
+function sidesOf(links: readonly Blockage[]): [NodeId[], NodeId[]] | null {
+  const sides = new Map([[links[0]!.from, true]]);
   // Iteration over a Map also visits the entries that are added during the loop.
   for (const [id, side] of sides) {
-    for (const { from, to } of ways) {
+    for (const { from, to } of links) {
       const other = from === id ? to : to === id ? from : null;
       if (other !== null && !sides.has(other)) sides.set(other, !side);
     }
   }
-  if (ways.some(({ from, to }) => sides.get(from) === sides.get(to))) return null;
+  if (links.some(({ from, to }) => sides.get(from) === sides.get(to))) return null;
   const on = (wanted: boolean): NodeId[] =>
     [...sides.keys()].filter((id) => sides.get(id) === wanted);
   return on(true).length <= on(false).length ? [on(true), on(false)] : [on(false), on(true)];

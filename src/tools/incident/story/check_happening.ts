@@ -4,16 +4,16 @@
  *
  * @module
  */
-import { damaged, type IncidentHappening } from "../incident_file.ts";
+import { damaged, type IncidentRecord } from "../incident_file.ts";
 
 const ROLES: readonly unknown[] = ["follower", "preCandidate", "candidate", "leader"];
 
 /** Throws a `BadDataError` if a field that the timeline reads is missing or invalid. */
-export function checkHappening(happening: IncidentHappening, atMs: number): void {
-  if (!isSound(happening)) throw damaged(`the event at ${atMs} ms has a missing or invalid field`);
+export function checkRecord(record: IncidentRecord, atMs: number): void {
+  if (!isValid(record)) throw damaged(`the event at ${atMs} ms has a missing or invalid field`);
 }
 
-function isSound(one: IncidentHappening): boolean {
+function isValid(one: IncidentRecord): boolean {
   switch (one.type) {
     case "begin":
       return are(one.heartbeatMs, one.electionTimeoutMs) && Number.isFinite(one.wallMs);
@@ -32,10 +32,10 @@ function isSound(one: IncidentHappening): boolean {
         isListOf(one.timers, (change) => isWord(change?.timer));
     case "send":
       return are(one.send.to) && (one.send.type === "snapshot" || one.send.type === "base" ||
-        isSoundMessage(one.send.message));
+        isValidMessage(one.send.message));
     case "input": {
       const { input } = one;
-      if (input.type === "message") return are(input.from) && isSoundMessage(input.message);
+      if (input.type === "message") return are(input.from) && isValidMessage(input.message);
       if (input.type === "transferLeadership") return are(input.target ?? 0);
       const hasPeer = ["sent", "connectionLost", "peerReached", "peerGone"].includes(input.type);
       return !hasPeer || are((input as { readonly peer: unknown }).peer);
@@ -56,7 +56,7 @@ function isSound(one: IncidentHappening): boolean {
   }
 }
 
-function isSoundMessage(message: unknown): boolean {
+function isValidMessage(message: unknown): boolean {
   const { type, term, prevLogIndex = 0, leaderCommit = 0, matchIndex = 0 } = Object(message);
   return isWord(type) && are(term, prevLogIndex, leaderCommit, matchIndex);
 }

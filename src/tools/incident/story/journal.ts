@@ -4,21 +4,21 @@
  *
  * @module
  */
-import type { BoxEvent, Standing } from "../../../core/black_box/happening.ts";
+import type { BoxEvent, StateRecord } from "../../../core/black_box/happening.ts";
 import { counted } from "../../../base/counted.ts";
-import { STORY_MOMENTS_MAX } from "../../../base/limits.ts";
+import { TIMELINE_EVENTS_MAX } from "../../../base/limits.ts";
 import type { Index, Member, NodeId } from "../../../base/types.ts";
-import type { IncidentHappening } from "../incident_file.ts";
-import type { Figure, Scene, Watcher } from "./scene.ts";
+import type { IncidentRecord } from "../incident_file.ts";
+import type { Analyzer, Context, NodeView } from "./scene.ts";
 import { type Members, type MomentKind, WEIGHTS } from "./story.ts";
 import { named } from "./wording.ts";
 
 const { detail, notable, trouble, fault } = WEIGHTS;
 
 /** The severity of an event, and the text that follows "Node N" in the timeline. */
-type Told = readonly [weight: number, text: string];
+type Notice = readonly [weight: number, text: string];
 
-const EVENTS: ReadonlyMap<string, Told> = new Map([
+const EVENTS: ReadonlyMap<string, Notice> = new Map([
   ["directory_gone", [fault, "reported that its data directory is missing"]],
   ["directory_back", [notable, "reported that its data directory is available again"]],
   ["snapshot_failed", [trouble, "could not take a snapshot"]],
@@ -37,7 +37,7 @@ const EVENTS: ReadonlyMap<string, Told> = new Map([
   ["backup_late", [trouble, "warned that a backup is late"]],
 ]);
 
-const OUTCOMES: ReadonlyMap<string, Told> = new Map([
+const OUTCOMES: ReadonlyMap<string, Notice> = new Map([
   ["proposal no_room", [trouble, "rejected writes because too few nodes had free space"]],
   ["proposal overloaded", [trouble, "rejected writes because too many were waiting to commit"]],
   ["transfer timed_out", [trouble, "aborted a leadership transfer that timed out"]],
@@ -47,79 +47,82 @@ const OUTCOMES: ReadonlyMap<string, Told> = new Map([
 /** Nodes that join this soon after the bootstrap count as part of the initial setup. */
 const FORMING_MS = 60_000;
 
-export class Journal implements Watcher {
-  readonly #scene: Scene;
+export class Journal implements Analyzer {
+  readonly #context: Context;
   #configurationIndex: Index = -1;
   /** The last configuration that was not joint. */
   #settled: Members | null = null;
 
-  constructor(scene: Scene) {
-    this.#scene = scene;
+  constructor(context: Context) {
+    this.#context = context;
   }
 
-  see(happening: IncidentHappening, node: Figure): void {
-    switch (happening.type) {
+  visit(record: IncidentRecord, node: NodeView): void {
+    switch (record.type) {
       case "members":
-        return this.#members(happening);
+        return this.#members(record);
       case "truncated": {
-        const entries = counted(Math.max(1, node.lastIndex - happening.lastIndexKept), "entry");
-        const text = `replaced ${entries} after index ${happening.lastIndexKept} with the ` +
+        const entries = counted(Math.max(1, node.lastIndex - record.lastIndexKept), "entry");
+        const text = `replaced ${entries} after index ${record.lastIndexKept} with the ` +
           "leader's entries. The replaced entries were never committed";
-        return this.#tell("replaced", node, [notable, text]);
+        return this.#report("replaced", node, [notable, text]);
       }
       case "installed": {
-        const text = `replaced its log with a snapshot up to index ${happening.index}`;
-        const isUsual = node.lastIndex <= 1 || this.#scene.members.at(-1)?.witness === node.id;
-        return this.#tell("snapshot", node, [isUsual ? detail : notable, text]);
+        const text = `replaced its log with a snapshot up to index ${record.index}`;
+        const isUsual = node.lastIndex <= 1 || this.#context.members.at(-1)?.witness === node.id;
+        return this.#report("snapshot", node, [isUsual ? detail : notable, text]);
       }
       case "broke":
-        return this.#tell("broke", node, [fault, "violated an invariant, which is a bug in raft"]);
+        return this.#report("broke", node, [
+          fault,
+          "violated an invariant, which is a bug in raft",
+        ]);
       case "outcome": {
-        const sort = `${happening.of === "transfer" ? "transfer" : "proposal"} ${happening.result}`;
-        const told = OUTCOMES.get(sort);
-        if (told !== undefined) this.#tell("refused", node, told, sort);
+        const key = `${record.of === "transfer" ? "transfer" : "proposal"} ${record.result}`;
+        const notice = OUTCOMES.get(key);
+        if (notice !== undefined) this.#report("refused", node, notice, key);
         return;
       }
       case "event":
-        return this.#event(node, happening);
+        return this.#event(node, record);
     }
   }
 
-  #tell(kind: MomentKind, { id }: Figure, [weight, what]: Told, sort: string = kind): void {
-    const rejectsWrites = sort === "proposal no_room" || sort === "proposal overloaded";
-    const moment = { kind, atMs: this.#scene.nowMs, nodes: [id], weight, rejectsWrites };
-    this.#scene.tellOnce(`${sort} ${id}`, { ...moment, text: `Node ${id} ${what}.` });
+  #report(kind: MomentKind, { id }: NodeView, [weight, what]: Notice, key: string = kind): void {
+    const rejectsWrites = key === "proposal no_room" || key === "proposal overloaded";
+    const moment = { kind, atMs: this.#context.nowMs, nodes: [id], weight, rejectsWrites };
+    this.#context.reportOnce(`${key} ${id}`, { ...moment, text: `Node ${id} ${what}.` });
   }
 
-  #event(node: Figure, { event, peer, node: about = node.id, index }: BoxEvent): void {
-    const told = EVENTS.get(event);
-    if (told !== undefined) this.#tell("event", node, told, event);
+  #event(node: NodeView, { event, peer, node: about = node.id, index }: BoxEvent): void {
+    const notice = EVENTS.get(event);
+    if (notice !== undefined) this.#report("event", node, notice, event);
     else if (event === "alarm") {
       const text = `raised an alarm${index === undefined ? "" : ` at entry ${index}`}: its state ` +
         "differs from that of the others, or it cannot apply the entry. See the node's log for " +
         "details";
-      this.#tell("alarm", this.#scene.node(about), [fault, text]);
-    } else if (event === "disk_full" && this.#scene.members.at(-1)?.witness === node.id) {
-      this.#tell("disk_full", node, [fault, "had a full disk and could not act as the witness"]);
+      this.#report("alarm", this.#context.node(about), [fault, text]);
+    } else if (event === "disk_full" && this.#context.members.at(-1)?.witness === node.id) {
+      this.#report("disk_full", node, [fault, "had a full disk and could not act as the witness"]);
     } else if (event === "disconnected" && peer !== undefined) {
-      this.#tell("event", node, [detail, `lost its connection to node ${peer}`], `cut ${peer}`);
+      this.#report("event", node, [detail, `lost its connection to node ${peer}`], `cut ${peer}`);
     }
   }
 
-  #members({ index, configuration }: Standing & { readonly type: "members" }): void {
-    const scene = this.#scene;
+  #members({ index, configuration }: StateRecord & { readonly type: "members" }): void {
+    const context = this.#context;
     const idsOf = (
       members: readonly Member[],
-    ): NodeId[] => [...new Set(members.map(({ id }) => scene.node(id).id))];
+    ): NodeId[] => [...new Set(members.map(({ id }) => context.node(id).id))];
     const voters = idsOf([...configuration.voters, ...configuration.votersOld]);
     if (index <= this.#configurationIndex || voters.length === 0) return;
     this.#configurationIndex = index;
-    const { nowMs: atMs, bornMs } = scene;
+    const { nowMs: atMs, bootstrapMs } = context;
     const { learners, witness = 0, votersOld } = configuration;
     const voterSets = [configuration.voters, votersOld].map(idsOf).filter((ids) => ids.length > 0);
     const now = { atMs, voters, voterSets, learners: idsOf(learners), witness };
-    if (scene.members.length === STORY_MOMENTS_MAX) scene.members.shift();
-    scene.members.push(now);
+    if (context.members.length === TIMELINE_EVENTS_MAX) context.members.shift();
+    context.members.push(now);
     if (votersOld.length > 0) return;
     const before = this.#settled ?? now;
     this.#settled = now;
@@ -132,10 +135,10 @@ export class Journal implements Watcher {
       [now.learners.filter((id) => before.voters.includes(id)), "stopped voting"],
     ] as const).filter(([ids]) => ids.length > 0);
     if (changes.length === 0) return;
-    const isForming = bornMs !== null && atMs - bornMs < FORMING_MS &&
+    const isForming = bootstrapMs !== null && atMs - bootstrapMs < FORMING_MS &&
       before.voters.every((id) => voters.includes(id)) && removed.length === 0;
     const what = changes.map(([ids, did]) => `${named(ids)} ${did}`).join(", ");
-    scene.tell({
+    context.report({
       kind: "members",
       atMs,
       nodes: changes.flatMap(([ids]) => ids),

@@ -10,10 +10,10 @@
  *
  * @module
  */
-import type { Beginning, BoxEvent } from "../../../core/black_box/happening.ts";
+import type { BeginRecord, BoxEvent } from "../../../core/black_box/happening.ts";
 import type { NodeId } from "../../../base/types.ts";
-import type { IncidentHappening } from "../incident_file.ts";
-import type { Figure, Scene, Watcher } from "./scene.ts";
+import type { IncidentRecord } from "../incident_file.ts";
+import type { Analyzer, Context, NodeView } from "./scene.ts";
 import { type Moment, WEIGHTS } from "./story.ts";
 import { lasting, named } from "./wording.ts";
 
@@ -37,49 +37,49 @@ interface Absence {
 
 interface Observation {
   readonly atMs: number;
-  readonly by: Figure;
+  readonly by: NodeView;
 }
 
 /**
  * An absence ends with a restart (`start`), with other activity (`sign`), or not at all (`none`).
  */
-type Return = "start" | "sign" | "none";
+type AbsenceEnd = "start" | "sign" | "none";
 
 /** Messages from a node can still arrive this long after it has stopped. */
-const LAST_WORDS_MS = 1_000;
+const IN_FLIGHT_MS = 1_000;
 
 /** A handshake is part of a node's startup if the start is recorded within this time. */
 const STARTUP_MS = 5_000;
 
-export class Lives implements Watcher {
-  readonly #scene: Scene;
+export class Liveness implements Analyzer {
+  readonly #context: Context;
   readonly #absences = new Map<NodeId, Absence>();
   readonly #stops = new Map<NodeId, Moment>();
 
-  constructor(scene: Scene) {
-    this.#scene = scene;
+  constructor(context: Context) {
+    this.#context = context;
   }
 
-  see(happening: IncidentHappening, node: Figure): void {
-    const { nowMs } = this.#scene;
-    if (happening.type === "begin") this.#begin(node, happening);
-    else if (happening.type === "end") {
+  visit(record: IncidentRecord, node: NodeView): void {
+    const { nowMs } = this.#context;
+    if (record.type === "begin") this.#begin(node, record);
+    else if (record.type === "end") {
       this.#absences.set(node.id, {
         ...absence(nowMs, node),
         stop: this.#stops.get(node.id) ?? null,
       });
       this.#stops.delete(node.id);
-    } else if (happening.type === "event") {
-      if (happening.event === "stopped") this.#stops.set(node.id, stopOf(node, happening, nowMs));
-      if (happening.event !== "disconnected") return;
-      const lost = this.#afterHandshake(happening.peer ?? node.id);
+    } else if (record.type === "event") {
+      if (record.event === "stopped") this.#stops.set(node.id, stopOf(node, record, nowMs));
+      if (record.event !== "disconnected") return;
+      const lost = this.#afterHandshake(record.peer ?? node.id);
       if (lost !== null) lost.cut ??= { atMs: nowMs, by: node };
-    } else if (happening.type === "send") {
-      const { send } = happening;
-      if ("message" in send && send.message.type.endsWith("Request")) this.#ask(send.to);
-    } else if (happening.type === "input") {
-      const { input, cause } = happening;
-      if (input.type === "message" && cause === 0) this.#hear(input.from, node);
+    } else if (record.type === "send") {
+      const { send } = record;
+      if ("message" in send && send.message.type.endsWith("Request")) this.#onRequest(send.to);
+    } else if (record.type === "input") {
+      const { input, cause } = record;
+      if (input.type === "message" && cause === 0) this.#onMessage(input.from, node);
       const reached = input.type === "peerReached" ? this.#of(input.peer) : null;
       if (reached !== null && !isJustStopped(reached, nowMs)) reached.reachedMs ??= nowMs;
       const gone = input.type === "peerGone" ? this.#afterHandshake(input.peer) : null;
@@ -92,16 +92,16 @@ export class Lives implements Watcher {
   finish(): void {
     for (const id of this.#absences.keys()) {
       this.#afterHandshake(id);
-      this.#judge(this.#scene.node(id), "none");
+      this.#evaluate(this.#context.node(id), "none");
     }
   }
 
   /** Returns or creates the absence of a node. Returns null if the node is recording. */
   #of(id: NodeId): Absence | null {
-    if (this.#scene.node(id).isRecording) return null;
+    if (this.#context.node(id).isRecording) return null;
     if (!this.#absences.has(id)) this.#absences.set(id, absence(null, null));
     const absent = this.#absences.get(id)!;
-    const isExpired = this.#scene.nowMs - (absent.reachedMs ?? Infinity) > STARTUP_MS;
+    const isExpired = this.#context.nowMs - (absent.reachedMs ?? Infinity) > STARTUP_MS;
     return isExpired ? this.#afterHandshake(id) : absent;
   }
 
@@ -109,66 +109,66 @@ export class Lives implements Watcher {
   #afterHandshake(id: NodeId): Absence | null {
     const reachedMs = this.#absences.get(id)?.reachedMs ?? null;
     if (reachedMs !== null) {
-      this.#judge(this.#scene.node(id), "sign");
+      this.#evaluate(this.#context.node(id), "sign");
       this.#absences.set(id, absence(reachedMs, null));
     }
     return this.#of(id);
   }
 
-  #ask(id: NodeId): void {
-    const { nowMs, electionTimeoutMs } = this.#scene;
+  #onRequest(id: NodeId): void {
+    const { nowMs, electionTimeoutMs } = this.#context;
     const absent = this.#of(id);
     if (absent === null || absent.reachedMs !== null) return;
     // Start a new period after a long pause, because the senders' recordings can also have gaps.
-    const goesOn = absent.asked !== null &&
-      (nowMs - absent.asked[1] < 3 * electionTimeoutMs || this.#isInVain(absent));
-    absent.asked = [goesOn ? absent.asked![0] : nowMs, nowMs];
+    const continues = absent.asked !== null &&
+      (nowMs - absent.asked[1] < 3 * electionTimeoutMs || this.#isUnanswered(absent));
+    absent.asked = [continues ? absent.asked![0] : nowMs, nowMs];
   }
 
-  #isInVain({ asked }: Absence): boolean {
-    return asked !== null && asked[1] - asked[0] > this.#scene.electionTimeoutMs;
+  #isUnanswered({ asked }: Absence): boolean {
+    return asked !== null && asked[1] - asked[0] > this.#context.electionTimeoutMs;
   }
 
-  #hear(id: NodeId, listener: Figure): void {
-    const { nowMs } = this.#scene;
+  #onMessage(id: NodeId, listener: NodeView): void {
+    const { nowMs } = this.#context;
     const absent = this.#of(id);
     if (absent === null || isJustStopped(absent, nowMs)) return;
-    this.#judge(this.#scene.node(id), "sign");
+    this.#evaluate(this.#context.node(id), "sign");
     this.#absences.set(id, absence(nowMs, listener));
   }
 
-  #begin(node: Figure, { options }: Beginning): void {
-    const scene = this.#scene;
+  #begin(node: NodeView, { options }: BeginRecord): void {
+    const context = this.#context;
     // Called for its side effect: it expires a handshake that is too old to belong to this start.
     this.#of(node.id);
-    const isMissed = this.#judge(node, options ? "start" : "sign");
+    const isMissed = this.#evaluate(node, options ? "start" : "sign");
     this.#absences.delete(node.id);
     if (!options) return;
     // An initial member starts with one log entry, the configuration. A joining node starts with an
     // empty log.
     const isNew = options.lastIndex <= 1 && options.currentTerm <= 1;
-    const isFirst = [...scene.nodes.values()].every(({ term }) => term <= 1);
-    if (isNew && isFirst) scene.bornMs ??= scene.nowMs;
-    const isAnew = isNew && node.lastIndex > 1;
-    if (!node.isRecording) node.starts.push(scene.nowMs);
+    const isFirst = [...context.nodes.values()].every(({ term }) => term <= 1);
+    if (isNew && isFirst) context.bootstrapMs ??= context.nowMs;
+    const isReset = isNew && node.lastIndex > 1;
+    if (!node.isRecording) node.starts.push(context.nowMs);
     Object.assign(node, { isNew, inputs: [] });
-    const how = isAnew ? " with a new data directory" : isNew ? " for the first time" : "";
-    scene.tell({
+    const how = isReset ? " with a new data directory" : isNew ? " for the first time" : "";
+    context.report({
       kind: "started",
-      atMs: scene.nowMs,
+      atMs: context.nowMs,
       nodes: [node.id],
-      weight: isAnew || !(isNew || isMissed) ? WEIGHTS.notable : WEIGHTS.detail,
+      weight: isReset || !(isNew || isMissed) ? WEIGHTS.notable : WEIGHTS.detail,
       text: `Node ${node.id} started${how}.`,
     });
   }
 
   /** Reports the absence and returns true if it was a shutdown or a failure. */
-  #judge(node: Figure, how: Return): boolean {
-    const scene = this.#scene;
+  #evaluate(node: NodeView, how: AbsenceEnd): boolean {
+    const context = this.#context;
     const absent = this.#absences.get(node.id);
     const moment = absent === undefined ? null : absent.stop ?? this.#missed(node, absent, how);
     if (moment === null) return false;
-    const untilMs = how === "sign" ? absent!.reachedMs ?? scene.nowMs : scene.nowMs;
+    const untilMs = how === "sign" ? absent!.reachedMs ?? context.nowMs : context.nowMs;
     const later = `${moment.provenFromMs === undefined ? "" : "up to "}${
       lasting(untilMs - moment.atMs)
     } later`;
@@ -177,16 +177,16 @@ export class Lives implements Watcher {
       sign: `It was reachable again ${later}.`,
       none: "It had not returned when the recording ended.",
     }[how];
-    scene.tell({ ...moment, untilMs, text: `${moment.text} ${end}` });
+    context.report({ ...moment, untilMs, text: `${moment.text} ${end}` });
     node.role = moment.kind === "silent" ? "silent" : "down";
-    scene.keepState(node, moment.atMs);
+    context.saveState(node, moment.atMs);
     return true;
   }
 
-  #missed(node: Figure, absent: Absence, how: Return): Moment | null {
-    const { electionTimeoutMs, bornMs, nowMs } = this.#scene;
+  #missed(node: NodeView, absent: Absence, how: AbsenceEnd): Moment | null {
+    const { electionTimeoutMs, bootstrapMs, nowMs } = this.#context;
     const { aliveMs, cut, gone, finders, asked } = absent;
-    const isSilent = this.#isInVain(absent);
+    const isSilent = this.#isUnanswered(absent);
     const hasRestarted = how === "start" && aliveMs !== null && node.runs.length > 0 &&
       node.role !== "down" && node.role !== "silent";
     if (gone === null && !isSilent && !hasRestarted) return null;
@@ -201,12 +201,12 @@ export class Lives implements Watcher {
     if (aliveMs === null) {
       // Do not report a late start in a new cluster, because its nodes start one after another and
       // wait for each other.
-      if (how !== "none" && bornMs !== null) return null;
+      if (how !== "none" && bootstrapMs !== null) return null;
       const state = isDown ? "down" : "unreachable";
       const text = `Node ${node.id} was already ${state} when it first appears in the recording.`;
       return { ...about, atMs: noticedMs, text };
     }
-    const who = whoIs(node);
+    const who = labelOf(node);
     const refused = `${named(finders)} found its port closed`;
     const first = cut !== null && cut.atMs <= (gone?.atMs ?? Infinity) ? cut : gone;
     // Connections close immediately if a process ends, but only much later if its host fails.
@@ -231,10 +231,10 @@ export class Lives implements Watcher {
     const isDated = (hasRestarted && absent.isAliveCurrent) ||
       noticedMs - aliveMs <= electionTimeoutMs;
     if (isDated) return { ...about, atMs: aliveMs, text };
-    const doubt = `That happened at an unrecorded time in the next ${
+    const caveat = `That happened at an unrecorded time in the next ${
       lasting(noticedMs - aliveMs)
     }.`;
-    return { ...about, atMs: aliveMs, provenFromMs: noticedMs, text: `${text} ${doubt}` };
+    return { ...about, atMs: aliveMs, provenFromMs: noticedMs, text: `${text} ${caveat}` };
   }
 
   /**
@@ -242,9 +242,9 @@ export class Lives implements Watcher {
    * the time of the failure.
    */
   #wasRunning({ atMs, by }: Observation, sinceMs: number): boolean {
-    const { electionTimeoutMs } = this.#scene;
+    const { electionTimeoutMs } = this.#context;
     return !by.starts.some((startMs) => sinceMs < startMs && startMs <= atMs) &&
-      !by.standstills.some(([fromMs, untilMs]) =>
+      !by.pauses.some(([fromMs, untilMs]) =>
         untilMs - fromMs > electionTimeoutMs && Math.abs(untilMs - atMs) < electionTimeoutMs &&
         fromMs < atMs
       );
@@ -252,7 +252,7 @@ export class Lives implements Watcher {
 }
 
 /** `source` is the node whose recording shows the activity at `aliveMs`. */
-function absence(aliveMs: number | null, source: Figure | null): Absence {
+function absence(aliveMs: number | null, source: NodeView | null): Absence {
   return {
     aliveMs,
     isAliveCurrent: aliveMs !== null && source !== null && !source.mayBeIdle(aliveMs),
@@ -266,20 +266,20 @@ function absence(aliveMs: number | null, source: Figure | null): Absence {
 }
 
 function isJustStopped({ stop }: Absence, nowMs: number): boolean {
-  return stop !== null && nowMs < stop.atMs + LAST_WORDS_MS;
+  return stop !== null && nowMs < stop.atMs + IN_FLIGHT_MS;
 }
 
-export function whoIs({ id, role }: Figure): string {
+export function labelOf({ id, role }: NodeView): string {
   return role === "leader" ? `Node ${id}, the leader,` : `Node ${id}`;
 }
 
-function stopOf(node: Figure, { code, systemCode }: BoxEvent, atMs: number): Moment {
+function stopOf(node: NodeView, { code, systemCode }: BoxEvent, atMs: number): Moment {
   const about = { atMs, nodes: [node.id] };
   if (code === undefined) {
     const text = `Node ${node.id} shut down cleanly, on request.`;
     return { ...about, kind: "stopped", condition: "stopped", weight: WEIGHTS.notable, text };
   }
-  const behind = systemCode === undefined ? "" : ` (${systemCode})`;
-  const text = `${whoIs(node)} stopped with the error "${code}"${behind}.`;
+  const suffix = systemCode === undefined ? "" : ` (${systemCode})`;
+  const text = `${labelOf(node)} stopped with the error "${code}"${suffix}.`;
   return { ...about, kind: "failed", condition: "down", weight: WEIGHTS.fault, text };
 }

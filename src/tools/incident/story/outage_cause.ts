@@ -43,7 +43,7 @@ export function causeOf(
   span: Span,
   { leaderId, evidence }: { readonly leaderId: NodeId | null; readonly evidence: Evidence },
 ): Cause {
-  const { scene: { electionTimeoutMs }, moments } = evidence;
+  const { context: { electionTimeoutMs }, moments } = evidence;
   const withoutQuorum = intervalsOf(span, evidence).filter((one) => !hasConnectedQuorum(one));
   const lostMs = lengthOf(withoutQuorum.map((one) => one.span));
   // A brief overlap of two faults does not explain a long outage.

@@ -68,11 +68,11 @@ function partsOf(period: UnprovenPeriod, evidence: Evidence): Part[] {
 }
 
 function isOutage({ period, span, gap, intervals }: Part, evidence: Evidence): boolean {
-  const { scene, moments } = evidence;
+  const { context, moments } = evidence;
   const isWholePeriod = gap.length === 0 && span[1] === period.span[1];
   const beginsWithRecording = gap.length > 0 || !period.isStartProven;
   const atEnd = period.isEndProven ? [] : intervalsOf([span[1], span[1]], evidence);
-  return lengthOf([span]) > scene.electionTimeoutMs ||
+  return lengthOf([span]) > context.electionTimeoutMs ||
     (isWholePeriod && period.newLeaderId !== null) ||
     (beginsWithRecording &&
       moments.some((one) => one.kind === "term" && overlaps(spanOf(one), span))) ||
@@ -83,9 +83,9 @@ function isOutage({ period, span, gap, intervals }: Part, evidence: Evidence): b
  * In an idle cluster, the last proof can be several heartbeats older than the fault. So if a
  * notable event closely follows the proof, the outage starts at that event.
  */
-function startOf({ period, span, gap }: Part, { scene, moments }: Evidence): number {
+function startOf({ period, span, gap }: Part, { context, moments }: Evidence): number {
   if (!period.isStartProven || gap.length > 0) return span[0];
-  const latestMs = Math.min(span[1], span[0] + scene.electionTimeoutMs / 2);
+  const latestMs = Math.min(span[1], span[0] + context.electionTimeoutMs / 2);
   return moments.find(({ weight, atMs }) =>
     weight >= WEIGHTS.notable && span[0] <= atMs && atMs <= latestMs
   )?.atMs ?? span[0];
@@ -93,7 +93,7 @@ function startOf({ period, span, gap }: Part, { scene, moments }: Evidence): num
 
 function describe(part: Part, evidence: Evidence): Outage {
   const { period, gap } = part;
-  const { electionTimeoutMs, nodes } = evidence.scene;
+  const { electionTimeoutMs, nodes } = evidence.context;
   const span: Span = [startOf(part, evidence), part.span[1]];
   const intervals = intervalsOf(span, evidence);
   const isLast = span[1] === period.span[1];

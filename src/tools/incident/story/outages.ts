@@ -9,11 +9,11 @@
  *
  * @module
  */
-import { STORY_MOMENTS_MAX } from "../../../base/limits.ts";
+import { TIMELINE_EVENTS_MAX } from "../../../base/limits.ts";
 import type { Index, NodeId, Term } from "../../../base/types.ts";
-import type { IncidentHappening } from "../incident_file.ts";
+import type { IncidentRecord } from "../incident_file.ts";
 import { outagesOf, type UnprovenPeriod } from "./outage_report.ts";
-import type { Figure, Scene, Watcher } from "./scene.ts";
+import type { Analyzer, Context, NodeView } from "./scene.ts";
 import { type Cut, type Outage, WEIGHTS } from "./story.ts";
 
 /** A time at which a write could commit. The start of the recording is stored with a null term. */
@@ -23,72 +23,72 @@ interface Proof {
   readonly leaderId: NodeId | null;
 }
 
-export class Outages implements Watcher {
+export class Outages implements Analyzer {
   /** The outages, oldest first. Set by `finish`. */
   found: readonly Outage[] = [];
   /** True if the recording proves at least once that a write could commit. */
   wasWritable = false;
-  readonly #scene: Scene;
+  readonly #context: Context;
   readonly #network: { readonly cuts: readonly Cut[] };
   readonly #periods: UnprovenPeriod[] = [];
   /** The time at which each node last acknowledged the leader of the latest term. */
-  readonly #answeredMs = new Map<NodeId, number>();
+  readonly #ackedMs = new Map<NodeId, number>();
   #last: Proof | null = null;
   /** True if there was a time after the last proof at which no node was recording. */
   #hasGap = false;
   #commitIndex: Index = 0;
 
-  constructor(scene: Scene, network: { readonly cuts: readonly Cut[] }) {
-    this.#scene = scene;
+  constructor(context: Context, network: { readonly cuts: readonly Cut[] }) {
+    this.#context = context;
     this.#network = network;
   }
 
-  see(happening: IncidentHappening, node: Figure): void {
-    const scene = this.#scene;
-    const { nowMs } = scene;
-    if (happening.type === "log" && scene.isStanding) {
-      this.#commitIndex = Math.max(this.#commitIndex, happening.commitIndex);
+  visit(record: IncidentRecord, node: NodeView): void {
+    const context = this.#context;
+    const { nowMs } = context;
+    if (record.type === "log" && context.isStanding) {
+      this.#commitIndex = Math.max(this.#commitIndex, record.commitIndex);
       // The first election of a new cluster is not an outage.
       if (node.isNew && node.starts.at(-1) === nowMs) return;
       this.#last ??= { atMs: nowMs, term: null, leaderId: null };
-    } else if (happening.type === "effects") {
+    } else if (record.type === "effects") {
       const { leaderId } = node;
-      if (leaderId !== null && leaderId !== node.id && scene.node(leaderId).isRecording) return;
-      const doneIndex = Math.min(happening.commitIndex, happening.durableIndex);
+      if (leaderId !== null && leaderId !== node.id && context.node(leaderId).isRecording) return;
+      const doneIndex = Math.min(record.commitIndex, record.durableIndex);
       if (doneIndex > this.#commitIndex) {
         this.#commitIndex = doneIndex;
         this.#prove(nowMs, node);
-      } else if (node.role === "leader" && !node.isFull && doneIndex === happening.lastIndex) {
-        const times = scene.voters.map((id) =>
-          id === node.id ? nowMs : this.#answeredMs.get(id) ?? -Infinity
+      } else if (node.role === "leader" && !node.isFull && doneIndex === record.lastIndex) {
+        const times = context.voters.map((id) =>
+          id === node.id ? nowMs : this.#ackedMs.get(id) ?? -Infinity
         );
         this.#prove(times.sort((a, b) => b - a)[times.length >> 1] ?? 0, node);
       }
-    } else if (happening.type === "input" && happening.input.type === "message") {
-      const { from, message } = happening.input;
+    } else if (record.type === "input" && record.input.type === "message") {
+      const { from, message } = record.input;
       if (message.term !== node.term || message.term < this.#termMin) return;
       if (message.type === "appendEntriesResponse" && !message.storageFull) {
-        this.#answeredMs.set(from, nowMs);
+        this.#ackedMs.set(from, nowMs);
       }
       // If the leader has no recording, treat its heartbeat to a caught-up follower as proof that a
       // write could commit.
-      const isIdle = message.type === "appendEntriesRequest" && !scene.node(from).isRecording &&
+      const isIdle = message.type === "appendEntriesRequest" && !context.node(from).isRecording &&
         message.leaderCommit >= node.lastIndex && node.termRuns.at(-1)?.term === node.term;
       if (isIdle) this.#prove(nowMs, node);
-    } else if (happening.type === "end") {
-      this.#hasGap ||= [...scene.nodes.values()].every((one) => one === node || !one.isRecording);
+    } else if (record.type === "end") {
+      this.#hasGap ||= [...context.nodes.values()].every((one) => one === node || !one.isRecording);
     }
   }
 
   /** Must run after all other analyzers have finished, because their events explain the outages. */
   finish(): void {
-    const scene = this.#scene;
+    const context = this.#context;
     if (this.#last !== null) this.#add(this.#last, null);
-    const evidence = { scene, moments: scene.moments(), cuts: this.#network.cuts };
+    const evidence = { context, moments: context.moments(), cuts: this.#network.cuts };
     this.found = this.#periods.flatMap((period) => outagesOf(period, evidence));
     for (const { span, isUndated, durationMs, cause, headline } of this.found) {
-      const isSerious = durationMs >= scene.electionTimeoutMs || cause === "quorum_lost";
-      scene.tell({
+      const isSerious = durationMs >= context.electionTimeoutMs || cause === "quorum_lost";
+      context.report({
         kind: isUndated ? "undated_outage" : "no_commit",
         atMs: span[0],
         untilMs: span[1],
@@ -107,8 +107,8 @@ export class Outages implements Watcher {
     return this.#hasGap ? 0 : this.#last?.term ?? 0;
   }
 
-  #prove(atMs: number, { term, leaderId }: Figure): void {
-    const { nowMs, electionTimeoutMs } = this.#scene;
+  #prove(atMs: number, { term, leaderId }: NodeView): void {
+    const { nowMs, electionTimeoutMs } = this.#context;
     // Ignore acknowledgements older than an election timeout. They may date from before a gap in
     // the recordings.
     if (atMs < nowMs - electionTimeoutMs) return;
@@ -126,13 +126,13 @@ export class Outages implements Watcher {
 
   /** `next` is null if the recording ends without another proof. */
   #add(last: Proof, next: Proof | null): void {
-    if (next !== null && this.#periods.length === STORY_MOMENTS_MAX) {
-      this.#scene.droppedCount += 1;
+    if (next !== null && this.#periods.length === TIMELINE_EVENTS_MAX) {
+      this.#context.droppedCount += 1;
       return;
     }
     const isNewTerm = next !== null && last.term !== null && next.term! > last.term;
     this.#periods.push({
-      span: [last.atMs, next?.atMs ?? this.#scene.nowMs],
+      span: [last.atMs, next?.atMs ?? this.#context.nowMs],
       isStartProven: last.term !== null,
       isEndProven: next !== null,
       leaderId: last.leaderId,

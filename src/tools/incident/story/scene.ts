@@ -7,23 +7,23 @@
  *
  * @module
  */
-import { REST_MS, TROUBLE } from "../../../core/black_box/black_box.ts";
+import { FAULT_EVENTS, IDLE_MS } from "../../../core/black_box/black_box.ts";
 import type { Input } from "../../../core/consensus/input.ts";
 import type { Message } from "../../../core/consensus/messages.ts";
 import {
-  STORY_MOMENTS_MAX,
-  STORY_NODES_MAX,
-  STORY_RUNS_MAX,
-  STORY_STATES_MAX,
+  TIMELINE_EVENTS_MAX,
+  TIMELINE_NODES_MAX,
+  TIMELINE_RUNS_MAX,
+  TIMELINE_STATES_MAX,
 } from "../../../base/limits.ts";
 import type { Index, NodeId, Term, TermRun } from "../../../base/types.ts";
-import { damaged, type IncidentHappening } from "../incident_file.ts";
+import { damaged, type IncidentRecord } from "../incident_file.ts";
 import type { LogState, Members, Moment, NodeState, Span } from "./story.ts";
-import { Thinned } from "./thinned.ts";
+import { Downsampler } from "./thinned.ts";
 import { lasting } from "./wording.ts";
 
-export interface Watcher {
-  see(happening: IncidentHappening, node: Figure): void;
+export interface Analyzer {
+  visit(record: IncidentRecord, node: NodeView): void;
   /** Called after the last record. Reports the faults that have not ended. */
   finish?(): void;
 }
@@ -38,16 +38,16 @@ const REPEAT_MS = 5_000;
 const [INPUTS_MAX, TERM_RUNS_MAX] = [256, 4];
 
 /**
- * An idle flight recorder stops writing after `REST_MS`. Its last write can be this much earlier.
+ * An idle flight recorder stops writing after `IDLE_MS`. Its last write can be this much earlier.
  */
 const IDLE_MARGIN_MS = 2_000;
 
 /** The state of one node at the current position in the recording. */
-export class Figure {
+export class NodeView {
   readonly id: NodeId;
   readonly runs: [fromMs: number, untilMs: number][] = [];
   /** The periods in which a timer was due, but the node did not run. */
-  readonly standstills: Span[] = [];
+  readonly pauses: Span[] = [];
   isRecording = false;
   readonly starts: number[] = [];
   /** True if the latest start was the first start with this data directory. */
@@ -82,11 +82,11 @@ export class Figure {
    * node may then have kept running for any length of time.
    */
   mayBeIdle(atMs: number): boolean {
-    return atMs - this.activeMs > REST_MS - IDLE_MARGIN_MS;
+    return atMs - this.activeMs > IDLE_MS - IDLE_MARGIN_MS;
   }
 
   /** True if `inputs` has an input of this type, or the expiry of the timer with this name. */
-  wasTold(what: string): boolean {
+  hasInput(what: string): boolean {
     return this.inputs.some((input) =>
       (input.type === "timer" ? input.timer : input.type) === what
     );
@@ -104,27 +104,29 @@ interface Repeated {
   count: number;
 }
 
-export class Scene {
+export class Context {
   nowMs = 0;
   /** True during the records that begin a section. They describe existing state, not changes. */
   isStanding = false;
   heartbeatMs = 100;
   electionTimeoutMs = 1_000;
   /** Null if the recording does not include the bootstrap. */
-  bornMs: number | null = null;
-  readonly nodes = new Map<NodeId, Figure>();
+  bootstrapMs: number | null = null;
+  readonly nodes = new Map<NodeId, NodeView>();
   readonly members: Members[] = [];
-  readonly states = new Thinned<readonly [NodeId, NodeState]>(STORY_STATES_MAX / 4);
-  readonly logs = new Thinned<readonly [NodeId, LogState]>(STORY_STATES_MAX);
+  readonly states = new Downsampler<readonly [NodeId, NodeState]>(TIMELINE_STATES_MAX / 4);
+  readonly logs = new Downsampler<readonly [NodeId, LogState]>(TIMELINE_STATES_MAX);
   droppedCount = 0;
   #moments: Moment[] = [];
   readonly #repeated = new Map<string, Repeated>();
 
-  node(id: NodeId): Figure {
+  node(id: NodeId): NodeView {
     let node = this.nodes.get(id);
     if (node !== undefined) return node;
-    if (this.nodes.size === STORY_NODES_MAX) throw damaged(`it has over ${STORY_NODES_MAX} nodes`);
-    this.nodes.set(id, node = new Figure(id));
+    if (this.nodes.size === TIMELINE_NODES_MAX) {
+      throw damaged(`it has over ${TIMELINE_NODES_MAX} nodes`);
+    }
+    this.nodes.set(id, node = new NodeView(id));
     return node;
   }
 
@@ -133,16 +135,16 @@ export class Scene {
   }
 
   /** Adds an event to the timeline. Events may be added in any order. */
-  tell(moment: Moment): void {
-    if (this.#moments.push(moment) >= 2 * STORY_MOMENTS_MAX) this.#dropLightest();
+  report(moment: Moment): void {
+    if (this.#moments.push(moment) >= 2 * TIMELINE_EVENTS_MAX) this.#dropLightest();
   }
 
   /**
    * Adds an event, or merges it with a recent event that has the same `key`. The most serious
    * occurrence supplies the text.
    */
-  tellOnce(sort: string, moment: Moment): void {
-    const before = this.#repeated.get(sort);
+  reportOnce(key: string, moment: Moment): void {
+    const before = this.#repeated.get(key);
     const untilMs = moment.untilMs ?? moment.atMs;
     if (before !== undefined && moment.atMs - before.untilMs < REPEAT_MS) {
       const { first } = before;
@@ -153,8 +155,8 @@ export class Scene {
       before.count += 1;
       return;
     }
-    if (before !== undefined) this.#tellRepeated(before);
-    this.#repeated.set(sort, { first: moment, lengthMs: untilMs - moment.atMs, untilMs, count: 1 });
+    if (before !== undefined) this.#reportRepeated(before);
+    this.#repeated.set(key, { first: moment, lengthMs: untilMs - moment.atMs, untilMs, count: 1 });
   }
 
   /**
@@ -162,52 +164,52 @@ export class Scene {
    * first, because it is treated as the cause.
    */
   moments(): Moment[] {
-    for (const repeated of this.#repeated.values()) this.#tellRepeated(repeated);
+    for (const repeated of this.#repeated.values()) this.#reportRepeated(repeated);
     this.#repeated.clear();
     this.#dropLightest();
     return this.#moments.toSorted((a, b) => a.atMs - b.atMs || b.weight - a.weight);
   }
 
   /** Saves the node's current state, which the report page shows from `atMs` on. */
-  keepState(node: Figure, atMs: number = this.nowMs): void {
+  saveState(node: NodeView, atMs: number = this.nowMs): void {
     const { id, role, term, votedFor, termRuns } = node;
     this.states.add([id, { atMs, role, term, votedFor, termRuns }], atMs, id);
   }
 
   /** Updates the node's state, after all analyzers have processed the record. */
-  take(happening: IncidentHappening, node: Figure): void {
-    if (!node.isRecording && node.runs.push([this.nowMs, this.nowMs]) > STORY_RUNS_MAX) {
-      throw damaged(`node ${node.id} has more than ${STORY_RUNS_MAX} recording periods`);
+  take(record: IncidentRecord, node: NodeView): void {
+    if (!node.isRecording && node.runs.push([this.nowMs, this.nowMs]) > TIMELINE_RUNS_MAX) {
+      throw damaged(`node ${node.id} has more than ${TIMELINE_RUNS_MAX} recording periods`);
     }
     node.runs.at(-1)![1] = this.nowMs;
-    node.isRecording = happening.type !== "end";
-    const isActivity = (happening.type === "begin" && happening.options !== undefined) ||
-      (happening.type === "event" && TROUBLE.has(happening.event)) ||
-      (happening.type === "effects" && happening.lastIndex !== node.lastIndex);
+    node.isRecording = record.type !== "end";
+    const isActivity = (record.type === "begin" && record.options !== undefined) ||
+      (record.type === "event" && FAULT_EVENTS.has(record.event)) ||
+      (record.type === "effects" && record.lastIndex !== node.lastIndex);
     if (isActivity) node.activeMs = this.nowMs;
-    switch (happening.type) {
+    switch (record.type) {
       case "role": {
-        const { role, term, votedFor, leaderId } = happening;
+        const { role, term, votedFor, leaderId } = record;
         const isSame = role === node.role && term === node.term && votedFor === node.votedFor;
         Object.assign(node, { role, term, votedFor, leaderId });
-        if (!isSame) this.keepState(node);
+        if (!isSame) this.saveState(node);
         return;
       }
       case "log": {
-        const termRuns = happening.termRuns.slice(-TERM_RUNS_MAX)
+        const termRuns = record.termRuns.slice(-TERM_RUNS_MAX)
           .map(({ term, firstIndex }) => ({ term, firstIndex }));
         const isSame = JSON.stringify(termRuns) === JSON.stringify(node.termRuns);
-        Object.assign(node, { termRuns, baseIndex: happening.baseIndex });
-        if (!isSame) this.keepState(node);
-        return this.#keepLog(node, happening);
+        Object.assign(node, { termRuns, baseIndex: record.baseIndex });
+        if (!isSame) this.saveState(node);
+        return this.#saveLog(node, record);
       }
       case "effects":
         if (node.inputs.length > 0) node.inputs = [];
-        return this.#keepLog(node, happening);
+        return this.#saveLog(node, record);
       case "input": {
-        const { input } = happening;
+        const { input } = record;
         if (input.type === "storageRoom") node.isFull = input.isFull === true;
-        if (input.type === "message") this.#hear(this.node(input.from), input.message, node);
+        if (input.type === "message") this.#infer(this.node(input.from), input.message, node);
         const isFlow = input.type === "message" && input.message.term === node.term &&
           input.message.type.startsWith("appendEntries");
         if (!isFlow && node.inputs.length < INPUTS_MAX) node.inputs.push(input);
@@ -215,23 +217,23 @@ export class Scene {
     }
   }
 
-  /** Infers the state of a node that is not recording from a message that it sent to `listener`. */
-  #hear(node: Figure, message: Message, listener: Figure): void {
+  /** Infers the state of a node that is not recording from a message that it sent to `receiver`. */
+  #infer(node: NodeView, message: Message, receiver: NodeView): void {
     if (node.isRecording || (node.runs.at(-1)?.[1] ?? -Infinity) > this.nowMs - 1) return;
     let { role, term, termRuns } = node;
     if (message.type === "appendEntriesRequest") {
       [role, term] = ["leader", message.term];
-      if (listener.termRuns.at(-1)?.term === term) termRuns = listener.termRuns;
+      if (receiver.termRuns.at(-1)?.term === term) termRuns = receiver.termRuns;
       const lastIndex = Math.max(message.prevLogIndex, message.leaderCommit, node.lastIndex);
-      this.#keepLog(node, { lastIndex, commitIndex: message.leaderCommit });
+      this.#saveLog(node, { lastIndex, commitIndex: message.leaderCommit });
     } else if (message.type === "appendEntriesResponse") {
       [role, term] = ["follower", message.term];
       // The follower accepted, so its log has the same terms as the leader's log up to that entry
       // (Log Matching, §5.3).
-      if (message.accepted) termRuns = listener.termRuns;
+      if (message.accepted) termRuns = receiver.termRuns;
       const lastIndex = message.accepted ? message.matchIndex : node.lastIndex;
       const known = Math.max(...[...this.nodes.values()].map(({ commitIndex }) => commitIndex));
-      this.#keepLog(node, { lastIndex, commitIndex: Math.min(lastIndex, known) });
+      this.#saveLog(node, { lastIndex, commitIndex: Math.min(lastIndex, known) });
     } else if (message.type === "requestVoteRequest") {
       [role, term] = message.preVote
         ? ["preCandidate", message.term - 1]
@@ -243,10 +245,10 @@ export class Scene {
       termRuns.at(-1)?.term === node.termRuns.at(-1)?.term;
     if (isSame || term < node.term) return;
     Object.assign(node, { role, term, termRuns, votedFor: role === "candidate" ? node.id : 0 });
-    this.keepState(node);
+    this.saveState(node);
   }
 
-  #keepLog(node: Figure, now: Pick<Figure, "lastIndex" | "commitIndex">): void {
+  #saveLog(node: NodeView, now: Pick<NodeView, "lastIndex" | "commitIndex">): void {
     const { lastIndex, commitIndex } = now;
     if (lastIndex === node.lastIndex && commitIndex === node.commitIndex) return;
     node.lastIndex = lastIndex;
@@ -255,15 +257,15 @@ export class Scene {
     this.logs.add([id, [this.nowMs, baseIndex, lastIndex, commitIndex]], this.nowMs, id);
   }
 
-  #tellRepeated({ first, untilMs, count }: Repeated): void {
-    if (count === 1) return this.tell(first);
+  #reportRepeated({ first, untilMs, count }: Repeated): void {
+    if (count === 1) return this.report(first);
     const text = `${first.text} This happened ${count} times in ${lasting(untilMs - first.atMs)}.`;
-    this.tell({ ...first, untilMs, text });
+    this.report({ ...first, untilMs, text });
   }
 
   #dropLightest(): void {
-    if (this.#moments.length <= STORY_MOMENTS_MAX) return;
-    this.droppedCount += this.#moments.length - STORY_MOMENTS_MAX;
-    this.#moments = this.#moments.sort((a, b) => b.weight - a.weight).slice(0, STORY_MOMENTS_MAX);
+    if (this.#moments.length <= TIMELINE_EVENTS_MAX) return;
+    this.droppedCount += this.#moments.length - TIMELINE_EVENTS_MAX;
+    this.#moments = this.#moments.sort((a, b) => b.weight - a.weight).slice(0, TIMELINE_EVENTS_MAX);
   }
 }

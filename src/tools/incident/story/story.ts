@@ -29,7 +29,7 @@ export type LogState = readonly [atMs: number, base: Index, last: Index, commit:
  * The history of one node. Outside its `runs`, its states are inferred from other nodes'
  * recordings.
  */
-export interface StoryNode {
+export interface ReportNode {
   readonly id: NodeId;
   /** The node's address. Empty unless the incident file was saved with names. */
   readonly name: string;
@@ -56,7 +56,7 @@ export type MessageKind = "heartbeat" | "entries" | "vote" | "answer" | "snapsho
  * `fate` is the delivery time in milliseconds, `lost`, or `unknown` if the receiver was not
  * recording.
  */
-export type StoryMessage = readonly [
+export type ReportMessage = readonly [
   sentMs: number,
   from: NodeId,
   to: NodeId,
@@ -184,7 +184,7 @@ export interface Episode {
 }
 
 /** Lists of items with a time are in chronological order. */
-export interface Story {
+export interface IncidentReport {
   /** The wall-clock time at 0 ms, in Unix milliseconds. */
   readonly startsAtMs: number;
   readonly durationMs: number;
@@ -199,10 +199,10 @@ export interface Story {
   /** What is missing from the recording. */
   readonly limits: readonly string[];
   readonly moments: readonly Moment[];
-  readonly nodes: readonly StoryNode[];
+  readonly nodes: readonly ReportNode[];
   readonly members: readonly Members[];
   readonly cuts: readonly Cut[];
-  readonly messages: readonly StoryMessage[];
+  readonly messages: readonly ReportMessage[];
   /** The number of messages before downsampling. */
   readonly messagesCount: number;
 }

@@ -5,10 +5,17 @@
  * @module
  */
 import { counted } from "../../../base/counted.ts";
-import { STORY_EPISODES_MAX } from "../../../base/limits.ts";
+import { TIMELINE_EPISODES_MAX } from "../../../base/limits.ts";
 import { lengthOf } from "./availability.ts";
-import type { Scene } from "./scene.ts";
-import { type Episode, type Moment, type Outage, type Span, type Story, WEIGHTS } from "./story.ts";
+import type { Context } from "./scene.ts";
+import {
+  type Episode,
+  type IncidentReport,
+  type Moment,
+  type Outage,
+  type Span,
+  WEIGHTS,
+} from "./story.ts";
 import { capital, durationOf, lasting, named } from "./wording.ts";
 
 /** The limit on events listed for one episode. */
@@ -21,10 +28,10 @@ const LISTED_MAX = 6;
 const REACH_TIMEOUTS = 4;
 
 /** Missing recording time is mentioned only above this threshold. */
-const LACK_MS = 5_000;
+const MISSING_MS = 5_000;
 
 interface Facts {
-  readonly scene: Scene;
+  readonly context: Context;
   readonly recorded: readonly Span[];
   readonly outages: readonly Outage[];
   readonly wasWritable: boolean;
@@ -41,16 +48,16 @@ interface Ranked {
 export function summarize(
   moments: readonly Moment[],
   facts: Facts,
-): Pick<Story, "headline" | "verdict" | "episodes" | "limits"> {
-  const { scene, recorded } = facts;
+): Pick<IncidentReport, "headline" | "verdict" | "episodes" | "limits"> {
+  const { context, recorded } = facts;
   // Among equal episodes the latest comes first, because it probably prompted the user to save the
   // file.
-  const ranked = groupsOf(moments, scene).map((group) => episodeOf(group, facts)).reverse()
+  const ranked = groupsOf(moments, context).map((group) => episodeOf(group, facts)).reverse()
     .sort((a, b) => compareOutages(a.outage, b.outage) || b.episode.weight - a.episode.weight);
   const main = ranked[0];
   // Rank the other episodes by severity, so that brief outages do not push faults out of the list.
   const others = ranked.slice(1).sort((a, b) => importanceOf(b) - importanceOf(a));
-  const episodes = [...ranked.slice(0, 1), ...others].slice(0, STORY_EPISODES_MAX)
+  const episodes = [...ranked.slice(0, 1), ...others].slice(0, TIMELINE_EPISODES_MAX)
     .map((one) => ({ ...one.episode, isMain: one === main })).sort((a, b) => a.span[0] - b.span[0]);
   const [headline = "", ...rest] = new Set([
     ...impactOf(moments, facts),
@@ -58,14 +65,14 @@ export function summarize(
       ? main.heaviest
       : "",
     moments.find(({ kind }) => kind === "alarm" || kind === "broke")?.text ?? "",
-    scene.bornMs === null ? "" : "The recording begins with the cluster's first start.",
-    leadership(scene),
+    context.bootstrapMs === null ? "" : "The recording begins with the cluster's first start.",
+    leadership(context),
     ranked.length > episodes.length
       ? `The ${episodes.length} most serious of ${ranked.length} episodes follow.`
       : "",
   ].filter((sentence) => sentence !== ""));
   const verdict = [headline, ...rest].join(" ");
-  return { headline, verdict, episodes, limits: limitsOf(scene, recorded) };
+  return { headline, verdict, episodes, limits: limitsOf(context, recorded) };
 }
 
 function importanceOf({ episode, outage }: Ranked): number {
@@ -84,18 +91,18 @@ function compareOutages(a: Outage | undefined, b: Outage | undefined): number {
 }
 
 function impactOf(moments: readonly Moment[], facts: Facts): string[] {
-  const { scene, recorded, outages, wasWritable } = facts;
+  const { context, recorded, outages, wasWritable } = facts;
   const rejection = moments.find(({ rejectsWrites }) => rejectsWrites)?.text ?? "";
   if (outages.length > 0) return [...outageSentences(outages), rejection];
   if (rejection !== "") return [rejection];
   const recordedMs = lengthOf(recorded);
   const subject = `The recording (${lasting(recordedMs)})`;
-  const gapsMs = scene.nowMs - recordedMs;
+  const gapsMs = context.nowMs - recordedMs;
   return [
     wasWritable
       ? `${subject} shows no interruption of writes.`
       : `${subject} does not show whether the cluster could accept writes.`,
-    gapsMs > scene.electionTimeoutMs
+    gapsMs > context.electionTimeoutMs
       ? "An outage could have occurred in its gaps " +
         `(${lasting(gapsMs)}).`
       : "",
@@ -126,8 +133,8 @@ function isOutage({ kind }: Moment): boolean {
   return kind === "no_commit" || kind === "undated_outage";
 }
 
-function groupsOf(moments: readonly Moment[], scene: Scene): Moment[][] {
-  const reachMs = REACH_TIMEOUTS * scene.electionTimeoutMs;
+function groupsOf(moments: readonly Moment[], context: Context): Moment[][] {
+  const reachMs = REACH_TIMEOUTS * context.electionTimeoutMs;
   const groups: Moment[][] = [];
   for (const moment of moments) {
     if (moment.weight === WEIGHTS.detail) continue;
@@ -137,12 +144,12 @@ function groupsOf(moments: readonly Moment[], scene: Scene): Moment[][] {
     const reaches = (earlier: Moment): boolean => {
       const { kind, atMs, untilMs = atMs } = earlier;
       return (kind === "clock_off") === (moment.kind === "clock_off") &&
-        (isNear(atMs) || (isNear(untilMs) && untilMs < scene.nowMs - scene.electionTimeoutMs) ||
+        (isNear(atMs) || (isNear(untilMs) && untilMs < context.nowMs - context.electionTimeoutMs) ||
           (isOutage(earlier) && moment.atMs <= untilMs) ||
           (moment.kind === "undated_outage" && moment.atMs <= untilMs && kind === "ended"));
     };
     // Do not join a group that has only harmless events from well before this event.
-    const whileMs = scene.electionTimeoutMs / (moment.weight === WEIGHTS.fault ? 2 : 1);
+    const whileMs = context.electionTimeoutMs / (moment.weight === WEIGHTS.fault ? 2 : 1);
     const isBefore = ({ weight, atMs }: Moment): boolean =>
       weight < WEIGHTS.trouble && atMs < moment.atMs - whileMs;
     const group = groups.findLast((group) => group.some(reaches) && !group.every(isBefore));
@@ -162,9 +169,9 @@ function episodeOf(group: readonly Moment[], facts: Facts): Ranked {
   const weight = Math.max(...group.map((one) => one.weight));
   const endsMs = group.map(({ atMs, untilMs = atMs }) => untilMs);
   const span = [group[0]!.atMs, Math.max(...endsMs)] as const;
-  const isWhole = facts.recorded.some(([from, until]) => from <= span[0] && span[1] <= until);
+  const isCovered = facts.recorded.some(([from, until]) => from <= span[0] && span[1] <= until);
   const impact = [...outageSentences(outages), ...(rejection ? [rejection.text] : [])];
-  if (impact.length === 0 && isWhole && facts.wasWritable && weight === WEIGHTS.fault) {
+  if (impact.length === 0 && isCovered && facts.wasWritable && weight === WEIGHTS.fault) {
     impact.push("The recording shows no interruption of writes at this time.");
   }
   const newLeaderId = outages.length === 1 ? outages[0]!.newLeaderId : null;
@@ -173,7 +180,7 @@ function episodeOf(group: readonly Moment[], facts: Facts): Ranked {
     ...impact,
     ...others.filter((one) => listed.includes(one)).map(({ text }) => text),
     newLeaderId !== null && `Writes resumed with node ${newLeaderId} as the leader.`,
-    !isWhole && outage === undefined && "Part of this episode is missing from all recordings.",
+    !isCovered && outage === undefined && "Part of this episode is missing from all recordings.",
     moreCount > 0 && `The full event list (on the page, or in the JSON output) has ${moreCount} ` +
       "more.",
   ].filter((sentence) => sentence !== false);
@@ -182,7 +189,7 @@ function episodeOf(group: readonly Moment[], facts: Facts): Ranked {
   return { episode: { span, weight, sentences, gist }, outage, heaviest };
 }
 
-function leadership({ nodes }: Scene): string {
+function leadership({ nodes }: Context): string {
   const all = [...nodes.values()];
   const term = Math.max(...all.map((node) => node.term));
   const leader = all.find((node) => node.role === "leader" && node.term === term);
@@ -191,14 +198,14 @@ function leadership({ nodes }: Scene): string {
     : `Node ${leader.id} was the leader, in term ${term}, when the recording ended.`;
 }
 
-function limitsOf(scene: Scene, recorded: readonly Span[]): string[] {
-  const nodes = [...scene.nodes.values()].sort((a, b) => a.id - b.id);
+function limitsOf(context: Context, recorded: readonly Span[]): string[] {
+  const nodes = [...context.nodes.values()].sort((a, b) => a.id - b.id);
   const absent = nodes.filter(({ runs }) => runs.length === 0).map(({ id }) => id);
   const recordedMs = lengthOf(recorded);
   const partial = nodes.filter(({ runs }) =>
-    runs.length > 0 && recordedMs - lengthOf(runs) > LACK_MS
+    runs.length > 0 && recordedMs - lengthOf(runs) > MISSING_MS
   );
-  const gapsMs = scene.nowMs - recordedMs;
+  const gapsMs = context.nowMs - recordedMs;
   return [
     absent.length > 0 &&
     `There is no recording of ${named(absent)}. The report shows what the other nodes received.`,
@@ -206,10 +213,10 @@ function limitsOf(scene: Scene, recorded: readonly Span[]): string[] {
       `The recording of node ${id} lacks ${lasting(recordedMs - lengthOf(runs))} that other ` +
       "nodes recorded."
     ),
-    gapsMs > LACK_MS &&
+    gapsMs > MISSING_MS &&
     `No node recorded events for ${lasting(gapsMs)} in total, in ` +
       `${counted(recorded.length - 1, "gap")}.`,
-    scene.droppedCount > 0 &&
-    `${capital(counted(scene.droppedCount, "minor event"))} are left out.`,
+    context.droppedCount > 0 &&
+    `${capital(counted(context.droppedCount, "minor event"))} are left out.`,
   ].filter((sentence) => sentence !== false);
 }

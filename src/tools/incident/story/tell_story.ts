@@ -10,19 +10,19 @@ import type { NodeId } from "../../../base/types.ts";
 import {
   damaged,
   type Incident,
-  type IncidentHappening,
   type IncidentHeader,
+  type IncidentRecord,
 } from "../incident_file.ts";
-import { checkHappening } from "./check_happening.ts";
+import { checkRecord } from "./check_happening.ts";
 import { Elections } from "./elections.ts";
 import { Journal } from "./journal.ts";
-import { Lives } from "./lives.ts";
-import { Machines } from "./machines.ts";
+import { Liveness } from "./lives.ts";
+import { Hosts } from "./machines.ts";
 import { Outages } from "./outages.ts";
-import { Scene, type Watcher } from "./scene.ts";
-import type { Span, Story, StoryNode } from "./story.ts";
+import { type Analyzer, Context } from "./scene.ts";
+import type { IncidentReport, ReportNode, Span } from "./story.ts";
 import { summarize } from "./summary.ts";
-import { Ways } from "./ways.ts";
+import { Links } from "./ways.ts";
 
 /** Ensures that every year has four digits. */
 const WALL_MS_MAX = Date.UTC(9999, 0);
@@ -30,62 +30,62 @@ const WALL_MS_MAX = Date.UTC(9999, 0);
 const NAME_CHARACTERS_MAX = 260;
 
 /** Throws a `BadDataError` if the file is corrupt. */
-export async function tellStory({ header, turns }: Incident): Promise<Story> {
+export async function buildReport({ header, turns }: Incident): Promise<IncidentReport> {
   const { startsAtMs } = header;
-  const scene = new Scene();
-  const ways = new Ways(scene);
-  const outages = new Outages(scene, ways);
+  const context = new Context();
+  const links = new Links(context);
+  const outages = new Outages(context, links);
   // `finish` is called in this order, and the outage analyzer must be last.
-  const watchers: readonly Watcher[] = [
-    new Lives(scene),
-    new Machines(scene, header),
-    new Elections(scene),
-    new Journal(scene),
-    ways,
+  const analyzers: readonly Analyzer[] = [
+    new Liveness(context),
+    new Hosts(context, header),
+    new Elections(context),
+    new Journal(context),
+    links,
     outages,
   ];
   for await (const some of turns) {
-    for (const { nodeId, atMs, happenings } of some) {
+    for (const { nodeId, atMs, records } of some) {
       if (!(startsAtMs >= 0 && startsAtMs + atMs < WALL_MS_MAX)) {
         throw damaged("it contains an invalid timestamp");
       }
-      const node = scene.node(nodeId);
-      scene.nowMs = atMs;
-      scene.isStanding = false;
-      for (const happening of happenings) {
-        checkHappening(happening, atMs);
-        if (happening.type === "begin") {
-          const { heartbeatMs, electionTimeoutMs } = happening;
-          Object.assign(scene, { isStanding: true, heartbeatMs, electionTimeoutMs });
-        } else if (isMark(happening, scene)) {
-          for (const thinned of [ways.messages, scene.logs, scene.states]) thinned.mark();
+      const node = context.node(nodeId);
+      context.nowMs = atMs;
+      context.isStanding = false;
+      for (const record of records) {
+        checkRecord(record, atMs);
+        if (record.type === "begin") {
+          const { heartbeatMs, electionTimeoutMs } = record;
+          Object.assign(context, { isStanding: true, heartbeatMs, electionTimeoutMs });
+        } else if (isMark(record, context)) {
+          for (const sampler of [links.messages, context.logs, context.states]) sampler.mark();
         }
-        for (const watcher of watchers) watcher.see(happening, node);
-        scene.take(happening, node);
+        for (const analyzer of analyzers) analyzer.visit(record, node);
+        context.take(record, node);
       }
     }
   }
-  const recorded = unionOf([...scene.nodes.values()].flatMap(({ runs }) => runs));
+  const recorded = unionOf([...context.nodes.values()].flatMap(({ runs }) => runs));
   if (recorded.length === 0) throw damaged("it contains no events");
-  for (const watcher of watchers) watcher.finish?.();
-  const moments = scene.moments();
+  for (const analyzer of analyzers) analyzer.finish?.();
+  const moments = context.moments();
   return {
     startsAtMs,
-    durationMs: scene.nowMs,
+    durationMs: context.nowMs,
     recorded,
     ...summarize(moments, {
-      scene,
+      context,
       recorded,
       outages: outages.found,
       wasWritable: outages.wasWritable,
     }),
     outages: outages.found,
     moments,
-    nodes: nodesOf(scene, header),
-    members: scene.members,
-    cuts: ways.cuts,
-    messages: ways.messages.take().sort((a, b) => a[0] - b[0]),
-    messagesCount: ways.messages.count,
+    nodes: nodesOf(context, header),
+    members: context.members,
+    cuts: links.cuts,
+    messages: links.messages.take().sort((a, b) => a[0] - b[0]),
+    messagesCount: links.messages.count,
   };
 }
 
@@ -94,10 +94,10 @@ const MARKED_INPUTS: ReadonlySet<string> = new Set([
   ...["storageStalled", "storageRoom", "transferLeadership", "connectionLost", "leaderSilent"],
 ]);
 
-function isMark(happening: IncidentHappening, { isStanding }: Scene): boolean {
-  if (happening.type === "input") return MARKED_INPUTS.has(happening.input.type);
-  if (happening.type === "role" || happening.type === "members") return !isStanding;
-  const { type } = happening;
+function isMark(record: IncidentRecord, { isStanding }: Context): boolean {
+  if (record.type === "input") return MARKED_INPUTS.has(record.input.type);
+  if (record.type === "role" || record.type === "members") return !isStanding;
+  const { type } = record;
   return type === "end" || type === "clock" || type === "truncated" || type === "installed";
 }
 
@@ -111,11 +111,11 @@ function unionOf(spans: readonly Span[]): Span[] {
   return union;
 }
 
-function nodesOf(scene: Scene, { names }: IncidentHeader): StoryNode[] {
-  const [states, logs] = [scene.states.take(), scene.logs.take()];
+function nodesOf(context: Context, { names }: IncidentHeader): ReportNode[] {
+  const [states, logs] = [context.states.take(), context.logs.take()];
   const own = <Thing>(all: readonly (readonly [NodeId, Thing])[], id: NodeId): Thing[] =>
-    all.filter(([of]) => of === id).map(([, thing]) => thing);
-  return [...scene.nodes.values()].sort((a, b) => a.id - b.id).map(({ id, runs }) => {
+    all.filter(([of]) => of === id).map(([, item]) => item);
+  return [...context.nodes.values()].sort((a, b) => a.id - b.id).map(({ id, runs }) => {
     const name = names?.[id];
     return {
       id,

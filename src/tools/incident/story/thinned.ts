@@ -12,14 +12,14 @@
 const NEAR_COUNT = 1_024;
 
 /** The priority next to a mark. It equals that of a category's first item in 2^20 ms. */
-const MARK_WORTH = 20;
+const MARK_PRIORITY = 20;
 
 interface Kept<Thing> {
-  readonly thing: Thing;
-  worth: number;
+  readonly item: Thing;
+  priority: number;
 }
 
-export class Thinned<Thing> {
+export class Downsampler<Thing> {
   /** The total number of items added, including dropped items. */
   count = 0;
   readonly #countMax: number;
@@ -33,17 +33,17 @@ export class Thinned<Thing> {
   }
 
   /** Items with a null category are dropped last. */
-  add(thing: Thing, atMs: number, sort: number | string | null): void {
+  add(item: Thing, atMs: number, category: number | string | null): void {
     this.count += 1;
-    let worth = 2 * MARK_WORTH;
-    if (sort !== null) {
+    let priority = 2 * MARK_PRIORITY;
+    if (category !== null) {
       // The item is the first of its category in an interval of about 2^level ms.
-      const level = 32 - Math.clz32(atMs ^ (this.#lastMs.get(sort) ?? -1));
-      this.#lastMs.set(sort, atMs);
-      worth = Math.max(level, nearness(this.#sinceMarkCount));
+      const level = 32 - Math.clz32(atMs ^ (this.#lastMs.get(category) ?? -1));
+      this.#lastMs.set(category, atMs);
+      priority = Math.max(level, nearness(this.#sinceMarkCount));
     }
     this.#sinceMarkCount += 1;
-    this.#kept.push({ thing, worth });
+    this.#kept.push({ item, priority });
     if (this.#kept.length >= 2 * this.#countMax + NEAR_COUNT) this.#thin(NEAR_COUNT);
   }
 
@@ -52,7 +52,7 @@ export class Thinned<Thing> {
     const count = Math.min(NEAR_COUNT, this.#sinceMarkCount, this.#kept.length);
     for (let back = 0; back < count; back += 1) {
       const kept = this.#kept.at(-1 - back)!;
-      kept.worth = Math.max(kept.worth, nearness(back));
+      kept.priority = Math.max(kept.priority, nearness(back));
     }
     this.#sinceMarkCount = 0;
   }
@@ -60,7 +60,7 @@ export class Thinned<Thing> {
   /** Returns the retained items, in the order in which they were added. */
   take(): Thing[] {
     this.#thin(0);
-    return this.#kept.map(({ thing }) => thing);
+    return this.#kept.map(({ item }) => item);
   }
 
   /**
@@ -69,18 +69,18 @@ export class Thinned<Thing> {
    */
   #thin(sparedCount: number): void {
     const spared = this.#kept.splice(this.#kept.length - sparedCount);
-    const worths = Float64Array.from(this.#kept, ({ worth }) => worth).sort((a, b) => a - b);
-    const least = worths.at(-this.#countMax) ?? -1;
+    const ranks = Float64Array.from(this.#kept, ({ priority }) => priority).sort((a, b) => a - b);
+    const least = ranks.at(-this.#countMax) ?? -1;
     // Fill the remaining capacity with evenly spaced items whose priority is exactly at the cutoff.
-    const [first, last] = [worths.indexOf(least), worths.lastIndexOf(least)];
-    const share = (this.#countMax - (worths.length - 1 - last)) / (last - first + 1);
+    const [first, last] = [ranks.indexOf(least), ranks.lastIndexOf(least)];
+    const share = (this.#countMax - (ranks.length - 1 - last)) / (last - first + 1);
     let owed = 0;
-    const isKept = ({ worth }: Kept<Thing>): boolean =>
-      worth === least ? Math.floor(owed) < Math.floor(owed += share) : worth > least;
+    const isKept = ({ priority }: Kept<Thing>): boolean =>
+      priority === least ? Math.floor(owed) < Math.floor(owed += share) : priority > least;
     this.#kept = this.#kept.filter(isKept).concat(spared);
   }
 }
 
 function nearness(distance: number): number {
-  return distance < NEAR_COUNT ? MARK_WORTH - (32 - Math.clz32(distance)) : 0;
+  return distance < NEAR_COUNT ? MARK_PRIORITY - (32 - Math.clz32(distance)) : 0;
 }

@@ -5,7 +5,7 @@
  */
 import { prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
 import { describeChange } from "./watch_rule.ts";
-import type { KeyValueChronicle } from "./key_value_chronicle.ts";
+import type { ReferenceStore } from "./key_value_chronicle.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
 const encoder = new TextEncoder();
@@ -17,13 +17,13 @@ const decoder = new TextDecoder();
  *
  * @param guarded The key that the lock protects. Its values have the form `TOKEN WRITER`.
  */
-export function checkFencing(chronicle: KeyValueChronicle, lock: string, guarded: string): void {
-  const places = prefixRange(encoder.encode(`${lock}/`));
+export function checkFencing(store: ReferenceStore, lock: string, guarded: string): void {
+  const queue = prefixRange(encoder.encode(`${lock}/`));
   const writers = new Map<number, string>();
-  for (const change of chronicle.changesOf(encoder.encode(guarded))) {
+  for (const change of store.changesOf(encoder.encode(guarded))) {
     const [token = "", writer = ""] = decoder.decode(change.value).split(" ");
     // The holder is the client whose key in the lock's queue was created first.
-    const tokens = chronicle.rangeAt(places, change.revision).map((entry) => entry.createRevision);
+    const tokens = store.rangeAt(queue, change.revision).map((entry) => entry.createRevision);
     const isHolder = Math.min(...tokens) === Number(token);
     const known = writers.get(Number(token)) ?? writer;
     writers.set(Number(token), writer);

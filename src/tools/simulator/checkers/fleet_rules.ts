@@ -24,7 +24,7 @@ export class FleetRules {
   /** The instances that have used each node id: the original data directory and its repairs. */
   readonly #holders = new Map<NodeId, Set<InstanceId>>();
   /** The time at which each node last responded to a leader. */
-  readonly #answeredMs = new Map<NodeId, number>();
+  readonly #respondedMs = new Map<NodeId, number>();
 
   onStart({ clusterId, nodeId, instanceId, replaces }: Identity): void {
     this.#clusterId ||= clusterId;
@@ -52,7 +52,7 @@ export class FleetRules {
    * Called when a data directory is assigned `id` after it was assigned `before` but did not store
    * that id.
    */
-  onGivenAgain(before: NodeId, id: NodeId): void {
+  onReassigned(before: NodeId, id: NodeId): void {
     if (before === id || !this.isMember(before)) return;
     throw new PropertyViolation(
       "Same id",
@@ -61,8 +61,8 @@ export class FleetRules {
     );
   }
 
-  onAnswer(id: NodeId, nowMs: number): void {
-    this.#answeredMs.set(id, nowMs);
+  onResponse(id: NodeId, nowMs: number): void {
+    this.#respondedMs.set(id, nowMs);
   }
 
   /**
@@ -77,20 +77,20 @@ export class FleetRules {
   ): void {
     const leaving = votersOld.find(({ id }) => !voters.some((voter) => voter.id === id));
     if (leaving === undefined || voters.length !== votersOld.length) return;
-    const isUp = (id: NodeId) => id === leaderId || (this.#answeredMs.get(id) ?? 0) >= sinceMs;
+    const isUp = (id: NodeId) => id === leaderId || (this.#respondedMs.get(id) ?? 0) >= sinceMs;
     const hasQuorum = 2 * votersOld.filter(({ id }) => isUp(id)).length > votersOld.length;
     // The new voter must be up. Other voters may be down only while the old voters have a quorum.
-    const silent = voters.find(({ id }) =>
+    const down = voters.find(({ id }) =>
       !isUp(id) && !(hasQuorum && votersOld.some((old) => old.id === id))
     );
-    if (silent === undefined) return;
+    if (down === undefined) return;
     throw new PropertyViolation(
       "Replacement rule",
-      `leader ${leaderId} replaces node ${leaving.id} while node ${silent.id} is also unreachable`,
+      `leader ${leaderId} replaces node ${leaving.id} while node ${down.id} is also unreachable`,
     );
   }
 
-  onAside(instanceId: InstanceId): void {
+  onQuarantine(instanceId: InstanceId): void {
     const { voters = [], votersOld = [] } = this.committed?.configuration ?? {};
     const voter = [...voters, ...votersOld].find((one) => one.instanceId === instanceId);
     if (voter === undefined) return;

@@ -38,7 +38,7 @@ import { PropertyViolation } from "./raft_properties.ts";
 const NO_BYTES: Bytes = new Uint8Array(0);
 const INTEGER = /^(?:0|-?[1-9][0-9]{0,15})$/;
 
-const NOTHING = { value: NO_BYTES, createRevision: 0, version: 0, leaseId: 0 };
+const ABSENT = { value: NO_BYTES, createRevision: 0, version: 0, leaseId: 0 };
 
 interface Lease {
   readonly ttlMs: number;
@@ -47,7 +47,7 @@ interface Lease {
   readonly etcdId: bigint;
 }
 
-export class KeyValueChronicle {
+export class ReferenceStore {
   /** All changes, in the order in which watches must deliver them. */
   readonly changes: KvChange[] = [];
   /** The log index of the last applied command or tick. */
@@ -55,12 +55,12 @@ export class KeyValueChronicle {
   /** The first revision in the nodes' history. Null until a node has enabled its history. */
   historyFrom: Index | null = null;
   /** A violation message, set if a node read its state while an entry was only partly applied. */
-  seenHalf: string | null = null;
+  tornRead: string | null = null;
   readonly #keys = new Map<string, KvChange[]>();
   readonly #leases = new Map<Index, Lease>();
   /** The expiry times of the keys that have their own TTL instead of a lease. */
   readonly #deadlines = new Map<string, LogTimeMs>();
-  readonly #answers = new Map<Index, KvResult>();
+  readonly #results = new Map<Index, KvResult>();
   #nowMs: LogTimeMs = 0;
   #changesMax = HISTORY_CHANGES_DEFAULT;
 
@@ -71,9 +71,9 @@ export class KeyValueChronicle {
   }
 
   /** Checks a "compacted" response. Throws if the node should have retained `revision`. */
-  checkForgotten(revision: Index, { keptFrom }: Pick<KvCompacted, "keptFrom">): void {
-    const forgotten = this.changes.findLast((change) => change.revision < keptFrom);
-    const kept = this.changes.filter((change) => change.revision >= (forgotten?.revision ?? 0));
+  checkCompacted(revision: Index, { keptFrom }: Pick<KvCompacted, "keptFrom">): void {
+    const compacted = this.changes.findLast((change) => change.revision < keptFrom);
+    const kept = this.changes.filter((change) => change.revision >= (compacted?.revision ?? 0));
     const isBounded = kept.length > this.#changesMax || keptFrom === this.historyFrom;
     if (revision < keptFrom && isBounded) return;
     throw new PropertyViolation(
@@ -84,8 +84,8 @@ export class KeyValueChronicle {
   }
 
   /** Returns the expected result of the transaction at this log index. */
-  answerAt(index: Index): KvResult | undefined {
-    return this.#answers.get(index);
+  resultAt(index: Index): KvResult | undefined {
+    return this.#results.get(index);
   }
 
   /**
@@ -97,7 +97,7 @@ export class KeyValueChronicle {
     this.lastIndex = index;
     this.#nowMs = Math.max(this.#nowMs, logTimeMs);
     this.#expire();
-    if (bytes !== null) this.#carryOut(decodeKvCommand(bytes.slice()));
+    if (bytes !== null) this.#execute(decodeKvCommand(bytes.slice()));
   }
 
   changesOf(key: Uint8Array): readonly KvChange[] {
@@ -119,7 +119,7 @@ export class KeyValueChronicle {
     return entries.sort((a, b) => (comesBefore(a.key, b.key) ? -1 : 1));
   }
 
-  #present(key: Uint8Array): KvEntry | null {
+  #current(key: Uint8Array): KvEntry | null {
     return this.entryAt(key, Infinity);
   }
 
@@ -140,13 +140,13 @@ export class KeyValueChronicle {
     }
   }
 
-  #carryOut(command: KvCommand): void {
+  #execute(command: KvCommand): void {
     switch (command.type) {
       case "put":
         if (!this.#isRefused(command)) this.#put(command.key, command.value, command.lifetime);
         return;
       case "delete":
-        if (fits(this.#present(command.key), command.condition)) this.#remove(command.key);
+        if (fits(this.#current(command.key), command.condition)) this.#remove(command.key);
         return;
       case "increment":
         return this.#increment(command);
@@ -159,14 +159,14 @@ export class KeyValueChronicle {
       case "leaseRevoke":
         return this.#endLease(command.leaseId, "delete");
       case "transaction": {
-        const ways = this.#choose(command);
-        if (this.#isImpossible(command, ways)) return;
-        const result = this.#transact(command, ways);
+        const taken = this.#choose(command);
+        if (this.#isImpossible(command, taken)) return;
+        const result = this.#transact(command, taken);
         const revision = this.lastRevisionAt(this.lastIndex);
         // Encode and decode the result, because the wire format gives every operation the revision
         // of the whole transaction.
-        const answer = decodeKvResult(encodeKvResult({ ...result, revision }));
-        this.#answers.set(this.lastIndex, answer);
+        const decoded = decodeKvResult(encodeKvResult({ ...result, revision }));
+        this.#results.set(this.lastIndex, decoded);
         return;
       }
       case "keepHistory":
@@ -199,11 +199,11 @@ export class KeyValueChronicle {
 
   #isRefused({ key, condition, lifetime }: KvPut): boolean {
     if (lifetime?.type === "lease" && !this.#leases.has(lifetime.leaseId)) return true;
-    return !fits(this.#present(key), condition);
+    return !fits(this.#current(key), condition);
   }
 
   #increment({ key, amount }: KvIncrement): void {
-    const before = this.#present(key);
+    const before = this.#current(key);
     const text = before === null ? "0" : toByteString(before.value);
     const sum = Number(text) + amount;
     if (!INTEGER.test(text) || !Number.isSafeInteger(sum)) return;
@@ -217,7 +217,7 @@ export class KeyValueChronicle {
 
   #put(key: Uint8Array, value: Uint8Array, lifetime?: KvLifetime): void {
     const name = toByteString(key);
-    const before = this.#present(key);
+    const before = this.#current(key);
     this.#deadlines.delete(name);
     if (lifetime?.type === "ttl") this.#deadlines.set(name, this.#nowMs + lifetime.ttlMs);
     this.#add({
@@ -233,10 +233,10 @@ export class KeyValueChronicle {
   }
 
   #remove(key: Uint8Array, op: "delete" | "expire" = "delete"): void {
-    const previous = this.#present(key);
+    const previous = this.#current(key);
     this.#deadlines.delete(toByteString(key));
     if (previous === null) return;
-    this.#add({ op, ...NOTHING, key: previous.key, revision: this.lastIndex, previous });
+    this.#add({ op, ...ABSENT, key: previous.key, revision: this.lastIndex, previous });
   }
 
   /**
@@ -253,9 +253,9 @@ export class KeyValueChronicle {
       this.changes.push(change);
       return;
     }
-    const whole = { ...change, previous: last.previous };
-    changes[changes.length - 1] = whole;
-    this.changes[this.changes.lastIndexOf(last)] = whole;
+    const merged = { ...change, previous: last.previous };
+    changes[changes.length - 1] = merged;
+    this.changes[this.changes.lastIndexOf(last)] = merged;
   }
 
   /**
@@ -267,7 +267,7 @@ export class KeyValueChronicle {
     const chosen = new Map([[transaction, isTrue]]);
     for (const step of isTrue ? transaction.then : transaction.else) {
       if (step.type !== "transaction") continue;
-      for (const [inner, way] of this.#choose(step)) chosen.set(inner, way);
+      for (const [inner, branch] of this.#choose(step)) chosen.set(inner, branch);
     }
     return chosen;
   }
@@ -276,34 +276,34 @@ export class KeyValueChronicle {
    * Returns true if a selected branch has a put with `keepValue` for a key that does not exist. The
    * whole transaction then has no effect.
    */
-  #isImpossible(transaction: KvTransaction, ways: Map<KvTransaction, boolean>): boolean {
-    const steps = ways.get(transaction)! ? transaction.then : transaction.else;
+  #isImpossible(transaction: KvTransaction, taken: Map<KvTransaction, boolean>): boolean {
+    const steps = taken.get(transaction)! ? transaction.then : transaction.else;
     return steps.some((step) => {
-      if (step.type === "transaction") return this.#isImpossible(step, ways);
-      return step.type === "put" && step.keepValue && this.#present(step.key) === null;
+      if (step.type === "transaction") return this.#isImpossible(step, taken);
+      return step.type === "put" && step.keepValue && this.#current(step.key) === null;
     });
   }
 
-  #transact(transaction: KvTransaction, ways: Map<KvTransaction, boolean>): KvTransactionResult {
-    const succeeded = ways.get(transaction)!;
+  #transact(transaction: KvTransaction, taken: Map<KvTransaction, boolean>): KvTransactionResult {
+    const succeeded = taken.get(transaction)!;
     const results = (succeeded ? transaction.then : transaction.else).map((step) =>
-      this.#step(step, ways)
+      this.#step(step, taken)
     );
     return { type: "transaction", revision: this.lastIndex, succeeded, results };
   }
 
-  #step(step: KvOperation, ways: Map<KvTransaction, boolean>): KvOperationResult {
+  #step(step: KvOperation, taken: Map<KvTransaction, boolean>): KvOperationResult {
     const revision = this.lastIndex;
     switch (step.type) {
       case "transaction":
-        return this.#transact(step, ways);
+        return this.#transact(step, taken);
       case "range": {
         const entries = this.rangeAt(step.keys, step.revision === 0 ? Infinity : step.revision);
         const revision = this.lastRevisionAt(this.lastIndex);
         return { type: "range", revision, entries, count: 0, more: false };
       }
       case "put": {
-        const before = this.#present(step.key);
+        const before = this.#current(step.key);
         this.#put(step.key, step.keepValue ? before!.value : step.value, step.lifetime);
         const previous = step.returnPrevious ? before : null;
         return { type: "put", revision, created: before === null, previous };
@@ -322,7 +322,7 @@ export class KeyValueChronicle {
   #isTrue({ keys, target, relation, operand }: KvCompare): boolean {
     const found = this.rangeAt(keys, Infinity);
     if (found.length === 0 && target === "value") return false;
-    return (found.length === 0 ? [NOTHING_THERE] : found).every((entry) => {
+    return (found.length === 0 ? [ABSENT_ENTRY] : found).every((entry) => {
       const one = target === "value"
         ? toByteString(entry.value)
         : entry[target === "lease" ? "leaseId" : target];
@@ -336,7 +336,7 @@ export class KeyValueChronicle {
 
 const encoder = new TextEncoder();
 const ALL: KvKeys = { key: NO_BYTES, end: new Uint8Array(1) };
-const NOTHING_THERE: KvEntry = { key: NO_BYTES, revision: 0, ...NOTHING };
+const ABSENT_ENTRY: KvEntry = { key: NO_BYTES, revision: 0, ...ABSENT };
 
 export function holds({ key: first, end }: KvKeys, key: Uint8Array): boolean {
   if (end.length === 0) return isSameBytes(key, first);

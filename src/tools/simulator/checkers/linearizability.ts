@@ -105,7 +105,7 @@ class KeyCheck<State, Input, Output> {
     let good = 0;
     for (let count = RETURNS_FIRST;; count *= 2) {
       const tried = Math.min(count, this.#returns.length);
-      const { linearizable } = this.#search(this.#beginning(tried));
+      const { linearizable } = this.#search(this.#prefix(tried));
       if (linearizable === null) return "undecided";
       if (!linearizable) return this.#describe(good, tried);
       if (tried === this.#returns.length) return null;
@@ -124,7 +124,7 @@ class KeyCheck<State, Input, Output> {
    * Returns the prefix of the history that ends with return number `returnCount`. Operations that
    * return later have an unknown outcome in the prefix.
    */
-  #beginning(returnCount: number): Operation<Input, Output>[] {
+  #prefix(returnCount: number): Operation<Input, Output>[] {
     const end = returnCount === 0 ? -1 : this.#returns[returnCount - 1] as number;
     const operations: Operation<Input, Output>[] = [];
     for (const operation of this.#operations) {
@@ -148,10 +148,10 @@ class KeyCheck<State, Input, Output> {
     let high = bad;
     while (high - low > 1) {
       const middle = Math.floor((low + high) / 2);
-      if (this.#search(this.#beginning(middle)).linearizable === false) high = middle;
+      if (this.#search(this.#prefix(middle)).linearizable === false) high = middle;
       else low = middle;
     }
-    let operations = this.#beginning(high);
+    let operations = this.#prefix(high);
     // Removing reads only makes the report easier to read, so stop after another `stepsMax` steps.
     const enough = this.steps + this.#stepsMax;
     for (const candidate of [...operations]) {
@@ -366,7 +366,7 @@ class TriedSets {
     this.#toggle(operation);
     const key = `${this.#hash} ${fingerprint}`;
     const tried = this.#tried.get(key) ?? [];
-    if (tried.some((bits) => this.#isAsGood(bits))) {
+    if (tried.some((bits) => this.#isCoveredBy(bits))) {
       this.#toggle(operation);
       return false;
     }
@@ -375,7 +375,7 @@ class TriedSets {
     return true;
   }
 
-  takeBack(operation: number): void {
+  remove(operation: number): void {
     this.#toggle(operation);
   }
 
@@ -389,7 +389,7 @@ class TriedSets {
    * The visited set `bits` makes the current set redundant if it is a subset and has the same
    * operations with a known outcome.
    */
-  #isAsGood(bits: Uint32Array): boolean {
+  #isCoveredBy(bits: Uint32Array): boolean {
     for (let word = 0; word < bits.length; word++) {
       const different = (bits[word] as number) ^ (this.#bits[word] as number);
       if (different === 0) continue;
@@ -403,11 +403,11 @@ class TriedSets {
 /** Returns the calls and returns of the operations with a known outcome, in chronological order. */
 function sortedEvents<Input, Output>(operations: readonly Operation<Input, Output>[]): number[] {
   const events: { order: number; event: number }[] = [];
-  operations.forEach((operation, place) => {
+  operations.forEach((operation, index) => {
     if (operation.output === null) return;
     assert(operation.returnOrder > operation.callOrder, "an operation returns after its call");
-    events.push({ order: operation.callOrder, event: callOf(place) });
-    events.push({ order: operation.returnOrder, event: returnOf(place) });
+    events.push({ order: operation.callOrder, event: callOf(index) });
+    events.push({ order: operation.returnOrder, event: returnOf(index) });
   });
   // On a tie, sort a call before a return, so that the two operations count as concurrent.
   events.sort((one, other) =>
@@ -466,9 +466,9 @@ class Search<State, Input, Output> {
     this.#isKnown = operations.map((operation) => operation.output !== null);
     this.#list = new EventList(sortedEvents(operations), operations.length);
     this.#tried = new TriedSets(this.#isKnown);
-    const callOrder = (place: number) => this.#call(place).callOrder;
+    const callOrder = (index: number) => this.#call(index).callOrder;
     this.#unknown = operations
-      .flatMap((operation, place) => operation.output === null ? [place] : [])
+      .flatMap((operation, index) => operation.output === null ? [index] : [])
       .sort((one, other) => callOrder(one) - callOrder(other));
     this.#isTaken = operations.map(() => false);
     this.#left = operations.length - this.#unknown.length;
@@ -488,16 +488,16 @@ class Search<State, Input, Output> {
       if (steps >= this.#stepsMax) return result(null, steps);
       const operation = this.#nextCandidate();
       if (operation === null) {
-        if (!this.#takeBack()) return result(false, steps);
+        if (!this.#backtrack()) return result(false, steps);
         continue;
       }
       const next = this.#model.step(this.#state, this.#call(operation));
-      if (next === null || this.#isUnnoticed(operation, next)) continue;
+      if (next === null || this.#isRedundant(operation, next)) continue;
       const fingerprint = this.#model.fingerprint(next);
       const isForced = this.#model.isReadOnly(this.#call(operation)) &&
         fingerprint === this.#model.fingerprint(this.#state);
       if (this.#tried.add(operation, fingerprint)) this.#take({ operation, next, isForced });
-      else if (isForced && !this.#takeBack()) return result(false, steps);
+      else if (isForced && !this.#backtrack()) return result(false, steps);
     }
   }
 
@@ -529,7 +529,7 @@ class Search<State, Input, Output> {
    * Returns true if the previous operation has an unknown outcome and omitting it leads to the same
    * state after this operation. The search can skip such an order.
    */
-  #isUnnoticed(operation: number, next: State): boolean {
+  #isRedundant(operation: number, next: State): boolean {
     const last = this.#stack[this.#stack.length - 1];
     if (last === undefined || this.#isKnown[last.operation] === true) return false;
     const without = this.#model.step(last.state, this.#call(operation));
@@ -571,7 +571,7 @@ class Search<State, Input, Output> {
    * Undoes operations up to and including the last one with alternatives. Returns false if there is
    * none.
    */
-  #takeBack(): boolean {
+  #backtrack(): boolean {
     for (;;) {
       const frame = this.#stack.pop();
       if (frame === undefined) return false;
@@ -585,7 +585,7 @@ class Search<State, Input, Output> {
     this.#common = Math.min(this.#common, this.#stack.length);
     assert(this.#isTaken[operation] === true, () => `operation ${operation} was taken`);
     this.#isTaken[operation] = false;
-    this.#tried.takeBack(operation);
+    this.#tried.remove(operation);
     this.#state = frame.state;
     this.#unknownAt = frame.unknownAt;
     this.#orderMax = frame.orderMax;
@@ -611,16 +611,16 @@ function describeCounterexample<State, Input, Output>(
   ];
   const skipped = Math.max(0, operations.length - LINES_MAX);
   if (skipped > 0) lines.push(`  … ${skipped} earlier operations`);
-  operations.forEach((operation, place) => {
-    if (place >= skipped) {
-      lines.push(`${describeCall(operation, place)}  ${model.describe(operation)}`);
+  operations.forEach((operation, index) => {
+    if (index >= skipped) {
+      lines.push(`${describeCall(operation, index)}  ${model.describe(operation)}`);
     }
   });
-  const order = result.longest.map((place) => `#${place + 1}`);
+  const order = result.longest.map((index) => `#${index + 1}`);
   const shown = order.length > LINES_MAX ? ["…", ...order.slice(-LINES_MAX)] : order;
   const done = new Set(result.longest);
-  const stuck = operations.flatMap((operation, place) =>
-    done.has(place) || operation.output === null ? [] : [`#${place + 1}`]
+  const stuck = operations.flatMap((operation, index) =>
+    done.has(index) || operation.output === null ? [] : [`#${index + 1}`]
   );
   lines.push(`  The longest valid order: ${shown.join(" ") || "none"}`);
   lines.push(`  which leads to: ${model.describeState(result.longestState)}`);
@@ -628,10 +628,10 @@ function describeCounterexample<State, Input, Output>(
   return lines.join("\n");
 }
 
-function describeCall(operation: Operation<unknown, unknown>, place: number): string {
+function describeCall(operation: Operation<unknown, unknown>, index: number): string {
   const called = operation.callMs.toFixed(3).padStart(12);
   const returned = operation.output === null ? "?" : operation.returnMs.toFixed(3);
   const client = operation.client.padEnd(8);
-  const number = `#${place + 1}`.padStart(5);
+  const number = `#${index + 1}`.padStart(5);
   return `${number} ${client} ${called} – ${returned.padStart(12)} ms`;
 }

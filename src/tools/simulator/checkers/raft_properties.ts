@@ -300,11 +300,11 @@ export class LeaderCompleteness {
         `entries of terms ${entry.term} and ${term} were both committed at index ${index}`,
       );
     }
-    const isNews = !this.#committed.has(index) || commitTerm < entry.commitTerm;
+    const isNew = !this.#committed.has(index) || commitTerm < entry.commitTerm;
     entry.commitTerm = Math.min(entry.commitTerm, commitTerm);
     this.#committed.set(index, entry);
     this.#committedMax = Math.max(this.#committedMax, index);
-    if (!isNews) return;
+    if (!isNew) return;
     for (const leader of this.#leaders) check(leader, index, entry);
   }
 }

@@ -76,9 +76,9 @@ export class Persistence {
 
   /** `log` is the sender's current log. */
   onSaid(message: Message, log: ObservedLog, to: NodeId): void {
-    const isQuestion = (message.type === "requestVoteRequest" ||
+    const isPreVote = (message.type === "requestVoteRequest" ||
       message.type === "requestVoteResponse") && message.preVote;
-    if (isQuestion) return;
+    if (isPreVote) return;
     if (message.term > this.#term) {
       this.#term = message.term;
       this.#votedFor = 0;
@@ -149,7 +149,7 @@ export class Persistence {
 /** Exceeds the number of heartbeat rounds that can be in flight. */
 const ROUNDS_MAX = 4_096;
 
-export interface SaidMessage {
+export interface SentMessage {
   readonly nodeId: NodeId;
   /** A lease promise does not bind a later data directory with the same node id. */
   readonly instanceId: InstanceId;
@@ -176,7 +176,7 @@ export class PromiseRule {
   readonly #transfers = new Set<string>();
 
   /** Throws if the message is a vote that breaks a promise. */
-  onSaid(said: SaidMessage): void {
+  onSaid(said: SentMessage): void {
     const { message, nodeId, to, nowMs } = said;
     switch (message.type) {
       case "appendEntriesRequest":
@@ -214,7 +214,7 @@ export class PromiseRule {
     this.#promisedUntilMs.set(instanceId, Math.max(before, sentMs + lastsMs));
   }
 
-  #check({ nodeId, instanceId, message, nowMs }: SaidMessage, candidateId: NodeId): void {
+  #check({ nodeId, instanceId, message, nowMs }: SentMessage, candidateId: NodeId): void {
     const untilMs = this.#promisedUntilMs.get(instanceId) ?? -Infinity;
     if (nowMs >= untilMs || this.#transfers.has(`${message.term}/${candidateId}`)) return;
     throw new PropertyViolation(
@@ -383,16 +383,16 @@ export class CommitRule {
  * directory's votes or entries.
  */
 export function checkChange(before: ConfigurationAt, after: ConfigurationAt): void {
-  const nobody = after.configuration.voters.find(({ instanceId }) => instanceId === "");
-  if (nobody !== undefined) {
+  const unbound = after.configuration.voters.find(({ instanceId }) => instanceId === "");
+  if (unbound !== undefined) {
     throw new PropertyViolation(
       "Configuration rule",
-      `voter ${nobody.id} of index ${after.index} is not bound to a data directory, so any node ` +
+      `voter ${unbound.id} of index ${after.index} is not bound to a data directory, so any node ` +
         "could vote with its id",
     );
   }
-  const overlaps = halves(before.configuration).some((one) =>
-    halves(after.configuration).some((other) => share(one, other))
+  const overlaps = voterSets(before.configuration).some((one) =>
+    voterSets(after.configuration).some((other) => overlap(one, other))
   );
   if (overlaps) return;
   throw new PropertyViolation(
@@ -405,7 +405,7 @@ export function checkChange(before: ConfigurationAt, after: ConfigurationAt): vo
 }
 
 /** Returns true if every majority of `one` overlaps every majority of `other`. */
-function share(one: ReadonlySet<string>, other: ReadonlySet<string>): boolean {
+function overlap(one: ReadonlySet<string>, other: ReadonlySet<string>): boolean {
   const all = new Set([...one, ...other]);
   return majority(one.size) + majority(other.size) > all.size;
 }
@@ -415,7 +415,7 @@ function majority(count: number): number {
 }
 
 /** Returns the voter sets that each need a majority. */
-function halves({ voters, votersOld }: Configuration): ReadonlySet<string>[] {
+function voterSets({ voters, votersOld }: Configuration): ReadonlySet<string>[] {
   return [voters, votersOld].filter(({ length }) => length > 0).map(directoriesOf);
 }
 
@@ -486,7 +486,7 @@ export class QuorumRule {
 
   onLeader(nodeId: NodeId, term: Term, { configuration }: ConfigurationAt): void {
     const voters = this.#votes.get(`${term}/${nodeId}`) ?? new Set();
-    const lacking = lackingHalf(configuration, (member) => voters.has(this.#instanceOf(member)));
+    const lacking = lackingSet(configuration, (member) => voters.has(this.#instanceOf(member)));
     if (lacking === null) return;
     throw new PropertyViolation(
       QUORUM_RULE,
@@ -528,7 +528,7 @@ export class QuorumRule {
         const copy = this.#copies.get(this.#instanceOf(member));
         return copy === undefined || !(copy.mayHaveLost || copy.holds(index, term));
       };
-      if (lackingHalf(configuration, lacks) !== null) continue;
+      if (lackingSet(configuration, lacks) !== null) continue;
       const ids = [...new Set(voters.filter(lacks).map(({ id }) => id))].join(", ");
       throw new PropertyViolation(
         "Nothing lost",
@@ -550,7 +550,7 @@ export class QuorumRule {
   #check({ nodeId, index, term }: LeaderCommit, configurations: readonly ConfigurationAt[]): void {
     let lacking: string | null = null;
     for (const { configuration } of configurations) {
-      lacking = lackingHalf(configuration, (member) => {
+      lacking = lackingSet(configuration, (member) => {
         return this.#copies.get(this.#instanceOf(member))?.holds(index, term) === true;
       });
       if (lacking === null) return;
@@ -571,7 +571,7 @@ export class QuorumRule {
  * Returns the ids of a voter set in which no majority passes `test`, or null if there is no such
  * set.
  */
-function lackingHalf(
+function lackingSet(
   { voters, votersOld }: Configuration,
   test: (member: Member) => boolean,
 ): string | null {

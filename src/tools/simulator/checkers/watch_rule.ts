@@ -8,7 +8,7 @@ import type { Index } from "../../../base/types.ts";
 import { toByteString } from "../../../core/state_machine/byte_string.ts";
 import type { KvChange, KvEntry, KvKeys } from "../../../core/wire/messages/kv_messages.ts";
 import { describeBytes } from "../describe_bytes.ts";
-import { holds, type KeyValueChronicle } from "./key_value_chronicle.ts";
+import { holds, type ReferenceStore } from "./key_value_chronicle.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
 export interface WatchedRange {
@@ -26,50 +26,52 @@ export interface WatchedRange {
  * content.
  */
 export class WatchRule {
-  readonly #chronicle: KeyValueChronicle;
+  readonly #chronicle: ReferenceStore;
   readonly #range: WatchedRange;
   /** The existing keys that the watch must deliver first. */
   readonly #initial: readonly KvEntry[];
-  #initialTold = 0;
-  /** The index in `KeyValueChronicle.changes` of the next change to consider. */
-  #place: number;
+  #initialSeen = 0;
+  /** The index in `ReferenceStore.changes` of the next change to consider. */
+  #position: number;
 
-  constructor(chronicle: KeyValueChronicle, range: WatchedRange) {
+  constructor(chronicle: ReferenceStore, range: WatchedRange) {
     const { keys, from, initial } = range;
     this.#chronicle = chronicle;
     this.#range = range;
     this.#initial = initial ? chronicle.rangeAt(keys, from - 1) : [];
-    const place = chronicle.changes.findIndex(({ revision }) => revision >= from);
-    this.#place = place < 0 ? chronicle.changes.length : place;
+    const position = chronicle.changes.findIndex(({ revision }) => revision >= from);
+    this.#position = position < 0 ? chronicle.changes.length : position;
   }
 
   /** The next change that the watch must deliver, or null if the watch is caught up. */
   get next(): KvChange | null {
-    const entry = this.#initial[this.#initialTold];
+    const entry = this.#initial[this.#initialSeen];
     if (entry !== undefined) return { op: "put", ...entry, previous: null };
     const { changes } = this.#chronicle;
     const { keys, withPrevious } = this.#range;
-    while (this.#place < changes.length && !holds(keys, changes[this.#place]!.key)) {
-      this.#place += 1;
+    while (this.#position < changes.length && !holds(keys, changes[this.#position]!.key)) {
+      this.#position += 1;
     }
-    const change = changes[this.#place];
+    const change = changes[this.#position];
     return change === undefined ? null : withPrevious ? change : { ...change, previous: null };
   }
 
   /** Checks that a delivered change is the expected one, and advances to the next change. */
-  told(change: KvChange): void {
+  received(change: KvChange): void {
     const { next } = this;
     if (next === null || !isSameMessage(next, change)) this.#fail(change, next);
-    if (this.#initialTold < this.#initial.length) this.#initialTold += 1;
-    else this.#place += 1;
+    if (this.#initialSeen < this.#initial.length) this.#initialSeen += 1;
+    else this.#position += 1;
   }
 
-  #fail(told: KvChange, next: KvChange | null): never {
+  #fail(received: KvChange, next: KvChange | null): never {
     const { name, from } = this.#range;
     const wanted = next === null ? "no event was pending" : `"${describeChange(next)}" was next`;
     throw new PropertyViolation(
       "Watch",
-      `${name}, watching from revision ${from}, received "${describeChange(told)}", but ${wanted}`,
+      `${name}, watching from revision ${from}, received "${
+        describeChange(received)
+      }", but ${wanted}`,
     );
   }
 }

@@ -32,7 +32,7 @@ export interface EtcdCallOptions<Request, Response> {
   readonly response: MessageType<Response>;
   /** The initial flow control window of the stream, in bytes. Default: the HTTP/2 default. */
   readonly windowBytes?: number;
-  readonly answered: (response: Response) => void;
+  readonly received: (response: Response) => void;
   /** The last callback. `status` is the gRPC status code, or null if the call was aborted. */
   readonly ended: (status: number | null) => void;
 }
@@ -82,10 +82,10 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
   /** While this is false, the client sends no flow control window updates. */
   set isReading(isReading: boolean) {
     this.#isReading = isReading;
-    if (isReading) this.#allowMore();
+    if (isReading) this.#updateWindow();
   }
 
-  cut(): void {
+  abort(): void {
     this.#stream.destroy();
     this.#end(null);
   }
@@ -118,13 +118,13 @@ export class EtcdCall<Request, Response> implements ByteStreamHandler {
     this.#unreadBytes += end - start;
     this.#messages.push(bytes, start, end);
     for (let next = this.#messages.next(); next !== null; next = this.#messages.next()) {
-      this.#options.answered(decodeMessage(this.#options.response, next));
+      this.#options.received(decodeMessage(this.#options.response, next));
       if (this.#isOver) return;
     }
-    if (this.#isReading) this.#allowMore();
+    if (this.#isReading) this.#updateWindow();
   }
 
-  #allowMore(): void {
+  #updateWindow(): void {
     if (this.#unreadBytes === 0 || this.#isOver) return;
     const count = new Uint8Array(4);
     putUint32BigEndian(count, 0, this.#unreadBytes);

@@ -16,7 +16,7 @@ import type {
 } from "../../../core/state_machine/state_machine.ts";
 import type { Format, Index } from "../../../base/types.ts";
 import { checkFencing } from "../checkers/fencing_rule.ts";
-import { KeyValueChronicle } from "../checkers/key_value_chronicle.ts";
+import { ReferenceStore } from "../checkers/key_value_chronicle.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { describeChange } from "../checkers/watch_rule.ts";
 import { SimulatedClients } from "./simulated_clients.ts";
@@ -25,32 +25,32 @@ import { SimulatedEtcdWatcher } from "./simulated_etcd_watchers.ts";
 import { SimulatedTransactions } from "./simulated_transactions.ts";
 import { SimulatedWatcher } from "./simulated_watchers.ts";
 import type { PartyPlan } from "../simulation_plan.ts";
-import type { PartyOptions, SimulationSubject, Workload, WorkloadOptions } from "./workload.ts";
+import type { MixedOptions, SimulationSubject, Workload, WorkloadOptions } from "./workload.ts";
 
 const CHANGES_SHOWN = 30;
 /** Matches the violations that only the additional clients of this workload can detect. */
-const OF_PARTIES = /^(?:Watch|Transaction|Older revisions|Lock|Fencing):/;
+const OWN_VIOLATIONS = /^(?:Watch|Transaction|Older revisions|Lock|Fencing):/;
 
-export function keyValueParties(
-  plan: PartyPlan & Pick<PartyOptions, "clocksAgree">,
+export function mixedWorkload(
+  plan: PartyPlan & Pick<MixedOptions, "clocksAgree">,
 ): SimulationSubject {
-  const chronicle = new KeyValueChronicle();
+  const chronicle = new ReferenceStore();
   return {
-    createMachine: () => new ToldStore(chronicle),
-    hire: (options) => new Parties(options, plan, chronicle),
+    createMachine: () => new ObservedStore(chronicle),
+    hire: (options) => new MixedClients(options, plan, chronicle),
   };
 }
 
 /** A key-value store that forwards every entry it applies to the reference model. */
-class ToldStore extends KeyValueStore {
+class ObservedStore extends KeyValueStore {
   /** Forces every command that accesses two or more keys to be applied in several parts. */
   override stepsAtOnce = 1;
   override dropsState = true;
-  readonly #chronicle: KeyValueChronicle;
-  #toldTo: Index = 0;
-  #isWithin = false;
+  readonly #chronicle: ReferenceStore;
+  #lastIndex: Index = 0;
+  #isApplying = false;
 
-  constructor(chronicle: KeyValueChronicle) {
+  constructor(chronicle: ReferenceStore) {
     super();
     this.#chronicle = chronicle;
   }
@@ -61,11 +61,11 @@ class ToldStore extends KeyValueStore {
     end: number,
     context: ApplyContext,
   ): Uint8Array | null {
-    const isBegun = context.index === this.#toldTo;
-    this.#toldTo = context.index;
+    const isBegun = context.index === this.#lastIndex;
+    this.#lastIndex = context.index;
     if (!isBegun) this.#chronicle.apply(bytes.subarray(start, end), context);
     const answer = super.applyPart(bytes, start, end, context);
-    this.#isWithin = answer === null;
+    this.#isApplying = answer === null;
     return answer;
   }
 
@@ -73,29 +73,29 @@ class ToldStore extends KeyValueStore {
     bytes: Uint8Array,
     context: QueryContext,
   ): ReturnType<KeyValueStore["beginQuery"]> {
-    this.#asked("a query");
+    this.#checkRead("a query");
     return super.beginQuery(bytes, context);
   }
 
   override stateHash(): StateHash {
-    this.#asked("a hash");
+    this.#checkRead("a hash");
     return super.stateHash();
   }
 
   override takeSnapshotInParts(memory?: SnapshotFrameMemory): SnapshotParts | null {
-    this.#asked("a snapshot");
+    this.#checkRead("a snapshot");
     return super.takeSnapshotInParts(memory);
   }
 
   override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     await super.restoreSnapshot(chunks);
-    this.#isWithin = false;
+    this.#isApplying = false;
   }
 
   /** A read while an entry is partly applied could return a state that never existed. */
-  #asked(what: string): void {
-    if (!this.#isWithin) return;
-    this.#chronicle.seenHalf ??= `${what} was requested while entry ${this.#toldTo} was applied`;
+  #checkRead(what: string): void {
+    if (!this.#isApplying) return;
+    this.#chronicle.tornRead ??= `${what} was requested while entry ${this.#lastIndex} was applied`;
   }
 
   override tick(context: ApplyContext): void {
@@ -109,8 +109,8 @@ class ToldStore extends KeyValueStore {
   }
 }
 
-class Parties implements Workload {
-  readonly #chronicle: KeyValueChronicle;
+class MixedClients implements Workload {
+  readonly #chronicle: ReferenceStore;
   readonly #watchers: readonly (SimulatedWatcher | SimulatedEtcdWatcher)[];
   /** These clients and `#others` stop at the end of a run, while the watchers keep running. */
   readonly #clients: SimulatedClients;
@@ -118,8 +118,8 @@ class Parties implements Workload {
 
   constructor(
     workload: WorkloadOptions,
-    plan: PartyPlan & Pick<PartyOptions, "clocksAgree">,
-    chronicle: KeyValueChronicle,
+    plan: PartyPlan & Pick<MixedOptions, "clocksAgree">,
+    chronicle: ReferenceStore,
   ) {
     const options = { ...workload, ...plan, chronicle };
     const holders = new Map<string, HeldLock>();
@@ -158,7 +158,7 @@ class Parties implements Workload {
   }
 
   set stopping(stopping: boolean) {
-    for (const party of [this.#clients, ...this.#others]) party.stopping = stopping;
+    for (const client of [this.#clients, ...this.#others]) client.stopping = stopping;
   }
 
   /** True if all writing clients have stopped and all watchers have received every change. */
@@ -175,19 +175,19 @@ class Parties implements Workload {
   }
 
   check(): number {
-    const { seenHalf } = this.#chronicle;
-    if (seenHalf !== null) throw new PropertyViolation("Whole entries", seenHalf);
+    const { tornRead } = this.#chronicle;
+    if (tornRead !== null) throw new PropertyViolation("Whole entries", tornRead);
     for (const lock of LOCKS) checkFencing(this.#chronicle, lock, GUARDED + lock);
     return this.#clients.check();
   }
 
   lastOperations(violation: string): string[] {
-    if (!OF_PARTIES.test(violation)) return this.#clients.lastOperations(violation);
+    if (!OWN_VIOLATIONS.test(violation)) return this.#clients.lastOperations(violation);
     return this.#chronicle.changes.slice(-CHANGES_SHOWN).map(describeChange);
   }
 
-  #sum(countOf: (party: Pick<Workload, "calledCount" | "answeredCount">) => number): number {
+  #sum(countOf: (client: Pick<Workload, "calledCount" | "answeredCount">) => number): number {
     const all = [this.#clients, ...this.#others, ...this.#watchers];
-    return all.reduce((sum, party) => sum + countOf(party), 0);
+    return all.reduce((sum, client) => sum + countOf(client), 0);
   }
 }

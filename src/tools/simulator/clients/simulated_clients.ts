@@ -37,9 +37,9 @@ import type { Prng } from "../prng.ts";
 import type { WorkloadFeature } from "../simulation_plan.ts";
 import { SimulatedTransfers } from "./simulated_transfers.ts";
 import {
-  hire,
   pause,
   proposeUntilKnown,
+  spawn,
   type Worker,
   type Workload,
   type WorkloadOptions,
@@ -86,7 +86,7 @@ export class SimulatedClients implements Workload {
     this.#transfers = new SimulatedTransfers(options);
     this.history = new History(() => world.scheduler.nowMs);
     for (let i = 1; i <= options.clientCount; i += 1) {
-      const worker = this.#hire(`client-${i}`);
+      const worker = this.#addWorker(`client-${i}`);
       this.#working += 1;
       this.#work(worker).catch(options.found);
     }
@@ -98,7 +98,9 @@ export class SimulatedClients implements Workload {
 
   probe(served: () => void): void {
     this.#probeCount += 1;
-    const worker = this.#hire(`client-probe${this.#probeCount > 1 ? `-${this.#probeCount}` : ""}`);
+    const worker = this.#addWorker(
+      `client-probe${this.#probeCount > 1 ? `-${this.#probeCount}` : ""}`,
+    );
     const write = async (): Promise<void> => {
       // Use a delete, because the store accepts it even if the quota is exceeded.
       const input: KeyValueInput = { kind: "delete" };
@@ -114,7 +116,7 @@ export class SimulatedClients implements Workload {
    * writes. `idle` is false until the reads finish.
    */
   readAll(): void {
-    const worker = this.#hire("client-reader");
+    const worker = this.#addWorker("client-reader");
     const keys = new Set(this.history.operations.map(({ key }) => key));
     const read = async (): Promise<void> => {
       for (const key of keys) {
@@ -146,8 +148,8 @@ export class SimulatedClients implements Workload {
     });
   }
 
-  #hire(name: string): KeyValueWorker {
-    return { ...hire(name, this.#options), lastSeen: new Map() };
+  #addWorker(name: string): KeyValueWorker {
+    return { ...spawn(name, this.#options), lastSeen: new Map() };
   }
 
   async #work(worker: KeyValueWorker): Promise<void> {
@@ -213,7 +215,7 @@ export class SimulatedClients implements Workload {
       });
       const label = `${isLease ? "lease read" : "read"} of ${key}`;
       this.#options.observations.onRead({ committedIndex, index, servedBy, label });
-      this.#answered(worker, { key, input, pending }, outputOf(decodeKvResult(result)));
+      this.#complete(worker, { key, input, pending }, outputOf(decodeKvResult(result)));
       return true;
     } catch (error) {
       if (!isExpected(error)) throw error;
@@ -258,11 +260,11 @@ export class SimulatedClients implements Workload {
     if (outcome === "notApplied") call.pending.notApplied();
     // An operation with an unknown outcome stays pending, because it may still take effect.
     if (typeof outcome === "string") return false;
-    this.#answered(worker, call, outputOf(decodeKvResult(outcome.result)));
+    this.#complete(worker, call, outputOf(decodeKvResult(outcome.result)));
     return true;
   }
 
-  #answered(worker: KeyValueWorker, call: Call, output: KeyValueOutput): void {
+  #complete(worker: KeyValueWorker, call: Call, output: KeyValueOutput): void {
     call.pending.returned(output);
     this.answeredCount += 1;
     const seen = seenIn(call.input, output);
@@ -405,6 +407,6 @@ function valueBytes(name: string): Uint8Array {
 function valueText(bytes: Uint8Array): string {
   if (bytes.length < LARGE_BYTES_MIN) return decoder.decode(bytes);
   const name = decoder.decode(bytes.subarray(0, bytes.indexOf(0)));
-  const isWhole = LARGE_NAME.test(name) && crc32(valueBytes(name)) === crc32(bytes);
-  return isWhole ? name : `${bytes.length} bytes that no client wrote`;
+  const isIntact = LARGE_NAME.test(name) && crc32(valueBytes(name)) === crc32(bytes);
+  return isIntact ? name : `${bytes.length} bytes that no client wrote`;
 }

@@ -19,7 +19,7 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { describeChange, WatchRule } from "../checkers/watch_rule.ts";
 import { ETCD_PORT } from "../cluster/simulated_cluster.ts";
 import { EtcdCall } from "./etcd_call.ts";
-import { hire, type PartyOptions, pause, type Worker } from "./workload.ts";
+import { type MixedOptions, pause, spawn, type Worker } from "./workload.ts";
 
 const encoder = new TextEncoder();
 /** All keys, a frequently written prefix, and a single key. */
@@ -30,7 +30,7 @@ const RANGES: readonly KvKeys[] = [
 ];
 const CONNECT_TIMEOUT_MS = 1_000;
 const RETRY_PAUSE_MS_MAX = 500;
-const LASTS_MS_MAX = 8_000;
+const STREAM_MS_MAX = 8_000;
 const SLOW_PAUSE_MS_MAX = 800;
 const SLOW_WINDOW_BYTES = 500;
 
@@ -48,18 +48,18 @@ export class SimulatedEtcdWatcher {
   /** The number of streams opened. `answeredCount` is the number of events received. */
   calledCount = 0;
   answeredCount = 0;
-  readonly #options: PartyOptions;
+  readonly #options: MixedOptions;
   readonly #worker: Worker;
   readonly #watched: readonly Watched[];
   readonly #isSlow: boolean;
   #call: EtcdCall<WatchRequest, WatchResponse> | null = null;
   #byId = new Map<bigint, Watched>();
   /** The highest revision received on the current stream. */
-  #heardRevision: Index = 0;
+  #seenRevision: Index = 0;
 
-  constructor(name: string, options: PartyOptions) {
+  constructor(name: string, options: MixedOptions) {
     this.#options = options;
-    this.#worker = hire(name, options);
+    this.#worker = spawn(name, options);
     const { prng } = this.#worker;
     this.#watched = RANGES.map((keys) => ({ keys, prevKv: prng.chance(0.5), rule: null, next: 0 }));
     this.#isSlow = prng.chance(0.3);
@@ -98,19 +98,19 @@ export class SimulatedEtcdWatcher {
     const { prng, runtime: { clock } } = this.#worker;
     this.calledCount += 1;
     this.#byId = new Map();
-    this.#heardRevision = 0;
+    this.#seenRevision = 0;
     await new Promise<void>((resolve) => {
       const call = new EtcdCall(stream, {
         path: "etcdserverpb.Watch/Watch",
         request: WatchRequest,
         response: WatchResponse,
         ...(this.#isSlow ? { windowBytes: SLOW_WINDOW_BYTES } : {}),
-        answered: (response) => this.#answered(response),
+        received: (response) => this.#onResponse(response),
         ended: () => resolve(),
       });
       this.#call = call;
       this.#createNext();
-      clock.setTimer(() => call.cut(), prng.range(1, LASTS_MS_MAX));
+      clock.setTimer(() => call.abort(), prng.range(1, STREAM_MS_MAX));
     });
   }
 
@@ -122,25 +122,25 @@ export class SimulatedEtcdWatcher {
     this.#call!.send({ createRequest });
   }
 
-  #answered(response: WatchResponse): void {
+  #onResponse(response: WatchResponse): void {
     const { header, watchId, created, canceled, events } = response;
     const { revision } = header!;
-    if (created) this.#begun(watchId, revision);
-    else if (watchId === -1n) this.#toldProgress(revision);
+    if (created) this.#onCreated(watchId, revision);
+    else if (watchId === -1n) this.#onProgress(revision);
     else if (canceled) this.#cancelled(watchId, response);
     else {
       const watched = this.#byId.get(watchId)!;
       if (events.length === 0) this.#checkProgress(revision);
-      for (const event of events) watched.rule!.told(changeOf(event, watched.rule!.next));
+      for (const event of events) watched.rule!.received(changeOf(event, watched.rule!.next));
       this.answeredCount += events.length;
-      this.#checkTold(watched, revision);
+      this.#checkCaughtUp(watched, revision);
       watched.next = revision + 1;
-      this.#doSomething();
+      this.#actRandomly();
     }
-    this.#heardRevision = Math.max(this.#heardRevision, revision);
+    this.#seenRevision = Math.max(this.#seenRevision, revision);
   }
 
-  #begun(watchId: bigint, revision: Index): void {
+  #onCreated(watchId: bigint, revision: Index): void {
     const { chronicle } = this.#options;
     const watched = this.#watched[this.#byId.size]!;
     this.#byId.set(watchId, watched);
@@ -162,23 +162,23 @@ export class SimulatedEtcdWatcher {
    * After a progress notification for the whole stream, every watch must have all changes up to
    * `revision`.
    */
-  #toldProgress(revision: Index): void {
+  #onProgress(revision: Index): void {
     this.#checkProgress(revision);
     for (const watched of this.#byId.values()) {
-      this.#checkTold(watched, revision);
+      this.#checkCaughtUp(watched, revision);
       watched.next = revision + 1;
     }
   }
 
   #checkProgress(revision: Index): void {
-    if (revision >= this.#heardRevision) return;
+    if (revision >= this.#seenRevision) return;
     this.#fail(
       `received a progress notification for revision ${revision}, which is older than ` +
-        `${this.#heardRevision}`,
+        `${this.#seenRevision}`,
     );
   }
 
-  #checkTold({ rule, next: from }: Watched, revision: Index): void {
+  #checkCaughtUp({ rule, next: from }: Watched, revision: Index): void {
     if (revision + 1 < from) this.#fail(`was set back from ${from} to ${revision + 1}`);
     const { next } = rule!;
     if (next === null || next.revision > revision) return;
@@ -196,10 +196,10 @@ export class SimulatedEtcdWatcher {
     }
     watched.rule = null;
     watched.next = 0;
-    this.#call!.cut();
+    this.#call!.abort();
   }
 
-  #doSomething(): void {
+  #actRandomly(): void {
     const { prng, runtime: { clock } } = this.#worker;
     const call = this.#call!;
     if (prng.chance(0.2)) call.send({ progressRequest: {} });

@@ -11,7 +11,7 @@ import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import { acquireLock, type HeldLock, tryLock } from "../../../client/recipes/lock.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isExpected } from "../expected_error.ts";
-import { hire, type PartyOptions, pause, type Worker } from "./workload.ts";
+import { type MixedOptions, pause, spawn, type Worker } from "./workload.ts";
 
 /** Each client that holds or waits for a lock has a key under `NAME/`. */
 export const LOCKS = ["lock/1", "lock/2"] as const;
@@ -22,7 +22,7 @@ export const LOCKS = ["lock/1", "lock/2"] as const;
 export const GUARDED = "guarded/";
 
 const TTLS_MS = [600, 1_500, 3_000] as const;
-const PATIENCE_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 const WRITES_MAX = 8;
 const WORK_MS_MAX = 300;
 const CUT_CHANCE = 0.2;
@@ -33,16 +33,16 @@ export class SimulatedHolder {
   answeredCount = 0;
   idle = false;
   stopping = false;
-  readonly #options: PartyOptions;
+  readonly #options: MixedOptions;
   readonly #worker: Worker;
   readonly #store: KeyValueClient;
   /** The handle of the presumed holder of each lock, by lock name. Shared by all clients. */
   readonly #holders: Map<string, HeldLock>;
 
-  constructor(name: string, options: PartyOptions, holders: Map<string, HeldLock>) {
+  constructor(name: string, options: MixedOptions, holders: Map<string, HeldLock>) {
     this.#options = options;
     this.#holders = holders;
-    this.#worker = hire(name, options);
+    this.#worker = spawn(name, options);
     this.#store = new KeyValueClient(this.#worker.client);
     this.#work().catch(options.found);
   }
@@ -51,7 +51,7 @@ export class SimulatedHolder {
     const { prng, client } = this.#worker;
     while (!this.stopping) {
       try {
-        const lock = await this.#take(prng.pick(LOCKS));
+        const lock = await this.#acquire(prng.pick(LOCKS));
         if (lock !== null) await this.#hold(lock);
       } catch (error) {
         if (!isExpected(error)) throw error;
@@ -62,12 +62,12 @@ export class SimulatedHolder {
     this.idle = true;
   }
 
-  async #take(name: string): Promise<HeldLock | null> {
+  async #acquire(name: string): Promise<HeldLock | null> {
     const { prng, runtime } = this.#worker;
     this.calledCount += 1;
-    const patience = new AbortController();
-    const timer = runtime.clock.setTimer(() => patience.abort(), PATIENCE_MS);
-    const options = { ttlMs: prng.pick(TTLS_MS), runtime, signal: patience.signal };
+    const timeout = new AbortController();
+    const timer = runtime.clock.setTimer(() => timeout.abort(), TIMEOUT_MS);
+    const options = { ttlMs: prng.pick(TTLS_MS), runtime, signal: timeout.signal };
     try {
       return await (prng.chance(0.3) ? tryLock : acquireLock)(this.#store, name, options);
     } finally {

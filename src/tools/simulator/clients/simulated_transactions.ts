@@ -24,7 +24,7 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isSameMessage, textOf } from "../checkers/watch_rule.ts";
 import { isExpected } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
-import { hire, type PartyOptions, pause, proposeUntilKnown, type Worker } from "./workload.ts";
+import { type MixedOptions, pause, proposeUntilKnown, spawn, type Worker } from "./workload.ts";
 
 const KEYS = ["t/1", "t/2", "t/3", "t/4"] as const;
 const PREFIXES = ["t/", "t/", "t/1", ""] as const;
@@ -46,12 +46,12 @@ export class SimulatedTransactions {
   answeredCount = 0;
   stopping = false;
   idle = false;
-  readonly #options: PartyOptions;
+  readonly #options: MixedOptions;
   readonly #worker: Worker;
 
-  constructor(name: string, options: PartyOptions) {
+  constructor(name: string, options: MixedOptions) {
     this.#options = options;
-    this.#worker = hire(name, options);
+    this.#worker = spawn(name, options);
     this.#work().catch(options.found);
   }
 
@@ -80,7 +80,7 @@ export class SimulatedTransactions {
   async #transact(): Promise<void> {
     const answer = await this.#propose(drawTransaction(this.#worker.prng, [...KEYS], 0));
     if (answer === null) return;
-    const wanted = this.#options.chronicle.answerAt(answer.index);
+    const wanted = this.#options.chronicle.resultAt(answer.index);
     if (isSameMessage(answer.result, wanted)) return;
     throw new PropertyViolation(
       "Transaction",
@@ -135,15 +135,15 @@ export class SimulatedTransactions {
   }
 
   #checkRange(
-    asked: { keys: KvKeys; revision: Index; index: Index; servedBy: number },
+    request: { keys: KvKeys; revision: Index; index: Index; servedBy: number },
     result: ReturnType<typeof decodeKvResult>,
   ): void {
-    const { keys, revision, index, servedBy } = asked;
+    const { keys, revision, index, servedBy } = request;
     const { historyFrom } = this.#options.chronicle;
     // A cluster with an older data format has no history, so it rejects the read as invalid.
     if (result.type === "invalid" && (historyFrom === null || index < historyFrom)) return;
     if (result.type === "compacted") {
-      return this.#options.chronicle.checkForgotten(revision, result);
+      return this.#options.chronicle.checkCompacted(revision, result);
     }
     const entries = this.#options.chronicle.rangeAt(keys, revision === 0 ? index : revision);
     const wanted = { entries, revision: this.#options.chronicle.lastRevisionAt(index) };

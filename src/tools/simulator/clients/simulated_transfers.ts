@@ -51,9 +51,9 @@ export class SimulatedTransfers {
     const { prng } = worker;
     const past = prng.chance(0.3) ? prng.pick([0, ...this.#contents.keys()]) : 0;
     const { result } = await worker.client.query(encodeKvQuery({ ...ALL, revision: past }));
-    const found = this.#see(decodeKvResult(result), past);
+    const found = this.#check(decodeKvResult(result), past);
     if (found === null || past !== 0) return;
-    const steps = found.length === 0 ? opening() : moving(worker, found);
+    const steps = found.length === 0 ? openAccounts() : moveAmount(worker, found);
     const command = encodeKvCommand({ type: "transaction", ...steps });
     const options = { retries: RETRIES, label: "transfer", observations: this.#observations };
     const outcome = await proposeUntilKnown(worker, command, options);
@@ -61,14 +61,14 @@ export class SimulatedTransfers {
     const answer = decodeKvResult(outcome.result);
     if (answer.type !== "transaction") return;
     const last = answer.results.at(-1);
-    if (last?.type === "range") this.#see(last, 0);
+    if (last?.type === "range") this.#check(last, 0);
   }
 
   /**
    * Checks and returns the accounts in a response. `past` is the requested revision, or 0 for the
    * current state.
    */
-  #see(result: KvResult, past: Index): readonly KvEntry[] | null {
+  #check(result: KvResult, past: Index): readonly KvEntry[] | null {
     if (result.type === "futureRevision") {
       throw new PropertyViolation(
         "Past revisions",
@@ -106,7 +106,7 @@ interface Steps {
   readonly else: readonly KvOperation[];
 }
 
-function opening(): Steps {
+function openAccounts(): Steps {
   const names = Array.from({ length: ACCOUNTS }, (_, i) => encoder.encode(`account-${i}`));
   const puts = names.map((name) => put(name, SUM / ACCOUNTS));
   const compare = { keys: ALL.keys, target: "createRevision", relation: "=", operand: 0 } as const;
@@ -114,7 +114,7 @@ function opening(): Steps {
 }
 
 /** Moves an amount between two accounts, unless one of them has changed since it was read. */
-function moving({ prng }: Worker, accounts: readonly KvEntry[]): Steps {
+function moveAmount({ prng }: Worker, accounts: readonly KvEntry[]): Steps {
   const from = prng.pick(accounts);
   const to = prng.pick(accounts.filter((account) => account !== from));
   const amount = prng.range(1, 50);

@@ -14,7 +14,7 @@ import { describeChange, WatchRule } from "../checkers/watch_rule.ts";
 import { isExpected } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
 import type { KvChange } from "../../../core/wire/messages/kv_messages.ts";
-import { hire, type PartyOptions, pause, type Worker } from "./workload.ts";
+import { type MixedOptions, pause, spawn, type Worker } from "./workload.ts";
 
 /** Covers all keys, and both frequently and rarely written prefixes. */
 const PREFIXES = ["", "", "key-", "t/", "t/1", "lock/"] as const;
@@ -22,22 +22,22 @@ const KEY = "t/2";
 const CHANGES_MAX = 60;
 const SLOW_PAUSE_MS_MAX = 800;
 const RETRY_PAUSE_MS_MAX = 1_000;
-const LASTS_MS_MAX = 10_000;
+const WATCH_MS_MAX = 10_000;
 /** The maximum number of revisions in the past at which a watch starts. */
 const PAST_MAX = 80;
 
 const encoder = new TextEncoder();
 
 /** `initial` first delivers the existing keys, and `onward` resumes after the previous watch. */
-type Beginning = "now" | "initial" | "past" | "onward";
-const BEGINNINGS: readonly Beginning[] = ["now", "initial", "past", "onward", "onward"];
+type StartMode = "now" | "initial" | "past" | "onward";
+const START_MODES: readonly StartMode[] = ["now", "initial", "past", "onward", "onward"];
 
 /** A client that runs one watch after another until the simulation ends. */
 export class SimulatedWatcher {
   /** The number of watches started. `answeredCount` is the number of changes received. */
   calledCount = 0;
   answeredCount = 0;
-  readonly #options: PartyOptions;
+  readonly #options: MixedOptions;
   readonly #worker: Worker;
   readonly #store: KeyValueClient;
   readonly #isSlow: boolean;
@@ -45,9 +45,9 @@ export class SimulatedWatcher {
   /** The previous watch's prefix (null for the single key) and last complete revision. */
   #last: { readonly prefix: string | null; readonly revision: Index } | null = null;
 
-  constructor(name: string, options: PartyOptions) {
+  constructor(name: string, options: MixedOptions) {
     this.#options = options;
-    this.#worker = hire(name, options);
+    this.#worker = spawn(name, options);
     this.#store = new KeyValueClient(this.#worker.client);
     this.#isSlow = this.#worker.prng.chance(0.3);
     this.#work().catch(options.found);
@@ -69,12 +69,12 @@ export class SimulatedWatcher {
   async #work(): Promise<void> {
     for (;;) {
       const { prng } = this.#worker;
-      const beginning = prng.pick(BEGINNINGS);
-      const isOnward = beginning === "onward" && this.#last !== null;
+      const mode = prng.pick(START_MODES);
+      const isOnward = mode === "onward" && this.#last !== null;
       const prefix = isOnward ? this.#last!.prefix : prng.chance(0.2) ? null : prng.pick(PREFIXES);
-      const from = isOnward ? this.#last!.revision + 1 : this.#drawFrom(beginning, prng);
+      const from = isOnward ? this.#last!.revision + 1 : this.#drawFrom(mode, prng);
       const options = {
-        ...(beginning === "initial" ? { initial: true } : from === null ? {} : { from }),
+        ...(mode === "initial" ? { initial: true } : from === null ? {} : { from }),
         withPrevious: prng.chance(0.5),
       };
       this.calledCount += 1;
@@ -93,9 +93,9 @@ export class SimulatedWatcher {
     }
   }
 
-  #drawFrom(beginning: Beginning, prng: Prng): Index | null {
+  #drawFrom(mode: StartMode, prng: Prng): Index | null {
     const { lastIndex, historyFrom } = this.#options.chronicle;
-    if (beginning !== "past" || historyFrom === null) return null;
+    if (mode !== "past" || historyFrom === null) return null;
     return Math.max(historyFrom, lastIndex - prng.range(0, PAST_MAX));
   }
 
@@ -114,17 +114,17 @@ export class SimulatedWatcher {
       : prefixRange(encoder.encode(prefix));
     await watch.ready();
     // The timer ensures that a watch on rarely written keys also ends.
-    runtime.clock.setTimer(() => watch.close(), prng.range(1, LASTS_MS_MAX));
-    const present = initial ? await takePresent(watch) : [];
+    runtime.clock.setTimer(() => watch.close(), prng.range(1, WATCH_MS_MAX));
+    const present = initial ? await takeInitial(watch) : [];
     if (present === null) return;
     const from = options.from ?? watch.revision + 1;
-    if (options.from === undefined) this.#checkBeginning(from, committedIndex);
+    if (options.from === undefined) this.#checkStart(from, committedIndex);
     this.#rule = new WatchRule(chronicle, { name, keys, from, initial, withPrevious });
-    for (const change of present) this.#rule.told(change);
+    for (const change of present) this.#rule.received(change);
     for (let left = prng.range(1, CHANGES_MAX); left > 0; left -= 1) {
       const { value: change } = await watch.next();
       if (change === undefined) break;
-      this.#rule.told(change);
+      this.#rule.received(change);
       this.answeredCount += 1;
       if (this.#isSlow && prng.chance(0.3)) await pause(this.#worker, SLOW_PAUSE_MS_MAX);
     }
@@ -136,7 +136,7 @@ export class SimulatedWatcher {
    * A watch without `from` must start after every change committed before the request, and must not
    * skip any future change.
    */
-  #checkBeginning(from: Index, committedIndex: Index): void {
+  #checkStart(from: Index, committedIndex: Index): void {
     const { changes, lastIndex } = this.#options.chronicle;
     const early = changes.findLast(({ revision }) => revision <= committedIndex);
     if (from <= lastIndex + 1 && from > (early?.revision ?? 0)) return;
@@ -149,7 +149,7 @@ export class SimulatedWatcher {
 }
 
 /** Collects the existing keys that a watch delivers first. Returns null if it is closed early. */
-async function takePresent(watch: KeyValueWatch): Promise<KvChange[] | null> {
+async function takeInitial(watch: KeyValueWatch): Promise<KvChange[] | null> {
   const present: KvChange[] = [];
   while (watch.revision === 0) {
     const { value: change } = await watch.next();

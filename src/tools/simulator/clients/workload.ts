@@ -11,7 +11,7 @@ import { sleep } from "../../../base/runtime/next_turn.ts";
 import { encodeCommandPayload } from "../../../core/state_machine/exactly_once/command_gate.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
 import { type Address, EntryKind, type Index, type NodeId } from "../../../base/types.ts";
-import type { KeyValueChronicle } from "../checkers/key_value_chronicle.ts";
+import type { ReferenceStore } from "../checkers/key_value_chronicle.ts";
 import type { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import { payloadHash } from "../cluster/node_watch.ts";
 import type { SimulatedCluster, SimulatedClusterOptions } from "../cluster/simulated_cluster.ts";
@@ -30,8 +30,8 @@ export interface WorkloadOptions extends WorkloadPlan {
 }
 
 /** Options for the watch, transaction and lock clients. */
-export interface PartyOptions extends WorkloadOptions, PartyPlan {
-  readonly chronicle: KeyValueChronicle;
+export interface MixedOptions extends WorkloadOptions, PartyPlan {
+  readonly chronicle: ReferenceStore;
   /**
    * True if clock drift is small enough that a holder always detects the loss of its lock before
    * the lock expires.
@@ -62,7 +62,7 @@ export interface Workload {
   lastOperations(violation: string): string[];
 }
 
-export interface SubjectScene {
+export interface SubjectContext {
   readonly world: SimulatedWorld;
   readonly cluster: SimulatedCluster;
   readonly timeline: Timeline;
@@ -74,7 +74,7 @@ export interface SubjectScene {
 export interface SimulationSubject
   extends Pick<SimulatedClusterOptions, "holdsVersion" | "explains" | "olderChance"> {
   /** Called before the first node starts. */
-  readonly begin?: (scene: SubjectScene) => void;
+  readonly begin?: (scene: SubjectContext) => void;
   /** Describes work that must finish before the cluster may settle, or returns null. */
   readonly unfinished?: () => string | null;
   /** Called each time that a node starts. */
@@ -92,7 +92,7 @@ export interface Worker {
 }
 
 /** Adds a simulated host and creates a client on it. */
-export function hire(name: string, { world, endpoints, timeoutMs }: WorkloadOptions): Worker {
+export function spawn(name: string, { world, endpoints, timeoutMs }: WorkloadOptions): Worker {
   const runtime = world.addMachine(name).boot();
   const client = new RaftClient({ runtime, endpoints, timeoutMs });
   return { name, runtime, prng: world.prng.fork(name), client };

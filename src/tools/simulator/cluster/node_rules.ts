@@ -64,7 +64,7 @@ export class NodeRules {
   }
 
   ended(): void {
-    this.#leads(0);
+    this.#setLeading(0);
   }
 
   /** The last argument is false if the simulator has corrupted the data directory. */
@@ -172,7 +172,7 @@ export class NodeRules {
     const wasLeading = this.#leadingTerm;
     // A leader that has committed its own removal sends no message with that commit index.
     if (role !== "leader") this.#leaderCommits(this.#options.commitIndex() ?? 0);
-    this.#leads(role === "leader" ? term : 0);
+    this.#setLeading(role === "leader" ? term : 0);
     if (role === "leader" && wasLeading !== term) {
       this.#quorumRule.onVote(this.#instanceId, { term, candidateId: nodeId });
       const { before } = watch.configurationsIn(this.#options.eventCount());
@@ -188,7 +188,7 @@ export class NodeRules {
     this.#quorumRule.checkNothingLost();
   }
 
-  #leads(term: Term): void {
+  #setLeading(term: Term): void {
     if (this.#leadingTerm !== term) this.#endedTerm = Math.max(this.#endedTerm, this.#leadingTerm);
     this.#leadingTerm = term;
     const { nodeId, checkers, watch } = this.#options;

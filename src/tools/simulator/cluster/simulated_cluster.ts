@@ -29,7 +29,7 @@ import {
   NoRoomToKeepError,
   rejoinDirectory,
 } from "../../../core/storage/repair/rejoin_directory.ts";
-import { NoRoomError } from "../../../core/storage/storage_errors.ts";
+import { NoSpaceError } from "../../../core/storage/storage_errors.ts";
 import {
   type Address,
   type Format,
@@ -37,7 +37,7 @@ import {
   FORMAT_MIN,
   type NodeId,
 } from "../../../base/types.ts";
-import { type Alarm, alarmOf, type ToldAlarm } from "../../../core/wire/messages/node_status.ts";
+import { type Alarm, alarmOf, type WireAlarm } from "../../../core/wire/messages/node_status.ts";
 import { type ObservedLog, PropertyViolation } from "../checkers/raft_properties.ts";
 import { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import type { Prng } from "../prng.ts";
@@ -318,8 +318,8 @@ export class SimulatedCluster {
    */
   get spareCount(): number {
     const spare = Math.floor((this.nodes.length - 1) / 2);
-    const rotten = this.nodes.filter(({ rot }) => rot !== null).length;
-    return spare - rotten - this.members.missingCount;
+    const corrupt = this.nodes.filter(({ rot }) => rot !== null).length;
+    return spare - corrupt - this.members.missingCount;
   }
 
   /**
@@ -403,9 +403,9 @@ export class SimulatedCluster {
     const configuration = this.leader?.watch.configuration ?? null;
     if (configuration === null) return false;
     // With an odd number of voting servers, the witness is a learner, so look at all members.
-    const isAside = node === this.witness && configuration.voters.length % 2 === 1;
-    const seated = isAside ? allMembers(configuration) : configuration.voters;
-    const known = seated.find((voter) => voter.id === id);
+    const isLearner = node === this.witness && configuration.voters.length % 2 === 1;
+    const members = isLearner ? allMembers(configuration) : configuration.voters;
+    const known = members.find((voter) => voter.id === id);
     return known !== undefined && node?.rot === null && known.instanceId === node.rules.instanceId;
   }
 
@@ -447,7 +447,7 @@ export class SimulatedCluster {
       ...(tailCacheBytesMax === undefined ? {} : { tailCacheBytesMax }),
       ...(unreceivedBytesMax === undefined ? {} : { unreceivedBytesMax }),
       ...(leaseReads === undefined ? {} : { leaseReads }),
-      ...this.#partOf(node),
+      ...this.#roleOptions(node),
       formatMax,
       blackBoxBytes,
       savesBlackBox: true,
@@ -456,7 +456,7 @@ export class SimulatedCluster {
       node.running = running;
       void running.stopped.then(({ error }) => {
         if (node.machine.runtime !== runtime) return;
-        this.#checkRoom(node, running, error);
+        this.#checkDiskFull(node, running, error);
         this.#stopped(node, error);
       });
     }, (error) => {
@@ -518,7 +518,7 @@ export class SimulatedCluster {
     return node;
   }
 
-  #partOf(node: SimulatedNode): Partial<NodeOptions> {
+  #roleOptions(node: SimulatedNode): Partial<NodeOptions> {
     const { createMachine, holdsVersion, answersEtcd, witnessStoreBytes } = this.#options;
     if (node === this.witness) {
       return { witness: true, ...(witnessStoreBytes === undefined ? {} : { witnessStoreBytes }) };
@@ -543,8 +543,8 @@ export class SimulatedCluster {
   #observer(node: SimulatedNode, runtime: SimulatedRuntime): TappedObserver {
     return new TappedObserver(node, {
       alive: () => runtime.process.alive,
-      found: (error) => this.defects.push(error),
-      isWhole: () => node.rot?.mayHide !== true,
+      onError: (error) => this.defects.push(error),
+      isIntact: () => node.rot?.mayHide !== true,
       installed: (lastIncludedIndex) => {
         const what = node === this.witness ? "base" : "snapshot";
         this.#note(`node ${node.id} installs a ${what} of index ${lastIncludedIndex}`);
@@ -564,7 +564,7 @@ export class SimulatedCluster {
   }
 
   /** An alarm is a defect unless the test's own state machine is allowed to cause it. */
-  #alarmed(node: SimulatedNode, alarm: ToldAlarm, kind: AlarmKind): void {
+  #alarmed(node: SimulatedNode, alarm: WireAlarm, kind: AlarmKind): void {
     this.#note(`node ${node.id} raises an alarm: ${alarm.message}`);
     this.alarms.push(alarmOf(alarm));
     const { createMachine, mustAgree, explains } = this.#options;
@@ -610,8 +610,8 @@ export class SimulatedCluster {
   }
 
   /** Only a node that is still initializing its data directory may stop for lack of space. */
-  #checkRoom(node: SimulatedNode, running: RunningNode, error: Error | null): void {
-    if (!(error instanceof NoRoomError) || running.status().configurationIndex === 0) return;
+  #checkDiskFull(node: SimulatedNode, running: RunningNode, error: Error | null): void {
+    if (!(error instanceof NoSpaceError) || running.status().configurationIndex === 0) return;
     const message = `a full disk stopped node ${node.id}: ${error.message}`;
     this.defects.push(new PropertyViolation("Room", message));
   }

@@ -13,7 +13,7 @@ import type { Address, MemberAction, MemberChange, NodeId } from "../../../base/
 import type { Prng } from "../prng.ts";
 import type { SimulatedWorld } from "../world/simulated_runtime.ts";
 
-const LOOK_EVERY_MS = 250;
+const POLL_MS = 250;
 
 /** Probability, per check, that a member slot is reserved for a node that is not a member. */
 const RESERVATION_CHANCE = 0.2;
@@ -42,10 +42,10 @@ export class SimulatedMembers {
   readonly #prng: Prng;
   readonly #host: MembersHost;
   /** Nodes that must not be restored as voters yet, because their fault is still active. */
-  readonly #away = new Set<NodeId>();
+  readonly #keptOut = new Set<NodeId>();
   /** Nodes that may have lost their vote, and are not yet confirmed to be voters again. */
   readonly #missing = new Set<NodeId>();
-  #isLooking = false;
+  #isPolling = false;
 
   constructor(world: SimulatedWorld, host: MembersHost) {
     this.#world = world;
@@ -60,7 +60,7 @@ export class SimulatedMembers {
   /** Requests a single change that removes or demotes the nodes. The change may fail. */
   takeOut(ids: readonly NodeId[], action: "remove" | "demote"): void {
     for (const id of ids) {
-      this.#away.add(id);
+      this.#keptOut.add(id);
       this.#missing.add(id);
     }
     this.#change(ids, action);
@@ -89,16 +89,16 @@ export class SimulatedMembers {
 
   /** Allows the periodic check to make the nodes voters again. */
   takeBack(ids: readonly NodeId[]): void {
-    for (const id of ids) this.#away.delete(id);
+    for (const id of ids) this.#keptOut.delete(id);
   }
 
   #watch(): void {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    this.#look();
+    if (this.#isPolling) return;
+    this.#isPolling = true;
+    this.#poll();
   }
 
-  #look(): void {
+  #poll(): void {
     const status = this.#host.leader?.running?.status();
     for (const node of this.#host.nodes) {
       const { id, removed } = node;
@@ -108,7 +108,7 @@ export class SimulatedMembers {
       if (isOut && this.#prng.chance(RESERVATION_CHANCE)) {
         this.#change([id], isWitness ? "addWitness" : "add");
       }
-      if (this.#away.has(id)) continue;
+      if (this.#keptOut.has(id)) continue;
       if (removed) this.#host.startAnew(id);
       // A witness only needs to be a member, because the leader decides whether it votes.
       if (member?.voter === true || (isWitness && member !== undefined)) {
@@ -121,7 +121,7 @@ export class SimulatedMembers {
         this.#change([id], "promote");
       }
     }
-    this.#world.scheduler.schedule(() => this.#look(), LOOK_EVERY_MS);
+    this.#world.scheduler.schedule(() => this.#poll(), POLL_MS);
   }
 
   #change(ids: readonly NodeId[], action: MemberAction): void {

@@ -17,21 +17,21 @@ import type { AlarmKind, NodeStart, RaftObserver } from "../../../core/driver/ob
 import type { EntryHeader, RecordBatch } from "../../../core/storage/log/log.ts";
 import type { SnapshotMeta } from "../../../core/storage/snapshots/snapshot_format.ts";
 import type { Index, NodeId, Term } from "../../../base/types.ts";
-import type { ToldAlarm } from "../../../core/wire/messages/node_status.ts";
+import type { WireAlarm } from "../../../core/wire/messages/node_status.ts";
 import type { NodeRules } from "./node_rules.ts";
 
 export interface ObserverTaps {
   /** After a simulated crash, code of the process can still run, but it must have no effect. */
   readonly alive: () => boolean;
   /** Receives an error that a safety check threw. */
-  readonly found: (error: unknown) => void;
+  readonly onError: (error: unknown) => void;
   /**
    * Returns false if injected corruption may have silently dropped data that the node had stored.
    */
-  readonly isWhole: () => boolean;
+  readonly isIntact: () => boolean;
   readonly installed: (lastIncludedIndex: Index) => void;
   readonly appended: () => void;
-  readonly alarmed: (alarm: ToldAlarm, kind: AlarmKind) => void;
+  readonly alarmed: (alarm: WireAlarm, kind: AlarmKind) => void;
   readonly roleChanged: (state: SoftState) => void;
   readonly committed?: (index: Index) => void;
   readonly said?: (message: Message) => void;
@@ -53,76 +53,76 @@ export class TappedObserver implements RaftObserver {
   async opened(start: NodeStart): Promise<void> {
     if (!this.#taps.alive()) return;
     await this.#watch.opened(start);
-    this.#tell(() => this.#rules.opened(start.hardState, start.instanceId, this.#taps.isWhole()));
+    this.#guard(() => this.#rules.opened(start.hardState, start.instanceId, this.#taps.isIntact()));
   }
 
   /** Replaces `opened` if the observer is attached after the node has started with an empty log. */
   openedEmpty(start: NodeStart): void {
     const log = { firstIndex: 1, lastIndex: 0 } as NodeStart["log"];
-    this.#tell(() => void this.#watch.opened({ ...start, log }));
-    this.#tell(() => this.#rules.opened(start.hardState, start.instanceId, true));
+    this.#guard(() => void this.#watch.opened({ ...start, log }));
+    this.#guard(() => this.#rules.opened(start.hardState, start.instanceId, true));
   }
 
   appended(batch: RecordBatch): void {
-    this.#tell(() => this.#watch.appended(batch));
+    this.#guard(() => this.#watch.appended(batch));
     if (this.#taps.alive()) this.#taps.appended();
   }
 
   truncated(lastIndexKept: Index): void {
-    this.#tell(() => this.#watch.truncated(lastIndexKept));
-    this.#tell(() => this.#rules.truncated(lastIndexKept));
+    this.#guard(() => this.#watch.truncated(lastIndexKept));
+    this.#guard(() => this.#rules.truncated(lastIndexKept));
   }
 
   receiving(request: InstallSnapshotRequest): void {
-    this.#tell(() => this.#rules.receiving(request));
+    this.#guard(() => this.#rules.receiving(request));
   }
 
   installed(meta: SnapshotMeta): void {
-    this.#tell(() => this.#watch.installed(meta));
-    this.#tell(() => this.#taps.installed(meta.lastIncludedIndex));
+    this.#guard(() => this.#watch.installed(meta));
+    this.#guard(() => this.#taps.installed(meta.lastIncludedIndex));
   }
 
   syncing(): () => void {
-    this.#tell(() => this.#rules.syncBegins());
-    return () => this.#tell(() => this.#rules.syncCompletes());
+    this.#guard(() => this.#rules.syncBegins());
+    return () => this.#guard(() => this.#rules.syncCompletes());
   }
 
   committed(index: Index, term: Term): void {
-    this.#tell(() => this.#watch.committed(index, term));
-    this.#tell(() => this.#rules.committed(index));
-    this.#tell(() => this.#taps.committed?.(index));
+    this.#guard(() => this.#watch.committed(index, term));
+    this.#guard(() => this.#rules.committed(index));
+    this.#guard(() => this.#taps.committed?.(index));
   }
 
   applying(header: EntryHeader, payload: Uint8Array): void {
-    this.#tell(() => this.#watch.applying(header, payload));
+    this.#guard(() => this.#watch.applying(header, payload));
   }
 
   roleChanged(state: SoftState): void {
-    this.#tell(() => this.#watch.roleChanged(state));
-    this.#tell(() => this.#taps.roleChanged(state));
+    this.#guard(() => this.#watch.roleChanged(state));
+    this.#guard(() => this.#taps.roleChanged(state));
   }
 
-  alarmed(alarm: ToldAlarm, kind: AlarmKind): void {
-    this.#tell(() => this.#taps.alarmed(alarm, kind));
+  alarmed(alarm: WireAlarm, kind: AlarmKind): void {
+    this.#guard(() => this.#taps.alarmed(alarm, kind));
   }
 
   said(message: Message, to: NodeId): void {
-    this.#tell(() => {
+    this.#guard(() => {
       this.#rules.said(message, to);
       this.#taps.said?.(message);
     });
   }
 
   sentEntries(message: AppendEntriesRequest): void {
-    this.#tell(() => this.#rules.sentEntries(message));
+    this.#guard(() => this.#rules.sentEntries(message));
   }
 
-  #tell(report: () => void): void {
+  #guard(report: () => void): void {
     if (!this.#taps.alive()) return;
     try {
       report();
     } catch (error) {
-      this.#taps.found(error);
+      this.#taps.onError(error);
     }
   }
 }

@@ -78,7 +78,7 @@ export class CoreChecker implements CoreObserver {
   }
 
   /** Discards the term and the votes of a node that restarts with an empty data directory. */
-  startsAnew(node: CoreNode, instanceId: InstanceId): void {
+  startsEmpty(node: CoreNode, instanceId: InstanceId): void {
     assert(
       !this.needs(node) || this.hasRejoined(node.id, instanceId),
       () => `node ${node.id} may be needed still`,

@@ -177,7 +177,7 @@ export class CoreCluster implements CoreObserver {
   }
 
   /** Notifies the running nodes in `others` that the process of `peer` has exited. */
-  tellGone(peer: NodeId, others: readonly NodeId[]): void {
+  notifyGone(peer: NodeId, others: readonly NodeId[]): void {
     for (const id of others) {
       const node = this.node(id);
       if (id !== peer && node.isUp) node.run({ type: "peerGone", peer });
@@ -197,11 +197,11 @@ export class CoreCluster implements CoreObserver {
   deliver(which: (one: InFlight) => boolean = () => true): void {
     const now = this.inFlight.filter(which);
     this.inFlight = this.inFlight.filter((one) => !which(one));
-    for (const one of now) this.hand(one);
+    for (const one of now) this.deliverOne(one);
   }
 
   /** Delivers one message. The message is lost if the recipient is down. */
-  hand({ from, to, message }: InFlight): void {
+  deliverOne({ from, to, message }: InFlight): void {
     const node = this.node(to);
     if (node.isUp) node.receive(from, message);
   }
@@ -265,11 +265,11 @@ export class CoreCluster implements CoreObserver {
   }
 
   /** Restarts a node with an empty data directory. */
-  startAnew(id: NodeId, instanceId: InstanceId = this.newDirectory()): void {
+  startEmpty(id: NodeId, instanceId: InstanceId = this.newDirectory()): void {
     const node = this.node(id);
     if (node.isUp) this.crash(id);
-    this.checker.startsAnew(node, instanceId);
-    node.startAnew(instanceId);
+    this.checker.startsEmpty(node, instanceId);
+    node.startEmpty(instanceId);
     this.note(() => `${id} starts anew as ${node.instanceId}`);
   }
 

@@ -228,7 +228,7 @@ export class CoreNode {
   perform(): void {
     do {
       this.#steppedWhilePerforming = false;
-      this.#performRecord(this.core.takeEffects());
+      this.#performBatch(this.core.takeEffects());
     } while (this.#steppedWhilePerforming);
     this.#observer?.performed(this);
   }
@@ -350,7 +350,7 @@ export class CoreNode {
   }
 
   /** Starts the node with an empty data directory. */
-  startAnew(instanceId: InstanceId): void {
+  startEmpty(instanceId: InstanceId): void {
     assert(this.#core === null, () => `node ${this.id} is up`);
     this.instanceId = instanceId;
     this.isDestroyed = false;
@@ -404,7 +404,7 @@ export class CoreNode {
     return [{ index: 0, configuration: this.#configuration }, ...configurationsOf(entries)];
   }
 
-  #performRecord(effects: Effects): void {
+  #performBatch(effects: Effects): void {
     // Freeze the lists to detect a core that modifies a batch after the driver has taken it.
     for (const list of Object.values(effects)) if (Array.isArray(list)) Object.freeze(list);
     this.#saveHardState(effects);

@@ -12,7 +12,7 @@ import { FleetRules } from "../checkers/fleet_rules.ts";
 import { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import type { ClusterCheckers, FleetMachine } from "../fleet/fleet_machine.ts";
 import { SimulatedFleet } from "../fleet/simulated_fleet.ts";
-import type { SimulatedName } from "../fleet/simulated_name.ts";
+import type { SimulatedDns } from "../fleet/simulated_name.ts";
 
 /**
  * The ground truth about one cluster since its creation. Two clusters that were bootstrapped with
@@ -23,7 +23,7 @@ export class History implements ClusterCheckers {
   readonly rules: FleetRules = new FleetRules();
   readonly clusterId: ClusterId;
   /** The DNS name of the installation that created the cluster. */
-  readonly installation: SimulatedName;
+  readonly installation: SimulatedDns;
   readonly instances: Set<InstanceId> = new Set();
   /**
    * The keys that the cluster must contain, with the log index of each write (0 if restored from a
@@ -35,7 +35,7 @@ export class History implements ClusterCheckers {
   /** The cluster that `raft recover apply` created from this one, or null. */
   successor: History | null = null;
 
-  constructor(clusterId: ClusterId, installation: SimulatedName) {
+  constructor(clusterId: ClusterId, installation: SimulatedDns) {
     this.clusterId = clusterId;
     this.installation = installation;
   }

@@ -37,7 +37,7 @@ export function drawDisasterPlan(seed: number): DisasterPlan {
   const prng = new Prng(seed).fork("disasters");
   const formation = prng.pick(["name", "name", "name", "list", "peers", "bootstrap"] as const);
   const voters = prng.pick([2, 2, 3, 3, 3, 3, 4, 5]);
-  const spares = isFinding({ formation }) && voters <= 3 ? prng.pick([0, 0, 1, 2]) : 0;
+  const spares = usesFind({ formation }) && voters <= 3 ? prng.pick([0, 0, 1, 2]) : 0;
   const roles: Role[] = Array.from({ length: voters + spares }, () => "server");
   if (voters % 2 === 0 && prng.chance(0.8)) roles.push("witness");
   if (prng.chance(0.3)) roles.push("learner");
@@ -49,7 +49,7 @@ export function drawDisasterPlan(seed: number): DisasterPlan {
 }
 
 /** True if the nodes are started with `--find`. */
-export function isFinding({ formation }: Pick<DisasterPlan, "formation">): boolean {
+export function usesFind({ formation }: Pick<DisasterPlan, "formation">): boolean {
   return formation === "name" || formation === "list";
 }
 
@@ -76,7 +76,7 @@ export function commandOf(
     };
   const joinsAs = { server: "addSpare", witness: "addWitness", learner: "addLearner" } as const;
   const finding = { expect: voters, voters, replaceAfterMs: REPLACE_AFTER_MS };
-  const mayCreate = isFinding(plan) || formation.kind !== "join";
+  const mayCreate = usesFind(plan) || formation.kind !== "join";
   const backups = {
     everyMs: BACKUP_EVERY_MS,
     keep: plan.hasRetention ? [{ count: 15, unitMs: 1_000 }] : null,
@@ -85,10 +85,10 @@ export function commandOf(
     restoreAfterMs: RESTORE_AFTER_MS,
   };
   return {
-    finding: isFinding(plan) ? { ...finding, joinsAs: joinsAs[role] } : null,
+    finding: usesFind(plan) ? { ...finding, joinsAs: joinsAs[role] } : null,
     repairs: false,
     node: { ...TIMING, blackBoxBytes: 0, witness: role === "witness" },
-    ...(!isFinding(plan) && { named: { nodeId: at + 1, formation } }),
+    ...(!usesFind(plan) && { named: { nodeId: at + 1, formation } }),
     ...(restore !== null && role !== "witness" && { backups }),
   };
 }

@@ -45,7 +45,7 @@ export class DisasterRules {
    * For each host, the clusters that it may join because, at some time, no other cluster responded
    * at the host's configured addresses.
    */
-  readonly #pointedAt = new Map<FleetMachine, Set<History>>();
+  readonly #joinable = new Map<FleetMachine, Set<History>>();
 
   constructor(fleet: DisasterFleet) {
     this.#fleet = fleet;
@@ -153,7 +153,7 @@ export class DisasterRules {
           "responds",
       );
     }
-    if (history.installation === machine.dns || this.#pointedAt.get(machine)?.has(history)) return;
+    if (history.installation === machine.dns || this.#joinable.get(machine)?.has(history)) return;
     this.#fail("Own installation", `${machine.name} joins ${history.name} of another installation`);
   }
 
@@ -201,18 +201,18 @@ export class DisasterRules {
     if (history !== undefined) return this.#sampleMember(machine, history);
     this.#holds(`runs ${name}`);
     if (machine.mount?.state === "unmounted") this.#sawUnmounted.add(machine);
-    const answering = new Set<History>();
+    const responding = new Set<History>();
     for (const address of this.#probedBy(machine)) {
       const other = fleet.reached(machine, address);
       const theirs = other?.node && fleet.historyOf(other);
       if (other === undefined) this.#holds(`unreachable ${name} ${address}`);
       if (!theirs) continue;
       if (other.identity?.isWitness !== true) this.#holds(`data ${name} ${address}`);
-      answering.add(theirs);
+      responding.add(theirs);
     }
     if (this.#leadersFoundBy(machine) > 1) this.#holds(`two clusters ${name}`);
-    if (answering.size !== 1) return;
-    this.#pointedAt.set(machine, new Set([...this.#pointedAt.get(machine) ?? [], ...answering]));
+    if (responding.size !== 1) return;
+    this.#joinable.set(machine, new Set([...this.#joinable.get(machine) ?? [], ...responding]));
   }
 
   /**
@@ -221,9 +221,9 @@ export class DisasterRules {
   #sampleMember(machine: FleetMachine, history: History): void {
     const fleet = this.#fleet;
     const isClone = fleet.clones.has(machine);
-    const witnessed = isClone ? history : history.successor;
-    if (witnessed === null || machine.node === null) return;
-    const isSeen = fleet.nodesOf(witnessed).some((other) =>
+    const current = isClone ? history : history.successor;
+    if (current === null || machine.node === null) return;
+    const isSeen = fleet.nodesOf(current).some((other) =>
       other !== machine && history.addresses.includes(other.address) &&
       fleet.reached(machine, other.address) !== undefined
     );
@@ -285,6 +285,6 @@ export class DisasterRules {
   }
 
   #fail(property: string, message: string): void {
-    this.#fleet.found(new PropertyViolation(property, message));
+    this.#fleet.onError(new PropertyViolation(property, message));
   }
 }

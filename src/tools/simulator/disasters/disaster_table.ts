@@ -8,13 +8,13 @@ import { recoverDirectory } from "../../../core/storage/repair/recover_directory
 import { FLEET_DATA_PATH, type FleetMachine } from "../fleet/fleet_machine.ts";
 import { StoreMount } from "../fleet/simulated_backup_store.ts";
 import type { History } from "./disaster_fleet.ts";
-import { type DisasterPlan, isFinding, RESTORE_AFTER_MS } from "./disaster_plan.ts";
+import { type DisasterPlan, RESTORE_AFTER_MS, usesFind } from "./disaster_plan.ts";
 import { REACTION_MS } from "./disaster_rules.ts";
 import { checkForkedName } from "./forked_name.ts";
 import { NAME_LATE_MS_MAX, Site } from "./site.ts";
 
 /** Long enough for empty nodes to create a cluster, if they are going to. */
-const TEMPTATION_MS = RESTORE_AFTER_MS + 8_000;
+const BOOTSTRAP_MS = RESTORE_AFTER_MS + 8_000;
 
 /** Long enough for an empty node to join a cluster, if it is going to. */
 const JOIN_MS = 3_000;
@@ -27,7 +27,7 @@ export interface Disaster {
    * Resolves with the cluster if it is healthy enough for another disaster, and otherwise with
    * null.
    */
-  readonly strike: (site: Site, history: History) => Promise<History | null>;
+  readonly inject: (site: Site, history: History) => Promise<History | null>;
 }
 
 const restores = ({ restore }: DisasterPlan): boolean => restore?.startsWith("--restore") === true;
@@ -37,28 +37,28 @@ export const disasters: readonly Disaster[] = [
   {
     name: "one_disk_lost",
     fits: ({ roles, voters }) => voters > 2 || roles.includes("witness"),
-    strike: loseOne,
+    inject: loseOne,
   },
-  { name: "majority_lost", fits: () => true, strike: loseMajority },
-  { name: "all_disks_lost", fits: () => true, strike: loseAll },
-  { name: "store_unmounted", fits: mayBeNew, strike: unmountStore },
-  { name: "snapshots_unmarked", fits: restores, strike: unmarkSnapshots },
-  { name: "site_cut_off", fits: (plan) => isFinding(plan) && restores(plan), strike: cutSiteOff },
-  { name: "second_installation", fits: isFinding, strike: installSecond },
+  { name: "majority_lost", fits: () => true, inject: loseMajority },
+  { name: "all_disks_lost", fits: () => true, inject: loseAll },
+  { name: "store_unmounted", fits: mayBeNew, inject: unmountStore },
+  { name: "snapshots_unmarked", fits: restores, inject: unmarkSnapshots },
+  { name: "site_cut_off", fits: (plan) => usesFind(plan) && restores(plan), inject: cutSiteOff },
+  { name: "second_installation", fits: usesFind, inject: installSecond },
   {
     name: "machine_cloned",
-    fits: (plan) => isFinding(plan) && plan.voters > 2,
-    strike: cloneMachine,
+    fits: (plan) => usesFind(plan) && plan.voters > 2,
+    inject: cloneMachine,
   },
-  { name: "zone_lost", fits: (plan) => isFinding(plan) && plan.voters === 5, strike: loseZone },
-  { name: "recover_apply", fits: ({ voters }) => voters > 2, strike: recover },
+  { name: "zone_lost", fits: (plan) => usesFind(plan) && plan.voters === 5, inject: loseZone },
+  { name: "recover_apply", fits: ({ voters }) => voters > 2, inject: recover },
 ];
 
 /** May follow if the cluster has survived the randomly picked disasters. */
 export const finalDisaster: Disaster = {
   name: "addresses_taken_over",
-  fits: (plan) => isFinding(plan) && restores(plan) && plan.voters > 2,
-  strike: takeOverAddresses,
+  fits: (plan) => usesFind(plan) && restores(plan) && plan.voters > 2,
+  inject: takeOverAddresses,
 };
 
 function votersOf(site: Site, history: History): FleetMachine[] {
@@ -73,20 +73,20 @@ function votersOf(site: Site, history: History): FleetMachine[] {
  * it because its disk is empty. In that case the scenario may go on to wipe all other disks.
  */
 async function loseOne(site: Site, history: History): Promise<History | null> {
-  const { fleet, plan, prng } = site.scene;
+  const { fleet, plan, prng } = site.context;
   const voters = votersOf(site, history);
   const emptied = site.wipe([prng.chance(0.5) ? voters[0]! : prng.pick(voters)]);
   await site.start(emptied);
-  if (isFinding(plan)) return await site.settle();
-  await fleet.pass(TEMPTATION_MS);
-  await site.calm();
+  if (usesFind(plan)) return await site.settle();
+  await fleet.runFor(BOOTSTRAP_MS);
+  await site.endFaults();
   await site.verify(history);
   if (!restores(plan)) return null;
   emptied[0]!.crash("kill");
   site.wipe(site.machines.filter((one) => one !== emptied[0]));
   await site.start(site.machines);
-  await fleet.pass(TEMPTATION_MS);
-  await site.calm();
+  await fleet.runFor(BOOTSTRAP_MS);
+  await site.endFaults();
   for (const one of site.live) await site.verify(one);
   return null;
 }
@@ -97,22 +97,22 @@ async function loseOne(site: Site, history: History): Promise<History | null> {
  * address list.
  */
 async function loseMajority(site: Site, history: History): Promise<null> {
-  const { fleet, plan, prng } = site.scene;
+  const { fleet, plan, prng } = site.context;
   const count = prng.range((plan.voters >> 1) + 1, plan.voters);
   const lost = votersOf(site, history).slice(0, count);
-  const away = prng.chance(0.6) ? site.machines.filter((one) => !lost.includes(one)) : [];
-  site.powerOff(away);
+  const down = prng.chance(0.6) ? site.machines.filter((one) => !lost.includes(one)) : [];
+  site.powerOff(down);
   await site.start(site.wipe(lost));
-  await fleet.pass(prng.range(0, TEMPTATION_MS));
-  await site.powerOn(away);
-  await site.calm();
-  await fleet.pass(TEMPTATION_MS);
+  await fleet.runFor(prng.range(0, BOOTSTRAP_MS));
+  await site.powerOn(down);
+  await site.endFaults();
+  await fleet.runFor(BOOTSTRAP_MS);
   for (const one of site.live) await site.verify(one);
   return null;
 }
 
 async function loseAll(site: Site): Promise<History | null> {
-  const { fleet, plan, prng } = site.scene;
+  const { fleet, plan, prng } = site.context;
   const mounts = site.wipe(site.machines).flatMap(({ mount }) => mount ?? []);
   const isUnreachable = prng.chance(0.3);
   for (const mount of mounts) {
@@ -121,11 +121,11 @@ async function loseAll(site: Site): Promise<History | null> {
   }
   // A node with a fixed id may exit if it cannot read the backup store.
   await site.start(site.machines);
-  if (isUnreachable) await fleet.pass(prng.range(0, TEMPTATION_MS));
+  if (isUnreachable) await fleet.runFor(prng.range(0, BOOTSTRAP_MS));
   for (const mount of mounts) mount.state = "mounted";
   if (isUnreachable) await site.start(site.machines.filter(({ outcome }) => outcome !== null));
   if (plan.restore !== "neither flag") return await site.settle();
-  await fleet.pass(TEMPTATION_MS);
+  await fleet.runFor(BOOTSTRAP_MS);
   return null;
 }
 
@@ -135,13 +135,13 @@ async function loseAll(site: Site): Promise<History | null> {
  * backups.
  */
 async function unmountStore(site: Site): Promise<null> {
-  const { fleet } = site.scene;
+  const { fleet } = site.context;
   const mounts = site.wipe(site.machines).flatMap(({ mount }) => mount ?? []);
   for (const mount of mounts) mount.state = "unmounted";
   await site.start(site.machines);
   await site.write(await site.settle());
   for (const mount of mounts) mount.state = "mounted";
-  await fleet.pass(REACTION_MS + 1_000);
+  await fleet.runFor(REACTION_MS + 1_000);
   await site.start(site.wipe(site.machines));
   await site.settle();
   return null;
@@ -152,8 +152,8 @@ async function unmarkSnapshots(site: Site): Promise<null> {
   const { files } = site.store;
   for (const name of [...files.keys()]) if (!name.endsWith(".snapshot")) files.delete(name);
   await site.start(emptied);
-  await site.scene.fleet.pass(TEMPTATION_MS);
-  await site.calm();
+  await site.context.fleet.runFor(BOOTSTRAP_MS);
+  await site.endFaults();
   for (const one of site.live) await site.verify(one);
   return null;
 }
@@ -163,31 +163,31 @@ async function unmarkSnapshots(site: Site): Promise<null> {
  * hosts return.
  */
 async function cutSiteOff(site: Site, history: History): Promise<null> {
-  const { fleet, faults, prng } = site.scene;
-  await site.calm();
+  const { fleet, faults, prng } = site.context;
+  await site.endFaults();
   const olds = site.machines;
   for (const { address } of olds) site.dns.set(address, false);
   const news = site.provision();
-  const awayMs = prng.chance(0.7) ? TEMPTATION_MS : prng.range(0, RESTORE_AFTER_MS);
-  const isDark = prng.chance(0.5);
-  if (isDark) site.powerOff(olds);
-  else faults.partition(news, awayMs);
+  const downMs = prng.chance(0.7) ? BOOTSTRAP_MS : prng.range(0, RESTORE_AFTER_MS);
+  const isPowerOff = prng.chance(0.5);
+  if (isPowerOff) site.powerOff(olds);
+  else faults.partition(news, downMs);
   await site.start(news);
-  await fleet.pass(awayMs);
-  if (isDark) await site.powerOn(olds);
+  await fleet.runFor(downMs);
+  if (isPowerOff) await site.powerOn(olds);
   else for (const { address } of olds) site.dns.set(address, true);
-  await fleet.pass(REACTION_MS + 10_000);
+  await fleet.runFor(REACTION_MS + 10_000);
   for (const one of new Set([history, ...site.live])) await site.verify(one);
   if (site.live.length < 2) return null;
   await checkForkedName(site);
   await addMachineToFork(site);
   if (prng.chance(0.3)) {
     await site.start(site.wipe(site.machines));
-    await fleet.pass(TEMPTATION_MS);
+    await fleet.runFor(BOOTSTRAP_MS);
     return null;
   }
   site.powerOff(news.filter((one) => fleet.historyOf(one) !== history));
-  await fleet.pass(REACTION_MS + 1_000);
+  await fleet.runFor(REACTION_MS + 1_000);
   return null;
 }
 
@@ -196,29 +196,29 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
  * voter's peers.
  */
 async function takeOverAddresses(site: Site, history: History): Promise<null> {
-  const { fleet, prng } = site.scene;
-  await site.calm();
+  const { fleet, prng } = site.context;
+  await site.endFaults();
   const survivor = prng.pick(votersOf(site, history));
   const lost = site.machines.filter((one) => one !== survivor);
   for (const machine of site.machines) fleet.retire(machine);
   await site.start(site.provision(lost.map(({ host }) => host)));
   await site.settle();
   await site.powerOn([survivor]);
-  await fleet.pass(TEMPTATION_MS);
+  await fleet.runFor(BOOTSTRAP_MS);
   return null;
 }
 
 /** Temporarily adds an empty host that discovers both clusters of a split brain. */
 async function addMachineToFork(site: Site): Promise<void> {
-  const { fleet, faults, rules } = site.scene;
+  const { fleet, faults, rules } = site.context;
   const { machines } = site;
   const { command, resolver } = machines[0]!;
   const added = fleet.add({ command, dns: site.dns });
   added.resolver.list = resolver.list && machines.map(({ address }) => address);
   added.mount = new StoreMount(site.store);
-  await fleet.pass(NAME_LATE_MS_MAX);
+  await fleet.runFor(NAME_LATE_MS_MAX);
   rules.onStart(faults.supervise(added));
-  await fleet.pass(JOIN_MS);
+  await fleet.runFor(JOIN_MS);
   fleet.retire(added);
 }
 
@@ -227,14 +227,14 @@ async function addMachineToFork(site: Site): Promise<void> {
  * the first installation's DNS record.
  */
 async function installSecond(site: Site, history: History): Promise<null> {
-  const { fleet, prng } = site.scene;
-  await site.calm();
+  const { fleet, prng } = site.context;
+  await site.endFaults();
   const gone = prng.pick(site.machines);
   site.powerOff([gone]);
-  const second = new Site(site.scene);
+  const second = new Site(site.context);
   // The new nodes do not create a cluster while the stale DNS record makes the first installation
   // connect to them.
-  const staleMs = prng.range(0, 2 * TEMPTATION_MS);
+  const staleMs = prng.range(0, 2 * BOOTSTRAP_MS);
   fleet.world.scheduler.schedule(() => {
     site.dns.set(gone.address, false);
     for (const { resolver } of site.machines) {
@@ -242,14 +242,14 @@ async function installSecond(site: Site, history: History): Promise<null> {
     }
   }, staleMs);
   await second.install(second.provision([gone.host]));
-  await fleet.pass(NAME_LATE_MS_MAX);
+  await fleet.runFor(NAME_LATE_MS_MAX);
   if (site.live.includes(history)) await site.verify(history);
   return null;
 }
 
 async function cloneMachine(site: Site, history: History): Promise<History> {
-  const { fleet, prng } = site.scene;
-  await site.calm();
+  const { fleet, prng } = site.context;
+  await site.endFaults();
   const original = prng.pick(votersOf(site, history));
   const clone = fleet.add({ command: original.command, dns: site.dns });
   clone.machine.disk.copyFrom(original.machine.disk);
@@ -263,7 +263,7 @@ async function cloneMachine(site: Site, history: History): Promise<History> {
 }
 
 async function loseZone(site: Site, history: History): Promise<History> {
-  const lost = site.scene.prng.shuffle(votersOf(site, history)).slice(0, 2);
+  const lost = site.context.prng.shuffle(votersOf(site, history)).slice(0, 2);
   await site.start(site.wipe(lost));
   return await site.settle();
 }
@@ -273,8 +273,8 @@ async function loseZone(site: Site, history: History): Promise<History> {
  * Learners and spares keep running.
  */
 async function recover(site: Site, history: History): Promise<null> {
-  const { fleet, prng } = site.scene;
-  await site.calm();
+  const { fleet, prng } = site.context;
+  await site.endFaults();
   const voters = votersOf(site, history);
   const survivor = prng.pick(voters);
   site.powerOff(voters);

@@ -16,7 +16,7 @@ const NAME = "raft.example";
 
 /** The site must have two clusters with a leader. */
 export async function checkForkedName(site: Site): Promise<void> {
-  const { fleet } = site.scene;
+  const { fleet } = site.context;
   const hosts = site.live.map((history) => fleet.leaderOf(history)!.host);
   const booted = fleet.world.addMachine("client").boot();
   const { network } = booted;

@@ -10,7 +10,7 @@ import { DisasterFleet, type History } from "./disaster_fleet.ts";
 import { commandOf, drawDisasterPlan, REPLACE_AFTER_MS } from "./disaster_plan.ts";
 import { DisasterRules } from "./disaster_rules.ts";
 import { type Disaster, disasters, finalDisaster } from "./disaster_table.ts";
-import { type DisasterScene, NAME_LATE_MS_MAX, Site } from "./site.ts";
+import { type DisasterContext, NAME_LATE_MS_MAX, Site } from "./site.ts";
 import { type FleetOutcome, fleetOutcome } from "../fleet/fleet_outcome.ts";
 
 const FINAL_CHANCE = 0.5;
@@ -22,7 +22,7 @@ export async function runDisasters(
 ): Promise<FleetOutcome | null> {
   const plan = drawDisasterPlan(seed);
   const command = commandOf(plan, { at: 0, addresses: [] });
-  const fleet = new DisasterFleet({ ...hooks, seed, command, nameLateMsMax: NAME_LATE_MS_MAX });
+  const fleet = new DisasterFleet({ ...hooks, seed, command, dnsDelayMsMax: NAME_LATE_MS_MAX });
   const rules = new DisasterRules(fleet);
   const faults = new FleetFaults(fleet, {
     voters: plan.voters,
@@ -49,30 +49,30 @@ export async function runDisasters(
   });
 }
 
-async function play(scene: DisasterScene): Promise<void> {
-  const { plan, prng } = scene;
-  const site = new Site(scene);
+async function play(context: DisasterContext): Promise<void> {
+  const { plan, prng } = context;
+  const site = new Site(context);
   const fitting = disasters.filter(({ fits }) => fits(plan));
   let history: History | null = await site.install();
   for (let left = prng.range(1, 2); left > 0 && history !== null; left -= 1) {
-    history = await suffer(site, { history, choices: fitting });
+    history = await runDisaster(site, { history, choices: fitting });
   }
   if (history === null || !finalDisaster.fits(plan) || !prng.chance(FINAL_CHANCE)) return;
-  await suffer(site, { history, choices: [finalDisaster] });
+  await runDisaster(site, { history, choices: [finalDisaster] });
 }
 
 /** Writes to a healthy cluster, and then injects a random disaster from `choices`. */
-async function suffer(
+async function runDisaster(
   site: Site,
   { history, choices }: { readonly history: History; readonly choices: readonly Disaster[] },
 ): Promise<History | null> {
-  const { plan, fleet, faults, prng } = site.scene;
+  const { plan, fleet, faults, prng } = site.context;
   await site.write(history);
-  await fleet.pass(prng.range(0, 8_000));
+  await fleet.runFor(prng.range(0, 8_000));
   await site.write(history);
-  const { name, strike } = prng.pick(choices);
+  const { name, inject } = prng.pick(choices);
   faults.count(name);
   fleet.timeline.add(`disaster: ${name}`);
   faults.isCalm = !plan.hasFaults;
-  return await strike(site, history);
+  return await inject(site, history);
 }

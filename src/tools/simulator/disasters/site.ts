@@ -11,7 +11,7 @@ import { isExpected } from "../expected_error.ts";
 import type { FleetFaults } from "../fleet/fleet_faults.ts";
 import { addressOn, type FleetMachine } from "../fleet/fleet_machine.ts";
 import { SimulatedBackupStore, StoreMount } from "../fleet/simulated_backup_store.ts";
-import { SimulatedName } from "../fleet/simulated_name.ts";
+import { SimulatedDns } from "../fleet/simulated_name.ts";
 import type { Prng } from "../prng.ts";
 import type { DisasterFleet, History } from "./disaster_fleet.ts";
 import { commandOf, type DisasterPlan } from "./disaster_plan.ts";
@@ -21,7 +21,7 @@ import type { DisasterRules } from "./disaster_rules.ts";
 export const NAME_LATE_MS_MAX = 1_000;
 
 /** The state that all sites of one simulation run share. */
-export interface DisasterScene {
+export interface DisasterContext {
   readonly plan: DisasterPlan;
   readonly fleet: DisasterFleet;
   readonly faults: FleetFaults;
@@ -31,27 +31,27 @@ export interface DisasterScene {
 
 export class Site {
   readonly store: SimulatedBackupStore = new SimulatedBackupStore();
-  readonly dns: SimulatedName;
-  readonly scene: DisasterScene;
+  readonly dns: SimulatedDns;
+  readonly context: DisasterContext;
 
-  constructor(scene: DisasterScene) {
-    this.scene = scene;
-    this.dns = new SimulatedName(scene.fleet.world, NAME_LATE_MS_MAX);
-    scene.rules.watchStore(this.store);
+  constructor(context: DisasterContext) {
+    this.context = context;
+    this.dns = new SimulatedDns(context.fleet.world, NAME_LATE_MS_MAX);
+    context.rules.watchStore(this.store);
   }
 
   get machines(): FleetMachine[] {
-    return this.scene.fleet.machines.filter(({ dns }) => dns === this.dns);
+    return this.context.fleet.machines.filter(({ dns }) => dns === this.dns);
   }
 
   /** The site's clusters that have a leader. */
   get live(): History[] {
-    return this.scene.fleet.live.filter(({ installation }) => installation === this.dns);
+    return this.context.fleet.live.filter(({ installation }) => installation === this.dns);
   }
 
   /** Adds one empty host for each role, without starting it. Uses the names in `reused` first. */
   provision(reused: readonly string[] = []): FleetMachine[] {
-    const { plan, fleet } = this.scene;
+    const { plan, fleet } = this.context;
     const hosts = plan.roles.map((_, at) => reused[at] ?? fleet.newHost());
     const addresses = hosts.map(addressOn);
     return hosts.map((host, at) => {
@@ -65,10 +65,10 @@ export class Site {
 
   /** Starts the hosts in random order, with a short random delay after each. */
   async start(machines: readonly FleetMachine[]): Promise<void> {
-    const { fleet, faults, rules, prng } = this.scene;
+    const { fleet, faults, rules, prng } = this.context;
     for (const machine of prng.shuffle([...machines])) {
       if (!machine.isUp) rules.onStart(faults.supervise(machine));
-      await fleet.pass(prng.range(0, prng.chance(0.1) ? 2_000 : 200));
+      await fleet.runFor(prng.range(0, prng.chance(0.1) ? 2_000 : 200));
     }
   }
 
@@ -89,8 +89,8 @@ export class Site {
     return history;
   }
 
-  async calm(): Promise<void> {
-    const { fleet, faults } = this.scene;
+  async endFaults(): Promise<void> {
+    const { fleet, faults } = this.context;
     faults.isCalm = true;
     for (const machine of fleet.machines) machine.crashAtCall = 0;
     await fleet.until(() => faults.areOver, "the faults are over");
@@ -101,9 +101,9 @@ export class Site {
    * data.
    */
   async settle(): Promise<History> {
-    await this.calm();
+    await this.endFaults();
     const isComplete = (): boolean => this.live.length === 1 && this.#isComplete(this.live[0]!);
-    await this.scene.fleet.until(isComplete, "one cluster has all its voters");
+    await this.context.fleet.until(isComplete, "one cluster has all its voters");
     const history = this.live[0]!;
     await this.verify(history);
     return history;
@@ -112,7 +112,7 @@ export class Site {
   /** Checks that the cluster has every key that it acknowledged or was required to restore. */
   async verify(history: History): Promise<void> {
     for (const key of history.keys.keys()) {
-      if ((await this.#ask(history, (client) => client.get(key))).found) continue;
+      if ((await this.#send(history, (client) => client.get(key))).found) continue;
       throw new PropertyViolation("No write lost", `${history.name} does not have ${key}`);
     }
   }
@@ -122,9 +122,9 @@ export class Site {
    * cluster's keys.
    */
   async write(history: History): Promise<void> {
-    const { fleet, plan, rules } = this.scene;
+    const { fleet, plan, rules } = this.context;
     const key = `key-${Math.round(fleet.nowMs)}`;
-    const { revision } = await this.#ask(history, (client) => client.put(key, "value"));
+    const { revision } = await this.#send(history, (client) => client.put(key, "value"));
     history.keys.set(key, revision);
     if (plan.restore === null || fleet.leaderOf(history)?.mount?.state !== "mounted") return;
     await fleet.until(() => rules.isBackedUp(history), "a backup is written");
@@ -132,33 +132,33 @@ export class Site {
 
   /** The hosts keep their disks and their DNS entries. */
   powerOff(machines: readonly FleetMachine[]): void {
-    const { fleet } = this.scene;
+    const { fleet } = this.context;
     fleet.machines = fleet.machines.filter((one) => !machines.includes(one));
     for (const machine of machines) machine.crash("power_loss");
     fleet.timeline.add(`${machines.map(({ name }) => name).join(", ")} switched off`);
   }
 
   async powerOn(machines: readonly FleetMachine[]): Promise<void> {
-    for (const machine of machines) this.scene.fleet.enlist(machine);
+    for (const machine of machines) this.context.fleet.register(machine);
     await this.start(machines);
   }
 
   /** Gives the hosts empty disks, without starting them. */
   wipe(machines: readonly FleetMachine[]): FleetMachine[] {
-    return machines.map((one) => this.scene.fleet.wipe(one));
+    return machines.map((one) => this.context.fleet.wipe(one));
   }
 
   /** Runs the simulation until the promise settles, and returns its result. */
   async result<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;
     promise.then(() => isSettled = true, () => isSettled = true);
-    await this.scene.fleet.until(() => isSettled, "a request ends");
+    await this.context.fleet.until(() => isSettled, "a request ends");
     return await promise;
   }
 
   /** Sends a request to the leader, and retries after an expected error. */
-  async #ask<T>(history: History, request: (client: KeyValueClient) => Promise<T>): Promise<T> {
-    const { fleet } = this.scene;
+  async #send<T>(history: History, request: (client: KeyValueClient) => Promise<T>): Promise<T> {
+    const { fleet } = this.context;
     for (let attemptsLeft = 5;; attemptsLeft -= 1) {
       await fleet.until(
         () => fleet.leaderOf(history) !== undefined,
@@ -175,10 +175,10 @@ export class Site {
   }
 
   #isComplete(history: History): boolean {
-    const { plan, fleet } = this.scene;
+    const { plan, fleet } = this.context;
     const configuration = history.rules.committed?.configuration;
     if (configuration === undefined || configuration.votersOld.length > 0) return false;
-    const nodes = fleet.nodesOf(history).filter(({ isLed }) => isLed);
+    const nodes = fleet.nodesOf(history).filter(({ hasLeader }) => hasLeader);
     const members = allMembers(configuration);
     const isUp = ({ instanceId }: (typeof members)[number]): boolean =>
       nodes.some(({ identity }) => identity?.instanceId === instanceId);

@@ -12,52 +12,52 @@ import {
   drawDownMs,
   drawMomentMs,
   drawNode,
-  type FaultScene,
+  type FaultContext,
   isolate,
   readAt,
   readStaleAfterPause,
-  tapUntilMended,
+  tapUntilEnd,
 } from "./fault_scene.ts";
 
 /** The host stays up, so unsynced writes survive. */
-export function kill(scene: FaultScene): void {
-  crashFor(scene, drawNode(scene), { kind: "kill", downMs: drawDownMs(scene) });
+export function kill(fault: FaultContext): void {
+  crashFor(fault, drawNode(fault), { kind: "kill", downMs: drawDownMs(fault) });
 }
 
 /** Unsynced writes can be lost. */
-export function powerLoss(scene: FaultScene): void {
-  crashFor(scene, drawNode(scene), { kind: "power_loss", downMs: drawDownMs(scene) });
+export function powerLoss(fault: FaultContext): void {
+  crashFor(fault, drawNode(fault), { kind: "power_loss", downMs: drawDownMs(fault) });
 }
 
-export function powerLossOfAll(scene: FaultScene): void {
-  const downMs = drawDownMs(scene);
-  for (const node of scene.cluster.nodes) crashFor(scene, node, { kind: "power_loss", downMs });
+export function powerLossOfAll(fault: FaultContext): void {
+  const downMs = drawDownMs(fault);
+  for (const node of fault.cluster.nodes) crashFor(fault, node, { kind: "power_loss", downMs });
 }
 
-export function crashLoop(scene: FaultScene): void {
-  const { cluster, prng } = scene;
-  const victims = prng.chance(0.5) ? cluster.nodes : [drawNode(scene)];
+export function crashLoop(fault: FaultContext): void {
+  const { cluster, prng } = fault;
+  const victims = prng.chance(0.5) ? cluster.nodes : [drawNode(fault)];
   const rounds = prng.range(2, 6);
-  const pauseMs = Math.max(20, Math.round(scene.lastsMs / rounds));
+  const pauseMs = Math.max(20, Math.round(fault.lastsMs / rounds));
   const round = (left: number): void => {
     if (left === 0) return;
     const kind = prng.pick(["kill", "power_loss"] as const);
-    for (const node of victims) crashFor(scene, node, { kind, downMs: prng.range(0, 40) });
-    scene.after(prng.range(1, pauseMs), () => round(left - 1));
+    for (const node of victims) crashFor(fault, node, { kind, downMs: prng.range(0, 40) });
+    fault.after(prng.range(1, pauseMs), () => round(left - 1));
   };
   round(rounds);
 }
 
-export function pause(scene: FaultScene): void {
-  const node = drawNode(scene);
+export function pause(fault: FaultContext): void {
+  const node = drawNode(fault);
   const paused = node.machine.runtime?.process;
   if (paused === undefined) return;
-  scene.note(`pause of node ${node.id} for ${scene.lastsMs} ms`);
-  if (node === scene.cluster.leader) readAt(scene, node);
+  fault.note(`pause of node ${node.id} for ${fault.lastsMs} ms`);
+  if (node === fault.cluster.leader) readAt(fault, node);
   paused.pause();
-  scene.mend(() => {
+  fault.onEnd(() => {
     paused.resume();
-    readStaleAfterPause(scene, node);
+    readStaleAfterPause(fault, node);
   });
 }
 
@@ -65,93 +65,93 @@ export function pause(scene: FaultScene): void {
  * Crashes or isolates the leader while it replicates a batch, so that only some followers may have
  * the batch.
  */
-export function leaderCrashInBatch(scene: FaultScene): void {
-  const { cluster, prng } = scene;
+export function leaderCrashInBatch(fault: FaultContext): void {
+  const { cluster, prng } = fault;
   const skipped = prng.range(0, 8);
   let seen = 0;
   const tap = {
     appended: (node: SimulatedNode): void => {
       if (node !== cluster.leader || seen++ !== skipped) return;
       cluster.taps.delete(tap);
-      scene.after(drawMomentMs(prng), () => {
-        if (prng.chance(0.3)) isolate(scene, node);
+      fault.after(drawMomentMs(prng), () => {
+        if (prng.chance(0.3)) isolate(fault, node);
         else {
           const kind = prng.pick(["kill", "power_loss"] as const);
-          crashFor(scene, node, { kind, downMs: drawDownMs(scene) });
+          crashFor(fault, node, { kind, downMs: drawDownMs(fault) });
         }
       });
     },
   };
-  tapUntilMended(scene, tap);
+  tapUntilEnd(fault, tap);
 }
 
 /** The isolated node keeps acting as the leader for a while, and the others elect a new one. */
-export function leaderIsolation(scene: FaultScene): void {
-  const { leader } = scene.cluster;
+export function leaderIsolation(fault: FaultContext): void {
+  const { leader } = fault.cluster;
   if (leader === null) return;
-  isolate(scene, leader);
-  readAt(scene, leader);
+  isolate(fault, leader);
+  readAt(fault, leader);
 }
 
 /**
  * Isolates the leader. Shortly after a new leader is elected, crashes or isolates the new leader
  * and reconnects the old one. This tests how their conflicting logs are resolved.
  */
-export function leaderSwap(scene: FaultScene): void {
-  const { cluster, prng } = scene;
+export function leaderSwap(fault: FaultContext): void {
+  const { cluster, prng } = fault;
   const first = cluster.leader;
   if (first === null) return;
-  const mends: (() => void)[] = [];
-  isolate({ ...scene, mend: (action) => mends.push(action) }, first);
-  readAt(scene, first);
-  const bringBack = (): void => mends.splice(0).forEach((action) => action());
-  scene.mend(bringBack);
-  const reignMs = prng.pick([0, 1, 5, 50, 300]) * prng.fraction();
+  const undos: (() => void)[] = [];
+  isolate({ ...fault, onEnd: (action) => undos.push(action) }, first);
+  readAt(fault, first);
+  const reconnect = (): void => undos.splice(0).forEach((action) => action());
+  fault.onEnd(reconnect);
+  const leadsMs = prng.pick([0, 1, 5, 50, 300]) * prng.fraction();
   const tap = {
     roleChanged: (node: SimulatedNode, { role }: { readonly role: string }): void => {
       if (role !== "leader" || node === first) return;
       cluster.taps.delete(tap);
-      scene.after(reignMs, () => {
-        if (prng.chance(0.5)) isolate(scene, node);
-        else crashFor(scene, node, { kind: "power_loss", downMs: scene.lastsMs });
-        scene.note(`node ${first.id} is back`);
-        bringBack();
+      fault.after(leadsMs, () => {
+        if (prng.chance(0.5)) isolate(fault, node);
+        else crashFor(fault, node, { kind: "power_loss", downMs: fault.lastsMs });
+        fault.note(`node ${first.id} is back`);
+        reconnect();
       });
     },
   };
-  tapUntilMended(scene, tap);
+  tapUntilEnd(fault, tap);
 }
 
 /** Crashes or isolates a node that campaigns or wins, or a node that may have voted for it. */
-export function electionCrash(scene: FaultScene): void {
-  const { prng } = scene;
+export function electionCrash(fault: FaultContext): void {
+  const { prng } = fault;
   const awaited = prng.pick<Role>(["preCandidate", "candidate", "candidate", "leader", "leader"]);
   let left = prng.range(1, 3);
-  scene.note(`waits for a ${awaited}`);
-  tapUntilMended(scene, {
+  fault.note(`waits for a ${awaited}`);
+  tapUntilEnd(fault, {
     roleChanged: (node: SimulatedNode, { role }: { readonly role: Role }): void => {
       if (role !== awaited || left === 0) return;
       left -= 1;
-      scene.after(drawMomentMs(prng), () => strike(scene, node));
+      fault.after(drawMomentMs(prng), () => disrupt(fault, node));
     },
   });
 }
 
 /** Crashes or isolates `subject`, or sometimes a random other node instead. */
-export function strike(scene: FaultScene, subject: SimulatedNode): void {
-  const { cluster, prng } = scene;
+export function disrupt(fault: FaultContext, subject: SimulatedNode): void {
+  const { cluster, prng } = fault;
   const others = cluster.nodes.filter((node) => node !== subject);
   const victim = others.length > 0 && prng.chance(0.4) ? prng.pick(others) : subject;
   switch (prng.range(1, 5)) {
     case 1:
-      crashFor(scene, victim, { kind: "kill", downMs: drawDownMs(scene) });
+      crashFor(fault, victim, { kind: "kill", downMs: drawDownMs(fault) });
       break;
     case 2:
     case 3:
-      crashFor(scene, victim, { kind: "power_loss", downMs: drawDownMs(scene) });
+      crashFor(fault, victim, { kind: "power_loss", downMs: drawDownMs(fault) });
       break;
     default:
-      isolate(scene, victim);
+      isolate(fault, victim);
   }
 }
 
@@ -168,10 +168,10 @@ const HARD_STATE_NAME = "/hard_state";
 const LOG_NAME = "/log/";
 
 /** Cuts the power after log entries are written but before they are synced. */
-export function crashBeforeSync(scene: FaultScene): void {
-  const verdict = scene.prng.pick(["crash-after", "crash-before"] as const);
+export function crashBeforeSync(fault: FaultContext): void {
+  const verdict = fault.prng.pick(["crash-after", "crash-before"] as const);
   const kind = verdict === "crash-after" ? "write" : "sync";
-  armRandom(scene, {
+  armRandom(fault, {
     name: "before a sync of the log",
     matches: (call) => call.kind === kind && call.path.includes(LOG_NAME),
     verdict,
@@ -179,8 +179,8 @@ export function crashBeforeSync(scene: FaultScene): void {
 }
 
 /** Cuts the power after log entries are synced but before the node acknowledges them. */
-export function crashAfterSync(scene: FaultScene): void {
-  armRandom(scene, {
+export function crashAfterSync(fault: FaultContext): void {
+  armRandom(fault, {
     name: "after a sync of the log",
     matches: (call) => call.kind === "sync" && call.path.includes(LOG_NAME),
     verdict: "crash-after",
@@ -188,68 +188,68 @@ export function crashAfterSync(scene: FaultScene): void {
 }
 
 /** Forces an election, and cuts the power to a node while it writes its term and vote. */
-export function crashInHardState(scene: FaultScene): void {
-  const { leader, nodes } = scene.cluster;
-  armHardStateCrash(scene, scene.prng.pick(nodes), drawDownMs(scene));
+export function crashInHardState(fault: FaultContext): void {
+  const { leader, nodes } = fault.cluster;
+  armHardStateCrash(fault, fault.prng.pick(nodes), drawDownMs(fault));
   if (leader === null) return;
-  if (scene.prng.chance(0.5)) isolate(scene, leader);
-  else crashFor(scene, leader, { kind: "kill", downMs: drawDownMs(scene) });
+  if (fault.prng.chance(0.5)) isolate(fault, leader);
+  else crashFor(fault, leader, { kind: "kill", downMs: drawDownMs(fault) });
 }
 
-export function crashInDirectory(scene: FaultScene): void {
+export function crashInDirectory(fault: FaultContext): void {
   const kinds = new Set(["open", "rename", "remove", "syncDirectory", "truncate"]);
-  armRandom(scene, {
+  armRandom(fault, {
     name: "during a file operation",
     matches: (call) => kinds.has(call.kind),
-    verdict: scene.prng.pick(["crash-before", "crash-after"] as const),
+    verdict: fault.prng.pick(["crash-before", "crash-after"] as const),
   });
 }
 
 /** Schedules a power loss during one of the next few writes or fsyncs of the hard state. */
-export function armHardStateCrash(scene: FaultScene, node: SimulatedNode, downMs: number): void {
-  const skipped = scene.prng.range(0, 3);
+export function armHardStateCrash(fault: FaultContext, node: SimulatedNode, downMs: number): void {
+  const skipped = fault.prng.range(0, 3);
   let seen = 0;
-  arm(scene, node, {
+  arm(fault, node, {
     name: "during a write of the hard state",
     matches: ({ kind, path }) =>
       (kind === "write" || kind === "sync") && path.includes(HARD_STATE_NAME) &&
       seen++ === skipped,
-    verdict: scene.prng.pick(["crash-before", "crash-after"] as const),
+    verdict: fault.prng.pick(["crash-before", "crash-after"] as const),
     downMs,
   });
 }
 
-function armRandom(scene: FaultScene, point: Omit<CrashPoint, "downMs">): void {
-  const skipped = scene.prng.range(0, 5);
+function armRandom(fault: FaultContext, point: Omit<CrashPoint, "downMs">): void {
+  const skipped = fault.prng.range(0, 5);
   let seen = 0;
-  arm(scene, drawNode(scene), {
+  arm(fault, drawNode(fault), {
     ...point,
     matches: (call) => point.matches(call) && seen++ === skipped,
-    downMs: drawDownMs(scene),
+    downMs: drawDownMs(fault),
   });
 }
 
 /** Schedules a power loss at the first disk call that matches `point`. */
-export function arm(scene: FaultScene, node: SimulatedNode, point: CrashPoint): void {
+export function arm(fault: FaultContext, node: SimulatedNode, point: CrashPoint): void {
   const { faults } = node.machine.disk;
   const watch = (call: DiskCall): DiskVerdict => {
     if (!point.matches(call)) return "ok";
     disarm();
-    scene.note(`power loss of node ${node.id} ${point.name}`);
+    fault.note(`power loss of node ${node.id} ${point.name}`);
     // The downtime starts at the actual crash, which "crash-after" delays until the call completes.
     const tap = {
       crashed: (crashed: SimulatedNode): void => {
         if (crashed !== node) return;
-        scene.cluster.taps.delete(tap);
-        scene.cluster.startAfter(node, point.downMs);
+        fault.cluster.taps.delete(tap);
+        fault.cluster.startAfter(node, point.downMs);
       },
     };
-    scene.cluster.taps.add(tap);
+    fault.cluster.taps.add(tap);
     return point.verdict;
   };
   const disarm = (): void => {
     if (faults.onCall === watch) faults.onCall = null;
   };
   faults.onCall = watch;
-  scene.mend(disarm);
+  fault.onEnd(disarm);
 }

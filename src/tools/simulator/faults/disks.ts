@@ -9,42 +9,42 @@ import { FileError } from "../../../base/runtime/runtime.ts";
 import { RejoinUnneededError } from "../../../core/storage/repair/rejoin_directory.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isRefusing, type Rot, type SimulatedNode } from "../cluster/simulated_cluster.ts";
-import { calmDisk } from "../world/simulated_disk.ts";
+import { healthyDisk } from "../world/simulated_disk.ts";
 import { SimulatedCrashError } from "../world/simulated_process.ts";
-import { crashFor, drawDownMs, drawNode, type FaultScene } from "./fault_scene.ts";
+import { crashFor, drawDownMs, drawNode, type FaultContext } from "./fault_scene.ts";
 
-export function slowDisk(scene: FaultScene): void {
-  const node = drawNode(scene);
+export function slowDisk(fault: FaultContext): void {
+  const node = drawNode(fault);
   const { faults } = node.machine.disk;
-  const typicalMs = scene.prng.pick([5, 30, 150]);
-  scene.note(`slow disk of node ${node.id}, ${typicalMs} ms per sync`);
+  const typicalMs = fault.prng.pick([5, 30, 150]);
+  fault.note(`slow disk of node ${node.id}, ${typicalMs} ms per sync`);
   faults.syncLatency = { minMs: typicalMs / 4, typicalMs, tailChance: 0.1, tailMs: 10 * typicalMs };
-  scene.mend(() => {
-    faults.syncLatency = calmDisk().syncLatency;
+  fault.onEnd(() => {
+    faults.syncLatency = healthyDisk().syncLatency;
   });
 }
 
-export function diskStall(scene: FaultScene): void {
-  const node = drawNode(scene);
-  scene.note(`disk of node ${node.id} stalls for ${scene.lastsMs} ms`);
-  node.machine.disk.stall(scene.lastsMs);
+export function diskStall(fault: FaultContext): void {
+  const node = drawNode(fault);
+  fault.note(`disk of node ${node.id} stalls for ${fault.lastsMs} ms`);
+  node.machine.disk.stall(fault.lastsMs);
 }
 
 /** The writes that the failed fsync should have made durable may be lost. */
-export function syncError(scene: FaultScene): void {
-  const node = drawNode(scene);
-  scene.note(`the next sync of node ${node.id} fails`);
+export function syncError(fault: FaultContext): void {
+  const node = drawNode(fault);
+  fault.note(`the next sync of node ${node.id} fails`);
   node.machine.disk.failNextSync();
 }
 
 /** A failed write can leave part of its bytes written. */
-export function diskErrors(scene: FaultScene): void {
-  const node = drawNode(scene);
+export function diskErrors(fault: FaultContext): void {
+  const node = drawNode(fault);
   const { faults } = node.machine.disk;
-  const kind = scene.prng.pick(["writeErrorChance", "readErrorChance"] as const);
-  scene.note(`${kind === "writeErrorChance" ? "writes" : "reads"} of node ${node.id} fail`);
-  faults[kind] = scene.prng.pick([0.01, 0.1]);
-  scene.mend(() => {
+  const kind = fault.prng.pick(["writeErrorChance", "readErrorChance"] as const);
+  fault.note(`${kind === "writeErrorChance" ? "writes" : "reads"} of node ${node.id} fail`);
+  faults[kind] = fault.prng.pick([0.01, 0.1]);
+  fault.onEnd(() => {
     faults[kind] = 0;
   });
 }
@@ -53,20 +53,20 @@ export function diskErrors(scene: FaultScene): void {
  * The free space can be negative, as if another process took every freed byte. Deleting files then
  * does not help the node.
  */
-export function diskFull(scene: FaultScene): void {
-  const { prng, cluster } = scene;
+export function diskFull(fault: FaultContext): void {
+  const { prng, cluster } = fault;
   const count = prng.pick([1, 1, 2, cluster.nodes.length]);
-  const nodes = count === 1 ? [drawNode(scene)] : prng.shuffle([...cluster.nodes]).slice(0, count);
+  const nodes = count === 1 ? [drawNode(fault)] : prng.shuffle([...cluster.nodes]).slice(0, count);
   const leftBytes = prng.pick([-200_000, -200_000, 0, 4_096, 65_536, 200_000]);
-  const lastsMs = prng.pick([scene.lastsMs, 5_000, 20_000]);
+  const lastsMs = prng.pick([fault.lastsMs, 5_000, 20_000]);
   // A full witness could leave a server with corrupt data as the only voter.
   const isAnyDamaged = cluster.servers.some(({ rot }) => rot !== null);
   if (isAnyDamaged && nodes.some((node) => node === cluster.witness)) return;
   const ids = nodes.map(({ id }) => id).join(", ");
-  scene.note(`disks of nodes ${ids} are full for ${lastsMs} ms, ${leftBytes} bytes left`);
+  fault.note(`disks of nodes ${ids} are full for ${lastsMs} ms, ${leftBytes} bytes left`);
   for (const { machine: { disk } } of nodes) {
     disk.faults.capacityBytes = disk.usedBytes + leftBytes;
-    scene.after(lastsMs, () => disk.faults.capacityBytes = Infinity);
+    fault.after(lastsMs, () => disk.faults.capacityBytes = Infinity);
   }
 }
 
@@ -74,12 +74,12 @@ export function diskFull(scene: FaultScene): void {
  * Makes the kernel flush unsynced writes early and in any order, so that the next power loss leaves
  * torn writes.
  */
-export function earlyWriteBack(scene: FaultScene): void {
-  scene.note("kernels write back early");
-  for (const { machine } of scene.cluster.nodes) machine.disk.faults.writeBackChance = 0.9;
-  scene.mend(() => {
-    for (const { machine } of scene.cluster.nodes) {
-      machine.disk.faults.writeBackChance = calmDisk().writeBackChance;
+export function earlyWriteBack(fault: FaultContext): void {
+  fault.note("kernels write back early");
+  for (const { machine } of fault.cluster.nodes) machine.disk.faults.writeBackChance = 0.9;
+  fault.onEnd(() => {
+    for (const { machine } of fault.cluster.nodes) {
+      machine.disk.faults.writeBackChance = healthyDisk().writeBackChance;
     }
   });
 }
@@ -89,33 +89,33 @@ export function earlyWriteBack(scene: FaultScene): void {
  * repair the byte from a second copy and report the repair, or refuse to start. The fault never
  * corrupts more nodes than the quorum can tolerate.
  */
-export function bitRot(scene: FaultScene): void {
-  const { cluster, prng } = scene;
+export function bitRot(fault: FaultContext): void {
+  const { cluster, prng } = fault;
   const node = prng.pick(cluster.nodes);
-  const rot = drawRot(scene, node);
-  if (rot === null || !canSpare(scene) || node.rot !== null || node.lost) return;
+  const rot = drawRot(fault, node);
+  if (rot === null || !canSpare(fault) || node.rot !== null || node.lost) return;
   if (cluster.mayBeOnlyCopy(node)) return;
-  if (prng.chance(0.8)) crashFor(scene, node, { kind: "kill", downMs: prng.range(10, 100) });
-  scene.note(`bit flip on the disk of node ${node.id}: ${rot.path} at ${rot.offset}`);
+  if (prng.chance(0.8)) crashFor(fault, node, { kind: "kill", downMs: prng.range(10, 100) });
+  fault.note(`bit flip on the disk of node ${node.id}: ${rot.path} at ${rot.offset}`);
   node.machine.disk.corrupt(rot);
   node.rot = rot;
-  const getsBack = prng.chance(0.5);
-  scene.mend(() => {
+  const isUndone = prng.chance(0.5);
+  fault.onEnd(() => {
     // Undo the flip only if the node refused to start. A running node may have overwritten the byte
     // since.
-    if (!getsBack || !isRefusing(node) || node.rot !== rot) return;
-    scene.note(`the bit flip on node ${node.id} is undone`);
+    if (!isUndone || !isRefusing(node) || node.rot !== rot) return;
+    fault.note(`the bit flip on node ${node.id} is undone`);
     node.machine.disk.corrupt(rot);
     node.rot = null;
     cluster.start(node);
   });
 }
 
-function canSpare({ cluster }: FaultScene): boolean {
+function canSpare({ cluster }: FaultContext): boolean {
   return cluster.hasFormed && cluster.spareCount > 0;
 }
 
-function drawRot({ prng }: FaultScene, node: SimulatedNode): Rot | null {
+function drawRot({ prng }: FaultContext, node: SimulatedNode): Rot | null {
   const { disk } = node.machine;
   const mask = 1 << prng.range(0, 7);
   const isLog = prng.chance(0.85);
@@ -131,7 +131,7 @@ function drawRot({ prng }: FaultScene, node: SimulatedNode): Rot | null {
   return { path, offset, mask, mayHide: content[offset] === mask };
 }
 
-const LOOK_EVERY_MS = 50;
+const POLL_MS = 50;
 
 /**
  * File offset of the second copy of the hard state, and the minimum number of bytes that each copy
@@ -151,26 +151,26 @@ const END_BYTES = 200;
  * No other member loses data until the node is a voter again, so every committed entry remains on
  * enough members.
  */
-export function damagedRejoin(scene: FaultScene): void {
-  const { cluster, prng } = scene;
-  const node = drawNode(scene);
+export function damagedRejoin(fault: FaultContext): void {
+  const { cluster, prng } = fault;
+  const node = drawNode(fault);
   const kind = prng.pick(["kill", "power_loss"] as const);
-  const downMs = drawDownMs(scene);
+  const downMs = drawDownMs(fault);
   // The times after which a power loss interrupts each attempt to repair the node.
   const cutsMs = Array.from({ length: prng.pick([0, 0, 1, 3]) }, () => 4 * prng.fraction());
-  if (!canLose(scene, node)) return;
-  scene.note(`${kind} of node ${node.id}, whose data is corrupted while it is down`);
+  if (!canLose(fault, node)) return;
+  fault.note(`${kind} of node ${node.id}, whose data is corrupted while it is down`);
   cluster.crash(node, kind);
-  const damage = drawDamage(scene, node);
+  const damage = drawDamage(fault, node);
   for (const rot of damage) node.machine.disk.corrupt(rot);
   node.rot = damage[0] ?? null;
   node.lost = node.rot !== null;
   cluster.startAfter(node, downMs);
-  if (node.lost) new Operator(scene, node, cutsMs).look();
+  if (node.lost) new Operator(fault, node, cutsMs).poll();
 }
 
 /** Returns true if a quorum remains without this voter, and no other node has lost data. */
-function canLose({ cluster }: FaultScene, node: SimulatedNode): boolean {
+function canLose({ cluster }: FaultContext, node: SimulatedNode): boolean {
   const member = node.running?.status().members.find(({ id }) => id === node.id);
   return cluster.hasFormed && cluster.spareCount > 0 && node.up && node.rot === null &&
     member?.voter === true && !cluster.nodes.some(({ lost }) => lost) &&
@@ -181,7 +181,7 @@ function canLose({ cluster }: FaultScene, node: SimulatedNode): boolean {
  * Picks one bit to flip in the log, or one bit in each copy of the hard state. A flip never turns a
  * byte into zero, which could look like unwritten space.
  */
-function drawDamage({ prng }: FaultScene, node: SimulatedNode): Rot[] {
+function drawDamage({ prng }: FaultContext, node: SimulatedNode): Rot[] {
   const { disk } = node.machine;
   const directory = `${node.dataPath}/log`;
   const segments = disk.list(directory).filter((name) => name.endsWith(".segment"));
@@ -193,10 +193,10 @@ function drawDamage({ prng }: FaultScene, node: SimulatedNode): Rot[] {
   const content = disk.content(path) ?? new Uint8Array(0);
   const used = content.findLastIndex((byte) => byte !== 0) + 1;
   if (used === 0) return [];
-  const places = isHardState
+  const offsets = isHardState
     ? [0, SECOND_COPY].map((start) => start + prng.range(0, COPY_BYTES - 1))
     : [isEnd ? Math.max(0, used - prng.range(1, END_BYTES)) : prng.range(0, used - 1)];
-  return places.map((offset) => {
+  return offsets.map((offset) => {
     const byte = content[offset]!;
     const masks = Array.from({ length: 8 }, (_, bit) => 1 << bit).filter((mask) => mask !== byte);
     return { path, offset, mask: prng.pick(masks), mayHide: false };
@@ -205,43 +205,43 @@ function drawDamage({ prng }: FaultScene, node: SimulatedNode): Rot[] {
 
 /** A simulated operator who repairs a corrupt node until it runs again. */
 class Operator {
-  readonly #scene: FaultScene;
+  readonly #fault: FaultContext;
   readonly #node: SimulatedNode;
   readonly #cutsMs: number[];
   #isDue = false;
 
-  constructor(scene: FaultScene, node: SimulatedNode, cutsMs: number[]) {
-    this.#scene = scene;
+  constructor(fault: FaultContext, node: SimulatedNode, cutsMs: number[]) {
+    this.#fault = fault;
     this.#node = node;
     this.#cutsMs = cutsMs;
-    scene.mend(() => void (this.#isDue = true));
+    fault.onEnd(() => void (this.#isDue = true));
   }
 
   /** Polls the node until its repair is due, even after fault injection has stopped. */
-  look(): void {
+  poll(): void {
     const node = this.#node;
     if (node.up && node.running !== null) {
-      this.#scene.note(`node ${node.id} is running: the corruption had no effect`);
+      this.#fault.note(`node ${node.id} is running: the corruption had no effect`);
       node.rot = null;
       node.lost = false;
     } else if (this.#isDue && isRefusing(node)) void this.#rejoin();
-    else this.#lookLater();
+    else this.#pollLater();
   }
 
-  #lookLater(): void {
-    this.#scene.world.scheduler.schedule(() => this.look(), LOOK_EVERY_MS);
+  #pollLater(): void {
+    this.#fault.world.scheduler.schedule(() => this.poll(), POLL_MS);
   }
 
   /** Runs `raft recover rejoin` once. Schedules a retry if the command fails or is interrupted. */
   async #rejoin(): Promise<void> {
-    const { cluster, note, world } = this.#scene;
+    const { cluster, note, world } = this.#fault;
     const node = this.#node;
     note(`raft recover rejoin on node ${node.id}`);
     node.inRepair = true;
     const runtime = node.machine.boot();
     let isOver = false;
     const end = (): void => {
-      if (!isOver) this.#lookLater();
+      if (!isOver) this.#pollLater();
       isOver = true;
       node.inRepair = false;
     };
@@ -255,7 +255,7 @@ class Operator {
     } catch (error) {
       if (!runtime.process.alive || isOver) return;
       const isUnneeded = error instanceof RejoinUnneededError;
-      if (!isPassing(error) && !isUnneeded) cluster.defects.push(explained(error, node));
+      if (!isTransient(error) && !isUnneeded) cluster.defects.push(toDefect(error, node));
       runtime.process.crash("kill");
       // A delayed disk write has overwritten the corrupt byte, so no repair is needed.
       if (isUnneeded) cluster.start(node);
@@ -270,12 +270,12 @@ class Operator {
   }
 }
 
-function isPassing(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   return error instanceof FileError || error instanceof StorageError ||
     error instanceof SimulatedCrashError;
 }
 
-function explained(error: unknown, { id }: SimulatedNode): unknown {
+function toDefect(error: unknown, { id }: SimulatedNode): unknown {
   if (!(error instanceof RefusedError)) return error;
   const message = `node ${id} rejects its data and cannot rejoin: ${error.message}`;
   return new PropertyViolation("Recovery", message);

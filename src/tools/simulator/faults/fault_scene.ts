@@ -22,7 +22,7 @@ import type { SimulatedWorld } from "../world/simulated_runtime.ts";
 import type { LinkSelection } from "../world/simulated_network.ts";
 
 /** Each injected fault has its own context. */
-export interface FaultScene {
+export interface FaultContext {
   readonly world: SimulatedWorld;
   readonly cluster: SimulatedCluster;
   readonly frames: FrameFaults;
@@ -34,11 +34,11 @@ export interface FaultScene {
   /** Runs `action` after `delayMs`, unless fault injection has stopped by then. */
   after(delayMs: number, action: () => void): void;
   /** Registers a cleanup action. It runs after `lastsMs`, or earlier if fault injection stops. */
-  mend(action: () => void): void;
+  onEnd(action: () => void): void;
 }
 
 /** Injects one fault, either immediately or when an event that it waits for occurs. */
-export type FaultAction = (scene: FaultScene) => void;
+export type FaultAction = (fault: FaultContext) => void;
 
 /** The delay is often below one millisecond, so that a fault can land between two close events. */
 export function drawMomentMs(prng: Prng): number {
@@ -47,30 +47,30 @@ export function drawMomentMs(prng: Prng): number {
 }
 
 /** Prefers the leader, because a fault there has the most impact. */
-export function drawNode({ cluster, prng }: FaultScene): SimulatedNode {
+export function drawNode({ cluster, prng }: FaultContext): SimulatedNode {
   const leader = prng.chance(0.4) ? cluster.leader : null;
   const other = prng.pick(cluster.nodes);
   return leader ?? other;
 }
 
-export function drawDownMs({ prng, lastsMs }: FaultScene): number {
+export function drawDownMs({ prng, lastsMs }: FaultContext): number {
   return prng.chance(0.5) ? prng.range(0, 40) : lastsMs;
 }
 
 /** Does nothing if the node is already down. */
 export function crashFor(
-  scene: FaultScene,
+  fault: FaultContext,
   node: SimulatedNode,
   crash: { readonly kind: "kill" | "power_loss"; readonly downMs: number },
 ): void {
   if (!node.up) return;
-  scene.note(`${crash.kind} of node ${node.id} for ${Math.round(crash.downMs)} ms`);
-  scene.cluster.crash(node, crash.kind);
-  scene.cluster.startAfter(node, crash.downMs);
+  fault.note(`${crash.kind} of node ${node.id} for ${Math.round(crash.downMs)} ms`);
+  fault.cluster.crash(node, crash.kind);
+  fault.cluster.startAfter(node, crash.downMs);
 }
 
 export function othersThan(
-  { world, cluster }: FaultScene,
+  { world, cluster }: FaultContext,
   node: SimulatedNode,
   withClients = false,
 ): string[] {
@@ -80,28 +80,28 @@ export function othersThan(
   return names.filter((name) => name !== machineName(node.id));
 }
 
-export function tapUntilMended(scene: FaultScene, tap: ClusterTap): void {
-  scene.cluster.taps.add(tap);
-  scene.mend(() => scene.cluster.taps.delete(tap));
+export function tapUntilEnd(fault: FaultContext, tap: ClusterTap): void {
+  fault.cluster.taps.add(tap);
+  fault.onEnd(() => fault.cluster.taps.delete(tap));
 }
 
-export function cutUntilMended(scene: FaultScene, selection: LinkSelection): void {
-  scene.world.network.cut(selection);
-  scene.mend(() => scene.world.network.mend(selection));
+export function cutUntilEnd(fault: FaultContext, selection: LinkSelection): void {
+  fault.world.network.cut(selection);
+  fault.onEnd(() => fault.world.network.mend(selection));
 }
 
 /** Cuts a node off from the other nodes, in one or both directions, until the fault ends. */
-export function isolate(scene: FaultScene, node: SimulatedNode): void {
-  const { prng } = scene;
-  const others = othersThan(scene, node, prng.chance(0.25));
+export function isolate(fault: FaultContext, node: SimulatedNode): void {
+  const { prng } = fault;
+  const others = othersThan(fault, node, prng.chance(0.25));
   if (others.length === 0) return;
   const alone = [machineName(node.id)];
   const way = prng.pick(["both", "both", "out", "in"]);
   const selection = way === "in"
     ? { from: others, to: alone, bothWays: false }
     : { from: alone, to: others, bothWays: way === "both" };
-  scene.note(`node ${node.id} is cut off (${way === "both" ? "both ways" : `${way}going`})`);
-  cutUntilMended(scene, selection);
+  fault.note(`node ${node.id} is cut off (${way === "both" ? "both ways" : `${way}going`})`);
+  cutUntilEnd(fault, selection);
 }
 
 const DELIVER: FrameVerdict = { kind: "deliver" };
@@ -110,7 +110,7 @@ const DELIVER: FrameVerdict = { kind: "deliver" };
  * Returns true for client hosts whose messages must arrive in order and without gaps. Nodes and
  * ordinary requests tolerate lost, reordered and duplicated messages, but a watch does not.
  */
-function isUnfailing(machine: string): boolean {
+function needsOrder(machine: string): boolean {
   return /^(?:watcher|holder)-/.test(machine);
 }
 
@@ -137,7 +137,7 @@ export class FrameFaults {
   }
 
   #verdict(frame: ObservedFrame): FrameVerdict {
-    if (isUnfailing(frame.to) || isUnfailing(frame.from)) return DELIVER;
+    if (needsOrder(frame.to) || needsOrder(frame.from)) return DELIVER;
     for (const fault of this.#active) {
       const verdict = fault(frame);
       if (verdict.kind !== "deliver") return verdict;
@@ -155,13 +155,13 @@ const QUERY = encodeKvQuery({ type: "get", key: new TextEncoder().encode("local"
  * Reads repeatedly from inside a node's process until the fault ends. This detects stale reads from
  * a deposed leader, which an external client rarely reaches in time.
  */
-export function readAt(scene: FaultScene, node: SimulatedNode): void {
+export function readAt(fault: FaultContext, node: SimulatedNode): void {
   const own = node.machine.runtime?.process;
   const { running } = node;
   if (own === undefined || running === null) return;
-  const pauseMs = scene.prng.pick([5, 20, 60]);
-  const consistency = scene.cluster.leaseReads && scene.prng.chance(0.7) ? "lease" : "linearizable";
-  const { checkers, defects } = scene.cluster;
+  const pauseMs = fault.prng.pick([5, 20, 60]);
+  const consistency = fault.cluster.leaseReads && fault.prng.chance(0.7) ? "lease" : "linearizable";
+  const { checkers, defects } = fault.cluster;
   let left = READS_MAX;
   const read = (): void => {
     if (left === 0) return;
@@ -173,32 +173,32 @@ export function readAt(scene: FaultScene, node: SimulatedNode): void {
     }).catch((error) => {
       if (!isExpected(error)) defects.push(error);
     });
-    readStale(scene, node, running);
-    if (own.alive) own.schedule(read, 2 * pauseMs * scene.prng.fraction());
+    readStale(fault, node, running);
+    if (own.alive) own.schedule(read, 2 * pauseMs * fault.prng.fraction());
   };
   own.schedule(read, 0);
-  scene.mend(() => {
+  fault.onEnd(() => {
     left = 0;
   });
 }
 
 /** Sends stale reads while a resumed node is still processing its backlog. */
-export function readStaleAfterPause(scene: FaultScene, node: SimulatedNode): void {
+export function readStaleAfterPause(fault: FaultContext, node: SimulatedNode): void {
   const own = node.machine.runtime?.process;
   const { running } = node;
   if (own === undefined || running === null || !own.alive) return;
   for (let count = 0; count < STALE_READS; count += 1) {
-    own.schedule(() => readStale(scene, node, running), count * STALE_READS_EVERY_MS);
+    own.schedule(() => readStale(fault, node, running), count * STALE_READS_EVERY_MS);
   }
 }
 
 function readStale(
-  scene: FaultScene,
+  fault: FaultContext,
   node: SimulatedNode,
   running: NonNullable<SimulatedNode["running"]>,
 ): void {
-  const { checkers, defects } = scene.cluster;
-  const askedAtMs = scene.world.scheduler.nowMs;
+  const { checkers, defects } = fault.cluster;
+  const askedAtMs = fault.world.scheduler.nowMs;
   const { slowestRate: rate } = node.machine.clock;
   running.raft.query(QUERY, { consistency: "stale", maxAgeMs: 0 }).then(({ index, ageMs }) => {
     checkers.staleAge.onStaleRead({ askedAtMs, ageMs, rate, index, servedBy: node.id });

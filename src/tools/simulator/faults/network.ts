@@ -4,20 +4,20 @@
  * @module
  */
 import { machineName } from "../cluster/simulated_cluster.ts";
-import { calmNetwork, type FrameVerdict, type ObservedFrame } from "../world/simulated_link.ts";
+import { type FrameVerdict, healthyNetwork, type ObservedFrame } from "../world/simulated_link.ts";
 import type { LinkSelection } from "../world/simulated_network.ts";
-import { cutUntilMended, drawNode, type FaultScene, othersThan } from "./fault_scene.ts";
+import { cutUntilEnd, drawNode, type FaultContext, othersThan } from "./fault_scene.ts";
 
 /** Drops random messages while their connections stay open. */
-export function frameLoss(scene: FaultScene): void {
-  disturb(scene, "frames are lost", () => ({ kind: "drop" }));
+export function frameLoss(fault: FaultContext): void {
+  disturb(fault, "frames are lost", () => ({ kind: "drop" }));
 }
 
 /** Delays random messages, so that later messages overtake them. */
-export function frameReorder(scene: FaultScene): void {
-  const { prng } = scene;
+export function frameReorder(fault: FaultContext): void {
+  const { prng } = fault;
   const delayMsMax = prng.pick([2, 30, 300, 2_000]);
-  disturb(scene, `frames are delayed by up to ${delayMsMax} ms`, () => ({
+  disturb(fault, `frames are delayed by up to ${delayMsMax} ms`, () => ({
     kind: "delay",
     delayMs: prng.range(1, delayMsMax),
   }));
@@ -27,21 +27,21 @@ export function frameReorder(scene: FaultScene): void {
  * Client requests are never duplicated, because the protocol relies on the stream to deliver each
  * request once. A duplicate could be applied after a "not applied" response.
  */
-export function frameDuplication(scene: FaultScene): void {
+export function frameDuplication(fault: FaultContext): void {
   disturb(
-    scene,
+    fault,
     "frames arrive twice",
     ({ from }) => ({ kind: isNode(from) ? "duplicate" : "deliver" }),
   );
 }
 
-export function slowNetwork(scene: FaultScene): void {
-  const { faults } = scene.world.network;
-  const typicalMs = scene.prng.range(5, 80);
-  scene.note(`slow network, ${typicalMs} ms`);
+export function slowNetwork(fault: FaultContext): void {
+  const { faults } = fault.world.network;
+  const typicalMs = fault.prng.range(5, 80);
+  fault.note(`slow network, ${typicalMs} ms`);
   faults.latency = { minMs: typicalMs / 8, typicalMs, tailChance: 0.1, tailMs: 10 * typicalMs };
-  scene.mend(() => {
-    faults.latency = calmNetwork().latency;
+  fault.onEnd(() => {
+    faults.latency = healthyNetwork().latency;
   });
 }
 
@@ -50,15 +50,15 @@ function isNode(host: string): boolean {
 }
 
 function disturb(
-  scene: FaultScene,
+  fault: FaultContext,
   what: string,
   verdict: (frame: ObservedFrame) => FrameVerdict,
 ): void {
-  const { prng, frames } = scene;
+  const { prng, frames } = fault;
   const chance = prng.pick([0.02, 0.1, 0.3]);
   const betweenNodes = prng.chance(0.7);
-  scene.note(`${what} (${chance * 100} %${betweenNodes ? ", between nodes" : ""})`);
-  scene.mend(frames.add((frame) => {
+  fault.note(`${what} (${chance * 100} %${betweenNodes ? ", between nodes" : ""})`);
+  fault.onEnd(frames.add((frame) => {
     const { from, to } = frame;
     if (betweenNodes && !(isNode(from) && isNode(to))) return { kind: "deliver" };
     return prng.chance(chance) ? verdict(frame) : { kind: "deliver" };
@@ -66,42 +66,42 @@ function disturb(
 }
 
 /** Splits the nodes into two groups that cannot reach each other. Clients may be split too. */
-export function partition(scene: FaultScene): void {
-  const selection = divide(scene, true);
-  scene.note(`partition of ${describe(selection)}`);
-  cutUntilMended(scene, selection);
+export function partition(fault: FaultContext): void {
+  const selection = divide(fault, true);
+  fault.note(`partition of ${describe(selection)}`);
+  cutUntilEnd(fault, selection);
 }
 
-export function oneWayPartition(scene: FaultScene): void {
-  const selection = divide(scene, false);
-  scene.note(`one-way partition of ${describe(selection)}`);
-  cutUntilMended(scene, selection);
+export function oneWayPartition(fault: FaultContext): void {
+  const selection = divide(fault, false);
+  fault.note(`one-way partition of ${describe(selection)}`);
+  cutUntilEnd(fault, selection);
 }
 
-export function flappingPartition(scene: FaultScene): void {
-  const { prng, world } = scene;
-  const selection = divide(scene, prng.chance(0.7));
+export function flappingPartition(fault: FaultContext): void {
+  const { prng, world } = fault;
+  const selection = divide(fault, prng.chance(0.7));
   const pauseMs = prng.pick([10, 50, 300]);
-  scene.note(`flapping partition of ${describe(selection)}`);
+  fault.note(`flapping partition of ${describe(selection)}`);
   let isOver = false;
   const flap = (): void => {
     if (isOver) return;
     world.network.cut(selection);
-    scene.after(prng.range(1, 4 * pauseMs), () => {
+    fault.after(prng.range(1, 4 * pauseMs), () => {
       world.network.mend(selection);
-      scene.after(prng.range(1, pauseMs), flap);
+      fault.after(prng.range(1, pauseMs), flap);
     });
   };
   flap();
-  scene.mend(() => {
+  fault.onEnd(() => {
     isOver = true;
     world.network.mend(selection);
   });
 }
 
 /** Cuts random one-way links between nodes. */
-export function raggedPartition(scene: FaultScene): void {
-  const { cluster, prng, world } = scene;
+export function raggedPartition(fault: FaultContext): void {
+  const { cluster, prng, world } = fault;
   const names = cluster.nodes.map(({ id }) => machineName(id));
   const selections = names.flatMap((from) =>
     names.filter((to) => to !== from && prng.chance(0.3)).map((to) => ({
@@ -110,46 +110,46 @@ export function raggedPartition(scene: FaultScene): void {
       bothWays: false,
     }))
   );
-  scene.note(`partial partition: ${selections.map(describe).join(", ") || "nothing cut"}`);
+  fault.note(`partial partition: ${selections.map(describe).join(", ") || "nothing cut"}`);
   for (const selection of selections) world.network.cut(selection);
-  scene.mend(() => selections.forEach((selection) => world.network.mend(selection)));
+  fault.onEnd(() => selections.forEach((selection) => world.network.mend(selection)));
 }
 
-export function resets(scene: FaultScene): void {
-  reset(scene, false);
+export function resets(fault: FaultContext): void {
+  reset(fault, false);
 }
 
 /** Resets all connections of one node without notifying one end. */
-export function halfOpenResets(scene: FaultScene): void {
-  reset(scene, true);
+export function halfOpenResets(fault: FaultContext): void {
+  reset(fault, true);
 }
 
 /** Drops the connections of one node, or of all hosts, without notifying either end. */
-export function forgottenConnections(scene: FaultScene): void {
-  const { prng, world } = scene;
+export function forgottenConnections(fault: FaultContext): void {
+  const { prng, world } = fault;
   if (prng.chance(0.3)) {
-    scene.note("all connections are silently dropped");
+    fault.note("all connections are silently dropped");
     world.network.forget();
     return;
   }
-  const node = drawNode(scene);
-  scene.note(`the connections of node ${node.id} are silently dropped`);
+  const node = drawNode(fault);
+  fault.note(`the connections of node ${node.id} are silently dropped`);
   world.network.forget({ hosts: [machineName(node.id)] });
 }
 
-export function slowLink(scene: FaultScene): void {
-  const { prng, world } = scene;
-  const node = drawNode(scene);
+export function slowLink(fault: FaultContext): void {
+  const { prng, world } = fault;
+  const node = drawNode(fault);
   const typicalMs = prng.range(5, 200);
   const latency = { minMs: typicalMs / 4, typicalMs, tailChance: 0.1, tailMs: 3 * typicalMs };
   const outgoing = prng.chance(0.5);
   const own = machineName(node.id);
-  const links = othersThan(scene, node).map((other) =>
+  const links = othersThan(fault, node).map((other) =>
     outgoing ? world.network.link(own, other) : world.network.link(other, own)
   );
-  scene.note(`slow ${outgoing ? "out" : "in"}going links of node ${node.id}, ${typicalMs} ms`);
+  fault.note(`slow ${outgoing ? "out" : "in"}going links of node ${node.id}, ${typicalMs} ms`);
   for (const link of links) link.latency = latency;
-  scene.mend(() => {
+  fault.onEnd(() => {
     for (const link of links) link.latency = null;
   });
 }
@@ -157,23 +157,23 @@ export function slowLink(scene: FaultScene): void {
 /**
  * Limits the bandwidth of one node's links, so that a large message delays the messages after it.
  */
-export function narrowLink(scene: FaultScene): void {
-  const { prng, world } = scene;
-  const node = drawNode(scene);
+export function narrowLink(fault: FaultContext): void {
+  const { prng, world } = fault;
+  const node = drawNode(fault);
   const own = machineName(node.id);
-  const links = othersThan(scene, node).flatMap((other) => [
+  const links = othersThan(fault, node).flatMap((other) => [
     world.network.link(own, other),
     world.network.link(other, own),
   ]);
   const bytesPerMs = prng.pick([20, 100, 500]);
-  scene.note(`bandwidth of node ${node.id} is limited to ${bytesPerMs} bytes per ms`);
+  fault.note(`bandwidth of node ${node.id} is limited to ${bytesPerMs} bytes per ms`);
   for (const link of links) link.bytesPerMs = bytesPerMs;
-  scene.mend(() => {
+  fault.onEnd(() => {
     for (const link of links) link.bytesPerMs = Infinity;
   });
 }
 
-function divide({ cluster, prng, world }: FaultScene, bothWays: boolean): LinkSelection {
+function divide({ cluster, prng, world }: FaultContext, bothWays: boolean): LinkSelection {
   const nodes = prng.shuffle(cluster.nodes.map(({ id }) => machineName(id)));
   const size = prng.range(Math.min(1, nodes.length - 1), Math.max(0, nodes.length - 1));
   const from = nodes.slice(0, size);
@@ -192,8 +192,8 @@ function describe({ from, to, bothWays }: LinkSelection): string {
   return `${from.join(" ")} ${arrow} ${to.join(" ")}`;
 }
 
-function reset(scene: FaultScene, halfOpen: boolean): void {
-  const node = drawNode(scene);
-  scene.note(`${halfOpen ? "half-open " : ""}resets of node ${node.id}`);
-  scene.world.network.reset({ hosts: [machineName(node.id)], halfOpen });
+function reset(fault: FaultContext, halfOpen: boolean): void {
+  const node = drawNode(fault);
+  fault.note(`${halfOpen ? "half-open " : ""}resets of node ${node.id}`);
+  fault.world.network.reset({ hosts: [machineName(node.id)], halfOpen });
 }

@@ -7,10 +7,10 @@
  */
 import { machineName, type SimulatedCluster } from "../cluster/simulated_cluster.ts";
 import type { Timeline } from "../cluster/timeline.ts";
-import { calmDisk } from "../world/simulated_disk.ts";
-import { calmNetwork } from "../world/simulated_link.ts";
+import { healthyDisk } from "../world/simulated_disk.ts";
+import { healthyNetwork } from "../world/simulated_link.ts";
 import type { SimulatedWorld } from "../world/simulated_runtime.ts";
-import { type FaultScene, FrameFaults } from "./fault_scene.ts";
+import { type FaultContext, FrameFaults } from "./fault_scene.ts";
 import { faultActions, type FaultKind, frameFaultKinds } from "./fault_table.ts";
 
 /** A fault that was injected. */
@@ -46,7 +46,7 @@ export class SimulatedFaults {
   readonly events: FaultEvent[] = [];
   readonly #options: SimulatedFaultsOptions;
   readonly #frames = new FrameFaults();
-  readonly #mends = new Set<() => void>();
+  readonly #undos = new Set<() => void>();
   #stopped = false;
 
   constructor(options: SimulatedFaultsOptions) {
@@ -67,16 +67,16 @@ export class SimulatedFaults {
     this.#stopped = true;
     this.#options.timeline.add("faults end");
     const { world, cluster } = this.#options;
-    for (const mend of this.#mends) mend();
-    this.#mends.clear();
+    for (const mend of this.#undos) mend();
+    this.#undos.clear();
     this.#frames.clear();
     world.network.mendAll();
     Object.assign(world.network.faults, {
-      ...calmNetwork(),
+      ...healthyNetwork(),
       frameFault: world.network.faults.frameFault,
     });
     for (const node of cluster.nodes) {
-      Object.assign(node.machine.disk.faults, calmDisk());
+      Object.assign(node.machine.disk.faults, healthyDisk());
       node.machine.clock.setRate(1);
       node.machine.clock.latenessMs = 0;
       for (const other of world.machines) {
@@ -99,13 +99,13 @@ export class SimulatedFaults {
       const lastsMs = prng.range(lastsMsMin, lastsMsMax);
       if (only === null || only.has(number)) {
         this.events.push({ number, kind, atMs: world.scheduler.nowMs });
-        faultActions[kind](this.#scene(number, lastsMs, prng));
+        faultActions[kind](this.#context(number, lastsMs, prng));
       }
       this.#plan(number + 1);
     }, pauseMs);
   }
 
-  #scene(number: number, lastsMs: number, prng: FaultScene["prng"]): FaultScene {
+  #context(number: number, lastsMs: number, prng: FaultContext["prng"]): FaultContext {
     const { world, cluster, timeline } = this.#options;
     return {
       world,
@@ -119,11 +119,11 @@ export class SimulatedFaults {
           if (!this.#stopped) action();
         }, delayMs);
       },
-      mend: (action) => {
+      onEnd: (action) => {
         if (this.#stopped) return action();
-        this.#mends.add(action);
+        this.#undos.add(action);
         world.scheduler.schedule(() => {
-          if (this.#mends.delete(action)) action();
+          if (this.#undos.delete(action)) action();
         }, lastsMs);
       },
     };

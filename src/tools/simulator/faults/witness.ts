@@ -12,21 +12,21 @@ import {
   type SimulatedCluster,
   type SimulatedNode,
 } from "../cluster/simulated_cluster.ts";
-import { arm, strike } from "./crashes.ts";
+import { arm, disrupt } from "./crashes.ts";
 import {
   crashFor,
   drawDownMs,
   drawMomentMs,
   type FaultAction,
-  type FaultScene,
+  type FaultContext,
   isolate,
 } from "./fault_scene.ts";
 import { memberDemotion, memberRemoval } from "./leadership.ts";
 
-const PATIENCE_MS = 4_000;
+const TIMEOUT_MS = 4_000;
 
 /** The cluster has a witness, and its leader is a server. */
-interface WitnessScene extends FaultScene {
+interface WitnessContext extends FaultContext {
   readonly witness: SimulatedNode;
   readonly leader: SimulatedNode;
 }
@@ -34,48 +34,48 @@ interface WitnessScene extends FaultScene {
 /**
  * Activates the witness, and crashes or isolates a node while the witness stores its first entries.
  */
-export const witnessCall: FaultAction = withWitness((scene) => {
-  sendAway(scene, scene.lastsMs);
-  afterAppends(scene, () => strike(scene, scene.prng.pick([scene.witness, scene.leader])));
+export const witnessCall: FaultAction = withWitness((fault) => {
+  takeDown(fault, fault.lastsMs);
+  afterAppends(fault, () => disrupt(fault, fault.prng.pick([fault.witness, fault.leader])));
 });
 
 /** Activates the witness, and cuts its power while it stores the base or resets its log. */
-export const witnessBase: FaultAction = withWitness((scene) => {
-  const { prng, witness } = scene;
+export const witnessBase: FaultAction = withWitness((fault) => {
+  const { prng, witness } = fault;
   let left = prng.range(0, 20);
-  arm(scene, witness, {
+  arm(fault, witness, {
     name: "around a base",
     matches: () => left-- === 0,
     verdict: prng.pick(["crash-before", "crash-after"] as const),
-    downMs: drawDownMs(scene),
+    downMs: drawDownMs(fault),
   });
-  sendAway(scene, scene.lastsMs);
+  takeDown(fault, fault.lastsMs);
 });
 
 /**
  * Makes servers unavailable again just as the leader makes the witness idle. The witness's last
  * responses may also be lost.
  */
-export const witnessRest: FaultAction = withWitness((scene) => {
-  const { prng, witness, leader, world } = scene;
-  const bringBack = sendAway(scene, scene.lastsMs);
-  const unheard = {
+export const witnessRest: FaultAction = withWitness((fault) => {
+  const { prng, witness, leader, world } = fault;
+  const restore = takeDown(fault, fault.lastsMs);
+  const link = {
     from: [machineName(witness.id)],
     to: [machineName(leader.id)],
     bothWays: false,
   };
-  afterAppends(scene, () => {
-    bringBack();
-    const isUnheard = prng.chance(0.5);
-    if (isUnheard) world.network.cut(unheard);
-    const hear = (): void => void (isUnheard && world.network.mend(unheard));
-    scene.after(PATIENCE_MS, hear);
-    const isResting = (node: SimulatedNode) =>
+  afterAppends(fault, () => {
+    restore();
+    const isCut = prng.chance(0.5);
+    if (isCut) world.network.cut(link);
+    const reconnect = (): void => void (isCut && world.network.mend(link));
+    fault.after(TIMEOUT_MS, reconnect);
+    const isIdle = (node: SimulatedNode) =>
       node === leader && node.running?.status().witness?.isCalled === false;
-    when(scene, isResting, () => {
-      scene.note(`witness ${witness.id} is made idle`);
-      sendAway(scene, drawDownMs(scene));
-      scene.after(prng.range(0, 300), hear);
+    when(fault, isIdle, () => {
+      fault.note(`witness ${witness.id} is made idle`);
+      takeDown(fault, drawDownMs(fault));
+      fault.after(prng.range(0, 300), reconnect);
     });
   });
 });
@@ -84,18 +84,18 @@ export const witnessRest: FaultAction = withWitness((scene) => {
  * Removes or demotes a member, which later returns. Crashes or isolates a node during one of the
  * resulting configuration changes, which alter the witness's vote.
  */
-export const witnessPromotion: FaultAction = withWitness((scene) => {
-  strikeInChange(scene);
-  scene.prng.pick([memberDemotion, memberRemoval])(scene);
+export const witnessPromotion: FaultAction = withWitness((fault) => {
+  disruptChange(fault);
+  fault.prng.pick([memberDemotion, memberRemoval])(fault);
 });
 
 /**
  * Keeps servers unavailable for long enough that the witness may fill up. If the leader then
  * demotes those servers, crashes or isolates a node during that change.
  */
-export const witnessFull: FaultAction = withWitness((scene) => {
-  strikeInChange(scene);
-  sendAway(scene, scene.prng.range(PATIENCE_MS / 4, PATIENCE_MS));
+export const witnessFull: FaultAction = withWitness((fault) => {
+  disruptChange(fault);
+  takeDown(fault, fault.prng.range(TIMEOUT_MS / 4, TIMEOUT_MS));
 });
 
 /**
@@ -103,29 +103,29 @@ export const witnessFull: FaultAction = withWitness((scene) => {
  * has, so the witness can become the leader. Sometimes crashes or isolates a node at that point
  * too.
  */
-export const witnessLeads: FaultAction = withWitness((scene) => {
-  const { prng, witness, leader } = scene;
-  const bringBack = sendAway(scene, PATIENCE_MS);
-  afterAppends(scene, () => {
-    crashFor(scene, leader, { kind: "power_loss", downMs: prng.range(1_000, PATIENCE_MS) });
-    bringBack();
+export const witnessLeads: FaultAction = withWitness((fault) => {
+  const { prng, witness, leader } = fault;
+  const restore = takeDown(fault, TIMEOUT_MS);
+  afterAppends(fault, () => {
+    crashFor(fault, leader, { kind: "power_loss", downMs: prng.range(1_000, TIMEOUT_MS) });
+    restore();
     if (prng.chance(0.4)) return;
-    when(scene, (node) => node === witness && node.watch.leadingTerm > 0, () => {
-      strike(scene, witness);
+    when(fault, (node) => node === witness && node.watch.leadingTerm > 0, () => {
+      disrupt(fault, witness);
     });
   });
 });
 
 /** Picks enough servers, excluding the leader, that the others need the witness for a quorum. */
-export function drawMissed({ servers, leader }: SimulatedCluster, prng: Prng): SimulatedNode[] {
+export function drawVictims({ servers, leader }: SimulatedCluster, prng: Prng): SimulatedNode[] {
   return prng.shuffle(servers.filter((node) => node !== leader)).slice(0, servers.length / 2);
 }
 
-function withWitness(action: (scene: WitnessScene) => void): FaultAction {
-  return (scene) => {
-    const { witness, leader } = scene.cluster;
+function withWitness(action: (fault: WitnessContext) => void): FaultAction {
+  return (fault) => {
+    const { witness, leader } = fault.cluster;
     if (witness === null || leader === null || leader === witness) return;
-    action({ ...scene, witness, leader });
+    action({ ...fault, witness, leader });
   };
 }
 
@@ -133,28 +133,28 @@ function withWitness(action: (scene: WitnessScene) => void): FaultAction {
  * Crashes or isolates enough servers to activate the witness. They return after `downMs`, or when
  * the returned function is called.
  */
-function sendAway(scene: WitnessScene, awayMs: number): () => void {
-  const { cluster, prng } = scene;
-  const mends: (() => void)[] = [];
-  for (const node of drawMissed(cluster, prng)) {
-    if (prng.chance(0.3)) isolate({ ...scene, mend: (action) => mends.push(action) }, node);
+function takeDown(fault: WitnessContext, downMs: number): () => void {
+  const { cluster, prng } = fault;
+  const undos: (() => void)[] = [];
+  for (const node of drawVictims(cluster, prng)) {
+    if (prng.chance(0.3)) isolate({ ...fault, onEnd: (action) => undos.push(action) }, node);
     else {
-      crashFor(scene, node, { kind: prng.pick(["kill", "power_loss"] as const), downMs: awayMs });
-      mends.push(() => cluster.startAfter(node, 0));
+      crashFor(fault, node, { kind: prng.pick(["kill", "power_loss"] as const), downMs });
+      undos.push(() => cluster.startAfter(node, 0));
     }
   }
-  const bringBack = (): void => mends.splice(0).forEach((action) => action());
-  scene.after(awayMs, bringBack);
-  return bringBack;
+  const restore = (): void => undos.splice(0).forEach((action) => action());
+  fault.after(downMs, restore);
+  return restore;
 }
 
-function afterAppends(scene: WitnessScene, action: () => void): void {
-  let left = scene.prng.range(0, 3);
-  when(scene, (node) => node === scene.witness && left-- === 0, action);
+function afterAppends(fault: WitnessContext, action: () => void): void {
+  let left = fault.prng.range(0, 3);
+  when(fault, (node) => node === fault.witness && left-- === 0, action);
 }
 
-function strikeInChange(scene: WitnessScene): void {
-  const { cluster, prng, witness, leader } = scene;
+function disruptChange(fault: WitnessContext): void {
+  const { cluster, prng, witness, leader } = fault;
   let { configurationIndex: seenIndex } = leader.watch;
   let left = prng.range(0, 3);
   const isChange = (node: SimulatedNode): boolean => {
@@ -162,9 +162,9 @@ function strikeInChange(scene: WitnessScene): void {
     seenIndex = node.watch.configurationIndex;
     return left-- === 0;
   };
-  when(scene, isChange, () => {
-    scene.note(`the members change at entry ${seenIndex}`);
-    strike(scene, prng.pick([witness, cluster.leader ?? leader]));
+  when(fault, isChange, () => {
+    fault.note(`the members change at entry ${seenIndex}`);
+    disrupt(fault, prng.pick([witness, cluster.leader ?? leader]));
   });
 }
 
@@ -173,17 +173,17 @@ function strikeInChange(scene: WitnessScene): void {
  * Stops waiting after `TIMEOUT_MS`.
  */
 function when(
-  scene: WitnessScene,
-  isMoment: (node: SimulatedNode) => boolean,
+  fault: WitnessContext,
+  isTrigger: (node: SimulatedNode) => boolean,
   action: () => void,
 ): void {
-  const { taps } = scene.cluster;
-  const look = (node: SimulatedNode): void => {
-    if (!isMoment(node)) return;
+  const { taps } = fault.cluster;
+  const check = (node: SimulatedNode): void => {
+    if (!isTrigger(node)) return;
     taps.delete(tap);
-    scene.after(drawMomentMs(scene.prng), action);
+    fault.after(drawMomentMs(fault.prng), action);
   };
-  const tap: ClusterTap = { appended: look, roleChanged: look };
+  const tap: ClusterTap = { appended: check, roleChanged: check };
   taps.add(tap);
-  scene.after(PATIENCE_MS, () => taps.delete(tap));
+  fault.after(TIMEOUT_MS, () => taps.delete(tap));
 }

@@ -13,7 +13,7 @@
  * @module
  */
 import { counted } from "../../../base/counted.ts";
-import { FOUNDING_PATIENCE_MS } from "../../../base/limits.ts";
+import { BOOTSTRAP_DELAY_MS } from "../../../base/limits.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { SimulatedClients } from "../clients/simulated_clients.ts";
 import { Prng } from "../prng.ts";
@@ -51,25 +51,25 @@ const TIMING = { heartbeatMs: 200, electionTimeoutMs: 600 } as const;
  * Maximum delay before a DNS resolver sees a change. It must be well below the time that new nodes
  * wait before they bootstrap. Otherwise nothing could prevent a second cluster.
  */
-const NAME_LATE_MS_MAX = FOUNDING_PATIENCE_MS / 3;
+const NAME_LATE_MS_MAX = BOOTSTRAP_DELAY_MS / 3;
 
 /** Long enough for uninitialized nodes to bootstrap a cluster, if they are going to. */
-const TEMPTATION_MS = 2 * FOUNDING_PATIENCE_MS + NAME_LATE_MS_MAX;
+const BOOTSTRAP_MS = 2 * BOOTSTRAP_DELAY_MS + NAME_LATE_MS_MAX;
 
 /**
  * Longer than `BOOTSTRAP_MS`, because each discovery round waits for unreachable addresses to time
  * out.
  */
-const PARTITION_MS = 2 * TEMPTATION_MS;
+const PARTITION_MS = 2 * BOOTSTRAP_MS;
 
 /**
  * Faults are suspended if no cluster exists after this time. Bootstrapping needs several seconds in
  * which all nodes respond.
  */
-const FOUNDING_FAULTS_MS = 90_000;
+const BOOTSTRAP_FAULTS_MS = 90_000;
 
 /** Matches the commands that recover a cluster after it has lost its majority. */
-const WAY_BACK = /raft recover plan|--restore latest/;
+const RECOVERY = /raft recover plan|--restore latest/;
 
 /** Returns null if the simulation was stopped early. */
 export async function runDeployment(
@@ -119,7 +119,7 @@ class Deployment {
     this.#fleet = new SimulatedFleet({
       ...hooks,
       seed: options.seed,
-      nameLateMsMax: NAME_LATE_MS_MAX,
+      dnsDelayMsMax: NAME_LATE_MS_MAX,
       command: {
         finding: { expect: voters, voters, replaceAfterMs, joinsAs: "addSpare" },
         repairs: true,
@@ -134,16 +134,16 @@ class Deployment {
     const fleet = this.#fleet;
     for (let count = 0; count < this.#plan.machineCount; count += 1) {
       this.#faults.supervise(fleet.add());
-      await fleet.pass(this.#prng.range(0, this.#prng.chance(0.2) ? 4_000 : 200));
+      await fleet.runFor(this.#prng.range(0, this.#prng.chance(0.2) ? 4_000 : 200));
     }
-    const calmAtMs = fleet.nowMs + FOUNDING_FAULTS_MS;
+    const calmAtMs = fleet.nowMs + BOOTSTRAP_FAULTS_MS;
     await fleet.until(() => fleet.configuration !== null || fleet.nowMs >= calmAtMs, "time passes");
-    if (fleet.configuration === null) await this.#calm();
+    if (fleet.configuration === null) await this.#endFaults();
     await this.#settle("the cluster is bootstrapped");
     this.#faults.isCalm = false;
-    const clients = this.#clients = this.#hire();
+    const clients = this.#clients = this.#addClients();
     await fleet.until(() => clients.answeredCount > 0, "a client receives a response");
-    await (this.#options.isHasty ? this.#hasten(clients) : this.#roll(clients));
+    await (this.#options.isHasty ? this.#rollHastily(clients) : this.#roll(clients));
     this.#undecidedKeys = clients.check();
   }
 
@@ -167,7 +167,7 @@ class Deployment {
   }
 
   /** The endpoint list contains every address that a host can get during the run. */
-  #hire(): SimulatedClients {
+  #addClients(): SimulatedClients {
     const { world, checkers: observations, found } = this.#fleet;
     const length = 2 * this.#plan.machineCount + 1;
     return new SimulatedClients({
@@ -199,7 +199,7 @@ class Deployment {
     const olds = prng.shuffle([...fleet.machines]);
     const returning = prng.chance(0.5) ? prng.pick(olds) : null;
     if (this.#plan.surge !== null) await this.#surge(olds);
-    faults.mayRot = true;
+    faults.mayCorrupt = true;
     for (const old of olds) {
       if (prng.chance(0.3)) {
         faults.rot(prng.pick(fleet.machines));
@@ -209,10 +209,10 @@ class Deployment {
       if (old !== returning) continue;
       faults.count("old_machine_returns");
       if (fleet.machines.some(({ host }) => host === old.host)) old.host = fleet.newHost();
-      fleet.enlist(old);
+      fleet.register(old);
       faults.supervise(old);
     }
-    await this.#calm();
+    await this.#endFaults();
     const calmAtMs = fleet.nowMs;
     clients.stopping = true;
     clients.probe(() => {
@@ -243,7 +243,7 @@ class Deployment {
       faults.pause(prng.pick(fleet.machines), 2 * this.#plan.replaceAfterMs);
     }
     if (order === "same_address" || order === "old_first") {
-      await fleet.pass(prng.range(0, prng.chance(0.7) ? 500 : this.#plan.lastsMsMax));
+      await fleet.runFor(prng.range(0, prng.chance(0.7) ? 500 : this.#plan.lastsMsMax));
       faults.supervise(fleet.add(order === "same_address" ? { host: old.host } : {}));
     }
     await this.#settle(`${old.name} is replaced`);
@@ -254,7 +254,7 @@ class Deployment {
     const [fleet, faults] = [this.#fleet, this.#faults];
     // Stop the faults first. A new node can detect the existing cluster only if it resolves a
     // member's address or a member connects to it.
-    await this.#calm();
+    await this.#endFaults();
     await this.#settle("the old machines are running");
     const news = olds.map(() => fleet.add());
     if (this.#plan.surge === "partition") faults.partition(news, PARTITION_MS);
@@ -266,21 +266,21 @@ class Deployment {
           old.resolver.hidden.add(one.address);
         }
       }
-      await fleet.pass(NAME_LATE_MS_MAX);
+      await fleet.runFor(NAME_LATE_MS_MAX);
     }
     for (const machine of news) faults.supervise(machine);
     // Let only one member resolve the new hosts, and as late as the DNS delay allows.
-    await fleet.pass(NAME_LATE_MS_MAX);
+    await fleet.runFor(NAME_LATE_MS_MAX);
     olds[0]!.resolver.hidden.clear();
     // A node does not join a cluster that only connects to it, but the node must not bootstrap
     // another cluster either.
-    if (this.#plan.surge === "name") await fleet.pass(TEMPTATION_MS);
+    if (this.#plan.surge === "name") await fleet.runFor(BOOTSTRAP_MS);
     for (const { resolver } of fleet.machines) resolver.hidden.clear();
     await this.#settle("the new machines have joined");
     faults.isCalm = false;
   }
 
-  async #hasten(clients: SimulatedClients): Promise<void> {
+  async #rollHastily(clients: SimulatedClients): Promise<void> {
     const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
     const olds = new Set(fleet.machines);
     const replace = (old: FleetMachine): void => {
@@ -294,27 +294,27 @@ class Deployment {
     while (!isLost()) {
       replace(prng.pick(voting()));
       // A voter change may be committed although no node has reported it yet.
-      await fleet.pass(isLost() ? TIMING.electionTimeoutMs : prng.range(0, gapMsMax));
+      await fleet.runFor(isLost() ? TIMING.electionTimeoutMs : prng.range(0, gapMsMax));
     }
     fleet.timeline.add("a majority of the disks is destroyed");
     clients.stopping = true;
-    await this.#calm();
+    await this.#endFaults();
     clients.probe(() =>
-      fleet.found(new PropertyViolation("Lost majority", "a write succeeded without a majority"))
+      fleet.onError(new PropertyViolation("Lost majority", "a write succeeded without a majority"))
     );
-    const isTold = ({ waits, said }: FleetMachine): boolean =>
-      WAY_BACK.test(waits ?? "") || said.some(({ fields }) => WAY_BACK.test(String(fields["fix"])));
-    const tell = () =>
-      fleet.until(() => fleet.machines.every(isTold), "all nodes report the recovery procedure");
-    await tell();
+    const hasHint = ({ waits, said }: FleetMachine): boolean =>
+      RECOVERY.test(waits ?? "") || said.some(({ fields }) => RECOVERY.test(String(fields["fix"])));
+    const awaitHints = () =>
+      fleet.until(() => fleet.machines.every(hasHint), "all nodes report the recovery procedure");
+    await awaitHints();
     // Replace the remaining old hosts, so that only the new hosts have a record that the cluster
     // existed.
     for (const old of fleet.machines) if (olds.has(old)) replace(old);
-    await fleet.pass(TEMPTATION_MS);
-    await tell();
+    await fleet.runFor(BOOTSTRAP_MS);
+    await awaitHints();
   }
 
-  #calm(): Promise<void> {
+  #endFaults(): Promise<void> {
     this.#faults.isCalm = true;
     for (const machine of this.#fleet.machines) machine.crashAtCall = 0;
     return this.#fleet.until(() => this.#faults.areOver, "the faults are over");

@@ -43,13 +43,13 @@ export class FleetFaults {
   readonly counts: Record<string, number> = {};
   /** While this is true, no new random faults start. */
   isCalm = false;
-  mayRot = false;
+  mayCorrupt = false;
   readonly #fleet: SimulatedFleet;
   readonly #plan: FleetFaultPlan;
   readonly #prng: Prng;
   /** No host is corrupted twice, because a node repairs itself at most once a day. */
-  readonly #rotten = new Set<FleetMachine>();
-  #openCount = 0;
+  readonly #corrupted = new Set<FleetMachine>();
+  #activeCount = 0;
 
   constructor(fleet: SimulatedFleet, plan: FleetFaultPlan) {
     this.#fleet = fleet;
@@ -59,7 +59,7 @@ export class FleetFaults {
   }
 
   get areOver(): boolean {
-    return this.#openCount === 0;
+    return this.#activeCount === 0;
   }
 
   /** Starts the node on a host, and restarts it after every crash. */
@@ -78,7 +78,7 @@ export class FleetFaults {
         if (this.#plan.onExit !== undefined) return this.#plan.onExit(machine);
         const why = machine.outcome === "stopped" ? "it has stopped" : machine.outcome.message;
         const message = `${machine.name} needs an operator: ${why}`;
-        return this.#fleet.found(new PropertyViolation("Autopilot", message));
+        return this.#fleet.onError(new PropertyViolation("Autopilot", message));
       }
       const step = machine.crashAtCall <= machine.machine.disk.callCount ? last : null;
       if (step !== null) this.count(step === "aside" ? "crash_putting_aside" : "crash_arriving");
@@ -132,12 +132,14 @@ export class FleetFaults {
   rot(victim: FleetMachine): void {
     const fleet = this.#fleet;
     const { watch } = victim;
-    if (!this.mayRot || this.#rotten.has(victim) || !fleet.hasVoters(this.#plan.voters)) return;
-    if (!victim.isLed || !fleet.isMember(victim) || watch!.lastApplied < 10) return;
+    if (!this.mayCorrupt || this.#corrupted.has(victim) || !fleet.hasVoters(this.#plan.voters)) {
+      return;
+    }
+    if (!victim.hasLeader || !fleet.isMember(victim) || watch!.lastApplied < 10) return;
     if (fleet.machines.some(({ damage }) => damage !== null)) return;
     const what = this.#prng.chance(0.75) ? "log" : "identity";
     this.count(`rotten_${what}`);
-    this.#rotten.add(victim);
+    this.#corrupted.add(victim);
     victim.crash("kill");
     fleet.damage(victim, what);
   }
@@ -145,12 +147,12 @@ export class FleetFaults {
   #next(): void {
     this.#fleet.world.scheduler.schedule(() => {
       const up = this.#prng.shuffle(this.#fleet.machines.filter(({ isUp }) => isUp));
-      if (!this.isCalm && up.length > 0) this.#strike(up);
+      if (!this.isCalm && up.length > 0) this.#inject(up);
       this.#next();
     }, this.#prng.range(1, this.#plan.gapMsMax));
   }
 
-  #strike(up: readonly FleetMachine[]): void {
+  #inject(up: readonly FleetMachine[]): void {
     const victim = up[0]!;
     const kind = this.#prng.pick(
       ["kill", "power_loss", "pause", "partition", "name_fails", "rot"] as const,
@@ -189,12 +191,12 @@ export class FleetFaults {
    * Schedules the end of a fault. Most random durations are short, but some exceed the time after
    * which the leader replaces an unreachable voter.
    */
-  #later(mend: () => void, durationMs?: number): void {
+  #later(undo: () => void, durationMs?: number): void {
     const { lastsMsMax } = this.#plan;
-    this.#openCount += 1;
+    this.#activeCount += 1;
     this.#fleet.world.scheduler.schedule(() => {
-      this.#openCount -= 1;
-      mend();
+      this.#activeCount -= 1;
+      undo();
     }, durationMs ?? this.#prng.range(1, this.#prng.chance(0.6) ? lastsMsMax >> 3 : lastsMsMax));
   }
 }

@@ -6,11 +6,15 @@
  * @module
  */
 import { runAutopilot } from "../../../server/autopilot/autopilot.ts";
-import type { Finding, PilotedNode, Place } from "../../../server/autopilot/autopilot_options.ts";
-import type { KeepRule } from "../../../core/config/keep_rule.ts";
+import type {
+  FindOptions,
+  NodeOverrides,
+  PilotedNode,
+} from "../../../server/autopilot/autopilot_options.ts";
+import type { RetentionPolicy } from "../../../core/config/keep_rule.ts";
 import type { Message } from "../../../core/consensus/messages.ts";
 import { Raft } from "../../../server/library/raft.ts";
-import { programWordOf } from "../../../server/node/options/derived_options.ts";
+import { declarationOf } from "../../../server/node/options/derived_options.ts";
 import type { NodeOptions, RaftOptions } from "../../../server/node/options/node_options.ts";
 import type { LogFields, Logger, LogLevel } from "../../../core/observability/logger.ts";
 import { decodeChecked } from "../../../core/storage/checked_message.ts";
@@ -31,9 +35,9 @@ import type {
   SimulatedRuntime,
   SimulatedWorld,
 } from "../world/simulated_runtime.ts";
-import { lateObserver } from "./late_observer.ts";
+import { lazyObserver } from "./late_observer.ts";
 import type { StoreMount } from "./simulated_backup_store.ts";
-import type { Resolver, SimulatedName } from "./simulated_name.ts";
+import type { Resolver, SimulatedDns } from "./simulated_name.ts";
 
 export const FLEET_DATA_PATH = "data";
 
@@ -52,7 +56,7 @@ export function addressOn(host: string): Address {
 /** The flags of `raft start`. */
 export interface FleetCommand {
   /** The discovery options (`--find`). Null for a node that has a fixed id. */
-  readonly finding: Omit<Finding, "discovery"> | null;
+  readonly finding: Omit<FindOptions, "discovery"> | null;
   readonly repairs: boolean;
   readonly node: Partial<NodeOptions> & { readonly electionTimeoutMs: number };
   /** For a node with a fixed id: `--id`, and one of `--peers`, `--bootstrap` and `--join`. */
@@ -60,7 +64,7 @@ export interface FleetCommand {
   /** The backup flags. The backup destination is the host's `mount`. */
   readonly backups?: {
     readonly everyMs: number;
-    readonly keep: KeepRule | null;
+    readonly keep: RetentionPolicy | null;
     readonly wantsLatest: boolean;
     readonly mayBeNew: boolean;
     readonly restoreAfterMs: number;
@@ -73,7 +77,7 @@ export interface ClusterCheckers {
 }
 
 /** The state that all hosts of a fleet share. */
-export interface FleetScene {
+export interface FleetContext {
   readonly world: SimulatedWorld;
   readonly timeline: Timeline;
   /**
@@ -85,10 +89,10 @@ export interface FleetScene {
   checkersOfId(clusterId: string): ClusterCheckers | undefined;
   readonly machines: readonly FleetMachine[];
   /** Records a defect, such as a property violation. */
-  readonly found: (error: unknown) => void;
+  readonly onError: (error: unknown) => void;
 }
 
-export interface SaidLine {
+export interface LogLine {
   readonly level: LogLevel;
   readonly message: string;
   readonly fields: LogFields;
@@ -111,7 +115,7 @@ export class FleetMachine {
   readonly machine: SimulatedMachine;
   readonly resolver: Resolver;
   /** The DNS name that resolves to this host. */
-  readonly dns: SimulatedName;
+  readonly dns: SimulatedDns;
   /** The host's mount of the backup store. */
   mount: StoreMount | null = null;
   /** The host name to use for the next start. */
@@ -123,7 +127,7 @@ export class FleetMachine {
   /** "stopped" means a clean exit. Null while the autopilot runs, and after a crash. */
   outcome: Error | "stopped" | null = null;
   /** The messages logged since the process started. */
-  said: SaidLine[] = [];
+  said: LogLine[] = [];
   /** The file that was deliberately corrupted. Reset to null when a node starts successfully. */
   damage: "log" | "identity" | null = null;
   /** Sequence number of the disk call at which the host loses power, or 0 for none. */
@@ -135,17 +139,17 @@ export class FleetMachine {
   onStep: (step: Step) => void = () => {};
   /** Called after the host's process ends, for any reason. */
   onEnd: () => void = () => {};
-  readonly #scene: FleetScene;
+  readonly #context: FleetContext;
   #watched: Watched | null = null;
   /** The id that the node was assigned but has not started with yet. */
-  #givenId: NodeId | null = null;
+  #assignedId: NodeId | null = null;
   #stopping = new AbortController();
 
   constructor(
-    scene: FleetScene,
+    context: FleetContext,
     parts: Pick<FleetMachine, "machine" | "resolver" | "host" | "command" | "dns">,
   ) {
-    this.#scene = scene;
+    this.#context = context;
     this.machine = parts.machine;
     this.resolver = parts.resolver;
     this.dns = parts.dns;
@@ -167,7 +171,7 @@ export class FleetMachine {
   }
 
   /** True if a node is running and has a known leader. */
-  get isLed(): boolean {
+  get hasLeader(): boolean {
     return this.node !== null && this.node.leader !== null;
   }
 
@@ -207,14 +211,14 @@ export class FleetMachine {
       this.crash("kill");
     };
     runAutopilot({
-      ...this.#placeOf(runtime),
+      ...this.#commonOptions(runtime),
       runtime,
       repairs,
       signal,
-      program: programWordOf(node),
-      finding: finding && { ...finding, discovery: this.resolver.discovery(this.address) },
+      program: declarationOf(node),
+      find: finding && { ...finding, discovery: this.resolver.discovery(this.address) },
       ...(named && { named: { ...named, address: this.address } }),
-      ...(backups && { backups: { ...backups, place: this.mount!.placeFor(runtime) } }),
+      ...(backups && { backups: { ...backups, place: this.mount!.destinationFor(runtime) } }),
       waits: (reason) => void (runtime.process.alive && (this.waits = reason)),
       run: (place, started) => this.#runNode(runtime, { place, started }),
     }).then(() => end("stopped"), end);
@@ -231,15 +235,15 @@ export class FleetMachine {
   }
 
   /** Returns the options that the autopilot and the node have in common. */
-  #placeOf(runtime: SimulatedRuntime) {
-    const hear = (level: LogLevel) => (message: string, fields: LogFields = {}): void => {
-      if (runtime.process.alive) this.#hear({ level, message, fields });
+  #commonOptions(runtime: SimulatedRuntime) {
+    const logAt = (level: LogLevel) => (message: string, fields: LogFields = {}): void => {
+      if (runtime.process.alive) this.#onLog({ level, message, fields });
     };
     const logger: Logger = {
       debug: () => {},
-      info: hear("info"),
-      warn: hear("warn"),
-      error: hear("error"),
+      info: logAt("info"),
+      warn: logAt("warn"),
+      error: logAt("error"),
     };
     return {
       dataPath: FLEET_DATA_PATH,
@@ -252,18 +256,21 @@ export class FleetMachine {
 
   async #runNode(
     runtime: SimulatedRuntime,
-    { place, started }: { readonly place: Place; readonly started: (node: PilotedNode) => void },
+    { place, started }: {
+      readonly place: NodeOverrides;
+      readonly started: (node: PilotedNode) => void;
+    },
   ): Promise<void> {
     // The node reports a read error itself when it starts.
     const identity = await readIdentity(runtime, FLEET_DATA_PATH).catch(() => null);
     let watched = identity && this.#watch(identity);
-    const observer = lateObserver(() => {
+    const observer = lazyObserver(() => {
       const stored = watched === null && runtime.process.alive ? this.storedIdentity : null;
       watched ??= stored && this.#watch(stored);
       return watched && this.#observer(runtime, watched);
     });
     const options = {
-      ...this.#placeOf(runtime),
+      ...this.#commonOptions(runtime),
       insecure: true,
       ...this.command.node,
       ...place,
@@ -281,8 +288,8 @@ export class FleetMachine {
   }
 
   #watch(identity: Identity): Watched | null {
-    const { scheduler } = this.#scene.world;
-    const cluster = this.#scene.checkersOf(identity, this);
+    const { scheduler } = this.#context.world;
+    const cluster = this.#context.checkersOf(identity, this);
     if (cluster === null) return null;
     const { checkers } = cluster;
     const { nodeId, instanceId } = identity;
@@ -292,7 +299,7 @@ export class FleetMachine {
       one === ANY_INSTANCE ? this.identity?.instanceId ?? "" : one
     );
     this.#check((rules) => rules.onStart({ ...identity, replaces }), cluster);
-    this.#givenId = null;
+    this.#assignedId = null;
     if (this.#watched?.identity.instanceId === instanceId) {
       return this.#watched = { ...this.#watched, identity };
     }
@@ -313,13 +320,13 @@ export class FleetMachine {
   }
 
   #observer(runtime: SimulatedRuntime, watched: Watched): TappedObserver {
-    const { world: { scheduler }, found } = this.#scene;
+    const { world: { scheduler }, onError } = this.#context;
     const { identity: { nodeId, deviatesSince }, watch, rules } = watched;
     const silenceMs = SILENCE_ELECTION_TIMEOUTS * this.command.node.electionTimeoutMs;
     return new TappedObserver(watched, {
       alive: () => runtime.process.alive,
-      found,
-      isWhole: () => true,
+      onError,
+      isIntact: () => true,
       installed: (index) => rules.installed(index),
       appended: () => {
         rules.appended();
@@ -328,7 +335,7 @@ export class FleetMachine {
         this.#check((fleet) => fleet.onJoint(watch.configuration!, facts));
       },
       alarmed: ({ message }) => {
-        if (deviatesSince === 0) found(new PropertyViolation("State comparison", message));
+        if (deviatesSince === 0) onError(new PropertyViolation("State comparison", message));
       },
       roleChanged: (state) => {
         if (state.role === "leader") {
@@ -336,49 +343,49 @@ export class FleetMachine {
         }
         rules.roleChanged(state);
       },
-      committed: (index) => this.#tellCommitted(index),
+      committed: (index) => this.#reportCommitted(index),
       said: ({ type }: Message) => {
-        const isAnswer = type === "appendEntriesResponse" || type === "installSnapshotResponse";
-        if (isAnswer) watched.cluster.rules.onAnswer(nodeId, scheduler.nowMs);
+        const isResponse = type === "appendEntriesResponse" || type === "installSnapshotResponse";
+        if (isResponse) watched.cluster.rules.onResponse(nodeId, scheduler.nowMs);
       },
     });
   }
 
-  #tellCommitted(index: Index): void {
+  #reportCommitted(index: Index): void {
     for (const one of this.watch?.configurations ?? []) {
       if (one.index <= index) this.#check((rules) => rules.onCommitted(one));
     }
   }
 
-  #hear(line: SaidLine): void {
+  #onLog(line: LogLine): void {
     const { level, message, fields } = line;
     this.said.push(line);
     const { reason, nodeId } = fields;
-    const isGiven = fields["code"] === "id_assigned";
+    const isAssigned = fields["code"] === "id_assigned";
     // Only messages about membership changes have a `nodes` field.
     if (level === "error" || this.node === null || "nodes" in fields) {
       this.#note(`says: ${[message, reason ?? nodeId].filter(Boolean).join(": ")}`);
     }
-    if (!isGiven) return;
-    const before = this.#givenId;
-    const id = this.#givenId = nodeId as NodeId;
+    if (!isAssigned) return;
+    const before = this.#assignedId;
+    const id = this.#assignedId = nodeId as NodeId;
     if (before !== null) {
-      const cluster = this.#scene.checkersOfId(String(fields["clusterId"]));
-      this.#check((rules) => rules.onGivenAgain(before, id), cluster);
+      const cluster = this.#context.checkersOfId(String(fields["clusterId"]));
+      this.#check((rules) => rules.onReassigned(before, id), cluster);
     }
     this.onStep("given");
   }
 
   #onCall({ kind, path, number }: DiskCall): DiskVerdict {
-    const isAside = kind === "makeDirectory" && /^[^/]+\/replaced-[^/]+$/.test(path);
-    if (isAside) {
+    const isQuarantine = kind === "makeDirectory" && /^[^/]+\/replaced-[^/]+$/.test(path);
+    if (isQuarantine) {
       // A leader responds as soon as a change is committed, but its observer is notified only after
       // the leader's own fsync.
-      for (const one of this.#scene.machines) {
-        one.#tellCommitted(one.node?.status().commitIndex ?? 0);
+      for (const one of this.#context.machines) {
+        one.#reportCommitted(one.node?.status().commitIndex ?? 0);
       }
       const instanceId = this.identity?.instanceId ?? "";
-      if (!this.isOrphanedWitness) this.#check((rules) => rules.onAside(instanceId));
+      if (!this.isOrphanedWitness) this.#check((rules) => rules.onQuarantine(instanceId));
       this.onStep("aside");
     }
     if (number !== this.crashAtCall) return "ok";
@@ -396,7 +403,7 @@ export class FleetMachine {
     if (identity?.isWitness !== true || configuration === undefined) return false;
     return configuration.voters.every(({ id, address }) =>
       id === identity.nodeId ||
-      this.#scene.machines.some((other) =>
+      this.#context.machines.some((other) =>
         other.address === address && other.identity !== null &&
         other.identity.clusterId !== identity.clusterId
       )
@@ -407,11 +414,11 @@ export class FleetMachine {
     try {
       if (cluster !== undefined) check(cluster.rules);
     } catch (error) {
-      this.#scene.found(error);
+      this.#context.onError(error);
     }
   }
 
   #note(text: string): void {
-    this.#scene.timeline.add(`${this.name} ${text}`);
+    this.#context.timeline.add(`${this.name} ${text}`);
   }
 }

@@ -6,7 +6,7 @@ import type { NodeStart, RaftObserver } from "../../../core/driver/observer.ts";
 import type { TappedObserver } from "../cluster/tapped_observer.ts";
 
 /** `create` returns null while the cluster is unknown. The node's log is empty during that time. */
-export function lateObserver(create: () => TappedObserver | null): RaftObserver {
+export function lazyObserver(create: () => TappedObserver | null): RaftObserver {
   let observer: TappedObserver | null = null;
   let missed: NodeStart | null = null;
   const target = (): TappedObserver | null => {

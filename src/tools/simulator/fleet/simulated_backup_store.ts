@@ -2,7 +2,7 @@
  * An in-memory backup destination that the hosts of a fleet share, each through its own mount. File
  * writes are atomic, but a crash can happen between any two calls.
  */
-import { type BackupPlace, checkWanted } from "../../../server/backup/backup_place.ts";
+import { type Destination, throwIfAborted } from "../../../server/backup/backup_place.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
 import type { SimulatedRuntime } from "../world/simulated_runtime.ts";
 
@@ -27,10 +27,10 @@ export class StoreMount {
     this.store = store;
   }
 
-  placeFor(runtime: SimulatedRuntime): BackupPlace {
-    const visit: BackupPlace["visit"] = (signal) => ({
+  destinationFor(runtime: SimulatedRuntime): Destination {
+    const visit: Destination["open"] = (signal) => ({
       list: async (prefix) =>
-        [...(await this.#reach(runtime, signal)).files]
+        [...(await this.#access(runtime, signal)).files]
           .filter(([name]) => name.startsWith(prefix))
           .map(([name, { length }]) => ({ name, bytes: length })),
       listUnfinished: () => Promise.resolve([]),
@@ -41,26 +41,26 @@ export class StoreMount {
           bytes.set(chunk, offset);
           offset += chunk.length;
         }
-        const store = await this.#reach(runtime, signal);
+        const store = await this.#access(runtime, signal);
         store.files.set(name, bytes);
         store.onWrite(name, runtime);
       },
       read: async (name, { offset, bytes }) => {
-        const content = (await this.#reach(runtime, signal)).files.get(name);
+        const content = (await this.#access(runtime, signal)).files.get(name);
         if (content !== undefined) return content.slice(offset, offset + bytes);
         throw new FileError("ENOENT", name, `Cannot read "${name}": there is no such file`);
       },
       remove: async (name) => {
-        const store = await this.#reach(runtime, signal);
+        const store = await this.#access(runtime, signal);
         if (store.files.has(name)) store.onRemove(name, runtime);
         store.files.delete(name);
       },
     });
-    return { name: STORE_NAME, visit };
+    return { name: STORE_NAME, open: visit };
   }
 
-  async #reach(runtime: SimulatedRuntime, signal: AbortSignal): Promise<SimulatedBackupStore> {
-    checkWanted(signal);
+  async #access(runtime: SimulatedRuntime, signal: AbortSignal): Promise<SimulatedBackupStore> {
+    throwIfAborted(signal);
     await new Promise<void>((resolve) => runtime.clock.setTimer(resolve, this.latencyMs));
     if (this.state === "mounted") return this.store;
     if (this.state === "unmounted") return this.#mountPoint;

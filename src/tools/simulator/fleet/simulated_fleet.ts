@@ -18,13 +18,13 @@ import {
   type FleetCommand,
   FleetMachine,
 } from "./fleet_machine.ts";
-import { SimulatedName } from "./simulated_name.ts";
+import { SimulatedDns } from "./simulated_name.ts";
 
-const LOOK_EVERY_MS = 100;
+const POLL_MS = 100;
 
-const LOOKS_PER_BREATH = 50;
+const POLLS_PER_YIELD = 50;
 
-const PATIENCE_MS = 120_000;
+const WAIT_MS_MAX = 120_000;
 
 /** The default is too low for a fleet, in which promise chains of 231 hops were measured. */
 const QUIET_HOPS = 1_024;
@@ -33,7 +33,7 @@ export interface FleetOptions extends Pick<SimulationHooks, "drain" | "breathe">
   readonly seed: number | string;
   readonly command: FleetCommand;
   /** Maximum delay before a host sees a DNS change. */
-  readonly nameLateMsMax: number;
+  readonly dnsDelayMsMax: number;
 }
 
 export function hostName(number: number): string {
@@ -43,26 +43,26 @@ export function hostName(number: number): string {
 export class SimulatedFleet {
   readonly world: SimulatedWorld;
   readonly timeline: Timeline;
-  readonly name: SimulatedName;
+  readonly name: SimulatedDns;
   readonly checkers: SafetyCheckers = new SafetyCheckers();
   readonly rules: FleetRules = new FleetRules();
   /** Includes the hosts that are down. */
   machines: FleetMachine[] = [];
   readonly defects: unknown[] = [];
-  readonly found = (error: unknown): void => {
+  readonly onError = (error: unknown): void => {
     if (!(error instanceof SimulatedCrashError)) this.defects.push(error);
   };
   readonly #options: FleetOptions;
   #machineCount = 0;
   #hostCount = 0;
-  #lookCount = 0;
+  #pollCount = 0;
 
   constructor(options: FleetOptions) {
-    const { seed, drain, nameLateMsMax } = options;
+    const { seed, drain, dnsDelayMsMax } = options;
     this.#options = options;
-    this.world = new SimulatedWorld({ seed, drain, quietHops: QUIET_HOPS, onError: this.found });
+    this.world = new SimulatedWorld({ seed, drain, quietHops: QUIET_HOPS, onError: this.onError });
     this.timeline = new Timeline(() => this.nowMs);
-    this.name = new SimulatedName(this.world, nameLateMsMax);
+    this.name = new SimulatedDns(this.world, dnsDelayMsMax);
   }
 
   get nowMs(): number {
@@ -87,11 +87,11 @@ export class SimulatedFleet {
     const machine = this.world.addMachine(`machine-${this.#machineCount += 1}`);
     const resolver = dns.addResolver();
     const added = new FleetMachine(this, { machine, resolver, host, command, dns });
-    this.enlist(added);
+    this.register(added);
     return added;
   }
 
-  enlist(machine: FleetMachine): void {
+  register(machine: FleetMachine): void {
     this.machines = [...this.machines, machine];
     machine.dns.set(machine.address, true);
   }
@@ -166,15 +166,15 @@ export class SimulatedFleet {
     const lastIndex = this.machines[0]!.watch?.lastIndex;
     return members.length === this.machines.length && members.every((member) => {
       const machine = this.machineOf(member);
-      return machine?.isLed === true && machine.address === member.address &&
+      return machine?.hasLeader === true && machine.address === member.address &&
         machine.watch!.lastIndex === lastIndex && machine.watch!.lastApplied === lastIndex;
     });
   }
 
   /** Advances virtual time. Throws the first defect that is found. */
-  async pass(durationMs: number): Promise<void> {
+  async runFor(durationMs: number): Promise<void> {
     const untilMs = this.nowMs + durationMs;
-    do await this.#run(Math.min(untilMs, this.nowMs + LOOK_EVERY_MS)); while (this.nowMs < untilMs);
+    do await this.#run(Math.min(untilMs, this.nowMs + POLL_MS)); while (this.nowMs < untilMs);
   }
 
   /**
@@ -184,12 +184,12 @@ export class SimulatedFleet {
   async until(
     holds: () => boolean,
     what: string,
-    { everyMs = LOOK_EVERY_MS }: { readonly everyMs?: number } = {},
+    { everyMs = POLL_MS }: { readonly everyMs?: number } = {},
   ): Promise<void> {
-    const untilMs = this.nowMs + PATIENCE_MS;
+    const untilMs = this.nowMs + WAIT_MS_MAX;
     while (!holds()) {
       if (this.nowMs >= untilMs) {
-        const message = `timed out after ${PATIENCE_MS} ms waiting until ${what}; ` +
+        const message = `timed out after ${WAIT_MS_MAX} ms waiting until ${what}; ` +
           `${this.#describe()}`;
         throw new PropertyViolation("Liveness", message);
       }
@@ -200,7 +200,7 @@ export class SimulatedFleet {
   async #run(untilMs: number): Promise<void> {
     await this.world.scheduler.run({ untilMs, until: () => this.defects.length > 0 });
     if (this.defects.length > 0) throw this.defects[0];
-    const isDue = (this.#lookCount += 1) % LOOKS_PER_BREATH === 0;
+    const isDue = (this.#pollCount += 1) % POLLS_PER_YIELD === 0;
     if (isDue && await this.#options.breathe?.() === true) throw new SimulationStopped();
   }
 

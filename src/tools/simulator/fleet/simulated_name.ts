@@ -40,38 +40,38 @@ export class Resolver {
   }
 }
 
-export class SimulatedName {
+export class SimulatedDns {
   readonly #world: SimulatedWorld;
   readonly #prng: Prng;
-  readonly #lateMsMax: number;
+  readonly #delayMsMax: number;
   readonly #listed = new Set<Address>();
   readonly #resolvers: Resolver[] = [];
   #changeCount = 0;
 
-  constructor(world: SimulatedWorld, lateMsMax: number) {
+  constructor(world: SimulatedWorld, delayMsMax: number) {
     this.#world = world;
     this.#prng = world.prng.fork("name");
-    this.#lateMsMax = lateMsMax;
+    this.#delayMsMax = delayMsMax;
   }
 
   /** The new resolver starts empty, and sees the current addresses after a delay. */
   addResolver(): Resolver {
     const resolver = new Resolver();
     this.#resolvers.push(resolver);
-    for (const address of this.#listed) this.#tell(resolver, address);
+    for (const address of this.#listed) this.#propagate(resolver, address);
     return resolver;
   }
 
   set(address: Address, isListed: boolean): void {
     if (isListed) this.#listed.add(address);
     else this.#listed.delete(address);
-    for (const resolver of this.#resolvers) this.#tell(resolver, address);
+    for (const resolver of this.#resolvers) this.#propagate(resolver, address);
   }
 
-  #tell({ known }: Resolver, address: Address): void {
-    const news = { change: this.#changeCount += 1, isListed: this.#listed.has(address) };
+  #propagate({ known }: Resolver, address: Address): void {
+    const update = { change: this.#changeCount += 1, isListed: this.#listed.has(address) };
     this.#world.scheduler.schedule(() => {
-      if ((known.get(address)?.change ?? 0) < news.change) known.set(address, news);
-    }, this.#prng.range(0, this.#lateMsMax));
+      if ((known.get(address)?.change ?? 0) < update.change) known.set(address, update);
+    }, this.#prng.range(0, this.#delayMsMax));
   }
 }

@@ -20,7 +20,7 @@ export const WRITE_MS_MAX = 45_000;
 
 const SETTLE_MS_MAX = 120_000;
 
-export class HealthScene {
+export class HealthContext {
   readonly plan: HealthPlan;
   readonly fleet: SimulatedFleet;
   readonly prng: Prng;
@@ -32,7 +32,7 @@ export class HealthScene {
   constructor(seed: number, { drain }: Pick<SimulationHooks, "drain">) {
     this.plan = drawHealthPlan(seed);
     const command = commandOf(this.plan, { at: 0, addresses: [] });
-    this.fleet = new SimulatedFleet({ drain, seed, command, nameLateMsMax: 100 });
+    this.fleet = new SimulatedFleet({ drain, seed, command, dnsDelayMsMax: 100 });
     this.prng = this.fleet.world.prng.fork("steps");
   }
 
@@ -61,7 +61,10 @@ export class HealthScene {
     for (const role of plan.roles) this.add(role, plan.formation);
     const votes = plan.voters + (plan.kind === "witness" ? 1 : 0);
     await this.#require(() => fleet.configuration?.voters.length === votes, "the cluster forms");
-    await this.#require(() => fleet.machines.every((one) => one.isLed), "all nodes have joined");
+    await this.#require(
+      () => fleet.machines.every((one) => one.hasLeader),
+      "all nodes have joined",
+    );
     this.writer = new SteadyWriter(fleet);
     await this.settle();
   }
@@ -93,7 +96,7 @@ export class HealthScene {
     const machines = this.machinesOf(members);
     return configuration.votersOld.length === 0 && configuration.promotions.length === 0 &&
       machines.length === members.length &&
-      machines.every(({ isLed, watch }) => isLed && watch!.configurationIndex >= index);
+      machines.every(({ hasLeader, watch }) => hasLeader && watch!.configurationIndex >= index);
   }
 
   crash(machine: FleetMachine, kind: CrashKind): void {
@@ -118,7 +121,7 @@ export class HealthScene {
     return end === "until";
   }
 
-  async pass(durationMs: number): Promise<void> {
+  async runFor(durationMs: number): Promise<void> {
     await this.waitFor(() => false, durationMs);
   }
 

@@ -5,12 +5,12 @@
  * @module
  */
 import { isSafeToStop } from "../../../client/health/safe_to_stop.ts";
-import { type Probe, readSurvey } from "../../../client/health/survey.ts";
+import { clusterStateOf, type Probe } from "../../../client/health/survey.ts";
 import { assessCluster } from "../../../client/health/verdict.ts";
 import type { HealthVerdict } from "../../../core/wire/messages/health_verdict.ts";
 import { isRunning } from "../disasters/disaster_fleet.ts";
 import type { FleetMachine } from "../fleet/fleet_machine.ts";
-import type { HealthScene } from "./health_scene.ts";
+import type { HealthContext } from "./health_scene.ts";
 
 export interface Observation {
   readonly observer: string;
@@ -32,7 +32,7 @@ export interface Observations {
 }
 
 /** Has no side effects on the simulation. */
-export function observe({ fleet: { machines }, partitions, leader }: HealthScene): Observations {
+export function observe({ fleet: { machines }, partitions, leader }: HealthContext): Observations {
   const probes = machines.map(probe);
   const hosts = machines.map(({ host }) => host);
   const without = (side: readonly string[]): string[] => hosts.filter((one) => !side.includes(one));
@@ -53,7 +53,7 @@ export function observe({ fleet: { machines }, partitions, leader }: HealthScene
   };
 }
 
-export function observeCompletely({ fleet: { machines } }: HealthScene): Observation {
+export function observeCompletely({ fleet: { machines } }: HealthContext): Observation {
   return conclude(machines, { observer: "a client", probes: machines.map(probe) });
 }
 
@@ -81,7 +81,7 @@ function conclude(
   machines: readonly FleetMachine[],
   { observer, probes }: { readonly observer: string; readonly probes: readonly Probe[] },
 ): Observation {
-  const state = readSurvey(probes);
+  const state = clusterStateOf(probes);
   const verdict = assessCluster(state);
   const safe = machines.filter(({ identity }) =>
     state !== null && identity !== null && isSafeToStop(state, verdict, identity.nodeId)

@@ -6,7 +6,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { SimulationHooks } from "../simulation_report.ts";
-import { HealthScene } from "./health_scene.ts";
+import { HealthContext } from "./health_scene.ts";
 import { type LastingFault, lastingFaults } from "./lasting_faults.ts";
 import { moments } from "./moments.ts";
 import { describeObservation, type Observation, type Observations, observe } from "./observers.ts";
@@ -38,8 +38,8 @@ export async function runHealth(
   seed: number,
   hooks: Pick<SimulationHooks, "drain"> = {},
 ): Promise<HealthOutcome> {
-  const first = new HealthScene(seed, hooks);
-  const scenes = [first];
+  const first = new HealthContext(seed, hooks);
+  const contexts = [first];
   const coverage: Record<string, number> = {};
   const faults: Record<string, number> = {};
   const count = (key: string): void => void (coverage[key] = (coverage[key] ?? 0) + 1);
@@ -56,8 +56,8 @@ export async function runHealth(
     if (await repair(first, instant)) count("checks: full tolerance after repair");
     if (await checkLostMajority(first)) count("checks: majority destroyed");
     for (const claim of claims) {
-      const replay = new HealthScene(seed, hooks);
-      scenes.push(replay);
+      const replay = new HealthContext(seed, hooks);
+      contexts.push(replay);
       await reachInstant(replay);
       assert(replay.fleet.world.trace.digest() === traceHash, "a replay reaches the same instant");
       count(`replays: ${claim.victims.length} destroyed`);
@@ -66,9 +66,9 @@ export async function runHealth(
   } catch (error) {
     violation = error instanceof Error ? error.message : String(error);
   }
-  const { plan, fleet } = scenes.at(-1)!;
-  const total = (of: (scene: HealthScene) => number): number =>
-    scenes.reduce((sum, scene) => sum + of(scene), 0);
+  const { plan, fleet } = contexts.at(-1)!;
+  const total = (of: (ctx: HealthContext) => number): number =>
+    contexts.reduce((sum, ctx) => sum + of(ctx), 0);
   const outcome = fleetOutcome(fleet, {
     seed,
     violation,
@@ -96,25 +96,25 @@ export function describeCoverage(coverages: readonly HealthOutcome["coverage"][]
   return [...groups].map(([group, items]) => `${group}: ${items.join(", ")}`);
 }
 
-async function reachInstant(scene: HealthScene): Promise<Instant> {
-  const { plan, prng } = scene;
-  await scene.install();
-  await checkFullTolerance(scene);
+async function reachInstant(ctx: HealthContext): Promise<Instant> {
+  const { plan, prng } = ctx;
+  await ctx.install();
+  await checkFullTolerance(ctx);
   const faults: LastingFault[] = [];
   const repairs: Instant["repairs"][number][] = [];
   const faultCount = prng.pick(plan.voters > 3 ? [0, 1, 1, 2] : [0, 0, 1, 1, 1, 2]);
   while (faults.length < faultCount) {
-    const fault = prng.pick(lastingFaults.filter(({ fits }) => fits(scene)));
+    const fault = prng.pick(lastingFaults.filter(({ fits }) => fits(ctx)));
     faults.push(fault);
-    repairs.push(await fault.begin(scene));
+    repairs.push(await fault.begin(ctx));
   }
-  if (scene.servers.length === 0) return { moment: "no_server", faults, repairs };
+  if (ctx.servers.length === 0) return { moment: "no_server", faults, repairs };
   const moment = prng.pick(moments.filter(({ fits }) => fits(plan)));
-  scene.note(`moment: ${moment.name}`);
-  await moment.reach(scene);
+  ctx.note(`moment: ${moment.name}`);
+  await moment.reach(ctx);
   const delayMs = prng.range(0, prng.pick([0, 3, 30, 300, 3_000]));
-  if (delayMs > 0) await scene.pass(delayMs);
-  scene.note("the verdict is taken");
+  if (delayMs > 0) await ctx.runFor(delayMs);
+  ctx.note("the verdict is taken");
   return { moment: moment.name, faults, repairs };
 }
 
@@ -124,14 +124,14 @@ interface Observed {
 }
 
 /** Includes the leader's own verdict only if the leader's status can show all active faults. */
-function drawClaims(scene: HealthScene, { instant, observations }: Observed): Claim[] {
+function drawClaims(ctx: HealthContext, { instant, observations }: Observed): Claim[] {
   const { complete, partial, atLeader } = observations;
-  const { fleet, leader, prng } = scene;
-  const isLeaderInformed = fleet.nowMs >= scene.crashedAtMs + CLOSE_MS_MAX &&
+  const { fleet, leader, prng } = ctx;
+  const isLeaderInformed = fleet.nowMs >= ctx.crashedAtMs + CLOSE_MS_MAX &&
     !instant.faults.some(({ isHiddenFromLeader }) => isHiddenFromLeader);
   const claimants: Observation[] = [complete, ...partial];
   if (atLeader !== undefined && isLeaderInformed) claimants.push(atLeader);
-  const followers = prng.shuffle(scene.voters.filter((one) => one !== leader));
+  const followers = prng.shuffle(ctx.voters.filter((one) => one !== leader));
   const pairs = [[leader, followers[0]], followers.slice(1, 3)]
     .map((pair) => pair.flatMap((one) => one?.name ?? []))
     .filter(({ length }) => length === 2);
@@ -139,22 +139,22 @@ function drawClaims(scene: HealthScene, { instant, observations }: Observed): Cl
 }
 
 /** Undoes all faults and checks for full fault tolerance. Returns false if the check is skipped. */
-async function repair(scene: HealthScene, { repairs }: Instant): Promise<boolean> {
-  if (repairs.includes(null) || scene.prng.chance(0.5)) return false;
-  scene.note("all faults end");
+async function repair(ctx: HealthContext, { repairs }: Instant): Promise<boolean> {
+  if (repairs.includes(null) || ctx.prng.chance(0.5)) return false;
+  ctx.note("all faults end");
   for (const undo of repairs) undo!();
-  for (const machine of scene.fleet.machines) if (!machine.isUp) machine.start();
-  await scene.settle();
-  await checkFullTolerance(scene);
+  for (const machine of ctx.fleet.machines) if (!machine.isUp) machine.start();
+  await ctx.settle();
+  await checkFullTolerance(ctx);
   return true;
 }
 
-function coverageOf(scene: HealthScene, { instant, observations }: Observed): string[] {
+function coverageOf(ctx: HealthContext, { instant, observations }: Observed): string[] {
   const { status, failuresTolerated } = observations.complete.verdict;
-  const leader = scene.leader?.node?.status();
+  const leader = ctx.leader?.node?.status();
   const change = leader?.joint ? "joint" : leader?.outgoingVoters ? "final entry pending" : "none";
   return [
-    `clusters: ${scene.plan.kind}`,
+    `clusters: ${ctx.plan.kind}`,
     `moments: ${instant.moment}`,
     `membership change: ${change}`,
     `verdicts: ${status}`,

@@ -19,7 +19,7 @@ export class SteadyWriter {
   lastSentAtMs = -1;
 
   constructor(fleet: SimulatedFleet) {
-    this.#run(fleet).catch(fleet.found);
+    this.#run(fleet).catch(fleet.onError);
   }
 
   async #run(fleet: SimulatedFleet): Promise<void> {

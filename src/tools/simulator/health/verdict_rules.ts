@@ -7,7 +7,7 @@ import { majority } from "../../../core/consensus/quorum.ts";
 import type { ActionCode } from "../../../core/wire/messages/health_verdict.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isRunning } from "../disasters/disaster_fleet.ts";
-import { type HealthScene, WRITE_MS_MAX } from "./health_scene.ts";
+import { type HealthContext, WRITE_MS_MAX } from "./health_scene.ts";
 import { DETECTION_MS } from "./lasting_faults.ts";
 import {
   describeObservation,
@@ -42,12 +42,12 @@ export function claimsOf(
   });
 }
 
-export async function checkClaim(scene: HealthScene, { victims, by }: Claim): Promise<void> {
-  for (const machine of scene.fleet.machines) {
+export async function checkClaim(ctx: HealthContext, { victims, by }: Claim): Promise<void> {
+  for (const machine of ctx.fleet.machines) {
     if (!victims.includes(machine.name)) continue;
-    scene.crash(machine, scene.prng.fork(machine.name).pick(["kill", "power_loss"] as const));
+    ctx.crash(machine, ctx.prng.fork(machine.name).pick(["kill", "power_loss"] as const));
   }
-  if (await scene.commitsWrite()) return checkNoRecoveryAdvice(observe(scene));
+  if (await ctx.commitsWrite()) return checkNoRecoveryAdvice(observe(ctx));
   throw new PropertyViolation(
     "Tolerance",
     `no write commits within ${WRITE_MS_MAX} ms without ${victims.join(" and ")}, but ` +
@@ -56,28 +56,28 @@ export async function checkClaim(scene: HealthScene, { victims, by }: Claim): Pr
 }
 
 export async function checkServingQuorum(
-  scene: HealthScene,
+  ctx: HealthContext,
   observations: Observations,
 ): Promise<void> {
   // A starting node refuses connections now, but can complete a quorum a moment later.
-  const isStarting = scene.fleet.machines.some(({ isUp, node }) => isUp && node === null);
+  const isStarting = ctx.fleet.machines.some(({ isUp, node }) => isUp && node === null);
   if (isStarting || recoveryAdviser(observations) === undefined) return;
-  if (await scene.commitsWrite()) checkNoRecoveryAdvice(observations);
+  if (await ctx.commitsWrite()) checkNoRecoveryAdvice(observations);
 }
 
-export async function checkFullTolerance(scene: HealthScene): Promise<void> {
-  const deadlineMs = scene.fleet.nowMs + RECONNECT_MS_MAX;
+export async function checkFullTolerance(ctx: HealthContext): Promise<void> {
+  const deadlineMs = ctx.fleet.nowMs + RECONNECT_MS_MAX;
   for (;;) {
-    const { length } = scene.fleet.configuration!.voters;
+    const { length } = ctx.fleet.configuration!.voters;
     const expected = length - majority(length);
-    const observation = observeCompletely(scene);
+    const observation = observeCompletely(ctx);
     const { status, failuresTolerated } = observation.verdict;
-    if (scene.isSettled && status === "healthy" && failuresTolerated === expected) return;
-    if (scene.fleet.nowMs >= deadlineMs) {
+    if (ctx.isSettled && status === "healthy" && failuresTolerated === expected) return;
+    if (ctx.fleet.nowMs >= deadlineMs) {
       const message = `a settled cluster of ${length} voters tolerates ${expected}, but `;
       throw new PropertyViolation("Full tolerance", message + describeObservation(observation));
     }
-    await scene.pass(POLL_MS);
+    await ctx.runFor(POLL_MS);
   }
 }
 
@@ -85,23 +85,23 @@ export async function checkFullTolerance(scene: HealthScene): Promise<void> {
  * Crashes hosts until no configuration has a quorum. The verdict must then recommend starting the
  * nodes before it recommends disaster recovery. Returns false if no member is left to report.
  */
-export async function checkLostMajority(scene: HealthScene): Promise<boolean> {
-  const { fleet, prng } = scene;
+export async function checkLostMajority(ctx: HealthContext): Promise<boolean> {
+  const { fleet, prng } = ctx;
   const held = [fleet.configuration, ...fleet.machines.map(({ watch }) => watch?.configuration)];
   const voterSets = held.flatMap((one) => one ? [one.voters, one.votersOld] : []);
   for (const machine of prng.shuffle([...fleet.machines])) {
     const isInQuorum = voterSets.some((voters) => {
-      const up = scene.machinesOf(voters).filter(({ isUp }) => isUp);
+      const up = ctx.machinesOf(voters).filter(({ isUp }) => isUp);
       return up.includes(machine) && up.length >= majority(voters.length);
     });
-    if (isInQuorum) scene.crash(machine, prng.pick(["kill", "power_loss"] as const));
+    if (isInQuorum) ctx.crash(machine, prng.pick(["kill", "power_loss"] as const));
   }
-  await scene.pass(DETECTION_MS);
+  await ctx.runFor(DETECTION_MS);
   const hasSurvivor = fleet.machines.some((one) =>
     isRunning(one) && (one.node?.status().configurationIndex ?? 0) > 0
   );
   if (!hasSurvivor) return false;
-  const observation = observeCompletely(scene);
+  const observation = observeCompletely(ctx);
   const actions = actionsOf(observation);
   const isConditional = actions.slice(0, actions.indexOf("recover_cluster")).includes("start_node");
   if (actions.includes("recover_cluster") && isConditional) return true;

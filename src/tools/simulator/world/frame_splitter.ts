@@ -11,20 +11,20 @@ import { assert } from "../../../base/assert.ts";
 import { getUint32, joinBytes } from "../../../base/bytes.ts";
 import { FRAME_BYTES_MAX } from "../../../base/limits.ts";
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 /** A header with more segments than this is not a frame of our protocol. */
 const SEGMENTS_MAX = 512;
 
 const HELD_BYTES_MAX = 16 * 1024;
 
-export interface Passage {
+export interface Chunk {
   readonly bytes: Uint8Array;
   readonly isFrame: boolean;
 }
 
 export class FrameSplitter {
-  #pending: Uint8Array = NOTHING;
+  #pending: Uint8Array = EMPTY;
   /** True after the stream turned out not to consist of frames. */
   #broken = false;
   /** The number of bytes still expected for a large frame that is being passed through. */
@@ -35,14 +35,14 @@ export class FrameSplitter {
   }
 
   /** Returns the completed frames and the bytes to pass through, in stream order. */
-  push(bytes: Uint8Array): Passage[] {
+  push(bytes: Uint8Array): Chunk[] {
     if (this.#broken) return [{ bytes, isFrame: false }];
     const joined = this.#join(bytes);
-    const passages: Passage[] = [];
+    const chunks: Chunk[] = [];
     let position = 0;
     const pass = (length: number, isFrame: boolean): void => {
       const isAll = length === joined.length;
-      passages.push({
+      chunks.push({
         bytes: isAll ? joined : joined.subarray(position, position + length),
         isFrame,
       });
@@ -67,8 +67,8 @@ export class FrameSplitter {
       } else if (available < HELD_BYTES_MAX) break;
       else this.#passingBytes = length;
     }
-    this.#pending = position === joined.length ? NOTHING : joined.slice(position);
-    return passages;
+    this.#pending = position === joined.length ? EMPTY : joined.slice(position);
+    return chunks;
   }
 
   #join(bytes: Uint8Array): Uint8Array {

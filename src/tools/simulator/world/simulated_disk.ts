@@ -62,7 +62,7 @@ export class SimulatedDisk {
 
   /** Creates an empty disk. */
   constructor(options: SimulatedDiskOptions) {
-    this.faults = { ...calmDisk(), ...options.faults };
+    this.faults = { ...healthyDisk(), ...options.faults };
     this.#scheduler = options.scheduler;
     this.#prng = options.prng;
     this.#names = new SimulatedNamespace(options.prng);
@@ -187,7 +187,7 @@ export class SimulatedDisk {
         }),
       forget: () => {},
       // Bypass `#request`, because tests rely on this check never failing and taking no time.
-      isInPlace: async () => this.#names.leadsTo(path, inode),
+      isInPlace: async () => this.#names.refersTo(path, inode),
       close: () =>
         request("close", () => {
           if (isOpen) inode.openCount -= 1;
@@ -208,8 +208,8 @@ export class SimulatedDisk {
     const limit = failure === null ? end : this.#shortEnd(start, end);
     let position = start;
     for (const part of parts) {
-      const room = Math.max(0, limit - position);
-      const fitting = part.length <= room ? part : part.subarray(0, room);
+      const space = Math.max(0, limit - position);
+      const fitting = part.length <= space ? part : part.subarray(0, space);
       if (fitting.length > 0) inode.write(fitting, position);
       position += part.length;
     }
@@ -405,7 +405,7 @@ export interface DiskFaults {
   onCall: ((call: DiskCall) => DiskVerdict) | null;
 }
 
-export function calmDisk(): DiskFaults {
+export function healthyDisk(): DiskFaults {
   return {
     syncLatency: { minMs: 0.125, typicalMs: 0.5, tailChance: 0.01, tailMs: 20 },
     readLatency: { minMs: 0.03125, typicalMs: 0.125, tailChance: 0.01, tailMs: 5 },

@@ -50,7 +50,7 @@ export class SimulatedInode {
   /** The syncs in progress, oldest first. */
   #batches: SyncBatch[] = [];
   /** Pages that a failed sync marked as clean, although they differ from the disk. */
-  readonly #forsaken = new Set<number>();
+  readonly #failedPages = new Set<number>();
   /** A forked file shares page buffers with its copy, so they must never be reused. */
   #isForked = false;
   readonly #sparePages: Uint8Array[];
@@ -140,8 +140,8 @@ export class SimulatedInode {
   completeSync(batch: SyncBatch): void {
     for (const done of this.#takeBatches(batch)) {
       for (const [page, change] of done.pages) {
-        const whole = change.mask === ALL_SECTORS || !this.#forsaken.has(page);
-        if (change.mask === ALL_SECTORS) this.#forsaken.delete(page);
+        const whole = change.mask === ALL_SECTORS || !this.#failedPages.has(page);
+        if (change.mask === ALL_SECTORS) this.#failedPages.delete(page);
         if (whole) this.#replaceDurable(page, change.bytes);
         else mergePage(this.#durable, page, change);
       }
@@ -154,7 +154,7 @@ export class SimulatedInode {
     const fromMemory = this.#prng.chance(0.5);
     for (const failed of this.#takeBatches(batch)) {
       for (const [page, { mask }] of failed.pages) {
-        this.#forsaken.add(page);
+        this.#failedPages.add(page);
         let clean = mask & ~(this.#dirty.get(page) ?? 0);
         for (const later of this.#batches) clean &= ~(later.pages.get(page)?.mask ?? 0);
         if (!fromMemory || clean === 0 || page * PAGE_BYTES >= this.#sizeBytes) continue;
@@ -195,8 +195,8 @@ export class SimulatedInode {
     }
     this.#visible = new Map(this.#durable);
     this.#dirty.clear();
-    this.#forsaken.clear();
-    this.#settleSize(loss.size(sizes));
+    this.#failedPages.clear();
+    this.#resetSize(loss.size(sizes));
   }
 
   /** Recycles the pages after the removal of the file is durable. */
@@ -220,12 +220,12 @@ export class SimulatedInode {
     copy.#durableSizeBytes = this.#durableSizeBytes;
     copy.#dirty = new Map(this.#dirty);
     copy.#batches = [...this.#batches];
-    for (const page of this.#forsaken) copy.#forsaken.add(page);
+    for (const page of this.#failedPages) copy.#failedPages.add(page);
     return copy;
   }
 
   /** Two files with the same fingerprint behave identically from now on. */
-  describe(): string {
+  fingerprint(): string {
     const last = { pages: this.#dirtyPages(), sizeBytes: this.#sizeBytes };
     const pending = new Set<number>();
     const batches = [...this.#batches, last].map(({ pages, sizeBytes }) => {
@@ -239,7 +239,7 @@ export class SimulatedInode {
       }
       return `${sizeBytes}(${changes.join(" ")})`;
     });
-    const forsaken = [...this.#forsaken].map((page) =>
+    const forsaken = [...this.#failedPages].map((page) =>
       `${page}:${pageChecksum(this.#visible.get(page) ?? null)}`
     );
     return [
@@ -311,7 +311,7 @@ export class SimulatedInode {
     return this.#batches.splice(0, this.#batches.indexOf(batch) + 1);
   }
 
-  #settleSize(sizeBytes: number): void {
+  #resetSize(sizeBytes: number): void {
     this.#sizeBytes = Infinity;
     this.truncate(sizeBytes);
     this.#durable = new Map(this.#visible);

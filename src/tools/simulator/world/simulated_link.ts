@@ -7,7 +7,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { Prng } from "../prng.ts";
-import { drawLatencyMs, type Latency, wholeSteps } from "./latency.ts";
+import { ceilToStep, drawLatencyMs, type Latency } from "./latency.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 
 export interface Packet {
@@ -74,7 +74,7 @@ export class SimulatedLink {
     const latency = loopback ? faults.loopbackLatency : this.latency ?? faults.latency;
     let leavesMs = Math.max(scheduler.nowMs, this.#stalledUntilMs);
     if (this.bytesPerMs !== Infinity) {
-      leavesMs = Math.max(leavesMs, this.#busyUntilMs) + wholeSteps(bytes / this.bytesPerMs);
+      leavesMs = Math.max(leavesMs, this.#busyUntilMs) + ceilToStep(bytes / this.bytesPerMs);
       this.#busyUntilMs = leavesMs;
     }
     return leavesMs + drawLatencyMs(prng, latency);
@@ -145,7 +145,7 @@ export interface NetworkFaults {
   frameFault: FrameFault | null;
 }
 
-export function calmNetwork(): NetworkFaults {
+export function healthyNetwork(): NetworkFaults {
   return {
     latency: { minMs: 0.25, typicalMs: 0.5, tailChance: 0.01, tailMs: 5 },
     loopbackLatency: { minMs: 0.03125, typicalMs: 0.0625, tailChance: 0, tailMs: 0 },

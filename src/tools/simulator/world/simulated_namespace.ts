@@ -35,7 +35,7 @@ interface NameOperation {
   readonly removed?: SimulatedInode | undefined;
 }
 
-interface Place {
+interface Location {
   readonly parent: SimulatedDirectory;
   readonly name: string;
   readonly node: Node | null;
@@ -62,15 +62,15 @@ export class SimulatedNamespace {
     return node;
   }
 
-  leadsTo(path: string, inode: SimulatedInode): boolean {
+  refersTo(path: string, inode: SimulatedInode): boolean {
     return this.#locate(path)?.node === inode;
   }
 
   create(path: string): SimulatedInode {
-    const place = this.#parentOf(path);
-    if (place.node !== null) throw failure("EEXIST", path);
+    const entry = this.#parentOf(path);
+    if (entry.node !== null) throw failure("EEXIST", path);
     const node = new SimulatedInode(this.#prng, this.#sparePages);
-    this.#change([{ directory: place.parent, name: place.name, node }]);
+    this.#change([{ directory: entry.parent, name: entry.name, node }]);
     return node;
   }
 
@@ -113,16 +113,16 @@ export class SimulatedNamespace {
   }
 
   remove(path: string): void {
-    const place = this.#parentOf(path);
-    if (place.node === null) throw failure("ENOENT", path);
-    if (place.node instanceof SimulatedDirectory) throw failure("EISDIR", path);
-    this.#change([{ directory: place.parent, name: place.name, node: null }], place.node);
+    const entry = this.#parentOf(path);
+    if (entry.node === null) throw failure("ENOENT", path);
+    if (entry.node instanceof SimulatedDirectory) throw failure("EISDIR", path);
+    this.#change([{ directory: entry.parent, name: entry.name, node: null }], entry.node);
   }
 
   removeDirectory(path: string): void {
     if (this.#directory(path).visible.size > 0) throw failure("ENOTEMPTY", path);
-    const place = this.#parentOf(path);
-    this.#change([{ directory: place.parent, name: place.name, node: null }]);
+    const entry = this.#parentOf(path);
+    this.#change([{ directory: entry.parent, name: entry.name, node: null }]);
   }
 
   /** Returns a function that completes the sync. Later operations are not covered. */
@@ -131,13 +131,13 @@ export class SimulatedNamespace {
     const covered = this.#operations.filter((operation) => operation.unsynced.has(directory));
     return () => {
       for (const operation of covered) operation.unsynced.delete(directory);
-      this.#settle((operation) => operation.unsynced.size === 0);
+      this.#persist((operation) => operation.unsynced.size === 0);
     };
   }
 
   losePower(loss: PowerLoss = new RandomPowerLoss(this.#prng)): void {
     const keepsName = loss.names(this.#operations.length);
-    this.#settle(() => keepsName());
+    this.#persist(() => keepsName());
     this.#operations = [];
     this.#revert(this.#root, loss);
   }
@@ -173,7 +173,7 @@ export class SimulatedNamespace {
   }
 
   /** Two trees with the same fingerprint behave identically from now on. */
-  describe(): string {
+  fingerprint(): string {
     const numbers = new Map<Node, number>();
     const lines: string[] = [];
     const numberOf = (node: Node | null): number => {
@@ -183,7 +183,7 @@ export class SimulatedNamespace {
       const number = numbers.size;
       numbers.set(node, number);
       if (node instanceof SimulatedInode) {
-        lines.push(`${number} file ${node.describe()}`);
+        lines.push(`${number} file ${node.fingerprint()}`);
       } else {
         const names = [node.durable, node.visible].map((map) =>
           [...map].sort(([one], [other]) => one < other ? -1 : 1)
@@ -227,7 +227,7 @@ export class SimulatedNamespace {
    * Makes the selected operations durable, oldest first. An operation stays pending if an earlier
    * pending one changes the same entry.
    */
-  #settle(isDurable: (operation: NameOperation) => boolean): void {
+  #persist(isDurable: (operation: NameOperation) => boolean): void {
     const blocked = new Map<SimulatedDirectory, Set<string>>();
     this.#operations = this.#operations.filter((operation) => {
       const free = operation.changes.every((change) =>
@@ -266,7 +266,7 @@ export class SimulatedNamespace {
     return directory;
   }
 
-  #locate(path: string): Place | null {
+  #locate(path: string): Location | null {
     const names = segments(path);
     const name = names.pop();
     if (name === undefined) throw failure("EISDIR", path);
@@ -279,10 +279,10 @@ export class SimulatedNamespace {
     return { parent, name, node: parent.visible.get(name) ?? null };
   }
 
-  #parentOf(path: string): Place {
-    const place = this.#locate(path);
-    if (place === null) throw failure("ENOENT", path);
-    return place;
+  #parentOf(path: string): Location {
+    const entry = this.#locate(path);
+    if (entry === null) throw failure("ENOENT", path);
+    return entry;
   }
 }
 

@@ -18,7 +18,7 @@ import {
 } from "../../../base/runtime/runtime.ts";
 import type { Prng } from "../prng.ts";
 import { drawLatencyMs } from "./latency.ts";
-import { calmNetwork, type NetworkFaults, SimulatedLink } from "./simulated_link.ts";
+import { healthyNetwork, type NetworkFaults, SimulatedLink } from "./simulated_link.ts";
 import type { SimulatedProcess } from "./simulated_process.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
 import { pairStreams, SimulatedStream } from "./simulated_stream.ts";
@@ -100,7 +100,7 @@ export class SimulatedNetwork {
   constructor(options: SimulatedNetworkOptions) {
     this.#scheduler = options.scheduler;
     this.#prng = options.prng;
-    this.faults = { ...calmNetwork(), ...options.faults };
+    this.faults = { ...healthyNetwork(), ...options.faults };
   }
 
   /** Marks the named host as up, and returns the `Network` for a process on it. */
@@ -273,10 +273,10 @@ export class SimulatedNetwork {
       }
       const synArrives = () => {
         if (settled || !owner.alive || !target.up) return;
-        const answer = this.#accept({ host, owner, options, target });
-        if (typeof answer !== "string") opened = answer;
+        const reply = this.#accept({ host, owner, options, target });
+        if (typeof reply !== "string") opened = reply;
         const back = this.link(target.name, host.name);
-        back.send({ arrive: () => settle(answer), hold: () => true });
+        back.send({ arrive: () => settle(reply), hold: () => true });
       };
       this.link(host.name, target.name).send({ arrive: synArrives, hold: () => true });
     });

@@ -115,7 +115,7 @@ export class SimulatedScheduler {
     const { drain } = this.#options;
     try {
       if (drain !== undefined) return await this.#runDraining(drain, options);
-      await this.#rest();
+      await this.#flushMicrotasks();
       return await this.#runHopping(options);
     } finally {
       this.#running = false;
@@ -179,7 +179,7 @@ export class SimulatedScheduler {
   }
 
   /** Runs the microtasks of code that was started before `run`. */
-  async #rest(): Promise<void> {
+  async #flushMicrotasks(): Promise<void> {
     for (let hop = 0; hop < this.#quietHops; hop++) await undefined;
     await this.#options.settle?.();
   }

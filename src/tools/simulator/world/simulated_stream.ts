@@ -33,7 +33,7 @@ const PROBE_FIRST_MS = 200;
 
 const PROBE_MAX_MS = 30_000;
 
-type Transit = { readonly kind: "bytes"; readonly bytes: Uint8Array } | {
+type Segment = { readonly kind: "bytes"; readonly bytes: Uint8Array } | {
   readonly kind: "fin" | "reset";
 };
 
@@ -72,14 +72,14 @@ export class SimulatedStream implements ByteStream {
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   #outstandingBytes = 0;
-  #inFlight: Transit[] = [];
+  #inFlight: Segment[] = [];
   #lastArrivalMs = 0;
   #finWanted = false;
   #finSent = false;
   /** True if the peer has closed. This side finishes as soon as it has sent its own FIN. */
-  #finAnswered = false;
+  #peerClosed = false;
   #heldSinceMs: number | null = null;
-  #unansweredSinceMs: number | null = null;
+  #unackedSinceMs: number | null = null;
   readonly #splitter: FrameSplitter | null;
   readonly #frameFault: FrameFault | null;
   #frameCount = 0;
@@ -171,7 +171,7 @@ export class SimulatedStream implements ByteStream {
   destroy(): void {
     if (this.#closed || !this.#options.owner.alive) return;
     this.#closing = true;
-    this.#sayGoodbye();
+    this.#sendFinOrRst();
     this.#finish(null);
   }
 
@@ -203,8 +203,8 @@ export class SimulatedStream implements ByteStream {
   crash(kind: CrashKind): void {
     assert(!this.#options.owner.alive, "the process has died");
     if (this.#closed) return;
-    if (kind === "kill") this.#sayGoodbye();
-    this.#forget();
+    if (kind === "kill") this.#sendFinOrRst();
+    this.#release();
   }
 
   #writeFrame(frame: Uint8Array): void {
@@ -226,8 +226,8 @@ export class SimulatedStream implements ByteStream {
 
   #enqueue(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
-    const room = this.#options.faults.socketBufferBytes - this.#outstandingBytes;
-    if (this.#waiting.length === 0 && bytes.length <= room) return this.#send(bytes);
+    const space = this.#options.faults.socketBufferBytes - this.#outstandingBytes;
+    if (this.#waiting.length === 0 && bytes.length <= space) return this.#send(bytes);
     this.#waiting.push(bytes);
     this.#waitingBytes += bytes.length;
     this.#pump();
@@ -235,14 +235,14 @@ export class SimulatedStream implements ByteStream {
 
   #pump(): void {
     if (this.#closed) return;
-    let room = this.#options.faults.socketBufferBytes - this.#outstandingBytes;
+    let space = this.#options.faults.socketBufferBytes - this.#outstandingBytes;
     let taken = 0;
-    for (; taken < this.#waiting.length && room > 0; taken++) {
+    for (; taken < this.#waiting.length && space > 0; taken++) {
       const bytes = this.#waiting[taken] as Uint8Array;
-      const part = bytes.length <= room ? bytes : bytes.subarray(0, room);
+      const part = bytes.length <= space ? bytes : bytes.subarray(0, space);
       this.#send(part);
       this.#waitingBytes -= part.length;
-      room -= part.length;
+      space -= part.length;
       if (part === bytes) continue;
       this.#waiting[taken] = bytes.subarray(part.length);
       break;
@@ -260,7 +260,7 @@ export class SimulatedStream implements ByteStream {
   #sendFin(): void {
     this.#finSent = true;
     this.#transmit({ kind: "fin" });
-    if (this.#finAnswered) this.#finish(null);
+    if (this.#peerClosed) this.#finish(null);
   }
 
   /** Limits the time for sending the queued bytes and receiving the peer's FIN. */
@@ -268,28 +268,28 @@ export class SimulatedStream implements ByteStream {
     const { owner, faults } = this.#options;
     owner.schedule(() => {
       if (this.#closed) return;
-      if (!this.#finSent) this.#sayGoodbye();
+      if (!this.#finSent) this.#sendFinOrRst();
       this.#finish(null);
     }, faults.lingerMs);
   }
 
-  #transmit(transit: Transit): void {
+  #transmit(segment: Segment): void {
     const link = this.#options.link;
-    const bytes = transit.kind === "bytes" ? transit.bytes.length : 0;
+    const bytes = segment.kind === "bytes" ? segment.bytes.length : 0;
     this.#lastArrivalMs = Math.max(this.#lastArrivalMs, link.drawArrivalMs(bytes));
-    this.#inFlight.push(transit);
+    this.#inFlight.push(segment);
     link.send(this.#packet, this.#lastArrivalMs);
   }
 
   /** Arrival events are not tied to a specific packet, so the packets stay in order. */
   #arriveNext(): void {
-    const transit = this.#inFlight.shift();
+    const segment = this.#inFlight.shift();
     this.#heldSinceMs = null;
-    if (transit === undefined) return;
+    if (segment === undefined) return;
     const { prng, faults, link } = this.#options;
     const peer = this.#peer as SimulatedStream;
-    const mayBreak = transit.kind === "bytes" && faults.resetChance > 0;
-    if (!mayBreak || !prng.chance(faults.resetChance)) return peer.#receive(transit);
+    const mayBreak = segment.kind === "bytes" && faults.resetChance > 0;
+    if (!mayBreak || !prng.chance(faults.resetChance)) return peer.#receive(segment);
     this.sever(drawLatencyMs(prng, link.latency ?? faults.latency));
     peer.sever(0);
   }
@@ -299,11 +299,11 @@ export class SimulatedStream implements ByteStream {
       this.#inFlight.shift();
       return false;
     }
-    this.#noteHeld();
+    this.#startHoldTimer();
     return true;
   }
 
-  #noteHeld(): void {
+  #startHoldTimer(): void {
     if (this.#heldSinceMs !== null || this.#closed) return;
     const { scheduler, faults } = this.#options;
     const sinceMs = scheduler.nowMs;
@@ -313,41 +313,41 @@ export class SimulatedStream implements ByteStream {
     }, faults.retransmitTimeoutMs);
   }
 
-  #receive(transit: Transit): void {
+  #receive(segment: Segment): void {
     const peer = this.#peer as SimulatedStream;
-    if (this.#isCutOff) return peer.#goUnacknowledged();
+    if (this.#isCutOff) return peer.#startTimeout();
     if (this.#closed) {
-      if (transit.kind !== "bytes") return;
-      if (this.#options.host.up) this.#refuse();
-      else peer.#goUnanswered();
+      if (segment.kind !== "bytes") return;
+      if (this.#options.host.up) this.#sendRst();
+      else peer.#startProbing();
       return;
     }
     if (this.#severed) return;
-    if (transit.kind === "bytes") this.#received.push(transit.bytes);
-    else if (transit.kind === "fin") this.#finReceived = true;
+    if (segment.kind === "bytes") this.#received.push(segment.bytes);
+    else if (segment.kind === "fin") this.#finReceived = true;
     else return this.break("ECONNRESET");
     if (this.#flushPending) return;
     this.#flushPending = true;
     this.#options.owner.deliver(this.#flushLater);
   }
 
-  #refuse(): void {
+  #sendRst(): void {
     const peer = this.#peer as SimulatedStream;
     this.#options.link.send({ arrive: () => peer.break("ECONNRESET"), hold: () => false });
   }
 
   /** Starts the retransmission timeout after the network silently dropped data from this side. */
-  #goUnacknowledged(): void {
-    if (this.#unansweredSinceMs !== null || this.#closed) return;
+  #startTimeout(): void {
+    if (this.#unackedSinceMs !== null || this.#closed) return;
     const { scheduler, faults } = this.#options;
-    this.#unansweredSinceMs = scheduler.nowMs;
+    this.#unackedSinceMs = scheduler.nowMs;
     scheduler.schedule(() => this.break("ETIMEDOUT"), faults.retransmitTimeoutMs);
   }
 
   /** Retransmits to a powered-off host until it is back or the timeout expires. */
-  #goUnanswered(): void {
-    if (this.#unansweredSinceMs !== null || this.#closed) return;
-    this.#unansweredSinceMs = this.#options.scheduler.nowMs;
+  #startProbing(): void {
+    if (this.#unackedSinceMs !== null || this.#closed) return;
+    this.#unackedSinceMs = this.#options.scheduler.nowMs;
     this.#probe(PROBE_FIRST_MS);
   }
 
@@ -356,9 +356,9 @@ export class SimulatedStream implements ByteStream {
     const peer = this.#peer as SimulatedStream;
     scheduler.schedule(() => {
       if (this.#closed) return;
-      const waitedMs = scheduler.nowMs - (this.#unansweredSinceMs ?? 0);
+      const waitedMs = scheduler.nowMs - (this.#unackedSinceMs ?? 0);
       if (waitedMs >= faults.retransmitTimeoutMs) return this.break("ETIMEDOUT");
-      if (!link.isCut && peer.#options.host.up) peer.#refuse();
+      if (!link.isCut && peer.#options.host.up) peer.#sendRst();
       this.#probe(Math.min(2 * delayMs, PROBE_MAX_MS));
     }, delayMs);
   }
@@ -376,12 +376,12 @@ export class SimulatedStream implements ByteStream {
     if (this.#closing) return this.#discard();
     if (this.#handler === null || this.#readPaused || this.#end !== null) return;
     if (this.#received.length === 0) {
-      if (this.#finReceived) this.#answerFin();
+      if (this.#finReceived) this.#onPeerFin();
       return;
     }
     const chunk = this.#takeChunk();
     assert(chunk.length > 0, "a chunk holds bytes");
-    this.#giveCredit(chunk.length);
+    this.#openWindow(chunk.length);
     if (this.#received.length > 0 || this.#finReceived) {
       this.#flushSoon(drawLatencyMs(this.#options.prng, this.#options.faults.loopbackLatency));
     }
@@ -420,7 +420,7 @@ export class SimulatedStream implements ByteStream {
    * Models a TCP window update. A packet is simulated only if the sender has queued data or the
    * link is cut.
    */
-  #giveCredit(bytes: number): void {
+  #openWindow(bytes: number): void {
     const peer = this.#peer as SimulatedStream;
     const link = this.#options.link;
     if (!link.isCut && peer.#waiting.length === 0) {
@@ -434,7 +434,7 @@ export class SimulatedStream implements ByteStream {
         peer.#pump();
       },
       hold: () => {
-        peer.#noteHeld();
+        peer.#startHoldTimer();
         return true;
       },
     });
@@ -442,29 +442,29 @@ export class SimulatedStream implements ByteStream {
 
   /** Discards incoming data after `close`, so that the peer can reach its FIN. */
   #discard(): void {
-    for (const bytes of this.#received) this.#giveCredit(bytes.length);
+    for (const bytes of this.#received) this.#openWindow(bytes.length);
     this.#received = [];
     if (!this.#finReceived) return;
     if (this.#finSent) this.#finish(null);
-    else this.#finAnswered = true;
+    else this.#peerClosed = true;
   }
 
   /** Reports the close to the handler before sending the queued bytes and a FIN. */
-  #answerFin(): void {
+  #onPeerFin(): void {
     this.#finWanted = true;
-    this.#finAnswered = true;
+    this.#peerClosed = true;
     this.#settle(null);
     this.#pump();
     if (!this.#closed) this.#linger();
   }
 
-  #sayGoodbye(): void {
-    const rude = this.#received.length > 0 || this.#waiting.length > 0 ||
+  #sendFinOrRst(): void {
+    const isReset = this.#received.length > 0 || this.#waiting.length > 0 ||
       this.#options.prng.chance(0.25);
-    this.#transmit({ kind: rude || this.#finSent ? "reset" : "fin" });
+    this.#transmit({ kind: isReset || this.#finSent ? "reset" : "fin" });
   }
 
-  #forget(): void {
+  #release(): void {
     this.#closed = true;
     this.#waiting = [];
     this.#waitingBytes = 0;
@@ -473,7 +473,7 @@ export class SimulatedStream implements ByteStream {
 
   #finish(error: Error | null): void {
     if (this.#closed) return;
-    this.#forget();
+    this.#release();
     this.#settle(error);
   }
 

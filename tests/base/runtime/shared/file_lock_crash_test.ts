@@ -10,8 +10,8 @@ import { LockedError } from "../../../../src/base/runtime/runtime.ts";
 import {
   type HeldFileLock,
   type KernelLock,
+  type LockContender,
   type LockFiles,
-  type LockStarter,
   takeFileLock,
 } from "../../../../src/base/runtime/shared/file_lock.ts";
 import {
@@ -133,7 +133,7 @@ class Starter {
     this.locked.clear();
   }
 
-  #starter(): LockStarter {
+  #starter(): LockContender {
     const own: ProcessIdentity = { ...ownIdentity(), startTime: this.name };
     const common = { files: this.#files(), holdSocket: () => null, goneSocket: null };
     if (this.#machine.hasKernelLock) {

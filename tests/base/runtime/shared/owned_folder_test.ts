@@ -93,19 +93,19 @@ describe("root in the folder of a user", () => {
   asRoot("gives nothing away where a link takes the folder's place meanwhile", async (folders) => {
     const { service, roots } = folders;
     await files.makeDirectory(`${service}/log`);
-    const folder = OwnedFolder.around(`${service}/log/file`)!;
+    const folder = OwnedFolder.parentOf(`${service}/log/file`)!;
     fs.renameSync(`${service}/log`, `${service}/moved`);
     fs.symlinkSync(roots, `${service}/log`);
     // By its path, as where there is no /proc.
-    fs.closeSync(folder.giveFile(fs.openSync(`${service}/log/file`, "wx")));
+    fs.closeSync(folder.chownFile(fs.openSync(`${service}/log/file`, "wx")));
     folder.close();
     assert.equal(ownerOf(`${roots}/file`), ROOT);
   });
 
   asRoot("gives no folder away that takes the place of the new one", async ({ service }) => {
-    const folder = OwnedFolder.around(`${service}/new`)!;
+    const folder = OwnedFolder.parentOf(`${service}/new`)!;
     fs.mkdirSync(`${service}/new/full`, { recursive: true });
-    folder.giveFolder();
+    folder.chownFolder();
     folder.close();
     assert.equal(ownerOf(`${service}/new`), ROOT);
   });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import * as net from "node:net";
 import process from "node:process";
 import { describe, it } from "node:test";
-import { UNANSWERED_MS_MAX, UNREAD_MS_MAX } from "../../../../src/base/limits.ts";
+import { UNACKED_MS_MAX, UNREAD_MS_MAX } from "../../../../src/base/limits.ts";
 import {
   type AcceptedConnection,
   acceptedConnections,
@@ -58,9 +58,9 @@ describe("StalledConnections", () => {
       connections.add(one);
       connections.check(line(ends, 50, 3), 0);
       one.writtenBytes += 10;
-      connections.check(line(ends, 60, 7), UNANSWERED_MS_MAX - 1);
+      connections.check(line(ends, 60, 7), UNACKED_MS_MAX - 1);
       assert.equal(one.ended, false);
-      connections.check(line(ends, 60, 7), UNANSWERED_MS_MAX);
+      connections.check(line(ends, 60, 7), UNACKED_MS_MAX);
       assert.equal(one.ended, true);
       connections.remove(one);
     });
@@ -72,7 +72,7 @@ describe("StalledConnections", () => {
     connections.add(one);
     connections.check(line(IPV4.ends, 50, 2), 0);
     // Sent again, but anew.
-    connections.check(line(IPV4.ends, 50, 1), UNANSWERED_MS_MAX);
+    connections.check(line(IPV4.ends, 50, 1), UNACKED_MS_MAX);
     // Less is under way; then as much, but of what was written since; then nothing for a moment.
     connections.check(line(IPV4.ends, 50, 0), UNREAD_MS_MAX);
     connections.check(line(IPV4.ends, 40, 0), 2 * UNREAD_MS_MAX);

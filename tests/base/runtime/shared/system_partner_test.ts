@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { startSystemPartner } from "../../../../src/base/runtime/shared/system_partner.ts";
+import { startSystemHelper } from "../../../../src/base/runtime/shared/system_partner.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 /** Says something, closes the line and tells that by a file. */
@@ -13,7 +13,7 @@ describe("startSystemPartner", () => {
   it("hears what the partner has said, also where that is told something too late", async () => {
     using directory = temporaryFolder();
     const gone = join(directory.path, "gone");
-    const { line, ended } = startSystemPartner(["sh", "-c"], [LAST_WORDS, gone]);
+    const { line, ended } = startSystemHelper(["sh", "-c"], [LAST_WORDS, gone]);
     const heard = (async () => {
       let text = "";
       for await (const chunk of line.chunks()) text += new TextDecoder().decode(chunk);

@@ -14,14 +14,14 @@ switch (what) {
     host.setExitCode(4);
     // More than a pipe takes, and nobody reads it.
     host.standardError.write(new Uint8Array(LARGE_BYTES).fill(120)).catch(() => {});
-    host.endWithin(100);
+    host.exitWithin(100);
     break;
   case "written":
     // Keeps the process for ever.
     setInterval(() => {}, 1_000);
     host.standardOutput.write(new Uint8Array(LARGE_BYTES).fill(120)).catch(() => {});
     host.setExitCode(5);
-    host.endOnceWritten();
+    host.exitAfterFlush();
     break;
   case "again": {
     const { spawnSync } = await import("node:child_process");

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
   ApplyLoop,
-  CommandsAheadOf,
   NOTHING_APPLIED,
+  Prefetcher,
 } from "../../../../src/core/driver/apply/apply_loop.ts";
 import type { AppliedPosition } from "../../../../src/core/driver/inbox.ts";
 import { Proposals } from "../../../../src/core/driver/requests/proposals.ts";
@@ -119,7 +119,7 @@ describe("ApplyLoop", () => {
     if (isCached) cache.push(batch);
     let last = NOTHING_APPLIED;
     const follower = {
-      agreed: () => {},
+      hashDue: () => {},
       ticked: () => {},
       restored: () => {},
       stuck: assert.ifError,
@@ -176,12 +176,12 @@ describe("CommandsAheadOf", () => {
     });
     const { bytes, offsets } = recordsOf(entries);
     const gate = new ListeningGate();
-    const ahead = new CommandsAheadOf(gate);
+    const ahead = new Prefetcher(gate);
     const last = entries.length;
-    const behind = ahead.tell(bytes, { offset: 0, index: 1, last });
+    const behind = ahead.prefetch(bytes, { offset: 0, index: 1, last });
     assert.equal(behind, COMMANDS_AHEAD_MAX + 1);
     assert.equal(
-      ahead.tell(bytes, { offset: offsets[behind - 1]!, index: behind, last }),
+      ahead.prefetch(bytes, { offset: offsets[behind - 1]!, index: behind, last }),
       last + 1,
     );
     const payloads = entries.map(({ payload }) => payload);
@@ -192,7 +192,7 @@ describe("CommandsAheadOf", () => {
   it("says nothing of so few that their reads would wait for each other anyway", () => {
     const { bytes } = recordsOf([1, 2, 3].map(() => ({ payload: putPayload() })));
     const gate = new ListeningGate();
-    assert.equal(new CommandsAheadOf(gate).tell(bytes, { offset: 0, index: 1, last: 3 }), 4);
+    assert.equal(new Prefetcher(gate).prefetch(bytes, { offset: 0, index: 1, last: 3 }), 4);
     assert.deepEqual(gate.told, []);
   });
 
@@ -206,13 +206,13 @@ describe("CommandsAheadOf", () => {
     const { bytes, offsets } = recordsOf(payloads.map((payload) => ({ payload })));
     const told = new CommandGate(new KeyValueStore());
     const untold = new CommandGate(new KeyValueStore());
-    const ahead = new CommandsAheadOf(told);
+    const ahead = new Prefetcher(told);
     const outcomes = new Set<string>();
     let next = 1;
     payloads.forEach((payload, at) => {
       const index = at + 1;
       if (index === next) {
-        next = ahead.tell(bytes, { offset: offsets[at]!, index, last: payloads.length });
+        next = ahead.prefetch(bytes, { offset: offsets[at]!, index, last: payloads.length });
       }
       const context = { index, term: 1, logTimeMs: 1_000 };
       const start = offsets[at]! + RECORD_HEADER_BYTES;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { AgreedEntries } from "../../../../src/core/driver/apply/apply_loop.ts";
+import { HashSchedule } from "../../../../src/core/driver/apply/apply_loop.ts";
 import { StateComparison } from "../../../../src/core/driver/apply/state_comparison.ts";
 import { NoQuorumError } from "../../../../src/base/errors.ts";
 import { STATE_HASH_ENTRIES, STATE_HASH_INTERVAL_MS } from "../../../../src/base/limits.ts";
@@ -56,7 +56,7 @@ class Hall {
         consensus: Object.create(this.consensus, { nodeId: { value: id } }),
         transport: {
           send: (to, message) => {
-            this.#mail.push(() => this.nodes.get(to)?.comparison.heard(id, message as never));
+            this.#mail.push(() => this.nodes.get(to)?.comparison.receive(id, message as never));
           },
           isConnected: () => true,
           peerReply: (peer) => ({ protocol: this.old.has(peer) ? 1 : 2 }) as never,
@@ -69,7 +69,7 @@ class Hall {
           }),
         },
         deviatesSince,
-        node: { deviates: (index) => this.deviating.push(`${id} at ${index}`) },
+        node: { diverged: (index) => this.deviating.push(`${id} at ${index}`) },
       },
       driver,
       { refuse: () => {} },
@@ -81,7 +81,7 @@ class Hall {
   agree(index: Index, ids: readonly NodeId[] = [...this.nodes.keys()]): void {
     for (const id of ids) {
       this.nodes.get(id)!.at = index;
-      this.nodes.get(id)!.comparison.take(index);
+      this.nodes.get(id)!.comparison.hashAt(index);
     }
     for (const deliver of this.#mail.splice(0)) deliver();
   }
@@ -94,7 +94,7 @@ class Hall {
 
 describe("AgreedEntries", () => {
   it("are every so many, and with the first of each stretch of log time, on every node", () => {
-    const one = new AgreedEntries();
+    const one = new HashSchedule();
     const found: Index[] = [];
     const timeOf = (index: Index) => index < 9000 ? 0 : 3 * (index - 9000);
     for (let index = 1; index <= 20_000; index += 1) {
@@ -106,7 +106,7 @@ describe("AgreedEntries", () => {
     assert.ok(found.includes(9000 + Math.ceil(STATE_HASH_INTERVAL_MS / 3)));
     // A node that was restored from a snapshot finds the same ones.
     const start = 10_500;
-    const other = new AgreedEntries();
+    const other = new HashSchedule();
     other.startAfter(start, timeOf(start));
     const after: Index[] = [];
     for (let index = start + 1; index <= 20_000; index += 1) {

@@ -16,8 +16,8 @@ function start() {
   const limitReports = new LimitReports(clock, silentLogger);
   const leases = new Set<number>();
   const isThere = (_: string, id: number): boolean => leases.has(id);
-  const shares = new ClientShares({ clock, limitReports, isThere, leasesPerClient: 2 });
-  const ask = (client: string) => shares.ask("lease", client, sink);
+  const shares = new ClientShares({ clock, limitReports, exists: isThere, leasesPerClient: 2 });
+  const ask = (client: string) => shares.reserve("lease", client, sink);
   let index = 0;
   const grant = (client: string): number | null => {
     const told = ask(client);

@@ -108,7 +108,7 @@ describe("Reads with slow queries", () => {
   const arrivals: Record<string, (world: ReadsWorld) => void> = {
     linearizable: (world) => {
       world.add(COUNT);
-      world.confirm(world.reads.ask(), 10);
+      world.confirm(world.reads.startBatch(), 10);
     },
     lease: (world) => {
       for (let i = 0; i < COUNT; i += 1) world.reads.addConfirmed(world.makeQuery(), 10);
@@ -138,9 +138,9 @@ describe("Reads with slow queries", () => {
     const world = new ReadsWorld();
     world.queryMs = 10;
     world.add(3);
-    world.confirm(world.reads.ask(), 11);
+    world.confirm(world.reads.startBatch(), 11);
     world.add();
-    world.confirm(world.reads.ask(), 12);
+    world.confirm(world.reads.startBatch(), 12);
     world.applyUpTo(11);
     await world.clock.settle();
     assert.deepEqual(world.served, [0, 1, 2]);
@@ -190,13 +190,13 @@ describe("Reads", () => {
     for (const query of flood) world.reads.add({ ...query, sink: { ...query.sink, client } });
     const single = world.makeQuery();
     world.reads.add(single);
-    world.confirm(world.reads.ask(), 10);
+    world.confirm(world.reads.startBatch(), 10);
     assert.equal(world.served.length, READS_SERVED_MAX);
     assert.deepEqual(world.served.slice(0, 3), [0, single.requestId, 1]);
     assert.equal(world.reads.isEmpty, false);
 
     world.add();
-    world.confirm(world.reads.ask(), 10);
+    world.confirm(world.reads.startBatch(), 10);
     assert.equal(world.served.length, READS_SERVED_MAX, "the rest has its own event");
     await world.clock.settle();
     assert.equal(world.reads.isEmpty, true);
@@ -208,7 +208,7 @@ describe("Reads", () => {
     const world = new ReadsWorld();
     const query = new Uint8Array(READS_SERVED_BYTES_MAX / 2);
     for (let i = 0; i < 7; i += 1) world.reads.add({ ...world.makeQuery(), query });
-    world.confirm(world.reads.ask(), 10);
+    world.confirm(world.reads.startBatch(), 10);
     assert.deepEqual(world.served, [0, 1]);
     await world.clock.settle();
     assert.deepEqual(world.served, [0, 1, 2, 3, 4, 5, 6]);
@@ -219,7 +219,7 @@ describe("Reads", () => {
     assert.deepEqual([world.reads.isDue, world.reads.isEmpty], [false, true]);
     world.add(3);
     assert.deepEqual([world.reads.isDue, world.reads.isEmpty], [true, false]);
-    assert.equal(world.reads.ask(), FIRST_READ_ID);
+    assert.equal(world.reads.startBatch(), FIRST_READ_ID);
     assert.deepEqual([world.reads.isDue, world.reads.isEmpty], [false, false]);
     world.confirm(FIRST_READ_ID, 10);
     assert.deepEqual(world.served, [0, 1, 2]);
@@ -229,10 +229,10 @@ describe("Reads", () => {
   it("trap 41: serves a query only when the confirmed index is applied", () => {
     const world = new ReadsWorld();
     world.add(2);
-    world.confirm(world.reads.ask(), 12);
+    world.confirm(world.reads.startBatch(), 12);
     assert.deepEqual(world.served, []);
     world.add(1);
-    world.confirm(world.reads.ask(), 13);
+    world.confirm(world.reads.startBatch(), 13);
     world.applyUpTo(11);
     assert.deepEqual(world.served, []);
     world.applyUpTo(12);
@@ -244,13 +244,13 @@ describe("Reads", () => {
   it("trap 40: a query that comes during a confirmation waits for the next one", () => {
     const world = new ReadsWorld();
     world.add();
-    const first = world.reads.ask();
+    const first = world.reads.startBatch();
     world.add();
     assert.equal(world.reads.isDue, false);
     world.confirm(first, 10);
     assert.deepEqual(world.served, [0]);
     assert.deepEqual([world.reads.isDue, world.driver.wakeCount], [true, 1]);
-    world.confirm(world.reads.ask(), 10);
+    world.confirm(world.reads.startBatch(), 10);
     assert.deepEqual(world.served, [0, 1]);
     assert.equal(world.driver.wakeCount, 1, "nothing waits for another one");
   });
@@ -259,7 +259,7 @@ describe("Reads", () => {
     const world = new ReadsWorld();
     world.confirm(FIRST_READ_ID, 5);
     world.add();
-    const readId = world.reads.ask();
+    const readId = world.reads.startBatch();
     world.confirm(readId - 1, 10);
     world.confirm(readId + 1, 10);
     assert.deepEqual(world.served, []);
@@ -271,10 +271,10 @@ describe("Reads", () => {
   it("asks again, before later queries, when leadership was lost under it", () => {
     const world = new ReadsWorld();
     world.add(2);
-    world.deny(world.reads.ask(), "lost");
+    world.deny(world.reads.startBatch(), "lost");
     world.add();
     assert.deepEqual([world.failures.size, world.reads.isDue], [0, true]);
-    const again = world.reads.ask();
+    const again = world.reads.startBatch();
     assert.equal(again, FIRST_READ_ID + 1, "read ids are not used twice");
     world.confirm(again, 10);
     assert.deepEqual(world.served, [0, 1, 2]);
@@ -283,7 +283,7 @@ describe("Reads", () => {
   it("fails at once where no leader is known", () => {
     const world = new ReadsWorld();
     world.add(2);
-    world.deny(world.reads.ask(), "no_leader");
+    world.deny(world.reads.startBatch(), "no_leader");
     assert.deepEqual([...world.failures.keys()], [0, 1]);
     assert.equal(world.failures.get(0)!.code, "no_quorum");
     assert.equal(world.failures.get(0)!.applied, "no");
@@ -293,7 +293,7 @@ describe("Reads", () => {
   it("asks again after an election timeout, and fails after two", () => {
     const world = new ReadsWorld();
     world.add();
-    const first = world.reads.ask();
+    const first = world.reads.startBatch();
     world.clock.atMs += ELECTION_TIMEOUT_MS - 1;
     world.reads.expire();
     assert.equal(world.reads.isDue, false);
@@ -301,7 +301,7 @@ describe("Reads", () => {
     world.reads.expire();
     assert.deepEqual([world.reads.isDue, world.failures.size], [true, 0]);
     world.add();
-    const second = world.reads.ask();
+    const second = world.reads.startBatch();
     world.confirm(first, 10);
     assert.deepEqual(world.served, [], "a late answer to what was given up confirms nothing");
     world.clock.atMs += ELECTION_TIMEOUT_MS;
@@ -309,18 +309,18 @@ describe("Reads", () => {
     assert.deepEqual([...world.failures.keys()], [0], "the younger query has time left");
     assert.match(world.failures.get(0)!.message, /no quorum confirmed .* within 2000 ms/);
     world.confirm(second, 10);
-    world.confirm(world.reads.ask(), 10);
+    world.confirm(world.reads.startBatch(), 10);
     assert.deepEqual(world.served, [1]);
   });
 
   it("keeps a confirmed query for five election timeouts, then says what it waits for", () => {
     const world = new ReadsWorld();
     world.add();
-    world.confirm(world.reads.ask(), 11);
+    world.confirm(world.reads.startBatch(), 11);
     assert.equal(world.reads.isEmpty, false);
     world.clock.atMs += ELECTION_TIMEOUT_MS;
     world.add();
-    world.confirm(world.reads.ask(), 12);
+    world.confirm(world.reads.startBatch(), 12);
     world.clock.atMs += 4 * ELECTION_TIMEOUT_MS - 1;
     world.reads.expire();
     assert.equal(world.failures.size, 0);
@@ -376,7 +376,7 @@ describe("Reads", () => {
   it("trap 30: refuses more queries than the queue holds", () => {
     const world = new ReadsWorld();
     world.add(READS_WAITING_MAX);
-    world.reads.ask();
+    world.reads.startBatch();
     world.add(READS_WAITING_MAX + 1);
     assert.deepEqual([...world.failures.keys()], [2 * READS_WAITING_MAX]);
     const error = world.failures.get(2 * READS_WAITING_MAX)!;
@@ -386,9 +386,9 @@ describe("Reads", () => {
   it("answers everything when the node stops: waiting, asked and confirmed", () => {
     const world = new ReadsWorld();
     world.add();
-    world.confirm(world.reads.ask(), 99);
+    world.confirm(world.reads.startBatch(), 99);
     world.add();
-    world.reads.ask();
+    world.reads.startBatch();
     world.add();
     world.reads.failAll(() => new ShutdownError("The node is stopping"));
     assert.deepEqual([...world.failures.keys()], [0, 1, 2]);
@@ -411,7 +411,7 @@ describe("Reads", () => {
     });
     world.driver.isRestoring = true;
     world.add();
-    world.reads.outcome({ readId: world.reads.ask(), readIndex: 5 });
+    world.reads.outcome({ readId: world.reads.startBatch(), readIndex: 5 });
     world.reads.addStale(query(7), 0);
     assert.deepEqual([world.served, world.servedStale], [[], []]);
     world.driver.isRestoring = false;

@@ -1,9 +1,9 @@
 /** Thousands of connections with slow readers, each within its own bound. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { UnreadNews } from "../../../../src/core/driver/requests/unread_news.ts";
+import { UnreadEvents } from "../../../../src/core/driver/requests/unread_news.ts";
 import {
-  WATCH_ANSWER_BYTES,
+  WATCH_RESPONSE_BYTES,
   WATCH_UNREAD_BYTES_MAX,
   WATCHES_UNREAD_BYTES_MAX,
 } from "../../../../src/base/limits.ts";
@@ -16,13 +16,13 @@ class Line {
 }
 
 /** Tells each as much as it may be told, in turns. */
-function tellAll(news: UnreadNews, lines: readonly Line[]): void {
+function tellAll(news: UnreadEvents, lines: readonly Line[]): void {
   for (let isTold = true; isTold;) {
     isTold = false;
     for (const line of lines) {
-      if (line.unreadBytes >= WATCH_UNREAD_BYTES_MAX || !news.mayTell(line)) continue;
-      news.told(line, WATCH_ANSWER_BYTES);
-      line.unreadBytes += WATCH_ANSWER_BYTES;
+      if (line.unreadBytes >= WATCH_UNREAD_BYTES_MAX || !news.maySend(line)) continue;
+      news.sent(line, WATCH_RESPONSE_BYTES);
+      line.unreadBytes += WATCH_RESPONSE_BYTES;
       line.toldCount += 1;
       isTold = true;
     }
@@ -36,7 +36,7 @@ function heldBytes(lines: readonly Line[]): number {
 describe("UnreadNews", () => {
   it("has a bound for all readers together, and tells those who read", async () => {
     const clock = new DriverClock();
-    const news = new UnreadNews(clock);
+    const news = new UnreadEvents(clock);
     const deaf = Array.from({ length: 400 }, () => new Line());
     tellAll(news, deaf);
     assert.equal(heldBytes(deaf), WATCHES_UNREAD_BYTES_MAX);
@@ -50,7 +50,7 @@ describe("UnreadNews", () => {
       reader.unreadBytes = 0;
     }
     assert.equal(heldBytes(deaf), WATCHES_UNREAD_BYTES_MAX);
-    assert.equal(heldBytes(late), 100 * WATCH_ANSWER_BYTES);
+    assert.equal(heldBytes(late), 100 * WATCH_RESPONSE_BYTES);
 
     // There is room again, which shows soon.
     for (const line of deaf) line.unreadBytes = 0;
@@ -60,20 +60,20 @@ describe("UnreadNews", () => {
   });
 
   it("does not take for unread what was read meanwhile", () => {
-    const news = new UnreadNews(new DriverClock());
+    const news = new UnreadEvents(new DriverClock());
     const line = new Line();
-    for (let bytes = 0; bytes < 4 * WATCHES_UNREAD_BYTES_MAX; bytes += WATCH_ANSWER_BYTES) {
-      line.unreadBytes = WATCH_ANSWER_BYTES;
-      assert.ok(news.mayTell(line));
-      news.told(line, WATCH_ANSWER_BYTES);
+    for (let bytes = 0; bytes < 4 * WATCHES_UNREAD_BYTES_MAX; bytes += WATCH_RESPONSE_BYTES) {
+      line.unreadBytes = WATCH_RESPONSE_BYTES;
+      assert.ok(news.maySend(line));
+      news.sent(line, WATCH_RESPONSE_BYTES);
     }
   });
 
   it("forgets connections that are gone", () => {
-    const news = new UnreadNews(new DriverClock());
+    const news = new UnreadEvents(new DriverClock());
     const slow = Array.from({ length: 200 }, () => new Line());
     tellAll(news, slow);
-    for (let gone = 0; gone < 10_000; gone += 1) news.told(new Line(), WATCH_ANSWER_BYTES);
-    assert.ok(news.lineCount <= 2 * slow.length, `remembers ${news.lineCount}`);
+    for (let gone = 0; gone < 10_000; gone += 1) news.sent(new Line(), WATCH_RESPONSE_BYTES);
+    assert.ok(news.connCount <= 2 * slow.length, `remembers ${news.connCount}`);
   });
 });

@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { type Query, Reads } from "../../../../src/core/driver/requests/reads.ts";
 import { Watches } from "../../../../src/core/driver/requests/watches.ts";
 import { OverloadedError, type RaftError, ShutdownError } from "../../../../src/base/errors.ts";
-import { READS_WAITING_MAX, WATCHES_BEGINNING_MAX } from "../../../../src/base/limits.ts";
+import { READS_WAITING_MAX, WATCHES_STARTING_MAX } from "../../../../src/base/limits.ts";
 import { DriverClock, NotingDriver } from "../driver_world.ts";
 
 const NOTHING = new Uint8Array(0);
@@ -27,27 +27,27 @@ describe("Watches", () => {
     const watches = new Watches(options as never, driver, { reads, ask } as never);
     const errors: RaftError[] = [];
     const failed = (_: number, error: RaftError): void => void errors.push(error);
-    const sink = { takesMore: true, watchTold: () => {}, watchFailed: failed };
+    const sink = { takesMore: true, watchEvent: () => {}, watchFailed: failed };
     const open = (id: number): void =>
       watches.open(NOTHING, { consistency: "linearizable", maxAgeMs: 0 }, sink, id);
-    for (let id = 0; id < WATCHES_BEGINNING_MAX; id += 1) open(id);
+    for (let id = 0; id < WATCHES_STARTING_MAX; id += 1) open(id);
     const reader = { queryAnswered: () => {}, queryFailed: failed };
     for (let requestId = 0; requestId < READS_WAITING_MAX; requestId += 1) {
       reads.add({ query: NOTHING, requestId, askedAtMs: 0, sink: reader });
     }
     assert.equal(errors.length, 0);
 
-    open(WATCHES_BEGINNING_MAX);
+    open(WATCHES_STARTING_MAX);
     assert.ok(errors[0] instanceof OverloadedError);
     assert.match(
       errors[0].message,
-      new RegExp(`${WATCHES_BEGINNING_MAX} watches are waiting to start`),
+      new RegExp(`${WATCHES_STARTING_MAX} watches are waiting to start`),
     );
 
     // Those that were taken back give their places back too, however they end.
     watches.cancel(sink, null);
     asked[0]!.sink.queryFailed(0, new ShutdownError("It stops"));
     asked[1]!.sink.queryAnswered(1, undefined as never);
-    assert.equal(reads.watchCount, WATCHES_BEGINNING_MAX - 2);
+    assert.equal(reads.watchCount, WATCHES_STARTING_MAX - 2);
   });
 });

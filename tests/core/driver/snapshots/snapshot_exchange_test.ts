@@ -123,9 +123,9 @@ class Exchange {
 
   /** Delivers the pending requests, then the responses to them. */
   async roundTrip(): Promise<void> {
-    for (const request of this.requests.splice(0)) this.intake.take({ from: 1, request });
+    for (const request of this.requests.splice(0)) this.intake.enqueue({ from: 1, request });
     await this.clock.settle();
-    for (const response of this.responses.splice(0)) this.sender.answered(2, response);
+    for (const response of this.responses.splice(0)) this.sender.onResponse(2, response);
     await this.clock.settle();
   }
 
@@ -178,9 +178,9 @@ describe("sending and receiving a snapshot", () => {
     exchange.sender.send(EFFECT);
     await exchange.clock.settle();
     assert.deepEqual(exchange.requests.map(({ data }) => data.length), [0], "a question first");
-    exchange.intake.take({ from: 1, request: exchange.requests.shift()! });
+    exchange.intake.enqueue({ from: 1, request: exchange.requests.shift()! });
     await exchange.clock.settle();
-    exchange.sender.answered(2, exchange.responses.shift()!);
+    exchange.sender.onResponse(2, exchange.responses.shift()!);
     await exchange.clock.settle();
     const ahead = exchange.requests.reduce((sum, { data }) => sum + data.length, 0);
     assert.equal(ahead, SNAPSHOT_WINDOW_BYTES_MAX);
@@ -218,7 +218,7 @@ describe("sending and receiving a snapshot", () => {
       seen.push(...exchange.requests);
       await exchange.roundTrip();
     }
-    for (const request of seen.reverse()) exchange.intake.take({ from: 1, request });
+    for (const request of seen.reverse()) exchange.intake.enqueue({ from: 1, request });
     await exchange.clock.settle();
     await exchange.settle();
     assert.deepEqual(exchange.received, [exchange.bytes]);
@@ -231,7 +231,7 @@ describe("sending and receiving a snapshot", () => {
     await exchange.clock.settle();
     const [request] = exchange.requests.splice(0);
     exchange.driver.term = 4;
-    exchange.intake.take({ from: 1, request: request! });
+    exchange.intake.enqueue({ from: 1, request: request! });
     await exchange.clock.settle();
     assert.deepEqual([exchange.receiver, exchange.responses], [null, []]);
   });

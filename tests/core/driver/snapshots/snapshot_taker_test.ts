@@ -6,11 +6,11 @@ import type { AppliedPosition } from "../../../../src/core/driver/inbox.ts";
 import { SnapshotTaker } from "../../../../src/core/driver/snapshots/snapshot_taker.ts";
 import { InvalidRequestError, ShutdownError, StorageError } from "../../../../src/base/errors.ts";
 import {
-  ROOM_CHECK_BYTES,
-  ROOM_RESERVE_BYTES,
   SNAPSHOT_BYTES_APART_MIN,
   SNAPSHOT_EVERY_DEFAULT,
   SNAPSHOT_REPLAY_MS,
+  SPACE_CHECK_BYTES,
+  SPACE_RESERVE_BYTES,
   TRAILING_BYTES_DEFAULT,
 } from "../../../../src/base/limits.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
@@ -299,8 +299,8 @@ describe("SnapshotTaker", () => {
     world.driver.compactableIndex = 12;
     await world.snapshotAt(20);
     assert.equal(world.log.firstIndex, 1);
-    world.store.free = ROOM_CHECK_BYTES;
-    world.taker.applied({ ...positionAt(21), appliedBytes: 2 * ROOM_CHECK_BYTES });
+    world.store.free = SPACE_CHECK_BYTES;
+    world.taker.applied({ ...positionAt(21), appliedBytes: 2 * SPACE_CHECK_BYTES });
     await world.clock.settle();
     assert.deepEqual(world.compacted, [12, 20], "first what followers have");
     assert.deepEqual(world.indexes, [20], "another snapshot does not fit");
@@ -314,7 +314,7 @@ describe("SnapshotTaker", () => {
     const meta = { lastIncludedIndex: index, lastIncludedTerm: term, configuration };
     world.store.latest = { meta: meta as unknown as SnapshotMeta, totalBytes: 100 };
     world.store.free = 0;
-    world.taker.makeRoom();
+    world.taker.reclaim();
     await world.clock.settle();
     assert.deepEqual(world.compacted, [20]);
   });
@@ -322,12 +322,12 @@ describe("SnapshotTaker", () => {
   it("trap 49: takes the next snapshot while it fits", async () => {
     const world = new TakerWorld({ snapshotEvery: 20 });
     await world.snapshotAt(20);
-    world.store.free = 20 * ROOM_CHECK_BYTES;
-    world.taker.applied({ ...positionAt(21), appliedBytes: 2 * ROOM_CHECK_BYTES });
+    world.store.free = 20 * SPACE_CHECK_BYTES;
+    world.taker.applied({ ...positionAt(21), appliedBytes: 2 * SPACE_CHECK_BYTES });
     await world.clock.settle();
     assert.deepEqual(world.indexes, [20], "there is room for more of the log");
-    world.store.free = 4 * ROOM_CHECK_BYTES;
-    world.taker.applied({ ...positionAt(22), appliedBytes: 3 * ROOM_CHECK_BYTES });
+    world.store.free = 4 * SPACE_CHECK_BYTES;
+    world.taker.applied({ ...positionAt(22), appliedBytes: 3 * SPACE_CHECK_BYTES });
     await world.clock.settle();
     assert.deepEqual(world.indexes, [20, 22]);
   });
@@ -355,11 +355,11 @@ describe("SnapshotTaker", () => {
     world.log.keepFree = (bytes) => void kept.push(bytes);
     world.applied(20);
     const stateBytes = 20 * RECORD_BYTES;
-    assert.equal(kept[0], 2 * stateBytes + ROOM_RESERVE_BYTES, "there is none that will go");
+    assert.equal(kept[0], 2 * stateBytes + SPACE_RESERVE_BYTES, "there is none that will go");
     assert.ok(kept.at(-1)! < kept[0]!, "what is written needs no room any more");
     world.store.totalBytes = 1_000;
     await world.complete();
-    assert.equal(kept.at(-1), 1_000 + ROOM_RESERVE_BYTES);
+    assert.equal(kept.at(-1), 1_000 + SPACE_RESERVE_BYTES);
   });
 
   it("tries again on a full disk, where nothing is applied any more", async () => {

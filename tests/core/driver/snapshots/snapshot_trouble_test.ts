@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { SnapshotTrouble } from "../../../../src/core/driver/snapshots/snapshot_trouble.ts";
+import { SnapshotFaults } from "../../../../src/core/driver/snapshots/snapshot_trouble.ts";
 import { StorageError } from "../../../../src/base/errors.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
@@ -147,14 +147,14 @@ describe("SnapshotTrouble", () => {
     const lines: unknown[] = [];
     const unread = () => assert.fail("nothing is read");
     const untaken = () => assert.fail("nothing is taken");
-    const trouble = new SnapshotTrouble(
+    const trouble = new SnapshotFaults(
       {
         clock,
         snapshots: { latest: null, state: unread, openReader: unread },
         logger: { ...silentLogger, warn: (_, fields) => void lines.push(fields?.["reason"]) },
       },
       { fail: (error) => assert.fail(error as Error) },
-      { replace: untaken, trigger: untaken, openPassing: untaken },
+      { replace: untaken, trigger: untaken, openStreamed: untaken },
     );
     const meet = (reason: string) => trouble.notReceived(new StorageError(reason));
     for (const free of [9, 8, 7]) meet(`${free} bytes are free`);

@@ -5,11 +5,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
-  AnswerQueue,
   hashRequestId,
-  PAGE_ANSWERS,
-  placeOf,
+  PAGE_SLOTS,
   RequestIdIndex,
+  ResultQueue,
+  slotOf,
 } from "../../../../src/core/state_machine/exactly_once/answer_queue.ts";
 import { fc } from "../../../kit/fast_check.ts";
 
@@ -35,7 +35,7 @@ function answerOf(length: number | null): Uint8Array | null {
   return answer;
 }
 
-function push(queue: AnswerQueue, number: number, isChosen: boolean): number {
+function push(queue: ResultQueue, number: number, isChosen: boolean): number {
   const id = idOf(number, isChosen);
   return queue.push(id, {
     hash: hashRequestId(id, 0),
@@ -47,9 +47,9 @@ function push(queue: AnswerQueue, number: number, isChosen: boolean): number {
   });
 }
 
-function check(queue: AnswerQueue, position: number, number: number, isChosen: boolean): void {
+function check(queue: ResultQueue, position: number, number: number, isChosen: boolean): void {
   const page = queue.pageAt(position);
-  const place = placeOf(position);
+  const place = slotOf(position);
   const id = idOf(number, isChosen);
   assert.deepEqual(page.bytes.subarray(page.idStart(place), page.idStart(place) + 16), id);
   assert.equal(page.idHash(place), hashRequestId(id, 0));
@@ -59,12 +59,12 @@ function check(queue: AnswerQueue, position: number, number: number, isChosen: b
   assert.equal(page.sinceMs(place), isChosen ? 1000 + number : 7);
   const length = LENGTHS[number % LENGTHS.length]!;
   assert.deepEqual(page.answer(place), answerOf(length));
-  assert.equal(page.answerBytes(place), length ?? 0);
+  assert.equal(page.resultBytes(place), length ?? 0);
 }
 
 describe("answer_queue", () => {
   it("keeps answers of every length, of ids with a time and of chosen ones", () => {
-    const queue = new AnswerQueue();
+    const queue = new ResultQueue();
     const pushed: { position: number; number: number; isChosen: boolean }[] = [];
     for (let number = 0; number < 4 * LENGTHS.length; number += 1) {
       const isChosen = number >= 2 * LENGTHS.length;
@@ -72,33 +72,33 @@ describe("answer_queue", () => {
     }
     for (const { position, number, isChosen } of pushed) check(queue, position, number, isChosen);
     const sum = LENGTHS.reduce<number>((bytes, length) => bytes + (length ?? 0), 0);
-    assert.equal(queue.answerBytes, 4 * sum);
+    assert.equal(queue.resultBytes, 4 * sum);
   });
 
   it("has the hash of what is left, and says where it is", () => {
-    const queue = new AnswerQueue();
-    const count = 3 * PAGE_ANSWERS;
+    const queue = new ResultQueue();
+    const count = 3 * PAGE_SLOTS;
     for (let number = 0; number < count; number += 1) push(queue, number, number % 3 === 0);
     for (let number = 0; number < count - 5; number += 1) {
       assert.ok(queue.span >= queue.count);
       check(queue, queue.first, number, number % 3 === 0);
       queue.shift();
     }
-    const other = new AnswerQueue();
+    const other = new ResultQueue();
     for (let number = count - 5; number < count; number += 1) {
       push(other, number, number % 3 === 0);
     }
     assert.equal(queue.contentHash, other.contentHash);
-    assert.equal(queue.answerBytes, other.answerBytes);
+    assert.equal(queue.resultBytes, other.resultBytes);
     for (let number = 0; number < 5; number += 1) queue.shift();
-    assert.deepEqual([queue.count, queue.span, queue.answerBytes, queue.contentHash], [0, 0, 0, 0]);
+    assert.deepEqual([queue.count, queue.span, queue.resultBytes, queue.contentHash], [0, 0, 0, 0]);
   });
 
   it("views see what was there, while pages come and go", () => {
-    const queue = new AnswerQueue();
+    const queue = new ResultQueue();
     for (let number = 0; number < 100; number += 1) push(queue, number, false);
     const view = queue.view();
-    for (let number = 100; number < 3 * PAGE_ANSWERS; number += 1) {
+    for (let number = 100; number < 3 * PAGE_SLOTS; number += 1) {
       push(queue, number, false);
       queue.shift();
     }

@@ -118,7 +118,7 @@ describe("command_gate", () => {
     gate.applyEntry(payload(idOf(2), 2), at(2));
     const restored = new CommandGate(new CounterMachine());
     await restored.restoreSnapshot(asyncChunks(drawAll(view)));
-    assert.equal(restored.answerCount, 1);
+    assert.equal(restored.resultCount, 1);
     assert.equal(decodeSum(restored.query(QUERY)), 1);
     assert.equal(restored.applyEntry(payload(idOf(2), 2), at(2)).type, "applied");
   });

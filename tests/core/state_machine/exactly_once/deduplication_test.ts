@@ -9,10 +9,10 @@ import {
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import {
   type Admission,
+  type CachedResult,
   Deduplication,
   DEDUPLICATION_LIMITS,
   type DeduplicationLimits,
-  type FirstAnswer,
 } from "../../../../src/core/state_machine/exactly_once/deduplication.ts";
 import {
   encodeDeduplication,
@@ -87,7 +87,7 @@ function digestFor(index: number): number {
   return index % 5 === 0 ? 0 : Math.imul(index, 0x9e3779b9);
 }
 
-type Decision = Admission | FirstAnswer;
+type Decision = Admission | CachedResult;
 
 /** Feeds one command to a table, the way the gate does. */
 function feed(
@@ -102,7 +102,7 @@ function feed(
     table.remember(id, answer);
   }
   if (decision === "duplicate" && table instanceof Deduplication) {
-    const { digest, ...answer } = table.firstAnswer();
+    const { digest, ...answer } = table.cachedResult();
     assert.equal(digest, digestFor(answer.index));
     return answer;
   }
@@ -192,7 +192,7 @@ describe("deduplication", () => {
       for (let timeMs = 1000; timeMs < 36_000; timeMs += 1) {
         const decision = each.admit(idOf(timeMs, timeMs), 36_000);
         assert.equal(decision, timeMs < 26_000 ? "expired" : "duplicate");
-        if (decision === "duplicate") assert.equal(each.firstAnswer().index, timeMs);
+        if (decision === "duplicate") assert.equal(each.cachedResult().index, timeMs);
       }
     }
     assert.deepEqual(snapshotOf(restored), snapshotOf(table));
@@ -221,7 +221,7 @@ describe("deduplication", () => {
     assert.equal(table.admit(id, 1101), "new");
     remember(2);
     assert.equal(table.admit(id, 1201), "duplicate");
-    assert.equal(table.firstAnswer().index, 2);
+    assert.equal(table.cachedResult().index, 2);
   });
 
   it("applies a chosen id again after the window although much waits in front of it", () => {
@@ -233,7 +233,7 @@ describe("deduplication", () => {
       table.remember(id, { index: number + 1, term: 1, result: answerFor(1, 3), digest: 0 });
     }
     assert.equal(table.admit(id, 5000), "duplicate");
-    assert.equal(table.firstAnswer().index, 2);
+    assert.equal(table.cachedResult().index, 2);
   });
 
   it("refuses an id from too far in the future", () => {
@@ -250,7 +250,7 @@ describe("deduplication", () => {
     for (let i = 0; i < 20; i += 1) {
       feed(table, 2000 + i, { id: idOf(1500 + i, i), logTimeMs: 1500 + i, answerBytes: 50 });
     }
-    assert.equal(table.answerBytes, 400);
+    assert.equal(table.resultBytes, 400);
     assert.equal(table.count, 8);
   });
 
@@ -261,7 +261,7 @@ describe("deduplication", () => {
     const wanted = { index: 5, term: 1, result: null };
     assert.deepEqual(feed(table, 6, step), wanted);
     assert.deepEqual(feed(await restore(snapshotOf(table)), 7, step), wanted);
-    assert.equal(table.answerBytes, 0);
+    assert.equal(table.resultBytes, 0);
   });
 
   it("does not let an id from the future lock out the others", () => {

@@ -8,14 +8,14 @@ import {
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import {
   type Admission,
+  type CachedResult,
   CARRIES_PER_COMMAND,
   CARRIES_SAVED_MAX,
   type DeduplicationLimits,
-  DROPS_PER_COMMAND_MAX,
-  type FirstAnswer,
+  STALE_EVICTIONS_MAX,
 } from "../../../../src/core/state_machine/exactly_once/deduplication.ts";
 
-interface NaiveAnswer extends FirstAnswer {
+interface NaiveAnswer extends CachedResult {
   readonly id: string;
   readonly isChosen: boolean;
   readonly sinceMs: number;
@@ -36,9 +36,9 @@ export class NaiveDeduplication {
     return this.#answers.length;
   }
 
-  admit(id: Uint8Array, logTimeMs: number): Admission | FirstAnswer {
+  admit(id: Uint8Array, logTimeMs: number): Admission | CachedResult {
     this.#nowMs = Math.max(this.#nowMs, logTimeMs);
-    for (let i = 0; i < DROPS_PER_COMMAND_MAX; i += 1) {
+    for (let i = 0; i < STALE_EVICTIONS_MAX; i += 1) {
       if (this.#answers[0] && this.#isPast(this.#answers[0])) this.#answers.shift();
     }
     const issueTimeMs = requestIssueTimeMs(id);

@@ -85,8 +85,8 @@ class Pair {
       } else this.#command(number, step);
     }
     assert.equal(table.count, naive.sessions.length);
-    assert.equal(table.answerCount, naive.answers.length);
-    assert.equal(table.answerBytes, naive.bytes);
+    assert.equal(table.resultCount, naive.answers.length);
+    assert.equal(table.resultBytes, naive.bytes);
     assert.equal(table.nextDeadlineMs, naive.nextDeadlineMs);
   }
 
@@ -100,7 +100,7 @@ class Pair {
     assert.equal(table.admit(id, nowMs), want.admission);
     if (want.admission === "new") table.remember({ index, term: 1, result });
     if (want.answer === null) return;
-    const first = table.firstAnswer();
+    const first = table.cachedResult();
     assert.equal(first.index, want.answer.index);
     assert.deepEqual(first.result && [...first.result], want.answer.result);
   }
@@ -137,7 +137,7 @@ describe("session_table", () => {
     table.remember({ index: 8, term: 2, result: Uint8Array.of(5) });
     for (const lowestUnanswered of [1, 2, 3, 2, 1]) {
       assert.equal(table.admit({ ...id, lowestUnanswered }, 2), "duplicate");
-      assert.deepEqual(table.firstAnswer(), { index: 8, term: 2, result: Uint8Array.of(5) });
+      assert.deepEqual(table.cachedResult(), { index: 8, term: 2, result: Uint8Array.of(5) });
     }
   });
 
@@ -150,7 +150,7 @@ describe("session_table", () => {
     table.remember({ index: 8, term: 2, result });
     result[0] = 6;
     assert.equal(table.admit(id, 1), "duplicate");
-    assert.deepEqual(table.firstAnswer().result, Uint8Array.of(5));
+    assert.deepEqual(table.cachedResult().result, Uint8Array.of(5));
   });
 
   it("trap 52: expires by log time that jumps by a day in one entry, and renews by use", () => {
@@ -186,8 +186,8 @@ describe("session_table", () => {
     }
     assert.equal(refused, 50);
     assert.equal(table.count, 50);
-    assert.equal(table.answerCount, 500);
-    assert.equal(table.answerBytes, 50_000);
+    assert.equal(table.resultCount, 500);
+    assert.equal(table.resultBytes, 50_000);
   });
 
   it("view does not show what comes later", async () => {

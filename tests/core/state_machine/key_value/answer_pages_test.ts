@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../../../../src/base/assert.ts";
 import {
-  type AnswerPage,
-  AnswerQueue,
-  type AnswerQueueView,
-  PAGE_ANSWERS,
+  PAGE_SLOTS,
+  type ResultPage,
+  ResultQueue,
+  type ResultQueueView,
 } from "../../../../src/core/state_machine/exactly_once/answer_queue.ts";
 import { encodeDeduplication } from "../../../../src/core/state_machine/exactly_once/deduplication_snapshot.ts";
 
@@ -15,25 +15,25 @@ const ANSWER = new Uint8Array(8);
 const ANSWERED = { hash: 1, index: 1, term: 1, sinceMs: 1, digest: 5, answer: ANSWER };
 
 /** Appends as many answers as one page has, and returns the page of the last of them. */
-function pushPage(queue: AnswerQueue): AnswerPage {
+function pushPage(queue: ResultQueue): ResultPage {
   let position = 0;
-  for (let i = 0; i < PAGE_ANSWERS; i += 1) {
+  for (let i = 0; i < PAGE_SLOTS; i += 1) {
     position = queue.push(ID, ANSWERED);
   }
   return queue.pageAt(position);
 }
 
-function shiftPage(queue: AnswerQueue): void {
-  for (let i = 0; i < PAGE_ANSWERS; i += 1) queue.shift();
+function shiftPage(queue: ResultQueue): void {
+  for (let i = 0; i < PAGE_SLOTS; i += 1) queue.shift();
 }
 
-function encode(queue: AnswerQueueView): ReturnType<typeof encodeDeduplication> {
+function encode(queue: ResultQueueView): ReturnType<typeof encodeDeduplication> {
   return encodeDeduplication({ nowMs: 1, floorMs: 0, carriesSaved: 0, queue });
 }
 
 describe("pages of the answer queue", () => {
   it("uses a page again that it has emptied", () => {
-    const queue = new AnswerQueue();
+    const queue = new ResultQueue();
     const first = pushPage(queue);
     assert.notEqual(pushPage(queue), first);
     shiftPage(queue);
@@ -41,7 +41,7 @@ describe("pages of the answer queue", () => {
   });
 
   it("uses a page of views again once all of them are released", () => {
-    const queue = new AnswerQueue();
+    const queue = new ResultQueue();
     const [one, two, three] = [pushPage(queue), pushPage(queue), pushPage(queue)];
     const views = [queue.view(), queue.view()];
     views[0]!.release();
@@ -55,7 +55,7 @@ describe("pages of the answer queue", () => {
   });
 
   it("has its view released by a snapshot that is written, or given up", () => {
-    const queue = new AnswerQueue();
+    const queue = new ResultQueue();
     const first = pushPage(queue);
     for (let i = 0; i < 3; i += 1) pushPage(queue);
     const whole = encode(queue.view());

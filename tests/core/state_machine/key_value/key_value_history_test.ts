@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { EXPIRIES_PER_ENTRY_MAX } from "../../../../src/base/limits.ts";
 import { ByteSource } from "../../../../src/core/state_machine/byte_source.ts";
 import { CommandGate } from "../../../../src/core/state_machine/exactly_once/command_gate.ts";
-import { ANSWERS_FORMAT } from "../../../../src/core/state_machine/exactly_once/deduplication_snapshot.ts";
+import { DEDUP_FORMAT } from "../../../../src/core/state_machine/exactly_once/deduplication_snapshot.ts";
 import { SESSIONS_FORMAT } from "../../../../src/core/state_machine/exactly_once/session_snapshot.ts";
 import { prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
 import { applyKeyValueCommand } from "../../../../src/core/state_machine/key_value/key_value_commands.ts";
@@ -341,7 +341,7 @@ describe("the history of the key-value store", () => {
     }
     const chunks = drawAll(gate.takeSnapshot());
     const source = new ByteSource(asyncChunks(chunks));
-    for (const format of [SESSIONS_FORMAT, ANSWERS_FORMAT, KEY_VALUE_FORMAT]) {
+    for (const format of [SESSIONS_FORMAT, DEDUP_FORMAT, KEY_VALUE_FORMAT]) {
       for await (const _ of readSnapshotFrames(source, format));
     }
     assert.ok(await source.isAtEnd());

@@ -2,7 +2,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { InvalidRequestError } from "../../../../src/base/errors.ts";
-import { INDEX_LEAP, RANGES_WATCHED_MAX, WATCH_ANSWER_BYTES } from "../../../../src/base/limits.ts";
+import {
+  INDEX_LEAP,
+  RANGES_WATCHED_MAX,
+  WATCH_RESPONSE_BYTES,
+} from "../../../../src/base/limits.ts";
 import { keyRange, prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
 import { encodeKvWatch } from "../../../../src/core/wire/messages/kv_codec.ts";
 import type { KvWatch } from "../../../../src/core/wire/messages/kv_messages.ts";
@@ -131,7 +135,7 @@ describe("KeyValueWatches", () => {
 
   it("tells nothing twice where its reader takes more again at once", () => {
     const replica = new Replica();
-    const value = "v".repeat(WATCH_ANSWER_BYTES);
+    const value = "v".repeat(WATCH_RESPONSE_BYTES);
     replica.apply(put("a", value), put("b", value));
     /** Takes no more for a moment, behind the first message. */
     class WaveringReader extends TestReader {

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { WATCH_ANSWER_BYTES } from "../../../../src/base/limits.ts";
+import { WATCH_RESPONSE_BYTES } from "../../../../src/base/limits.ts";
 import { keyRange, prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
 import type {
   WatchHandle,
@@ -33,7 +33,7 @@ import { fc } from "../../../kit/fast_check.ts";
 const REPLICAS = 3;
 
 /** So long that two of them make two messages. */
-const LONG = "x".repeat(WATCH_ANSWER_BYTES / 2);
+const LONG = "x".repeat(WATCH_RESPONSE_BYTES / 2);
 
 const KEYS = fc.constantFrom("a", "aa", "ab", "b");
 const COMMANDS: fc.Arbitrary<KvCommand> = fc.oneof(

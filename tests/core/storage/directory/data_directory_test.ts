@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { describe, it } from "node:test";
-import { programWords } from "../../../../src/base/advice.ts";
+import { libraryText } from "../../../../src/base/advice.ts";
 import {
   DAMAGED_DIRECTORY_FIX,
   DAMAGED_IDENTITY_FIX,
@@ -11,7 +11,7 @@ import { BadDataError, DeniedError } from "../../../../src/base/errors.ts";
 import { crc32 } from "../../../../src/base/runtime/checksum.ts";
 import { FileError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
-import { readKnownAs } from "../../../../src/core/storage/directory/identity_file.ts";
+import { readMembership } from "../../../../src/core/storage/directory/identity_file.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
 import { createRealDirectory, type RealDirectory } from "../real_log_directory.ts";
 import { sliceOf } from "../../../kit/slice.ts";
@@ -101,7 +101,7 @@ describe("openDataDirectory", () => {
   it("tells how its cluster knows the node, once it has a cluster", () =>
     withDirectory(async (place) => {
       const options = optionsOf(place, 7);
-      assert.equal(await readKnownAs(place.runtime, options.path), null);
+      assert.equal(await readMembership(place.runtime, options.path), null);
       const directory = await openDataDirectory(place.runtime, options);
       const { identity } = directory;
       const { instanceId } = identity;
@@ -110,11 +110,11 @@ describe("openDataDirectory", () => {
         { id: 7, address: "127.0.0.1:7000", instanceId },
       ];
       await directory.saveIdentity({ ...identity, members });
-      assert.equal(await readKnownAs(place.runtime, options.path), null);
+      assert.equal(await readMembership(place.runtime, options.path), null);
       await directory.saveIdentity({ ...identity, clusterId: INSTANCE_ID, born: true, members });
       const known = { clusterId: INSTANCE_ID, clusterName: "blue", address: "127.0.0.1:7000" };
-      assert.deepEqual(await readKnownAs(place.runtime, options.path), known);
-      assert.equal(await readKnownAs(place.runtime, `${options.path}/identity`), null);
+      assert.deepEqual(await readMembership(place.runtime, options.path), known);
+      assert.equal(await readMembership(place.runtime, `${options.path}/identity`), null);
       await directory.close();
     }));
 
@@ -181,7 +181,7 @@ describe("openDataDirectory", () => {
         const options = optionsOf(place);
         await (await openDataDirectory(place.runtime, options)).close();
         const words = part === "identity" ? DAMAGED_IDENTITY_FIX : DAMAGED_DIRECTORY_FIX;
-        const fix = words.map(programWords);
+        const fix = words.map(libraryText);
         const name = part === "log" ? "log/00000000000000000001.segment" : part;
         await rm(`${options.path}/${name}`);
         const open = async (): Promise<void> => {
@@ -211,7 +211,7 @@ describe("openDataDirectory", () => {
         await writeFile(file, damaged);
         await assert.rejects(openDataDirectory(place.runtime, options), {
           name: "BadDataError",
-          fix: DAMAGED_IDENTITY_FIX.map(programWords),
+          fix: DAMAGED_IDENTITY_FIX.map(libraryText),
         });
       }
       await writeFile(file, bytes);

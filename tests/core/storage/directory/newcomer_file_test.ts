@@ -5,7 +5,7 @@ import { BadDataError } from "../../../../src/base/errors.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { encodeChecked } from "../../../../src/core/storage/checked_message.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
-import { strangeNames } from "../../../../src/core/storage/directory/directory_steps.ts";
+import { unexpectedNames } from "../../../../src/core/storage/directory/directory_steps.ts";
 import {
   readNewcomer,
   writeNewcomer,
@@ -13,7 +13,7 @@ import {
 import { readOwner } from "../../../../src/core/storage/inspection/directory_contents.ts";
 import { NewerFormatError } from "../../../../src/core/storage/storage_errors.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
-import { encodeNewcomer } from "../../../../src/core/wire/messages/storage_codec.ts";
+import { encodeStartupState } from "../../../../src/core/wire/messages/storage_codec.ts";
 import { CrashDisk } from "../../../kit/crash_disk.ts";
 import { newcomer } from "../../wire/wire_samples.ts";
 
@@ -49,7 +49,7 @@ describe("the file newcomer", () => {
     const { runtime } = await written();
     const header = { magic: "newcomer", formatVersion: FORMAT_MAX + 1, generation: 0 };
     const file = await runtime.files.open(FILE, "write");
-    file.write([encodeChecked(header, encodeNewcomer(newcomer))], 0);
+    file.write([encodeChecked(header, encodeStartupState(newcomer))], 0);
     await assert.rejects(readNewcomer(runtime, PATH), NewerFormatError);
     await writeNewcomer(runtime.files, PATH, { ...newcomer, instanceId: "" });
     await assert.rejects(readNewcomer(runtime, PATH), /its instance id is empty/);
@@ -64,9 +64,9 @@ describe("the file newcomer", () => {
   });
 
   it("leaves a directory empty, as no name does that only resembles it", () => {
-    assert.deepEqual(strangeNames(["newcomer", "newcomer.new", "lock.1", "lost+found"]), []);
+    assert.deepEqual(unexpectedNames(["newcomer", "newcomer.new", "lock.1", "lost+found"]), []);
     const others = ["newcomers", "newcomer.txt", "a newcomer", "lost+found2"];
-    assert.deepEqual(strangeNames(others), others);
+    assert.deepEqual(unexpectedNames(others), others);
   });
 
   it("has whoever looks for an owner told that there is none yet", async () => {

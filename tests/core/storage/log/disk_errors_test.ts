@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { StorageError } from "../../../../src/base/errors.ts";
-import { ROOM_RETRY_MS, ROOM_RETRY_MS_MAX } from "../../../../src/base/limits.ts";
+import { SPACE_RETRY_MS, SPACE_RETRY_MS_MAX } from "../../../../src/base/limits.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
 import type { Log } from "../../../../src/core/storage/log/log.ts";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
@@ -207,7 +207,7 @@ describe("a log whose disk fails", () => {
           faults.capacityBytes = usedBytes + leftBytes;
           machine.runtime!.clock.setTimer(() => {
             faults.capacityBytes = Infinity;
-          }, 10 * ROOM_RETRY_MS);
+          }, 10 * SPACE_RETRY_MS);
         });
         assert.equal(ending.error, null, `${script} with ${leftBytes} bytes left`);
         if (ending.changes > 0) waited += 1;
@@ -241,7 +241,7 @@ describe("a log whose process may open few files", () => {
         }
         assert.deepEqual([changes, durable < 20], [[false], true]);
         machine.disk.faults.onCall = null;
-        await pass(machine, ROOM_RETRY_MS_MAX + 1_000);
+        await pass(machine, SPACE_RETRY_MS_MAX + 1_000);
         assert.deepEqual([changes, durable], [[false, null], 20]);
         await log.close();
       });
@@ -286,7 +286,7 @@ describe("a log without room", () => {
       const read = await log.read({ firstIndex: 1, lastIndex: 5, bytesMax: 1_000_000 });
       assert.equal(read.lastIndex, 5, "reads go on");
       machine.disk.faults.capacityBytes = Infinity;
-      await pass(machine, ROOM_RETRY_MS + 500);
+      await pass(machine, SPACE_RETRY_MS + 500);
       assert.deepEqual([synced, log.shortage, changes], [[null], null, [SEGMENT_BYTES, null]]);
       await log.close();
     });
@@ -304,7 +304,7 @@ describe("a log without room", () => {
         if (kind === "write") writes += 1;
         return "ok";
       };
-      await pass(machine, 100 * ROOM_RETRY_MS);
+      await pass(machine, 100 * SPACE_RETRY_MS);
       assert.equal(writes, 0);
       await log.close();
     });
@@ -328,7 +328,7 @@ describe("a log without room", () => {
       await pass(machine, 100);
       log.keepFree(machine.disk.faults.capacityBytes - machine.disk.usedBytes);
       const synced = append(11);
-      await pass(machine, 10 * ROOM_RETRY_MS);
+      await pass(machine, 10 * SPACE_RETRY_MS);
       assert.match(log.shortage!.reason, /the remaining disk space is reserved for a snapshot/);
       log.keepFree(0);
       await synced;
@@ -350,10 +350,10 @@ describe("a log without room", () => {
         return tries === 1 ? "ok" : new FileError("EDQUOT", path, "The quota is used up");
       };
       await appendDurably(log, largeBatch({ firstIndex: 3, count: 2 }));
-      await pass(machine, 100 * ROOM_RETRY_MS_MAX);
+      await pass(machine, 100 * SPACE_RETRY_MS_MAX);
       assert.ok(tries > 95 && tries < 115, `tried ${tries} times`);
       machine.disk.faults.onCall = null;
-      await pass(machine, ROOM_RETRY_MS_MAX + 1_000);
+      await pass(machine, SPACE_RETRY_MS_MAX + 1_000);
       assert.equal(log.shortage, null);
       await log.close();
     });

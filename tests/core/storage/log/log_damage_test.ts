@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { DAMAGED_DIRECTORY_FIX } from "../../../../src/core/storage/storage_advice.ts";
-import { BadDataError, saidOf, StorageError } from "../../../../src/base/errors.ts";
+import { BadDataError, errorText, StorageError } from "../../../../src/base/errors.ts";
 import { SEGMENT_FIRST_PART } from "../../../../src/base/limits.ts";
 import { recoverLog } from "../../../../src/core/storage/log/log_recovery.ts";
 import { sealRecord } from "../../../../src/core/storage/log/record.ts";
@@ -37,7 +37,7 @@ async function recover(files: MemoryFiles): Promise<Outcome> {
   } catch (error) {
     assert.ok(error instanceof BadDataError, `not a BadDataError: ${error}`);
     assert.match(error.message, /at offset \d+, starting at index \d+:/);
-    assert.equal(saidOf(error).fix, DAMAGED_DIRECTORY_FIX);
+    assert.equal(errorText(error).fix, DAMAGED_DIRECTORY_FIX);
     return "refused";
   }
 }

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { SEGMENT_BYTES_MIN } from "../../../../src/base/limits.ts";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
 import type { SnapshotMeta } from "../../../../src/core/storage/snapshots/snapshot_format.ts";
-import { restartLogBehind } from "../../../../src/core/storage/stores.ts";
+import { restartLogAfter } from "../../../../src/core/storage/stores.ts";
 import { MemoryFiles } from "../memory_files.ts";
 import { appendTestEntries } from "./append_durably.ts";
 
@@ -16,7 +16,7 @@ async function fill(log: SegmentedLog): Promise<void> {
 }
 
 function restart(log: SegmentedLog, lastIncludedIndex: number): Promise<void> {
-  return restartLogBehind(log, { lastIncludedIndex, isBase: true } as SnapshotMeta);
+  return restartLogAfter(log, { lastIncludedIndex, isBase: true } as SnapshotMeta);
 }
 
 test("a log often emptied begins small each time and grows; others stay large", async () => {

@@ -1,7 +1,7 @@
 /** A segment: the version in its header, and where reads of it start to walk. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { programWords } from "../../../../src/base/advice.ts";
+import { libraryText } from "../../../../src/base/advice.ts";
 import { DAMAGED_DIRECTORY_FIX } from "../../../../src/core/storage/storage_advice.ts";
 import { putUint32 } from "../../../../src/base/bytes.ts";
 import { crc32 } from "../../../../src/base/runtime/checksum.ts";
@@ -50,7 +50,7 @@ describe("a segment header", () => {
       await assert.rejects(SegmentedLog.open(runtime, OPTIONS), {
         name: "BadDataError",
         message: /the segment header is damaged/,
-        fix: DAMAGED_DIRECTORY_FIX.map(programWords),
+        fix: DAMAGED_DIRECTORY_FIX.map(libraryText),
       });
     }
   });

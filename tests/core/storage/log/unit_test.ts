@@ -6,10 +6,10 @@ import {
   decodeUnitHeader,
   encodeUnit,
   mapWeakSectors,
-  placeSeed,
   readWeakSectors,
   recordBytesFor,
   SEAL_BYTES,
+  segmentSeed,
   unitBodyFault,
   unitBytes,
   unitBytesFor,
@@ -20,7 +20,7 @@ import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 
 const LOG_ID = new Uint8Array(16).map((_, at) => at);
-const SEED = placeSeed(LOG_ID, 5);
+const SEED = segmentSeed(LOG_ID, 5);
 
 /** Options for a unit of `parts` behind the header of its segment. */
 function optionsOf(parts: readonly Uint8Array[]) {
@@ -67,8 +67,8 @@ describe("encodeUnit", () => {
     const at = (seed: number, position: number) => decodeUnitHeader(whole, 0, { seed, position });
     assert.notEqual(at(SEED, 512), "bad");
     assert.equal(at(SEED, 576), "bad");
-    assert.equal(at(placeSeed(LOG_ID, 6), 512), "bad");
-    assert.equal(at(placeSeed(new Uint8Array(16), 5), 512), "bad");
+    assert.equal(at(segmentSeed(LOG_ID, 6), 512), "bad");
+    assert.equal(at(segmentSeed(new Uint8Array(16), 5), 512), "bad");
     assert.equal(decodeUnitHeader(new Uint8Array(64), 0, { seed: SEED, position: 0 }), "blank");
   });
 

@@ -15,7 +15,7 @@ import {
   readNewcomer,
   writeNewcomer,
 } from "../../../../src/core/storage/directory/newcomer_file.ts";
-import { findAsides, makeNewcomer } from "../../../../src/core/storage/repair/old_files.ts";
+import { findQuarantines, resetToJoiner } from "../../../../src/core/storage/repair/old_files.ts";
 import { syncFile } from "../../../../src/core/storage/sync_file.ts";
 import type { CrashOperation } from "../../../kit/crash_points.ts";
 import { newcomer } from "../../wire/wire_samples.ts";
@@ -46,7 +46,7 @@ export function putAside(
   reason: "damaged" | "removed" = "damaged",
 ): Promise<string> {
   const clock = { ...runtime.clock, wallMs: () => atMs };
-  return makeNewcomer({ ...runtime, clock }, path, { clusterId, reason });
+  return resetToJoiner({ ...runtime, clock }, path, { clusterId, reason });
 }
 
 /** The files that a folder has of a data directory. */
@@ -115,7 +115,7 @@ async function settle(runtime: Runtime): Promise<string> {
   const { hasIdentity } = await inspectDirectory(files, path);
   await files.syncDirectory(path);
   const asides: string[][] = [];
-  for (const { name } of await findAsides(files, path)) {
+  for (const { name } of await findQuarantines(files, path)) {
     // A killed process may have left the last rename unsynced, and nothing depends on it.
     await files.syncDirectory(`${path}/${name}`);
     const held = await filesIn(runtime, `${path}/${name}`);

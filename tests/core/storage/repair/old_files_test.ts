@@ -1,7 +1,7 @@
 /** What a node puts aside by itself, and its bound; the crashes are in crash_points_test.ts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { ASIDES_MAX } from "../../../../src/base/limits.ts";
+import { QUARANTINES_MAX } from "../../../../src/base/limits.ts";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { setMark } from "../../../../src/core/storage/directory/directory_steps.ts";
 import {
@@ -9,7 +9,7 @@ import {
   writeIdentity,
 } from "../../../../src/core/storage/directory/identity_file.ts";
 import { readNewcomer } from "../../../../src/core/storage/directory/newcomer_file.ts";
-import { beginAside, findAsides } from "../../../../src/core/storage/repair/old_files.ts";
+import { beginQuarantine, findQuarantines } from "../../../../src/core/storage/repair/old_files.ts";
 import { rejoinDirectory } from "../../../../src/core/storage/repair/rejoin_directory.ts";
 import { NewerFormatError } from "../../../../src/core/storage/storage_errors.ts";
 import { encodeChecked } from "../../../../src/core/storage/checked_message.ts";
@@ -39,7 +39,7 @@ describe("makeNewcomer", () => {
     const runtime = boot();
     const instanceId = await becomeMember(runtime);
     const aside = await putAside(runtime, 5, "removed");
-    assert.deepEqual(await findAsides(runtime.files, path), [
+    assert.deepEqual(await findQuarantines(runtime.files, path), [
       { name: `replaced-${instanceId}`, reason: "removed", atMs: 5, hasIdentity: true },
     ]);
     assert.deepEqual([await filesIn(runtime, aside), await filesIn(runtime, path)], [WHOLE, []]);
@@ -78,7 +78,7 @@ describe("the bound on old files", () => {
     const runtime = boot();
     const made: string[] = [];
     for (const atMs of [8, 9, 10, 11, 1]) made.push(await live(runtime, atMs, atMs % 2 === 0));
-    assert.deepEqual(new Set(await folders(runtime)), new Set(made.slice(-ASIDES_MAX)));
+    assert.deepEqual(new Set(await folders(runtime)), new Set(made.slice(-QUARANTINES_MAX)));
     for (const folder of await folders(runtime)) {
       assert.deepEqual(await filesIn(runtime, folder), WHOLE);
     }
@@ -93,7 +93,7 @@ describe("the bound on old files", () => {
       await putAside(runtime, atMs, "removed");
     }
     const left = await folders(runtime);
-    assert.deepEqual([left.includes(kept), left.length], [true, ASIDES_MAX]);
+    assert.deepEqual([left.includes(kept), left.length], [true, QUARANTINES_MAX]);
   });
 
   it("leaves what an operator has put aside, or into such a folder", async () => {
@@ -125,9 +125,9 @@ describe("the bound on old files", () => {
     const name = "replaced-1";
     for (const [reason, atMs] of [["damaged", 9], ["damaged", 10], ["removed", 11]] as const) {
       const clock = { ...runtime.clock, wallMs: () => atMs };
-      await beginAside({ ...runtime, clock }, path, { name, reason });
+      await beginQuarantine({ ...runtime, clock }, path, { name, reason });
     }
-    assert.deepEqual(await findAsides(runtime.files, path), [
+    assert.deepEqual(await findQuarantines(runtime.files, path), [
       { name, reason: "damaged", atMs: 11, hasIdentity: false },
     ]);
   });

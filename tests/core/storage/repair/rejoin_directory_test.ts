@@ -5,10 +5,10 @@ import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { openDataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import { UnitKind } from "../../../../src/core/storage/log/unit.ts";
 import {
+  type IntactData,
   NoRoomToKeepError,
   rejoinDirectory,
   type RejoinOptions,
-  type SoundParts,
 } from "../../../../src/core/storage/repair/rejoin_directory.ts";
 import {
   type SnapshotMeta,
@@ -79,7 +79,7 @@ class RejoiningDirectory {
     this.machine.disk.corrupt({ path: `${DATA_PATH}/${path}`, offset, mask: 4 });
   }
 
-  async rejoin(options: Partial<RejoinOptions> = {}): Promise<SoundParts> {
+  async rejoin(options: Partial<RejoinOptions> = {}): Promise<IntactData> {
     const { kept } = await this.#run((runtime) =>
       rejoinDirectory(runtime, { ...DIRECTORY, isNeeded: true, ...options })
     );

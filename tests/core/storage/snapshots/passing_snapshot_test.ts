@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import { StorageError } from "../../../../src/base/errors.ts";
-import { openPassingSnapshot } from "../../../../src/core/storage/snapshots/passing_snapshot.ts";
+import { openStreamedSnapshot } from "../../../../src/core/storage/snapshots/passing_snapshot.ts";
 import { verifyBackup } from "../../../../src/core/storage/snapshots/snapshot_file.ts";
 import type { StateChunks } from "../../../../src/core/storage/snapshots/snapshot_store.ts";
 import { MemoryFiles } from "../memory_files.ts";
@@ -41,7 +41,7 @@ class State {
 
 function open(takeChunks: () => StateChunks) {
   const { clock } = new MemoryFiles().runtime;
-  return openPassingSnapshot({ clock, meta: metaOf(7), takeChunks, isStopped: () => false });
+  return openStreamedSnapshot({ clock, meta: metaOf(7), takeChunks, isStopped: () => false });
 }
 
 describe("openPassingSnapshot", () => {

@@ -7,7 +7,7 @@ import { ClientMessage_Which } from "../../../../src/core/wire/format/generated/
 import { clientClientMessageLayout } from "../../../../src/core/wire/format/generated/layouts.ts";
 import { viewFramed } from "../../../../src/core/wire/format/struct_view.ts";
 import { decodeClientMessage } from "../../../../src/core/wire/messages/client_codec.ts";
-import type { StatusAnswer } from "../../../../src/core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../../../src/core/wire/messages/client_messages.ts";
 import { clientMessages, encodeClient } from "../wire_samples.ts";
 
 const { STATUS_ANSWER } = ClientMessage_Which;
@@ -23,16 +23,16 @@ function frameOf(...words: readonly (readonly [low: number, high: number])[]): U
   return frame;
 }
 
-function decodeSealed(frame: Uint8Array): StatusAnswer {
+function decodeSealed(frame: Uint8Array): StatusResponse {
   sealFrame(frame);
-  return decodeClientMessage(frame) as StatusAnswer;
+  return decodeClientMessage(frame) as StatusResponse;
 }
 
 const isStatus = (message: { readonly type: string }) => message.type === "statusAnswer";
-const sample = clientMessages.find(isStatus) as StatusAnswer;
+const sample = clientMessages.find(isStatus) as StatusResponse;
 
-function roundTrip(answer: StatusAnswer): StatusAnswer {
-  return decodeClientMessage(encodeClient(answer)) as StatusAnswer;
+function roundTrip(answer: StatusResponse): StatusResponse {
+  return decodeClientMessage(encodeClient(answer)) as StatusResponse;
 }
 
 describe("StructView", () => {

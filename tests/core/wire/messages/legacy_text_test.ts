@@ -7,7 +7,7 @@ import { Message } from "capnp-ts";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { idInUse, TLS_ONLY } from "../../../../src/base/advice.ts";
-import { UNREACHED } from "../../../../src/core/driver/requests/upgrade_advice.ts";
+import { UNREACHABLE } from "../../../../src/core/driver/requests/upgrade_advice.ts";
 import {
   stuckAdvice,
   stuckMessage,
@@ -17,7 +17,7 @@ import { sealFrame } from "../../../../src/core/wire/format/frame.ts";
 import { decodeClientMessage } from "../../../../src/core/wire/messages/client_codec.ts";
 import type {
   ClientMessage,
-  ErrorAnswer,
+  ErrorResponse,
 } from "../../../../src/core/wire/messages/client_messages.ts";
 import { type HelloReply, refuseHello } from "../../../../src/core/wire/messages/hello.ts";
 import {
@@ -55,7 +55,7 @@ function replyCode(fields: Partial<HelloReply>, code?: string): string | undefin
   return received.reply.reasonCode;
 }
 
-function errorReason(fields: Partial<ErrorAnswer>, code?: string): CodedReason {
+function errorReason(fields: Partial<ErrorResponse>, code?: string): CodedReason {
   const sample = clientMessages.find((message) => message.type === "errorAnswer")!;
   const received = transmit({ ...sample, ...fields }, code);
   assert.ok(received.type === "errorAnswer");
@@ -138,7 +138,7 @@ describe("the messages of this version", () => {
   it("contain the fragments that older versions match", () => {
     assert.ok(TLS_ONLY.includes(RELEASED_TLS_ONLY));
     assert.equal(legacyHandshakeCode(withUninitializedPrefix("waiting")), "uninitialized");
-    assert.equal(legacyWaitCode(UNREACHED), "unreachable");
+    assert.equal(legacyWaitCode(UNREACHABLE), "unreachable");
     assert.equal(UNKNOWN_QUERY, "The query cannot be decoded");
     assert.equal(NEWER_COMMAND, "This version of the program does not know the command");
     for (const isUp of [true, false]) {

@@ -19,7 +19,7 @@ import { LeaseGrantRequest } from "../../../../src/core/wire/etcd/lease_messages
 import { WatchCreateRequest, WatchRequest } from "../../../../src/core/wire/etcd/watch_messages.ts";
 import { decodeMessage, encodeMessage } from "../../../../src/core/wire/protobuf/binary.ts";
 import { EncodedItems } from "../../../../src/core/wire/protobuf/encoded_items.ts";
-import { jsonPieces, toJson } from "../../../../src/core/wire/protobuf/json.ts";
+import { jsonChunks, toJson } from "../../../../src/core/wire/protobuf/json.ts";
 import type { Sendable } from "../../../../src/core/wire/protobuf/message_type.ts";
 import { bytesOfHex, etcdSamples, hexOf } from "./etcd_samples.ts";
 import { thrownBy } from "../../../kit/thrown_by.ts";
@@ -75,7 +75,7 @@ describe("protobuf binary", () => {
     );
     const wanted = hexOf(encodeMessage(TxnResponse, answer(items)));
     assert.equal(hexOf(encodeMessage(TxnResponse, answer(encoded))), wanted);
-    const text = [...jsonPieces(TxnResponse, answer(encoded))].join("");
+    const text = [...jsonChunks(TxnResponse, answer(encoded))].join("");
     assert.equal(text, JSON.stringify(toJson(TxnResponse, answer(items))));
   });
 

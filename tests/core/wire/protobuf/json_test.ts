@@ -12,7 +12,7 @@ import { LeaseKeepAliveRequest } from "../../../../src/core/wire/etcd/lease_mess
 import { decodeMessage, encodeMessage } from "../../../../src/core/wire/protobuf/binary.ts";
 import {
   fromJson,
-  jsonPieces,
+  jsonChunks,
   parseJson,
   toJson,
 } from "../../../../src/core/wire/protobuf/json.ts";
@@ -24,7 +24,7 @@ describe("protobuf json", () => {
     for (const { type, hex, json } of etcdSamples) {
       const value = decodeMessage(type, bytesOfHex(hex)) as never;
       assert.deepEqual(toJson(type, value), json);
-      assert.equal([...jsonPieces(type, value)].join(""), JSON.stringify(toJson(type, value)));
+      assert.equal([...jsonChunks(type, value)].join(""), JSON.stringify(toJson(type, value)));
       assert.equal(hexOf(encodeMessage(type, fromJson(type, json) as never)), hex);
     }
   });

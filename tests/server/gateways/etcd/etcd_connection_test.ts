@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
-import { HELLO_TIMEOUT_MS } from "../../../../src/base/limits.ts";
+import { HANDSHAKE_TIMEOUT_MS } from "../../../../src/base/limits.ts";
 import { EtcdConnection } from "../../../../src/server/gateways/etcd/etcd_connection.ts";
 import type { EtcdGateway } from "../../../../src/server/gateways/etcd/etcd_gateway.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
@@ -60,7 +60,7 @@ describe("EtcdConnection", () => {
   it("has nobody stay who may not come in, and asks for nothing", async () => {
     const { stream, clock, say } = refusedWorld();
     await say(PREFACE, frameOf(FrameType.settings, 0));
-    await clock.pass(HELLO_TIMEOUT_MS - 1);
+    await clock.pass(HANDSHAKE_TIMEOUT_MS - 1);
     assert.equal(stream.isClosed, false);
     await clock.pass(1);
     assert.equal(stream.isClosed, true);

@@ -1,7 +1,7 @@
 /** A client that asks for calls in JSON, at a store that counts revisions as an etcd does. */
-import type { ResultTaker } from "../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
+import type { ResultSink } from "../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
 import { type EtcdCalls, ServedCalls } from "../../../../src/server/gateways/etcd/etcd_calls.ts";
-import { answerGrpc } from "../../../../src/server/gateways/etcd/protocols/grpc_calls.ts";
+import { handleGrpc } from "../../../../src/server/gateways/etcd/protocols/grpc_calls.ts";
 import { Stopping } from "../../../../src/server/gateways/etcd/stopping.ts";
 import type { ResponseHeader } from "../../../../src/core/wire/etcd/key_value_messages.ts";
 import { decodeMessage, encodeMessage } from "../../../../src/core/wire/protobuf/binary.ts";
@@ -14,12 +14,12 @@ export class JsonClient extends StoreClient {
   beforeQuery = (): void => {};
 
   /** One that changes nothing leaves its index to the next. */
-  override propose(command: Uint8Array, taker: ResultTaker): void {
+  override propose(command: Uint8Array, taker: ResultSink): void {
     this.replica.index = Math.max(1, this.node.lastChange);
     super.propose(command, taker);
   }
 
-  override ask(query: Uint8Array, isSerializable: boolean, taker: ResultTaker): void {
+  override ask(query: Uint8Array, isSerializable: boolean, taker: ResultSink): void {
     this.beforeQuery();
     super.ask(query, isSerializable, taker);
   }
@@ -34,7 +34,7 @@ export class JsonClient extends StoreClient {
       ([, other]) => other.json?.includes(path),
     )!;
     const call = new ManualCall(`/${name}`);
-    answerGrpc(call, { client: this, calls: new ServedCalls(calls), stopping: new Stopping() });
+    handleGrpc(call, { client: this, calls: new ServedCalls(calls), stopping: new Stopping() });
     call.listener!.message(encodeMessage(request, fromJson(request, json)));
     // A long answer is written in turns.
     while (call.end === null) await this.clock.settle();

@@ -1,9 +1,9 @@
 /** A client of etcd's services whose cluster is one store, which does what the test says. */
 import type {
-  Carried,
   EtcdClient,
   OpenWatch,
-  ResultTaker,
+  ResultSink,
+  ValidResult,
   WatchListener,
 } from "../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
 import type {
@@ -12,7 +12,7 @@ import type {
 } from "../../../../src/server/gateways/etcd/etcd_calls.ts";
 import { EtcdError, GRPC_STATUS } from "../../../../src/server/gateways/etcd/etcd_error.ts";
 import type { EtcdNode } from "../../../../src/server/gateways/etcd/cluster/etcd_node.ts";
-import { readNews } from "../../../../src/server/gateways/etcd/cluster/cluster_client.ts";
+import { decodeNotification } from "../../../../src/server/gateways/etcd/cluster/cluster_client.ts";
 import type { WatchHandle } from "../../../../src/core/state_machine/machine_watches.ts";
 import type { ResponseHeader } from "../../../../src/core/wire/etcd/key_value_messages.ts";
 import { ENTRY_BYTES_MAX } from "../../../../src/base/limits.ts";
@@ -73,25 +73,25 @@ export class StoreClient implements EtcdClient {
     return this.#watches.size;
   }
 
-  command(command: KvCommand): Promise<Carried> {
+  command(command: KvCommand): Promise<ValidResult> {
     return carried((taker) => this.propose(encodeKvCommand(command), taker));
   }
 
-  propose(command: Uint8Array, taker: ResultTaker): void {
+  propose(command: Uint8Array, taker: ResultSink): void {
     this.replica.index += 1;
     const context = { index: this.replica.index, term: 1, logTimeMs: this.clock.atMs };
-    taker.answered(this.replica.store.apply(command, context));
+    taker.succeeded(this.replica.store.apply(command, context));
     this.replica.tell();
   }
 
-  ask(query: Uint8Array, _: boolean, taker: ResultTaker): void {
-    taker.answered(this.replica.store.query(query));
+  ask(query: Uint8Array, _: boolean, taker: ResultSink): void {
+    taker.succeeded(this.replica.store.query(query));
   }
 
   query(
     query: KvQuery,
     { isSerializable = false }: { readonly isSerializable?: boolean } = {},
-  ): Promise<Carried> {
+  ): Promise<ValidResult> {
     return carried((taker) => this.ask(encodeKvQuery(query), isSerializable, taker));
   }
 
@@ -101,8 +101,8 @@ export class StoreClient implements EtcdClient {
       return { close: () => {}, askProgress: () => {} };
     }
     const told = (_: unknown, bytes: Uint8Array): void => {
-      const result = readNews(bytes);
-      if (result.type !== "invalid") listener.told(result);
+      const result = decodeNotification(bytes);
+      if (result.type !== "invalid") listener.notify(result);
     };
     const reader = {
       get takesMore() {
@@ -141,14 +141,14 @@ export class StoreClient implements EtcdClient {
   }
 }
 
-function carried(ask: (taker: ResultTaker) => void): Promise<Carried> {
+function carried(ask: (taker: ResultSink) => void): Promise<ValidResult> {
   return new Promise((resolve, reject) => {
     const answered = (bytes: Uint8Array): void => {
       const result = decodeKvResult(bytes);
       if (result.type !== "invalid") resolve(result);
       else reject(new EtcdError(GRPC_STATUS.invalidArgument, result.message));
     };
-    ask({ answered, failed: reject });
+    ask({ succeeded: answered, failed: reject });
   });
 }
 

@@ -1,7 +1,7 @@
 /** What clients of etcd's API and probes are told by a node that cannot follow the others. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { AnsweringNode } from "../../../../src/server/node/gateway.ts";
+import type { ServingNode } from "../../../../src/server/node/gateway.ts";
 import { EtcdPort } from "../../../../src/server/gateways/etcd/etcd_port.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
 import { preloadEtcdPort } from "../../../../src/server/library/gateways.ts";
@@ -57,7 +57,7 @@ class Watch {
       path: "etcdserverpb.Watch/Watch",
       request: WatchRequest,
       response: WatchResponse,
-      answered: () => watch.hasBegun = true,
+      received: () => watch.hasBegun = true,
       ended: (status) => watch.status = status,
     });
     call.send({ createRequest: { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) } });
@@ -114,7 +114,7 @@ describe("a node whose disk is full", () => {
     const running = { driver: { writer, isLeader: false } };
     const node = { runtime, clock, running, logger: silentLogger, options: {} };
     const etcd = await EtcdPort.open(port, { host: "a", port: 1 });
-    etcd.serve({ node, requests: {} } as unknown as AnsweringNode);
+    etcd.serve({ node, requests: {} } as unknown as ServingNode);
     const protocols = async (isFull: boolean): Promise<readonly string[] | undefined> => {
       writer.isFull = isFull;
       await clock.pass(1_000);

@@ -1,7 +1,7 @@
 /** Connections of HTTP that outlive the certificate of their client. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { EXPIRED_PATIENCE_MS } from "../../../../src/base/limits.ts";
+import { EXPIRED_GRACE_MS } from "../../../../src/base/limits.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
 import { Http1Peer, post } from "./http1_peer.ts";
 import { bytesOf, callHeaders, frameOf, Http2Peer, messageOf } from "./http2_peer.ts";
@@ -38,7 +38,7 @@ describe("a connection of HTTP/2 whose certificate expires", () => {
     peer.send(frameOf(FrameType.data, 5, messageOf("late"), Flag.endStream));
     peer.call(7, "/put", "late");
     assert.deepEqual(peer.calls.map(({ messages }) => messages.length), [1, 1, 0]);
-    await peer.clock.pass(EXPIRED_PATIENCE_MS - 1);
+    await peer.clock.pass(EXPIRED_GRACE_MS - 1);
     assert.equal(peer.stream.isClosed, false);
     peer.calls[1]!.call.finish(0);
     assert.match((await peer.heard())[0]!, /^3 headers .*grpc-status=0/);
@@ -48,7 +48,7 @@ describe("a connection of HTTP/2 whose certificate expires", () => {
   it("waits for no answer for ever", async () => {
     const peer = greeted();
     peer.call(1, "/put", "");
-    await peer.clock.pass(LEFT_MS + EXPIRED_PATIENCE_MS);
+    await peer.clock.pass(LEFT_MS + EXPIRED_GRACE_MS);
     assert.equal(peer.stream.isClosed, true);
   });
 });
@@ -60,7 +60,7 @@ describe("a connection of HTTP/1.1 whose certificate expires", () => {
     await peer.clock.pass(LEFT_MS);
     peer.send(post("second"));
     peer.stream.writeBufferedBytes = 1;
-    exchange.answer(200, "text/plain", bytesOf("done"));
+    exchange.respond(200, "text/plain", bytesOf("done"));
     assert.match(peer.heard(), /^HTTP\/1.1 200 [^]*connection: close[^]*done$/);
     await peer.clock.pass(5_000);
     assert.equal(peer.stream.isClosed, false);
@@ -80,7 +80,7 @@ describe("a connection of HTTP/1.1 whose certificate expires", () => {
   });
 
   it("has a busy client connect anew just before, so that no request crosses the end", async () => {
-    const peer = certified(new Http1Peer((exchange) => exchange.answer(200, "text/plain", "")));
+    const peer = certified(new Http1Peer((exchange) => exchange.respond(200, "text/plain", "")));
     peer.send(post(""));
     assert.doesNotMatch(peer.heard(), /connection: close/);
     await peer.clock.pass(LEFT_MS - 1_000);

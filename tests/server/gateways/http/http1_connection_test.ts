@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
   FRAME_BYTES_MAX,
-  HELLO_TIMEOUT_MS,
+  HANDSHAKE_TIMEOUT_MS,
   HTTP_AHEAD_BYTES_MAX,
   STOP_GRACE_MS,
 } from "../../../../src/base/limits.ts";
@@ -23,12 +23,12 @@ describe("Http1Connection", () => {
     assert.deepEqual([first.method, first.path], ["POST", "/v3/kv/range"]);
     assert.equal(first.header("host"), "node");
     assert.equal(await bodyOf(first), '{"key":"YQ=="}');
-    first.answer(200, "application/json", "{}");
+    first.respond(200, "application/json", "{}");
     assert.equal(
       peer.heard(),
       "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n{}",
     );
-    peer.send(GET.replace("/version", "http://node/version?pretty")).answer(404, "text/plain", "");
+    peer.send(GET.replace("/version", "http://node/version?pretty")).respond(404, "text/plain", "");
     assert.equal(peer.exchanges[1]!.path, "/version");
     assert.match(peer.heard(), /^HTTP\/1.1 404 Not Found\r\n/);
     assert.equal(peer.complaint, undefined);
@@ -40,7 +40,7 @@ describe("Http1Connection", () => {
     const text = post(pieces, "transfer-encoding: Chunked\r\n") + post("xyz");
     for (const character of text) peer.send(character);
     assert.equal(await bodyOf(peer.exchanges[0]!), "abc0123456789");
-    peer.exchanges[0]!.answer(200, "text/plain", "");
+    peer.exchanges[0]!.respond(200, "text/plain", "");
     assert.equal(await bodyOf(peer.exchanges[1]!), "xyz");
   });
 
@@ -48,10 +48,10 @@ describe("Http1Connection", () => {
     const peer = new Http1Peer();
     peer.send(GET + GET);
     assert.equal(peer.exchanges.length, 1);
-    peer.exchanges[0]!.answer(200, "text/plain", "1");
+    peer.exchanges[0]!.respond(200, "text/plain", "1");
     assert.equal(peer.exchanges.length, 2);
     peer.send("x".repeat(HTTP_AHEAD_BYTES_MAX + 1));
-    peer.exchanges[1]!.answer(200, "text/plain", "2");
+    peer.exchanges[1]!.respond(200, "text/plain", "2");
     assert.match(peer.heard(), /1HTTP.*connection: close\r\n\r\n2$/s);
     assert.ok(peer.stream.isClosed);
   });
@@ -59,8 +59,8 @@ describe("Http1Connection", () => {
   it("answers nothing more to a client that does not read", async () => {
     const peer = new Http1Peer();
     peer.stream.writeBufferedBytes = 1e6;
-    peer.send(GET + GET).answer(200, "text/plain", "large");
-    await peer.clock.pass(2 * HELLO_TIMEOUT_MS);
+    peer.send(GET + GET).respond(200, "text/plain", "large");
+    await peer.clock.pass(2 * HANDSHAKE_TIMEOUT_MS);
     assert.deepEqual([peer.exchanges.length, peer.stream.isPaused], [1, true]);
     peer.stream.writeBufferedBytes = 0;
     await peer.clock.pass(100);
@@ -100,19 +100,19 @@ describe("Http1Connection", () => {
     const waiting = new Http1Peer();
     const exchange = waiting.send(GET);
     const isOver = waiting.connection.stop();
-    exchange.answer(200, "text/plain", "done");
+    exchange.respond(200, "text/plain", "done");
     await isOver;
     assert.match(waiting.heard(), /connection: close\r\n\r\ndone$/);
     const sending = new Http1Peer();
-    sending.send(post("", "Content-Length: 5\r\n")).answer(404, "text/plain", "");
+    sending.send(post("", "Content-Length: 5\r\n")).respond(404, "text/plain", "");
     await sending.connection.stop();
   });
 
   it("leaves an answer for a request that crosses the end of an idle connection", async () => {
     const peer = new Http1Peer();
-    peer.send(GET).answer(200, "text/plain", "");
+    peer.send(GET).respond(200, "text/plain", "");
     peer.heard();
-    void peer.connection.leave("stopped");
+    void peer.connection.drain("stopped");
     await peer.clock.pass(STOP_GRACE_MS);
     assert.match(peer.heard(), /^HTTP\/1.1 408 .*connection: close\r\n\r\nstopped\n$/s);
     assert.deepEqual([peer.stream.isClosed, peer.complaint], [true, null]);
@@ -122,12 +122,12 @@ describe("Http1Connection", () => {
     const peer = new Http1Peer();
     peer.send(post("", "Content-Length: 2\r\nExpect: 100-continue\r\n"));
     assert.equal(peer.heard(), "HTTP/1.1 100 Continue\r\n\r\n");
-    peer.send("{}").answer(200, "text/plain", "");
+    peer.send("{}").respond(200, "text/plain", "");
     peer.heard();
-    peer.send(GET.replace("GET", "HEAD")).answer(200, "text/plain", "four");
+    peer.send(GET.replace("GET", "HEAD")).respond(200, "text/plain", "four");
     assert.match(peer.heard(), /content-length: 4\r\n\r\n$/);
     const old = "GET / HTTP/1.0\r\n\r\n";
-    peer.send(old.replace("\r\n\r\n", "\r\nConnection: Keep-Alive\r\n\r\n")).answer(200, "a", "b");
+    peer.send(old.replace("\r\n\r\n", "\r\nConnection: Keep-Alive\r\n\r\n")).respond(200, "a", "b");
     assert.match(peer.heard(), /connection: keep-alive\r\n\r\nb$/);
     const last = peer.send(old);
     last.begin(200, "text/plain");
@@ -171,12 +171,12 @@ describe("Http1Connection", () => {
 
   it("does not wait for headers for ever", async () => {
     const peer = new Http1Peer();
-    peer.send(GET).answer(200, "text/plain", "");
-    await peer.clock.pass(10 * HELLO_TIMEOUT_MS);
+    peer.send(GET).respond(200, "text/plain", "");
+    await peer.clock.pass(10 * HANDSHAKE_TIMEOUT_MS);
     assert.equal(peer.complaint, undefined, "between two requests there is no hurry");
     peer.heard();
     peer.send("GET / HTTP/1.1\r\n");
-    await peer.clock.pass(HELLO_TIMEOUT_MS - 1);
+    await peer.clock.pass(HANDSHAKE_TIMEOUT_MS - 1);
     peer.send("Host: a\r\n");
     await peer.clock.pass(1);
     assert.match(peer.heard(), /^HTTP\/1.1 408 /);

@@ -61,7 +61,7 @@ describe("acceptHttp", () => {
           connections.push(acceptHttp(stream, {
             clock,
             limitReports: new LimitReports(clock, silentLogger),
-            handler: { grpc: echo, http: (exchange) => exchange.answer(404, "text/plain", "") },
+            handler: { grpc: echo, http: (exchange) => exchange.respond(404, "text/plain", "") },
             closed: (complaint) => complaints.push(complaint),
           }));
         },

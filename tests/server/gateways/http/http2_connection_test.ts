@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
-import { FRAME_BYTES_MAX, STOP_GRACE_MS, STOP_PATIENCE_MS } from "../../../../src/base/limits.ts";
+import { FRAME_BYTES_MAX, STOP_GRACE_MS, STOP_TIMEOUT_MS } from "../../../../src/base/limits.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
 import { toText } from "../../../../src/base/runtime/escaped_text.ts";
 import {
@@ -259,7 +259,7 @@ describe("Http2Connection", () => {
     const peer = Http2Peer.greeted();
     peer.request(1, callHeaders("/watch"));
     peer.calls[0]!.call.isEndless = true;
-    const over = peer.connection.leave("stopped");
+    const over = peer.connection.drain("stopped");
     assert.deepEqual(await peer.heard(), [`goAway ${2 ** 31 - 1} code 0`, "ping"]);
     peer.request(3, callHeaders("/a"));
     peer.send(frameOf(FrameType.ping, 0, new Uint8Array(8), Flag.ack));
@@ -275,7 +275,7 @@ describe("Http2Connection", () => {
 
   it("has a client leave that never answers the ping", async () => {
     const peer = Http2Peer.greeted();
-    void peer.connection.leave("stopped");
+    void peer.connection.drain("stopped");
     await peer.clock.pass(STOP_GRACE_MS);
     assert.equal((await peer.heard()).at(-1), "goAway 0 code 0");
     assert.deepEqual([peer.stream.isClosed, peer.clock.waiting], [true, 0]);
@@ -295,7 +295,7 @@ describe("Http2Connection", () => {
     const peer = Http2Peer.greeted();
     const { events } = peer.call(1, "/a", "");
     void peer.connection.stop();
-    await peer.clock.pass(STOP_PATIENCE_MS);
+    await peer.clock.pass(STOP_TIMEOUT_MS);
     assert.equal(events.at(-1), "cancelled");
     assert.equal(peer.stream.isClosed, true);
     assert.equal(peer.clock.waiting, 0);
@@ -316,7 +316,7 @@ describe("ExchangeStream", () => {
       frameOf(FrameType.data, 1, bytesOf("1}"), Flag.endStream),
     );
     assert.equal(toText(await exchange!.body()), `{"a":1}`);
-    exchange!.answer(200, "application/json", "{}");
+    exchange!.respond(200, "application/json", "{}");
     assert.deepEqual(await peer.heard(), [
       "1 headers :status=200 content-type=application/json content-length=2",
       "1 data 2",
@@ -327,7 +327,7 @@ describe("ExchangeStream", () => {
   it("answers HEAD without a body, and in pieces where that is asked for", async () => {
     const peer = Http2Peer.greeted();
     peer.request(1, page("HEAD", "/health"), { isEnd: true });
-    peer.exchanges[0]!.answer(200, "text/plain", "ok");
+    peer.exchanges[0]!.respond(200, "text/plain", "ok");
     peer.request(3, page("GET", "/watch"), { isEnd: true });
     const exchange = peer.exchanges[1]!;
     exchange.begin(200, "application/json");

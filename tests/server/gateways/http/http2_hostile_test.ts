@@ -5,7 +5,7 @@ import { joinBytes } from "../../../../src/base/bytes.ts";
 import {
   CLIENT_REQUEST_BYTES_MAX,
   CLIENT_REQUESTS_MAX,
-  HELLO_TIMEOUT_MS,
+  HANDSHAKE_TIMEOUT_MS,
   HTTP_IDLE_FRAMES_MAX,
   UNREAD_MS_MAX,
   WRITE_BUFFER_BYTES_MAX,
@@ -141,7 +141,7 @@ describe("Http2Connection, with a hostile client,", () => {
 
   it("has no large answer wait behind another while all clients hold too much", async () => {
     const peer = Http2Peer.greeted(setting(4, 0));
-    peer.isCrowded = true;
+    peer.isMemoryFull = true;
     for (const [i, bytes] of [2 ** 20, 2 ** 20, 100].entries()) {
       const { call } = peer.call(2 * i + 1, "/a", "");
       call.send(new Uint8Array(bytes));
@@ -188,7 +188,7 @@ describe("Http2Connection, with a hostile client,", () => {
     for (const first of [[], bytesOf("PR"), PREFACE.slice(0, 10), PREFACE]) {
       const peer = new Http2Peer();
       if (first.length > 0) peer.send(Uint8Array.from(first));
-      await peer.clock.pass(HELLO_TIMEOUT_MS - 1);
+      await peer.clock.pass(HANDSHAKE_TIMEOUT_MS - 1);
       assert.equal(peer.stream.isClosed, false);
       await peer.clock.pass(1);
       assert.equal(peer.stream.isClosed, true);

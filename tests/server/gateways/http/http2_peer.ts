@@ -132,7 +132,7 @@ export class Http2Peer {
   /** Undefined while the connection stands; then what the node had to complain of. */
   complaint: string | null | undefined = undefined;
   /** Whether other connections hold too much. */
-  isCrowded = false;
+  isMemoryFull = false;
   readonly connection: HttpConnection;
   readonly #headers = new HeaderReader();
 
@@ -145,7 +145,7 @@ export class Http2Peer {
     this.connection = acceptHttp(this.stream, {
       clock: this.clock,
       limitReports: this.limitReports,
-      isCrowded: () => this.isCrowded,
+      isMemoryFull: () => this.isMemoryFull,
       handler: {
         grpc: (call) => void this.calls.push(new HeardCall(call)),
         http: (exchange) => void this.exchanges.push(exchange),

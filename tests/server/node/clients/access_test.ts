@@ -314,7 +314,7 @@ describe("who asks", () => {
     const mayChange = (change: Partial<MemberChange>, shown: Partial<PeerCertificate> = host) => {
       const address = "db2.example:7238";
       const whole = { action: "add", id: 2, address, instanceId: "", ...change } as const;
-      const judge = access.judgeOf({ name: "db2", role: "writer" }, {
+      const judge = access.authorizerOf({ name: "db2", role: "writer" }, {
         ...certificate("db2"),
         ...shown,
       });
@@ -331,7 +331,7 @@ describe("who asks", () => {
   it("has the role that stands in its certificate, whatever the state machine", () => {
     const commands = [null, "reader", "writer", "operator"].map((role) => {
       const caller = access.callerOf(certificate("ann", role as Role | null), hello);
-      const judge = access.judgeOf(caller);
+      const judge = access.authorizerOf(caller);
       const errors = [
         judge?.commandError(new Uint8Array(16), new Uint8Array(0)),
         judge?.queryError(new Uint8Array(0)),

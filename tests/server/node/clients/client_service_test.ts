@@ -26,7 +26,7 @@ import {
   decodeClientMessage,
   writeClientMessage,
 } from "../../../../src/core/wire/messages/client_codec.ts";
-import { SIGN_OF_LIFE_PROTOCOL } from "../../../../src/core/wire/messages/hello.ts";
+import { KEEPALIVE_PROTOCOL } from "../../../../src/core/wire/messages/hello.ts";
 import { isQueryNotice } from "../../../../src/core/wire/messages/query_notice.ts";
 import { plainHello } from "../../../kit/plain_messages.ts";
 import { COMMAND_ID, NOTHING, RawClient, ServiceWorld } from "./client_service_world.ts";
@@ -137,7 +137,7 @@ describe("ClientService", () => {
 
   it("writes one query notice before queries that can block, and again after a response", async () => {
     const world = await ServiceWorld.start();
-    world.backend.protocol = SIGN_OF_LIFE_PROTOCOL;
+    world.backend.protocol = KEEPALIVE_PROTOCOL;
     const client = await world.connect();
     client.query(1, 2, 3);
     await world.run(10);
@@ -160,7 +160,7 @@ describe("ClientService", () => {
   });
 
   it("shows life to who sends a large request slowly, and knows what that is", async () => {
-    for (const [protocol, shown] of [[2, 0], [SIGN_OF_LIFE_PROTOCOL, 8]] as const) {
+    for (const [protocol, shown] of [[2, 0], [KEEPALIVE_PROTOCOL, 8]] as const) {
       const world = await ServiceWorld.start();
       world.backend.protocol = protocol;
       const client = await world.connect();

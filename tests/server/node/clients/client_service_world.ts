@@ -34,7 +34,7 @@ import type {
   ClientMessage,
   Consistency,
   QueryFreshness,
-  ToldEvent,
+  WireEvent,
 } from "../../../../src/core/wire/messages/client_messages.ts";
 import type { Hello, HelloReply } from "../../../../src/core/wire/messages/hello.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
@@ -116,7 +116,7 @@ export class ManualBackend implements Requests {
 
   askProgress(): void {}
 
-  eventsSince(after: number): Promise<readonly ToldEvent[]> {
+  eventsSince(after: number): Promise<readonly WireEvent[]> {
     const event = { ageMs: 5, name: "leader", message: "This node leads", details: "{}" };
     return Promise.resolve([{ ...event, number: after + 1 }]);
   }

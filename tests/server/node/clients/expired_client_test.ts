@@ -10,7 +10,7 @@ import { KeyValueClient } from "../../../../src/client/key_value/key_value_clien
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { acquireLock } from "../../../../src/client/recipes/lock.ts";
 import { DeniedError } from "../../../../src/base/errors.ts";
-import { EXPIRED_PATIENCE_MS, SNAPSHOT_SEND_BYTES_MAX } from "../../../../src/base/limits.ts";
+import { EXPIRED_GRACE_MS, SNAPSHOT_SEND_BYTES_MAX } from "../../../../src/base/limits.ts";
 import { NetworkError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { ClusterWorld } from "../cluster_world.ts";
 
@@ -190,7 +190,7 @@ describe("a client whose certificate expires", () => {
           connection.send({
             message,
             deadlineMs: Infinity,
-            answered: ({ type }) => resolve(type),
+            responded: ({ type }) => resolve(type),
             failed: ({ sent }) => resolve(sent ? "unknown" : "not taken"),
           })
         ),
@@ -201,7 +201,7 @@ describe("a client whose certificate expires", () => {
     await world.pass(2_000);
     assert.equal(await ask({ type: "status", requestId: 0 }), "not taken");
     assert.equal(ends.length, 0);
-    await world.pass(EXPIRED_PATIENCE_MS);
+    await world.pass(EXPIRED_GRACE_MS);
     assert.deepEqual(ends.map(({ sent }) => sent), [false]);
   });
 

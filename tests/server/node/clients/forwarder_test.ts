@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { OverloadedError } from "../../../../src/base/errors.ts";
 import { Forwarders } from "../../../../src/server/node/clients/forwarder.ts";
-import type { ErrorAnswer } from "../../../../src/core/wire/messages/client_messages.ts";
+import type { ErrorResponse } from "../../../../src/core/wire/messages/client_messages.ts";
 import { COMMAND_ID, NOTHING, type RawClient, ServiceWorld } from "./client_service_world.ts";
 
 /** Node 2 that follows node 1, and a client of node 2. */
@@ -18,7 +18,7 @@ async function followerWorld(forwarding: "wanted" | "none" | "done" = "wanted") 
 }
 
 /** The last answer, which is an error. */
-function lastError({ received }: RawClient): ErrorAnswer {
+function lastError({ received }: RawClient): ErrorResponse {
   const answer = received.at(-1);
   assert.ok(answer?.type === "errorAnswer", `an error, not a ${answer?.type}`);
   return answer;

@@ -1,7 +1,7 @@
 /** What a client's watches cost its connection. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { WATCH_ANSWER_BYTES, WATCH_UNREAD_BYTES_MAX } from "../../../../src/base/limits.ts";
+import { WATCH_RESPONSE_BYTES, WATCH_UNREAD_BYTES_MAX } from "../../../../src/base/limits.ts";
 import { CLIENT_REQUESTS_MAX } from "../../../../src/base/limits.ts";
 import { NOTHING, ServiceWorld } from "./client_service_world.ts";
 
@@ -13,7 +13,7 @@ describe("ClientService: watches", () => {
     client.send({ ...WATCH, requestId: 1 }, { ...WATCH, requestId: 2 });
     await world.run(10);
     const { sink } = world.backend.watches.get(1)!;
-    sink.watchTold([{ requestId: 1 }, { requestId: 2 }], Uint8Array.of(7));
+    sink.watchEvent([{ requestId: 1 }, { requestId: 2 }], Uint8Array.of(7));
     client.send({ type: "cancelWatch", requestId: 2 });
     await world.run(10);
     const told = { type: "watchAnswer", requestId: 1, servedBy: 1, others: [2] };
@@ -33,12 +33,12 @@ describe("ClientService: watches", () => {
     let count = 0;
     const tell = async (): Promise<void> => {
       for (; sink.takesMore && count < 1_000; count += 1) {
-        sink.watchTold([{ requestId: 1 }], new Uint8Array(WATCH_ANSWER_BYTES));
+        sink.watchEvent([{ requestId: 1 }], new Uint8Array(WATCH_RESPONSE_BYTES));
         await world.run(1);
       }
     };
     await tell();
-    const unread = count * WATCH_ANSWER_BYTES;
+    const unread = count * WATCH_RESPONSE_BYTES;
     assert.ok(unread >= WATCH_UNREAD_BYTES_MAX && count < 1_000, `${unread} bytes wait`);
     client.stream.resume();
     await world.run(1_000);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { findSide, retireSide } from "../../../../src/client/administration/retire_cluster.ts";
 import { DeniedError } from "../../../../src/base/errors.ts";
-import { NAMED_NODE_PAUSE_MS } from "../../../../src/base/limits.ts";
+import { SEED_PROBE_MS } from "../../../../src/base/limits.ts";
 import { RemovedError } from "../../../../src/server/node/cluster/removed_error.ts";
 import { recoverDirectory } from "../../../../src/core/storage/repair/recover_directory.ts";
 import { restoreDirectory } from "../../../../src/core/storage/repair/restore_directory.ts";
@@ -96,7 +96,7 @@ describe("ForkWatch", () => {
     const world = await restoredBeside({ isAutomatic: true });
     await world.until(() => forksOf(world, 1).length > 0);
     world.kill(3);
-    await world.pass(NAMED_NODE_PAUSE_MS * 1.5);
+    await world.pass(SEED_PROBE_MS * 1.5);
     assert.equal(forksOf(world, 1).length, 1);
     await world.until(() => forksOf(world, 1).length === 0);
   });
@@ -107,7 +107,7 @@ describe("ForkWatch", () => {
     const { lastWrite, commitIndex } = world.node(1).raft!.status();
     assert.deepEqual([lastWrite?.index, lastWrite?.isReplayed], [commitIndex, false]);
     await world.until(() => forksOf(world, 3).length > 0);
-    await world.pass(2 * NAMED_NODE_PAUSE_MS);
+    await world.pass(2 * SEED_PROBE_MS);
     assert.ok(world.node(3).raft!.status().notes.some((note) => note.includes(`${commitIndex}`)));
     assert.equal(world.node(3).raft!.status().noteCodes?.[0], "forked_cluster");
     world.start(2, { ...EXISTING, dataPath: "/new", isForeign: true });

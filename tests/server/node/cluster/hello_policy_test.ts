@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
+  checkHello,
   commonProtocol,
   type HelloPolicy,
-  judgeHello,
 } from "../../../../src/server/node/cluster/hello_policy.ts";
 import type { Hello } from "../../../../src/core/wire/messages/hello.ts";
 import { plainHello } from "../../../kit/plain_messages.ts";
@@ -143,13 +143,13 @@ describe("judgeHello", () => {
   for (const [name, hello] of accepted) {
     it(`accepts ${name}`, () => {
       const verdict = { refusal: "none", reason: "", configurationIndex: 0 };
-      assert.deepEqual(judgeHello(hello, policy), verdict);
+      assert.deepEqual(checkHello(hello, policy), verdict);
     });
   }
 
   for (const { name, hello, refusal, reason } of refused) {
     it(`refuses ${name}`, () => {
-      const verdict = judgeHello(hello, policy);
+      const verdict = checkHello(hello, policy);
       assert.equal(verdict.refusal, refusal);
       assert.match(verdict.reason, reason);
     });
@@ -158,7 +158,7 @@ describe("judgeHello", () => {
   it("trap 38: a member that was removed is told, by which committed configuration", () => {
     const unknown = { ...peer, nodeId: 4 };
     for (const configurationIndex of [1, 9, 10]) {
-      const verdict = judgeHello({ ...unknown, configurationIndex }, policy);
+      const verdict = checkHello({ ...unknown, configurationIndex }, policy);
       assert.deepEqual([verdict.refusal, verdict.configurationIndex], ["removedMember", 10]);
     }
   });
@@ -166,7 +166,7 @@ describe("judgeHello", () => {
   it("an older node hears that it was removed rather than that it is to be upgraded", () => {
     const judge = (nodeId: number) => {
       const older = { ...peer, nodeId, formatMax: 1, configurationIndex: 9 };
-      return judgeHello(older, { ...policy, format: 2 }).refusal;
+      return checkHello(older, { ...policy, format: 2 }).refusal;
     };
     assert.deepEqual([judge(2), judge(4)], ["noCommonVersion", "removedMember"]);
   });
@@ -174,7 +174,7 @@ describe("judgeHello", () => {
   it("trap 38: a node that lags locks out nobody whom a newer configuration may have added", () => {
     const unknown = { ...peer, nodeId: 4 };
     const judge = (configurationIndex: number, by = policy) =>
-      judgeHello({ ...unknown, configurationIndex }, by).refusal;
+      checkHello({ ...unknown, configurationIndex }, by).refusal;
     assert.equal(judge(11), "none", "what is not committed here may not stay");
     assert.equal(judge(30), "none");
     const restarted = { ...policy, standing: { ...policy.standing, committedIndex: null } };
@@ -185,7 +185,7 @@ describe("judgeHello", () => {
   it("trap 14: another data directory under a known id needs a newer configuration", () => {
     const other = { ...peer, instanceId: OTHER_INSTANCE };
     const judge = (configurationIndex: number, by = policy) =>
-      judgeHello({ ...other, configurationIndex }, by).refusal;
+      checkHello({ ...other, configurationIndex }, by).refusal;
     assert.deepEqual([judge(0), judge(20), judge(21)], ["wrongInstance", "wrongInstance", "none"]);
     assert.equal(judge(21, forming), "wrongInstance");
   });
@@ -193,14 +193,14 @@ describe("judgeHello", () => {
   it("trap 14: nobody takes a free place by a hello: who held its id was removed", () => {
     const free: HelloPolicy = { ...policy, instanceOf: () => "" };
     const judge = (configurationIndex: number) =>
-      judgeHello({ ...peer, configurationIndex }, free).refusal;
+      checkHello({ ...peer, configurationIndex }, free).refusal;
     assert.deepEqual([judge(0), judge(10)], ["unknownMember", "removedMember"]);
     assert.equal(judge(21), "none", "a newer configuration may have bound the place to it");
   });
 
   it("trap 14: who joins listens to nobody that may take it for its predecessor", () => {
     const judge = (configurationIndex: number, by = joining) =>
-      judgeHello({ ...peer, configurationIndex }, by).refusal;
+      checkHello({ ...peer, configurationIndex }, by).refusal;
     assert.deepEqual([judge(0), judge(24), judge(25)], ["notReady", "notReady", "none"]);
     const asking = { ...joining, standing: { ...joining.standing, latestIndex: 0 } };
     assert.equal(judge(0, asking), "notReady", "it was not taken in yet");
@@ -209,13 +209,13 @@ describe("judgeHello", () => {
 
   it("who belongs to no cluster yet accepts nobody", () => {
     for (const hello of [peer, client]) {
-      assert.equal(judgeHello(hello, { ...joining, clusterId: "" }).refusal, "notReady");
+      assert.equal(checkHello(hello, { ...joining, clusterId: "" }).refusal, "notReady");
     }
   });
 
   it("says first that versions do not fit, as nothing else of the hello can be trusted", () => {
     const hello = { ...peer, protocolMin: 11, protocolMax: 11, clusterId: OTHER_CLUSTER };
-    assert.equal(judgeHello(hello, policy).refusal, "noCommonVersion");
+    assert.equal(checkHello(hello, policy).refusal, "noCommonVersion");
   });
 });
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { ROOM_RETRY_MS } from "../../../../src/base/limits.ts";
+import { SPACE_RETRY_MS } from "../../../../src/base/limits.ts";
 import { IdentityWriter } from "../../../../src/server/node/cluster/identity_writer.ts";
 import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
-import { NoRoomError } from "../../../../src/core/storage/storage_errors.ts";
+import { NoSpaceError } from "../../../../src/core/storage/storage_errors.ts";
 import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
@@ -16,7 +16,7 @@ const WRITTEN: Identity = { ...SAMPLE_IDENTITY, clusterName: "writer" };
 class Writing {
   readonly clock = new DriverClock();
   readonly failures: Error[] = [];
-  error: Error | null = new NoRoomError(512, new FileError("ENOSPC", "identity", "It is full"));
+  error: Error | null = new NoSpaceError(512, new FileError("ENOSPC", "identity", "It is full"));
   tries = 0;
   readonly directory = {
     identity: WRITTEN,
@@ -43,11 +43,11 @@ describe("IdentityWriter", () => {
       clusterName: `${before.clusterName}, second`,
     }));
     await writing.clock.settle();
-    await writing.clock.pass(3 * ROOM_RETRY_MS);
+    await writing.clock.pass(3 * SPACE_RETRY_MS);
     assert.equal(writing.directory.identity.clusterName, "writer");
     assert.ok(writing.tries >= 3, `tried ${writing.tries} times`);
     writing.error = null;
-    await writing.clock.pass(ROOM_RETRY_MS);
+    await writing.clock.pass(SPACE_RETRY_MS);
     assert.equal(writing.directory.identity.clusterName, "first, second");
     assert.deepEqual([writing.failures, writing.clock.waiting], [[], 0]);
   });
@@ -66,7 +66,7 @@ describe("IdentityWriter", () => {
     writing.error = new FileError("EIO", "identity", "It is broken");
     writing.writer.save((before) => before).catch(() => {});
     await writing.clock.settle();
-    await writing.clock.pass(3 * ROOM_RETRY_MS);
+    await writing.clock.pass(3 * SPACE_RETRY_MS);
     assert.deepEqual([writing.tries, writing.failures], [1, [writing.error]]);
   });
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandFixOf, DeniedError } from "../../../../src/base/errors.ts";
-import { FOREIGN_PATIENCE_MS, ForeignAnswers } from "../../../../src/server/node/cluster/join.ts";
+import { FOREIGN_TIMEOUT_MS, ForeignReplies } from "../../../../src/server/node/cluster/join.ts";
 import type { ReasonCode } from "../../../../src/base/reason_codes.ts";
 import type { HelloReply } from "../../../../src/core/wire/messages/hello.ts";
 import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
@@ -15,7 +15,7 @@ const JOINING = { ...OWN, refusal: "notReady", clusterId: "", clusterName: "" } 
 /** What a node of the cluster "own" makes of one answer after another. */
 function answersOf(endpoints: readonly string[]) {
   const identity = { nodeId: 3, clusterId: "own", clusterName: "raft" } as Identity;
-  const answers = new ForeignAnswers(identity, endpoints);
+  const answers = new ForeignReplies(identity, endpoints);
   let nowMs = 1;
   return {
     after: (ms: number): void => void (nowMs += ms),
@@ -24,12 +24,12 @@ function answersOf(endpoints: readonly string[]) {
     /** Asks an endpoint that does not answer, or so. */
     ask: (endpoint: string, reply: HelloReply | null = null): string | DeniedError | null => {
       try {
-        return reply === null ? null : answers.answered(endpoint, reply, nowMs);
+        return reply === null ? null : answers.responded(endpoint, reply, nowMs);
       } catch (error) {
         assert.ok(error instanceof DeniedError, String(error));
         return error;
       } finally {
-        answers.asked(endpoint);
+        answers.tried(endpoint);
       }
     },
   };
@@ -41,7 +41,7 @@ describe("ForeignAnswers", () => {
   it("passes another cluster by, and gives up when nobody else answers for long enough", () => {
     const { ask, after } = answersOf(["n1:1", "n2:1"]);
     assert.match(String(ask("n1:1", FOREIGN)), /Cannot join cluster "raft" \(other\) at n1:1/);
-    after(FOREIGN_PATIENCE_MS);
+    after(FOREIGN_TIMEOUT_MS);
     assert.ok(isText(ask("n1:1", FOREIGN)), "node 2 was not asked yet");
     ask("n2:1");
     const error = ask("n1:1", FOREIGN);
@@ -55,7 +55,7 @@ describe("ForeignAnswers", () => {
     const { untrusted, after } = answersOf(["n1:1"]);
     const twice = (what: ReasonCode): void => {
       untrusted("n1:1", what);
-      after(FOREIGN_PATIENCE_MS);
+      after(FOREIGN_TIMEOUT_MS);
       untrusted("n1:1", what);
     };
     const dates = [
@@ -73,7 +73,7 @@ describe("ForeignAnswers", () => {
     for (let round = 0; round < 5; round += 1) {
       assert.ok(isText(ask("n1:1", FOREIGN)));
       ask("n2:1");
-      after(FOREIGN_PATIENCE_MS);
+      after(FOREIGN_TIMEOUT_MS);
     }
   });
 
@@ -82,7 +82,7 @@ describe("ForeignAnswers", () => {
     for (let round = 0; round < 5; round += 1) {
       assert.ok(isText(ask("n1:1", FOREIGN)));
       assert.equal(ask("n2:1", JOINING), null);
-      after(FOREIGN_PATIENCE_MS);
+      after(FOREIGN_TIMEOUT_MS);
     }
   });
 
@@ -90,7 +90,7 @@ describe("ForeignAnswers", () => {
     const { ask, after } = answersOf(["n1:1", "n2:1"]);
     assert.equal(ask("n2:1", OWN), null);
     assert.ok(isText(ask("n1:1", FORMER)));
-    after(FOREIGN_PATIENCE_MS);
+    after(FOREIGN_TIMEOUT_MS);
     const error = ask("n2:1", FOREIGN);
     assert.ok(error instanceof DeniedError);
     assert.equal(error.message, "it was recovered");

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandFixOf, DeniedError, RefusedError } from "../../../../src/base/errors.ts";
-import { readKnownAs } from "../../../../src/core/storage/directory/identity_file.ts";
+import { readMembership } from "../../../../src/core/storage/directory/identity_file.ts";
 import type { MemberChange } from "../../../../src/base/types.ts";
 import {
   addressOf,
@@ -433,7 +433,7 @@ describe("membership of whole nodes", () => {
     await world.settledAndWorking([1, 2, 3]);
     const { runtime } = world.node(3).machine;
     await world.pass(1_000);
-    const known = await world.result(readKnownAs(runtime!, "/data"));
+    const known = await world.result(readMembership(runtime!, "/data"));
     assert.equal(known?.address, "node-3:9000");
   });
 });

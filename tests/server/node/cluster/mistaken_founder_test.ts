@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { DeniedError } from "../../../../src/base/errors.ts";
-import { FOUNDED_LATELY_MS } from "../../../../src/server/node/cluster/mistaken_founder.ts";
+import { RECENT_BOOTSTRAP_MS } from "../../../../src/server/node/cluster/mistaken_founder.ts";
 import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
 import { addressOf, change, MembershipWorld, type MemberStart } from "./membership_world.ts";
 
@@ -93,7 +93,7 @@ describe("a founder that is a member of another cluster", () => {
     world.kill(2);
     // A long heartbeat interval makes the idle hour cheap to simulate.
     world.start(1, { ...UNMOUNTED, heartbeatMs: 2_000, electionTimeoutMs: 5_000 });
-    await world.pass(FOUNDED_LATELY_MS);
+    await world.pass(RECENT_BOOTSTRAP_MS);
     world.start(2);
     await world.pass(30_000);
     assert.deepEqual([world.node(1).ended, world.node(2).ended], [null, null]);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { commandFixOf, DeniedError } from "../../../../src/base/errors.ts";
-import { NAMED_NODE_MEMORY_MS } from "../../../../src/base/limits.ts";
+import { SEED_CACHE_MS } from "../../../../src/base/limits.ts";
 import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import { restoreDirectory } from "../../../../src/core/storage/repair/restore_directory.ts";
@@ -135,11 +135,11 @@ describe("a node whose start names another cluster", () => {
     assert.equal(notesOf(node), "");
     world.cut(7, [1], true);
     await checkWarned(world, node);
-    await world.pass(2 * NAMED_NODE_MEMORY_MS);
+    await world.pass(2 * SEED_CACHE_MS);
     assert.equal(node.lines.filter((line) => line.includes("two clusters")).length, 1);
     assert.match(notesOf(node), /stop every node of this cluster/);
     world.kill(1);
-    await world.pass(NAMED_NODE_MEMORY_MS);
+    await world.pass(SEED_CACHE_MS);
     assert.equal(notesOf(node), "");
   });
 

@@ -38,7 +38,7 @@ function told(isLed: () => boolean) {
     },
     timing: { electionTimeoutMs: PATIENCE_MS / 3 },
   } as unknown as ThisNode);
-  const tell = (peer = 1, reply = REPLY) => former.told(peer, reply, VOTERS);
+  const tell = (peer = 1, reply = REPLY) => former.rejected(peer, reply, VOTERS);
   return { clock, former, tell };
 }
 
@@ -101,7 +101,7 @@ describe("SupersededCluster", () => {
     const { clock, former, tell } = told(() => false);
     const pair = { ...VOTERS, voters: VOTERS.voters.slice(1) };
     for (let round = 0; round < 5; round += 1) {
-      assert.equal(former.told(2, FOREIGN, pair), null, "one of two is the other half");
+      assert.equal(former.rejected(2, FOREIGN, pair), null, "one of two is the other half");
       clock.atMs += PATIENCE_MS;
     }
     former.accepted(2);
@@ -163,7 +163,7 @@ describe("SupersededCluster", () => {
   it("leaves it to the leader to say so while its log names no voters", () => {
     const { clock, former } = told(() => false);
     for (let round = 0; round < 3; round += 1) {
-      assert.equal(former.told(1, REPLACED, { ...VOTERS, voters: [] }), null);
+      assert.equal(former.rejected(1, REPLACED, { ...VOTERS, voters: [] }), null);
       clock.atMs += PATIENCE_MS;
     }
   });

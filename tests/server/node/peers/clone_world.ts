@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { runAutopilot } from "../../../../src/server/autopilot/autopilot.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
-import { programWordOf } from "../../../../src/server/node/options/derived_options.ts";
+import { declarationOf } from "../../../../src/server/node/options/derived_options.ts";
 import type { RaftOptions } from "../../../../src/server/node/options/node_options.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import type { SimulatedMachine } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
@@ -102,9 +102,9 @@ export class CloneWorld extends WaitingWorld {
       ...common,
       runtime,
       repairs: true,
-      finding: null,
+      find: null,
       signal: new AbortController().signal,
-      program: programWordOf({}),
+      program: declarationOf({}),
       run: async () => {
         host.node = await Raft.start(runtime, { ...common, ...host.options } as RaftOptions);
         const { error } = await host.node.stopped;

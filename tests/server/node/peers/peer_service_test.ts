@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MEMBERS_MAX } from "../../../../src/base/limits.ts";
-import type { Birth } from "../../../../src/server/node/cluster/birth.ts";
+import type { Initialization } from "../../../../src/server/node/cluster/birth.ts";
 import type { Members } from "../../../../src/server/node/cluster/members.ts";
 import { PeerService } from "../../../../src/server/node/peers/peer_service.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
@@ -76,7 +76,7 @@ class PortWorld extends TransportWorld {
       failed: () => {},
     } as unknown as Members;
     this.#node = node as unknown as ThisNode;
-    this.#peers = new PeerService(this.#node, members, {} as Birth);
+    this.#peers = new PeerService(this.#node, members, {} as Initialization);
     this.port.offer(this.#peers);
     this.#dialer = this.boot(2);
   }

@@ -18,7 +18,7 @@ import type { TimerHandle } from "../../../../src/base/runtime/runtime.ts";
 import { SystemClock } from "../../../../src/base/runtime/system_clock.ts";
 import { Credentials } from "../../../../src/core/transport/credentials.ts";
 import { helloOfClient } from "../../../../src/core/transport/dial.ts";
-import { encodeGreeting } from "../../../../src/core/wire/messages/hello_codec.ts";
+import { encodeHandshake } from "../../../../src/core/wire/messages/hello_codec.ts";
 import { type CertificateTexts, TestAuthority } from "../../../e2e/kit/certificates.ts";
 import { blockOf, bytesOf, frameOf } from "../../gateways/http/http2_peer.ts";
 
@@ -58,7 +58,7 @@ interface Door {
 
 const ours = await TestAuthority.create();
 const own = await ours.issue({ name: "node-1", isForServers: true });
-const HELLO = encodeGreeting({
+const HELLO = encodeHandshake({
   type: "hello",
   hello: helloOfClient({ clusterId: "", clusterName: "welcome" }),
 });
@@ -100,7 +100,7 @@ async function openDoors(authorities: readonly string[]) {
     answer: async (_, { certificate }) => {
       await pagesAsked();
       const body = "reason" in certificate! ? certificate.reason : "welcome";
-      return { status: 200, contentType: "text/plain", body, isAskedOften: true };
+      return { status: 200, contentType: "text/plain", body, isPolled: true };
     },
   });
   await Promise.all([node, group].map((one) => one.ready("leader", { timeoutMs: 30_000 })));

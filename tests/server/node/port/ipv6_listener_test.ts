@@ -3,9 +3,9 @@ import { describe, it } from "node:test";
 import { Raft, type Runtime } from "../../../../mod.ts";
 import { runAutopilot } from "../../../../src/server/autopilot/autopilot.ts";
 import { discoverBy } from "../../../../src/server/autopilot/discovery.ts";
-import { ROUTE_KEPT_MS, ROUTE_RETRY_MS } from "../../../../src/base/limits.ts";
+import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../../src/base/limits.ts";
 import { Ipv6Listener } from "../../../../src/server/node/port/ipv6_listener.ts";
-import { programWordOf } from "../../../../src/server/node/options/derived_options.ts";
+import { declarationOf } from "../../../../src/server/node/options/derived_options.ts";
 import { WaitingWorld } from "../waiting_world.ts";
 import { FakeMachine } from "./fake_machine.ts";
 
@@ -32,7 +32,7 @@ class Ipv6World extends WaitingWorld {
   async resolveTo(addresses: readonly string[] | null): Promise<string[]> {
     if (addresses === null) delete this.machine.names["own"];
     else this.machine.names["own"] = addresses;
-    await this.pass(ROUTE_KEPT_MS + ROUTE_RETRY_MS);
+    await this.pass(ROUTE_CACHE_MS + ROUTE_RETRY_MS);
     return [...this.machine.listening];
   }
 }
@@ -118,8 +118,8 @@ describe("a node that listens on 0.0.0.0", () => {
       listen,
       signal: stopping.signal,
       repairs: false,
-      program: programWordOf({}),
-      finding: { discovery, expect: 3, voters: 3, replaceAfterMs: null, joinsAs: "addSpare" },
+      program: declarationOf({}),
+      find: { discovery, expect: 3, voters: 3, replaceAfterMs: null, joinsAs: "addSpare" },
       waits: () => {},
       run: () => Promise.reject(new Error("no cluster can form")),
     });

@@ -1,7 +1,7 @@
 /** Listening on names: `localhost`, and a machine's own name where that leads to loopback. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { ROUTE_KEPT_MS, ROUTE_RETRY_MS } from "../../../../src/base/limits.ts";
+import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../../src/base/limits.ts";
 import { NamedListener, type Opened } from "../../../../src/server/node/port/named_listener.ts";
 import { TransportWorld } from "../../../core/transport/transport_world.ts";
 import { FakeMachine } from "./fake_machine.ts";
@@ -64,7 +64,7 @@ describe("NamedListener", () => {
     assert.deepEqual(world.listening, ["127.0.1.1:7", "10.0.0.1:7", "[fd00::1]:7"]);
     assert.deepEqual([world.exposed, world.said], [["10.0.0.1:7", "[fd00::1]:7"], []]);
     await listener.close();
-    await world.pass(2 * ROUTE_KEPT_MS);
+    await world.pass(2 * ROUTE_CACHE_MS);
     assert.deepEqual(world.listening, []);
   });
 
@@ -112,7 +112,7 @@ describe("NamedListener", () => {
     const world = new NameWorld();
     await world.listen("n1", { nodes: ["n2:7"] });
     world.machine.routes.sourceFor = () => Promise.resolve("10.9.0.1");
-    await world.pass(2 * ROUTE_KEPT_MS);
+    await world.pass(2 * ROUTE_CACHE_MS);
     assert.deepEqual(world.exposed, ["10.0.0.1:7"]);
   });
 
@@ -132,10 +132,10 @@ describe("NamedListener", () => {
     names["late"] = ["10.0.0.5"];
     await world.pass(2 * ROUTE_RETRY_MS);
     delete names["late"];
-    await world.pass(2 * ROUTE_KEPT_MS);
+    await world.pass(2 * ROUTE_CACHE_MS);
     assert.deepEqual(world.listening, ["127.0.1.1:7", "10.0.0.1:7"]);
     names["late"] = ["10.9.0.5"];
-    await world.pass(2 * ROUTE_KEPT_MS);
+    await world.pass(2 * ROUTE_CACHE_MS);
     assert.deepEqual(world.listening, ["127.0.1.1:7", "10.9.0.1:7"]);
   });
 
@@ -152,9 +152,9 @@ describe("NamedListener", () => {
     const world = new NameWorld();
     world.machine.listening.add("10.0.0.1:7");
     await world.listen("n1", { nodes: ["n2:7"] });
-    await world.pass(2 * ROUTE_KEPT_MS);
+    await world.pass(2 * ROUTE_CACHE_MS);
     world.machine.listening.delete("10.0.0.1:7");
-    await world.pass(2 * ROUTE_KEPT_MS);
+    await world.pass(2 * ROUTE_CACHE_MS);
     assert.deepEqual([world.said.length, world.exposed], [1, ["10.0.0.1:7"]]);
   });
 });

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { putUint32 } from "../../../../src/base/bytes.ts";
-import { CONNECTIONS_MAX, HELLO_TIMEOUT_MS, MEMBERS_MAX } from "../../../../src/base/limits.ts";
+import { CONNECTIONS_MAX, HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX } from "../../../../src/base/limits.ts";
 import type { ConnectionBounds } from "../../../../src/server/node/port/connection_limits.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";
 import type { LogFields } from "../../../../src/core/observability/logger.ts";
 import type { SimulatedRuntime } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
-import type { GreetedConnection } from "../../../../src/core/transport/transport.ts";
+import type { InboundConnection } from "../../../../src/core/transport/transport.ts";
 import {
   CHECKSUM_OFFSET,
   HELLO_FRAME_BYTES_MAX,
@@ -33,7 +33,7 @@ const CLIENT_HELLO = encodePeerMessage({
 
 /** A node that listens and a machine that dials it. */
 class PortWorld extends TransportWorld {
-  readonly greeted: GreetedConnection[] = [];
+  readonly greeted: InboundConnection[] = [];
   readonly rejected: LogFields[] = [];
   /** What came on each greeted connection after its hello. */
   readonly later: { bytes: number; isClosed: boolean }[] = [];
@@ -201,10 +201,10 @@ describe("Port", () => {
     const silent = await world.dial();
     const cut = await world.dial();
     cut.write(HELLO.subarray(0, HELLO.length - 1));
-    await world.pass(HELLO_TIMEOUT_MS - 100);
+    await world.pass(HANDSHAKE_TIMEOUT_MS - 100);
     assert.deepEqual([silent.isClosed, cut.isClosed], [false, false]);
     await world.until(() => silent.isClosed && cut.isClosed, 1_000);
-    const reason = `no handshake within ${HELLO_TIMEOUT_MS} ms`;
+    const reason = `no handshake within ${HANDSHAKE_TIMEOUT_MS} ms`;
     assert.deepEqual(world.rejected.map((line) => line["reason"]), [reason, reason]);
   });
 
@@ -231,7 +231,7 @@ describe("Port", () => {
     end.write(HELLO.subarray(0, 20));
     await world.pass(10);
     end.stream.destroy();
-    await world.pass(2 * HELLO_TIMEOUT_MS);
+    await world.pass(2 * HANDSHAKE_TIMEOUT_MS);
     assert.deepEqual(world.rejected, []);
     assert.equal(world.world.network.connectionCount, 0);
   });
@@ -240,7 +240,7 @@ describe("Port", () => {
     const world = await start("idle");
     const end = await world.dial();
     end.write(HELLO);
-    await world.pass(10 * HELLO_TIMEOUT_MS);
+    await world.pass(10 * HANDSHAKE_TIMEOUT_MS);
     assert.equal(end.isClosed, false);
     assert.deepEqual(world.rejected, []);
   });

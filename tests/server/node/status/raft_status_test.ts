@@ -21,7 +21,7 @@ describe("RaftNode.status", () => {
     const [first] = node.status().replacements!;
     assert.deepEqual([first!.id, first!.hasSpare], [id, true]);
     assert.ok(first!.dueInMs >= REPLACE_AFTER_MS);
-    await world.pass(first!.dueInMs - 20);
+    await world.runFor(first!.dueInMs - 20);
     const { replacements, outgoingVoters } = node.status();
     assert.ok(Math.abs(replacements![0]!.dueInMs - 20) < 10);
     assert.equal(outgoingVoters, undefined);

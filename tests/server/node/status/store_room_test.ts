@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { StoreRoom } from "../../../../src/server/node/status/store_room.ts";
+import { QuotaWatch } from "../../../../src/server/node/status/store_room.ts";
 import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
@@ -18,7 +18,7 @@ function leader() {
   const store = new KeyValueStore();
   store.useFormat(4);
   const node = { afterApplied, running, logger: { warn: say, info: say } };
-  const room = new StoreRoom(node as unknown as ThisNode, store);
+  const room = new QuotaWatch(node as unknown as ThisNode, store);
   let index = 0;
   const apply = (command: KvCommand) => {
     store.apply(encodeKvCommand(command), { index: ++index, term: 1, logTimeMs: 1 });

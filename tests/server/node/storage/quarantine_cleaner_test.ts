@@ -4,7 +4,7 @@ import {
   readIdentity,
   writeIdentity,
 } from "../../../../src/core/storage/directory/identity_file.ts";
-import { beginAside } from "../../../../src/core/storage/repair/old_files.ts";
+import { beginQuarantine } from "../../../../src/core/storage/repair/old_files.ts";
 import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
 import { CloneWorld, type Host } from "../peers/clone_world.ts";
 
@@ -18,7 +18,10 @@ async function quarantine(world: CloneWorld, change: Partial<Identity> = {}): Pr
   host.machine.crash("kill");
   const runtime = host.machine.boot(host.name);
   await world.result((async () => {
-    await beginAside(runtime, "data", { name: FOLDER.slice("data/".length), reason: "removed" });
+    await beginQuarantine(runtime, "data", {
+      name: FOLDER.slice("data/".length),
+      reason: "removed",
+    });
     await runtime.files.makeDirectory(`${FOLDER}/log`);
     await writeIdentity(runtime, FOLDER, { ...await readIdentity(runtime, "data"), ...change });
     const file = await runtime.files.open(`${FOLDER}/log/segment`, "write");
@@ -86,7 +89,7 @@ describe("beginAside", () => {
     for (const digit of "123") {
       await world.pass(10);
       const name = `replaced-${digit.repeat(32)}`;
-      await world.result(beginAside(runtime, "data", { name, reason: "damaged" }));
+      await world.result(beginQuarantine(runtime, "data", { name, reason: "damaged" }));
     }
     assert.ok(isKept(host));
   });

@@ -5,8 +5,8 @@ import { RaftError } from "../../../../src/base/errors.ts";
 import type { RaftTiming } from "../../../../src/server/node/options/derived_options.ts";
 import {
   allowPromises,
-  notePromises,
   owedMsOf,
+  savePromiseLater,
 } from "../../../../src/server/node/storage/remembered_promises.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 import { decodeSum } from "../../../core/state_machine/counter_machine.ts";
@@ -87,11 +87,11 @@ describe("promises", () => {
     ) {
       const clock = new DriverClock();
       const noted: number[] = [];
-      notePromises({
+      savePromiseLater({
         ...timing(leaseReads),
         clock,
         identity: { promiseMs: before },
-        members: { promisesAtMost: (promiseMs) => void noted.push(promiseMs) },
+        members: { savePromise: (promiseMs) => void noted.push(promiseMs) },
         stopped: stops ? Promise.resolve() : new Promise(() => {}),
       });
       await clock.pass(owedMs - 1);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Probe, readSurvey } from "../../../../src/client/health/survey.ts";
+import { clusterStateOf, type Probe } from "../../../../src/client/health/survey.ts";
 import { assessCluster } from "../../../../src/client/health/verdict.ts";
 import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
 import type {
@@ -101,7 +101,7 @@ export class PaperCluster {
       takesToken: false,
       ...this.also,
     };
-    const state = readSurvey(view.members.map((member) => probeOf(member, view)));
+    const state = clusterStateOf(view.members.map((member) => probeOf(member, view)));
     return { ...view, health: assessCluster(state), leaderId: state?.leaderId ?? null };
   }
 

@@ -6,10 +6,10 @@ import { pictures } from "../../../../src/tools/browser/samples/pictures.ts";
 const widths = [100, 260, 328, 640];
 
 /** The least way from the edge of a node of `ones` to the edge of one of `others`. */
-function gap({ places, radius }: RingLayout, ones: number[], others: number[]): number {
+function gap({ centers, radius }: RingLayout, ones: number[], others: number[]): number {
   const ways = ones.flatMap((one) =>
     others.filter((other) => other !== one).map((other) => {
-      const [a, b] = [places.get(one)!, places.get(other)!];
+      const [a, b] = [centers.get(one)!, centers.get(other)!];
       return Math.hypot(a.x - b.x, a.y - b.y) - 2 * radius;
     })
   );
@@ -23,7 +23,7 @@ describe("layOutRing()", () => {
         const layout = layOutRing(nodes, width);
         const ids = nodes.map(({ id }) => id);
         assert(layout.radius > 0 && gap(layout, ids, ids) > 0);
-        for (const { x, y } of layout.places.values()) {
+        for (const { x, y } of layout.centers.values()) {
           assert(x >= layout.radius && x <= layout.width - layout.radius);
           assert(y >= layout.radius && y <= layout.height - layout.radius);
         }

@@ -147,7 +147,7 @@ async function seriesOf(probe: MemberStatus): Promise<Series[]> {
   const target = `job="raft",instance="${probe.address}"`;
   const up = { series: `up{${target}}`, values: `${Number(probe.status !== null)}x15` };
   if (probe.status === null) return [up];
-  const { body } = await pagesOf(probe).answer("/metrics");
+  const { body } = await pagesOf(probe).respond("/metrics");
   const samples = [...body.matchAll(/^(raft_\w+)(?:\{(.*)\})? (\S+)$/gm)];
   return [
     up,
@@ -197,7 +197,7 @@ describe("every surface of the health verdict", () => {
     it(`agrees in the worst /health of all nodes about ${title}`, async () => {
       const pages = probes.filter(({ status }) => status !== null).map(pagesOf);
       const reports: HealthVerdict[] = await Promise.all(
-        pages.map(async (page) => JSON.parse((await page.answer("/health")).body)),
+        pages.map(async (page) => JSON.parse((await page.respond("/health")).body)),
       );
       const worst = reports.toSorted((a, b) => b.findings.length - a.findings.length)[0]!;
       const answers = (summary: string) => summary.split(" ").slice(0, 3);

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { OTHER_CODE_FIX } from "../../../../src/base/advice.ts";
-import { UNREACHED } from "../../../../src/core/driver/requests/upgrade_advice.ts";
+import { UNREACHABLE } from "../../../../src/core/driver/requests/upgrade_advice.ts";
 import { stuckMessage } from "../../../../src/core/state_machine/state_machine_advice.ts";
 import { reportError } from "../../../../src/tools/cli/errors/error_report.ts";
 import type { MemberStatus } from "../../../../src/client/administration/ask_every_member.ts";
 import { RefusedError } from "../../../../src/base/errors.ts";
-import type { StatusAnswer } from "../../../../src/core/wire/messages/client_messages.ts";
+import type { StatusResponse } from "../../../../src/core/wire/messages/client_messages.ts";
 import {
   legacyErrorArgs,
   legacyErrorCode,
@@ -17,7 +17,7 @@ import { survey, verdictOf } from "../../../client/health/sample_states.ts";
 import { runLine } from "../run_line.ts";
 import { clusterOf, members, whole } from "../sample_cluster.ts";
 
-const node = (nodeId: number, fields: Partial<StatusAnswer>): MemberStatus =>
+const node = (nodeId: number, fields: Partial<StatusResponse>): MemberStatus =>
   statusOf({ nodeId, role: nodeId === 1 ? "leader" : "follower", members, ...fields });
 
 const status = async (statuses: MemberStatus[], ...flags: string[]): Promise<string> =>
@@ -29,7 +29,7 @@ describe("the versions of a state machine", () => {
   it("are shown with whom the next one waits for, and who needs an older one", async () => {
     const statuses = [
       node(1, {
-        machine: { ...machine, waits: [{ id: 3, reason: UNREACHED, code: "unreachable" }] },
+        machine: { ...machine, waits: [{ id: 3, reason: UNREACHABLE, code: "unreachable" }] },
       }),
       node(2, { machine: { ...machine, needed: 1 } }),
       silentNode(3),

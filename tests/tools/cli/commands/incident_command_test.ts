@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { gunzipSync } from "node:zlib";
-import { BLACK_BOX_ANSWER_BYTES } from "../../../../src/base/limits.ts";
+import { BLACK_BOX_PAGE_BYTES } from "../../../../src/base/limits.ts";
 import { numbersOf } from "../../../kit/slice.ts";
 import { FakeHost } from "../fake_host.ts";
 import type { RanLine } from "../line_world.ts";
@@ -110,7 +110,7 @@ describe("raft incident save", () => {
       }
       await world.document("put b 2");
       await world.pass(500);
-      assert.ok(world.boxOf(2)!.length > BLACK_BOX_ANSWER_BYTES + 4096);
+      assert.ok(world.boxOf(2)!.length > BLACK_BOX_PAGE_BYTES + 4096);
       const lines = `${gunzipSync((await world.save()).file)}`.split("\n");
       assert.equal(
         lines.filter((line) => /"begin","nodeId":2,.*"options"/.test(line)).length,

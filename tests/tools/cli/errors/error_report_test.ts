@@ -33,7 +33,7 @@ import {
 } from "../../../../src/base/errors.ts";
 import type { ReasonCode } from "../../../../src/base/reason_codes.ts";
 import { FileError, LockedError, NetworkError } from "../../../../src/base/runtime/runtime.ts";
-import { NoRoomError } from "../../../../src/core/storage/storage_errors.ts";
+import { NoSpaceError } from "../../../../src/core/storage/storage_errors.ts";
 
 const report = new RequestReport({
   observations: [
@@ -214,7 +214,7 @@ describe("reportError", () => {
       [new StorageError("x", { cause: new FileError("ENOSPC", "f", "y") }), 10, "no"],
       [new StorageError("x", { cause: new FileError("EROFS", "f", "y") }), 8, "no"],
       [new StorageError("x", { cause: new FileError("EIO", "f", "y") }), 9, "no"],
-      [new NoRoomError(1, new FileError("EDQUOT", "f", "y")), 10, "no"],
+      [new NoSpaceError(1, new FileError("EDQUOT", "f", "y")), 10, "no"],
       [new BadDataError("x", [], { cause: new FileError("ENOENT", "f", "y") }), 9, "no"],
       [new NetworkError("EADDRINUSE", "x"), 1, "no"],
       [new AssertionError("x"), 1, "no"],

@@ -20,7 +20,7 @@ function watched(timeoutMs = 5_000) {
     clock,
     cluster,
     remainingMs: () => Math.max(0, timeoutMs - clock.nowMs()),
-    talk: (line) => lines.push(line),
+    info: (line) => lines.push(line),
   });
   return { clock, cluster, lines, notice };
 }

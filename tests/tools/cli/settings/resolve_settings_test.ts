@@ -2,13 +2,13 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
   checkConfigurationFile,
-  isOfService,
+  crlfWarnings,
+  isServiceVariable,
   parseConfigurationFile,
   resolveFields,
   resolveSettings,
   type SettingSources,
   unknownVariables,
-  unseenEnds,
 } from "../../../../src/tools/cli/settings/resolve_settings.ts";
 import { configurationJsonSchema } from "../../../../src/core/config/configuration_file.ts";
 import { configurableFields } from "../../../../src/core/config/configuration_file.ts";
@@ -71,7 +71,7 @@ describe("resolveSettings", () => {
     assert.deepEqual([values.output, values.timeoutMs, values.endpoints], ["json", 2000, ["b:2"]]);
     // One may have been founded with this name.
     assert.equal(values.cluster, "blue\r");
-    const warnings = unseenEnds(environment);
+    const warnings = crlfWarnings(environment);
     assert.deepEqual(warnings.map((line) => /(\w+) ends with/.exec(line)?.[1]), [
       "RAFT_CLUSTER",
     ]);
@@ -179,7 +179,7 @@ describe("unknownVariables", () => {
   it("has no setting that a service of any name would set", () => {
     const everyService = new Proxy({}, { get: () => "10.96.0.7" });
     const names = configurableFields().flatMap(({ environment }) => environment ?? []);
-    assert.deepEqual(names.filter((name) => isOfService(name, everyService)), []);
+    assert.deepEqual(names.filter((name) => isServiceVariable(name, everyService)), []);
   });
 
   it("knows the variables that raft gives to its children", () => {

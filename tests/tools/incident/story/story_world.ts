@@ -5,8 +5,8 @@
  */
 import { openIncident } from "../../../../src/tools/incident/incident_file.ts";
 import { makeIncident } from "../../../../src/tools/incident/make_incident.ts";
-import type { Story } from "../../../../src/tools/incident/story/story.ts";
-import { tellStory } from "../../../../src/tools/incident/story/tell_story.ts";
+import type { IncidentReport } from "../../../../src/tools/incident/story/story.ts";
+import { buildReport } from "../../../../src/tools/incident/story/tell_story.ts";
 import { BLACK_BOX_BYTES_DEFAULT } from "../../../../src/base/limits.ts";
 import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { BLACK_BOX_FILE } from "../../../../src/core/storage/directory/data_directory.ts";
@@ -24,8 +24,8 @@ function put(key: string, bytes: number): Uint8Array {
 }
 
 /** The story of a file. */
-export async function storyOf(file: Uint8Array): Promise<Story> {
-  return await tellStory(await openIncident(file));
+export async function storyOf(file: Uint8Array): Promise<IncidentReport> {
+  return await buildReport(await openIncident(file));
 }
 
 /** The members of the cluster. The last node is the witness, if there is one. */

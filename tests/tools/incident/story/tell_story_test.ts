@@ -4,11 +4,11 @@ import { describe, it } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { BadDataError } from "../../../../src/base/errors.ts";
 import {
+  type IncidentReport,
   type OutageCause,
-  type Story,
   WEIGHTS,
 } from "../../../../src/tools/incident/story/story.ts";
-import { Thinned } from "../../../../src/tools/incident/story/thinned.ts";
+import { Downsampler } from "../../../../src/tools/incident/story/thinned.ts";
 import { machineName } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { sliceOf } from "../../../kit/slice.ts";
 import { killedLeaderFile, storyOf, StoryWorld } from "./story_world.ts";
@@ -135,13 +135,14 @@ const cases: readonly Case[] = [{
   says: [/because it was about to stop/, /^Node 1 shut down cleanly/],
 }];
 
-function faultsOf({ moments }: Story): string[] {
+function faultsOf({ moments }: IncidentReport): string[] {
   return moments.filter(({ weight }) => weight === WEIGHTS.fault)
     .map(({ kind, nodes }) => `${kind} ${nodes}`);
 }
 
 const killed = gunzipSync(await killedLeaderFile()).toString();
-const storyOfText = (text: string): Promise<Story> => storyOf(new TextEncoder().encode(text));
+const storyOfText = (text: string): Promise<IncidentReport> =>
+  storyOf(new TextEncoder().encode(text));
 
 describe("tellStory", () => {
   for (
@@ -231,7 +232,7 @@ describe("tellStory", () => {
 
 describe("Thinned", () => {
   it("keeps all around a mark and all without a sort, and of the rest some everywhere", () => {
-    const thinned = new Thinned<number>(1_000);
+    const thinned = new Downsampler<number>(1_000);
     for (let atMs = 0; atMs < 30_000; atMs += 1) {
       if (atMs === 7_000) thinned.mark();
       thinned.add(atMs, atMs, atMs === 20_001 ? null : "calm");

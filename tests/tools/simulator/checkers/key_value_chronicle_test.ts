@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
 import { checkFencing } from "../../../../src/tools/simulator/checkers/fencing_rule.ts";
-import { KeyValueChronicle } from "../../../../src/tools/simulator/checkers/key_value_chronicle.ts";
+import { ReferenceStore } from "../../../../src/tools/simulator/checkers/key_value_chronicle.ts";
 import {
   isSameMessage,
   textOf,
@@ -29,10 +29,10 @@ function put(key: string, value: string, lifetime?: KvLifetime): KvCommand {
 
 /** What these commands do, one each 100 milliseconds of log time, to the model and to a store. */
 function worldOf(commands: readonly KvCommand[]): {
-  chronicle: KeyValueChronicle;
+  chronicle: ReferenceStore;
   store: KeyValueStore;
 } {
-  const chronicle = new KeyValueChronicle();
+  const chronicle = new ReferenceStore();
   const store = new KeyValueStore();
   store.useFormat(3);
   commands.forEach((command, at) => {
@@ -78,7 +78,7 @@ describe("WatchRule", () => {
     return new WatchRule(chronicle, range);
   };
   const told = (rule: WatchRule, count: number): void => {
-    for (; count > 0; count -= 1) rule.told(rule.next!);
+    for (; count > 0; count -= 1) rule.received(rule.next!);
   };
 
   it("takes every change once and in order, behind what there was", () => {
@@ -92,7 +92,7 @@ describe("WatchRule", () => {
     const find = (change: KvChange, pattern: RegExp): void => {
       const rule = watch();
       told(rule, 2 + 1);
-      assert.throws(() => rule.told(change), pattern);
+      assert.throws(() => rule.received(change), pattern);
     };
     find(
       first!,

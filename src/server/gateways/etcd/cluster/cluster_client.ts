@@ -10,13 +10,13 @@
  */
 import { RequestWindow } from "../../../../base/collections/request_window.ts";
 import type {
+  Authorizer,
   ProposalSink,
   QuerySink,
-  RequestJudge,
   Requests,
   WatchSink,
 } from "../../../../core/driver/requests/requests.ts";
-import type { WatchLine } from "../../../../core/driver/requests/unread_news.ts";
+import type { WatchConnection } from "../../../../core/driver/requests/unread_news.ts";
 import type { RaftError } from "../../../../base/errors.ts";
 import type { Random, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { RequestIds } from "../../../../core/state_machine/exactly_once/command_id.ts";
@@ -43,10 +43,10 @@ import { ForwardedError } from "../../../node/clients/forwarder.ts";
 import { type EtcdError, etcdError } from "../etcd_error.ts";
 import type {
   Abortable,
-  Carried,
   EtcdClient,
   OpenWatch,
-  ResultTaker,
+  ResultSink,
+  ValidResult,
   WatchListener,
 } from "./etcd_client.ts";
 import type { EtcdNode } from "./etcd_node.ts";
@@ -55,7 +55,7 @@ import { invalidError, type Refusal, refusalOf } from "./refusal.ts";
 
 const TICK_MS = 500;
 /** Matches the request timeout of etcd. */
-const PATIENCE_TICKS = 14;
+const TIMEOUT_TICKS = 14;
 /** The retry delay doubles until a request succeeds. */
 const RETRY_MS = 20;
 const RETRY_MS_MAX = 320;
@@ -64,14 +64,14 @@ const LINEARIZABLE: QueryFreshness = { consistency: "linearizable", maxAgeMs: 0 
 const STALE: QueryFreshness = { consistency: "stale", maxAgeMs: 0 };
 
 /** Decoded watch notifications. Thousands of watches may receive the same byte array. */
-const read = new WeakMap<Uint8Array, KvResult>();
+const decoded = new WeakMap<Uint8Array, KvResult>();
 
-export function readNews(bytes: Uint8Array): KvResult {
-  const known = read.get(bytes);
+export function decodeNotification(bytes: Uint8Array): KvResult {
+  const known = decoded.get(bytes);
   if (known !== undefined) return known;
-  const news = decodeKvResult(bytes);
-  read.set(bytes, news);
-  return news;
+  const result = decodeKvResult(bytes);
+  decoded.set(bytes, result);
+  return result;
 }
 
 export interface ClusterClientOptions {
@@ -82,14 +82,14 @@ export interface ClusterClientOptions {
   readonly forwarder?: Pick<Requests, "proposeTo">;
   readonly random: Random;
   /** Null if the client is allowed to do everything. */
-  readonly judge: RequestJudge | null;
+  readonly judge: Authorizer | null;
   /** The certificate name or address, for per-client limits. */
   readonly clientName?: string | undefined;
   /** The client's connection, whose unread bytes count towards the backpressure on watches. */
-  readonly line?: WatchLine;
+  readonly line?: WatchConnection;
 }
 
-interface Asked {
+interface Pending {
   /** The encoded command or query. */
   readonly bytes: Uint8Array;
   /** Null for a query. */
@@ -97,7 +97,7 @@ interface Asked {
   readonly freshness: QueryFreshness;
   /** The tick at which the request started. */
   readonly tick: number;
-  readonly taker: ResultTaker;
+  readonly sink: ResultSink;
   /** True if an earlier attempt may have been applied. */
   isInDoubt: boolean;
   /** The error from the last attempt, or null while an attempt is in progress. */
@@ -107,16 +107,16 @@ interface Asked {
 export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   readonly node: EtcdNode;
   readonly administration: NodeAdministration | undefined;
-  readonly judge: RequestJudge | null;
+  readonly judge: Authorizer | null;
   readonly clientName: string | undefined;
   readonly #requests: Requests;
   readonly #proposer: Pick<Requests, "proposeTo">;
   readonly #commandIds: RequestIds;
   readonly #commandBytesMax: number;
-  readonly #line: WatchLine | undefined;
+  readonly #line: WatchConnection | undefined;
   /** In the order in which the requests started. */
-  readonly #asked = new RequestWindow<Asked>();
-  #held: number[] = [];
+  readonly #pending = new RequestWindow<Pending>();
+  #toRetry: number[] = [];
   #retryMs = RETRY_MS;
   #retryTimer: TimerHandle | null = null;
   /** A coarse clock, which is cheaper than reading the real clock for every request. */
@@ -126,7 +126,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
    * The highest log time that a leader has reported. New command ids need it, because the local log
    * time is stale after a partition.
    */
-  #heardLogTimeMs: LogTimeMs = 0;
+  #leaderLogTimeMs: LogTimeMs = 0;
   knownIndex: Index = 0;
 
   constructor(options: ClusterClientOptions) {
@@ -142,7 +142,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     this.#commandBytesMax = node.maxRequestBytes;
   }
 
-  command(command: KvCommand, wait?: Abortable): Promise<Carried> {
+  command(command: KvCommand, wait?: Abortable): Promise<ValidResult> {
     const bytes = encodeKvCommand(command);
     return new Promise((resolve, reject) => {
       this.propose(bytes, new PromisedResult(resolve, reject, wait));
@@ -152,26 +152,26 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   query(
     query: KvQuery,
     { isSerializable = false }: { readonly isSerializable?: boolean } = {},
-  ): Promise<Carried> {
+  ): Promise<ValidResult> {
     const bytes = encodeKvQuery(query);
     // A read at a fixed revision has the same result on every node, so serve it locally. If a page
     // of a large range waited for other nodes, the revision could be compacted meanwhile.
     const isSettled = query.type === "range" && query.revision > 0 &&
       query.revision <= this.node.lastChange;
-    const isHere = isSerializable && (isSettled || !this.#isBehind);
+    const isLocal = isSerializable && (isSettled || !this.#isBehind);
     return new Promise((resolve, reject) => {
-      const taker = new PromisedResult(resolve, reject);
-      this.#begin(bytes, null, isHere ? STALE : LINEARIZABLE, taker);
+      const sink = new PromisedResult(resolve, reject);
+      this.#begin(bytes, null, isLocal ? STALE : LINEARIZABLE, sink);
     });
   }
 
-  propose(command: Uint8Array, taker: ResultTaker): void {
-    if (command.length > this.#commandBytesMax) return taker.failed(etcdError("requestTooLarge"));
-    this.#begin(command, this.#newCommandId(), LINEARIZABLE, taker);
+  propose(command: Uint8Array, sink: ResultSink): void {
+    if (command.length > this.#commandBytesMax) return sink.failed(etcdError("requestTooLarge"));
+    this.#begin(command, this.#newCommandId(), LINEARIZABLE, sink);
   }
 
-  ask(query: Uint8Array, isSerializable: boolean, taker: ResultTaker): void {
-    this.#begin(query, null, isSerializable && !this.#isBehind ? STALE : LINEARIZABLE, taker);
+  ask(query: Uint8Array, isSerializable: boolean, sink: ResultSink): void {
+    this.#begin(query, null, isSerializable && !this.#isBehind ? STALE : LINEARIZABLE, sink);
   }
 
   watch(watch: KvWatch, listener: WatchListener): OpenWatch {
@@ -182,10 +182,10 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
       get takesMore(): boolean {
         return listener.takesMore;
       },
-      watchTold: (_, bytes) => {
-        const result = readNews(bytes);
+      watchEvent: (_, bytes) => {
+        const result = decodeNotification(bytes);
         if (result.type === "invalid") listener.failed(invalidError(result.message));
-        else listener.told(result);
+        else listener.notify(result);
       },
       watchFailed: (_, error) => listener.failed(refusalOf(error).error),
     };
@@ -208,7 +208,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
 
   /** Fails all pending requests and stops retrying. Called after the client disconnects. */
   close(): void {
-    for (const requestId of this.#asked.requestIds()) this.#fail(requestId, etcdError("stopped"));
+    for (const requestId of this.#pending.requestIds()) this.#fail(requestId, etcdError("stopped"));
     const { clock } = this.node;
     if (this.#retryTimer !== null) clock.clearTimer(this.#retryTimer);
     if (this.#tickTimer !== null) clock.clearTimer(this.#tickTimer);
@@ -216,7 +216,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
 
   proposalApplied(requestId: number, { index, result }: ProposalOutcome): void {
     this.knownIndex = Math.max(this.knownIndex, index);
-    this.#answer(requestId, result);
+    this.#complete(requestId, result);
   }
 
   proposalFailed(requestId: number, error: RaftError): void {
@@ -224,7 +224,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   }
 
   queryAnswered(requestId: number, { result }: QueryOutcome<Uint8Array>): void {
-    this.#answer(requestId, result);
+    this.#complete(requestId, result);
   }
 
   queryFailed(requestId: number, error: RaftError): void {
@@ -244,15 +244,15 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     bytes: Uint8Array,
     commandId: Uint8Array | null,
     freshness: QueryFreshness,
-    taker: ResultTaker,
+    sink: ResultSink,
   ): void {
-    const requestId = this.#asked.next;
-    this.#asked.add({
+    const requestId = this.#pending.next;
+    this.#pending.add({
       bytes,
       commandId,
       freshness,
       tick: this.#tick,
-      taker,
+      sink,
       isInDoubt: false,
       refusal: null,
     });
@@ -261,58 +261,58 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   }
 
   #try(requestId: number): void {
-    const asked = this.#asked.get(requestId);
-    if (asked === null) return;
-    asked.refusal = null;
-    const { bytes, commandId, freshness } = asked;
+    const pending = this.#pending.get(requestId);
+    if (pending === null) return;
+    pending.refusal = null;
+    const { bytes, commandId, freshness } = pending;
     if (commandId === null) this.#requests.queryTo(bytes, freshness, this, requestId);
     else this.#proposer.proposeTo(commandId, bytes, this, requestId);
   }
 
   /** Ignores a late result for a request that has already completed or timed out. */
-  #answer(requestId: number, bytes: Uint8Array): void {
-    const asked = this.#asked.take(requestId);
-    if (asked === null) return;
+  #complete(requestId: number, bytes: Uint8Array): void {
+    const pending = this.#pending.take(requestId);
+    if (pending === null) return;
     this.#retryMs = RETRY_MS;
-    asked.taker.answered(bytes);
+    pending.sink.succeeded(bytes);
   }
 
   #fail(requestId: number, error: EtcdError): void {
-    const asked = this.#asked.take(requestId);
+    const pending = this.#pending.take(requestId);
     // If an attempt may have been applied, report a timeout and not a definite failure.
-    asked?.taker.failed(asked.isInDoubt ? etcdError("timedOut") : error);
+    pending?.sink.failed(pending.isInDoubt ? etcdError("timedOut") : error);
   }
 
   #onFailure(requestId: number, error: RaftError): void {
-    const asked = this.#asked.get(requestId);
-    if (asked === null) return;
+    const pending = this.#pending.get(requestId);
+    if (pending === null) return;
     if (error instanceof ForwardedError) {
-      this.#heardLogTimeMs = Math.max(this.#heardLogTimeMs, error.answer.logTimeMs);
+      this.#leaderLogTimeMs = Math.max(this.#leaderLogTimeMs, error.answer.logTimeMs);
     }
     const refusal = refusalOf(error);
-    if (!this.#mayTryAgain(asked, refusal)) return this.#fail(requestId, refusal.error);
-    asked.refusal = refusal.error;
-    this.#held.push(requestId);
+    if (!this.#mayTryAgain(pending, refusal)) return this.#fail(requestId, refusal.error);
+    pending.refusal = refusal.error;
+    this.#toRetry.push(requestId);
     if (this.#retryTimer !== null) return;
     this.#retryTimer = this.node.clock.setTimer(() => this.#retry(), this.#retryMs);
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
   }
 
-  #mayTryAgain(asked: Asked, { next, isInDoubt }: Refusal): boolean {
+  #mayTryAgain(pending: Pending, { next, isInDoubt }: Refusal): boolean {
     if (next === "renew") {
       // The command id has expired. A new id is safe only if no earlier attempt may have been
       // applied.
-      if (asked.isInDoubt) return false;
-      asked.commandId = this.#newCommandId();
+      if (pending.isInDoubt) return false;
+      pending.commandId = this.#newCommandId();
     }
-    if (asked.commandId !== null && isInDoubt) asked.isInDoubt = true;
-    return next !== "fail" && asked.taker.isGone !== true;
+    if (pending.commandId !== null && isInDoubt) pending.isInDoubt = true;
+    return next !== "fail" && pending.sink.isGone !== true;
   }
 
   #retry(): void {
     this.#retryTimer = null;
-    const held = this.#held;
-    this.#held = [];
+    const held = this.#toRetry;
+    this.#toRetry = [];
     for (const requestId of held) this.#try(requestId);
   }
 
@@ -320,28 +320,28 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     this.#tickTimer = this.node.clock.setTimer(() => {
       this.#tickTimer = null;
       this.#tick += 1;
-      for (const requestId of this.#asked.requestIds()) {
-        const asked = this.#asked.get(requestId);
-        if (asked === null) continue;
-        if (this.#tick - asked.tick <= PATIENCE_TICKS) break;
-        this.#fail(requestId, asked.refusal ?? etcdError("timedOut"));
+      for (const requestId of this.#pending.requestIds()) {
+        const pending = this.#pending.get(requestId);
+        if (pending === null) continue;
+        if (this.#tick - pending.tick <= TIMEOUT_TICKS) break;
+        this.#fail(requestId, pending.refusal ?? etcdError("timedOut"));
       }
-      if (this.#asked.size > 0) this.#armTick();
+      if (this.#pending.size > 0) this.#armTick();
     }, TICK_MS);
   }
 
   #newCommandId(): Uint8Array {
-    return this.#commandIds.next(Math.max(this.#requests.logTimeMs, this.#heardLogTimeMs));
+    return this.#commandIds.next(Math.max(this.#requests.logTimeMs, this.#leaderLogTimeMs));
   }
 }
 
-class PromisedResult implements ResultTaker {
-  readonly #resolve: (result: Carried) => void;
+class PromisedResult implements ResultSink {
+  readonly #resolve: (result: ValidResult) => void;
   readonly #reject: (error: EtcdError) => void;
   readonly #wait: Abortable | undefined;
 
   constructor(
-    resolve: (result: Carried) => void,
+    resolve: (result: ValidResult) => void,
     reject: (error: EtcdError) => void,
     wait?: Abortable,
   ) {
@@ -354,7 +354,7 @@ class PromisedResult implements ResultTaker {
     return this.#wait?.aborted === true;
   }
 
-  answered(bytes: Uint8Array): void {
+  succeeded(bytes: Uint8Array): void {
     const result = decodeKvResult(bytes.slice());
     if (result.type === "invalid") this.#reject(invalidError(result.message));
     else this.#resolve(result);

@@ -16,7 +16,7 @@ import type { EtcdError } from "../etcd_error.ts";
 import type { EtcdNode } from "./etcd_node.ts";
 import type { NodeAdministration } from "./node_administration.ts";
 
-export type Carried = Exclude<KvResult, { readonly type: "invalid" }>;
+export type ValidResult = Exclude<KvResult, { readonly type: "invalid" }>;
 
 /** Either an `AbortSignal` or a `Wait` from etcd_calls.ts. */
 export type Abortable = Pick<AbortSignal, "aborted">;
@@ -29,7 +29,7 @@ export interface WatchListener {
    * Receives notifications in revision order. If the watch cannot continue, the last one is
    * `compacted`. Listeners must not modify the object, because other watches share it.
    */
-  told(result: Carried): void;
+  notify(result: ValidResult): void;
   /** A new watch can resume from the last delivered revision. */
   failed(error: Error): void;
 }
@@ -48,11 +48,11 @@ export interface OpenWatch {
  * Receives the outcome of a request exactly once, either synchronously or later. Its methods must
  * not throw.
  */
-export interface ResultTaker {
+export interface ResultSink {
   /** True if the caller has stopped waiting. The request is then not retried. */
   readonly isGone?: boolean;
   /** Receives the encoded result. The buffer may be reused after this call returns. */
-  answered(result: Uint8Array): void;
+  succeeded(result: Uint8Array): void;
   failed(error: EtcdError): void;
 }
 
@@ -63,13 +63,13 @@ export interface EtcdClient {
   /** The index of the client's last applied command. The local node may not have applied it yet. */
   readonly knownIndex: Index;
   /** Retries across leader changes, without applying the command twice. */
-  command(command: KvCommand, wait?: Abortable): Promise<Carried>;
+  command(command: KvCommand, wait?: Abortable): Promise<ValidResult>;
   /** The read is linearizable unless `isSerializable` is true. */
-  query(query: KvQuery, options?: { readonly isSerializable?: boolean }): Promise<Carried>;
+  query(query: KvQuery, options?: { readonly isSerializable?: boolean }): Promise<ValidResult>;
   /** Like `command`, but avoids creating a promise. */
-  propose(command: Uint8Array, taker: ResultTaker): void;
+  propose(command: Uint8Array, sink: ResultSink): void;
   /** Like `query`, but avoids creating a promise. */
-  ask(query: Uint8Array, isSerializable: boolean, taker: ResultTaker): void;
+  ask(query: Uint8Array, isSerializable: boolean, sink: ResultSink): void;
   /** Starts a watch on the local node. */
   watch(watch: KvWatch, listener: WatchListener): OpenWatch;
   /** `revision` defaults to the revision of the last applied change. */

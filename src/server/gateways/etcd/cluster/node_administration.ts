@@ -7,7 +7,7 @@ import { assert } from "../../../../base/assert.ts";
 import { InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
 import type { NodeReadings } from "../../../../core/observability/node_readings.ts";
 import type { NodeId } from "../../../../base/types.ts";
-import type { ClientJudge } from "../../../node/clients/access_control.ts";
+import type { ClientAuthorizer } from "../../../node/clients/access_control.ts";
 import type { AdministeredNode } from "../../../node/gateway.ts";
 import type { ThisNode } from "../../../node/this_node.ts";
 import { etcdError } from "../etcd_error.ts";
@@ -15,22 +15,22 @@ import { etcdError } from "../etcd_error.ts";
 /** Each client connection has its own instance, which checks that client's permissions. */
 export class NodeAdministration {
   readonly #node: ThisNode;
-  readonly #asked: AdministeredNode;
-  readonly #judge: ClientJudge | null;
+  readonly #requests: AdministeredNode;
+  readonly #access: ClientAuthorizer | null;
 
   /** Without a permission checker (null), all operations are allowed. */
-  constructor(node: ThisNode, asked: AdministeredNode, judge: ClientJudge | null) {
+  constructor(node: ThisNode, requests: AdministeredNode, access: ClientAuthorizer | null) {
     this.#node = node;
-    this.#asked = asked;
-    this.#judge = judge;
+    this.#requests = requests;
+    this.#access = access;
   }
 
   readings(): NodeReadings {
-    return this.#asked.readings();
+    return this.#requests.readings();
   }
 
   /** A leader knows this for all members, and a follower only for itself. */
-  get withoutRoom(): readonly NodeId[] {
+  get fullDiskIds(): readonly NodeId[] {
     return this.#node.running?.consensus.status().withoutRoom ?? [];
   }
 
@@ -49,13 +49,13 @@ export class NodeAdministration {
    * @throws {DeniedError} If the client does not have permission.
    */
   async transferLeadership(target: NodeId): Promise<void> {
-    const denied = this.#judge?.operatorError("leadership") ?? null;
+    const denied = this.#access?.operatorError("leadership") ?? null;
     if (denied !== null) throw denied;
     const { leader, options: { nodeId } } = this.#node;
     if (leader?.id !== nodeId) throw etcdError("notLeader");
-    await this.#asked.transferLeadership(target).catch((error) => {
-      const isNobody = error instanceof RefusedError || error instanceof InvalidRequestError;
-      throw isNobody ? etcdError("badTransferee") : error;
+    await this.#requests.transferLeadership(target).catch((error) => {
+      const isBadTarget = error instanceof RefusedError || error instanceof InvalidRequestError;
+      throw isBadTarget ? etcdError("badTransferee") : error;
     });
   }
 }

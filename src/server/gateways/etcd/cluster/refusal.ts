@@ -9,7 +9,7 @@ import { errorCodeOf } from "../../../node/clients/error_code.ts";
 import { ForwardedError } from "../../../node/clients/forwarder.ts";
 import { isNewerCommand } from "../../../../core/wire/messages/legacy_text.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
-import type { Carried } from "./etcd_client.ts";
+import type { ValidResult } from "./etcd_client.ts";
 
 export interface Refusal {
   /** The error for the client if the request is not retried, or if the retries time out. */
@@ -79,11 +79,11 @@ export function invalidError(message: string): EtcdError {
 }
 
 /** @throws {EtcdError} If the result reports a failure, or has an unexpected type. */
-export function expectResult<Type extends Carried["type"]>(
-  result: Carried,
+export function expectResult<Type extends ValidResult["type"]>(
+  result: ValidResult,
   type: Type,
-): Extract<Carried, { readonly type: Type }> {
-  if (result.type === type) return result as Extract<Carried, { readonly type: Type }>;
+): Extract<ValidResult, { readonly type: Type }> {
+  if (result.type === type) return result as Extract<ValidResult, { readonly type: Type }>;
   switch (result.type) {
     case "compacted":
     case "futureRevision":

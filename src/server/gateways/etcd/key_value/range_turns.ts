@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { RANGES_HELD_BYTES_MAX, RANGES_TOGETHER_MAX } from "../../../../base/limits.ts";
+import { RANGES_HELD_BYTES_MAX, RANGES_PARALLEL_MAX } from "../../../../base/limits.ts";
 import { nextTurn } from "../../../../base/runtime/next_turn.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 import type { KvRange } from "../../../../core/wire/messages/kv_messages.ts";
@@ -25,12 +25,12 @@ const CHECK_MS = 10;
  * The limit counts checks, so clients get more time if the node is busy.
  */
 const READ_BYTES = 64 * 1024;
-const IDLE_LOOKS_MAX = 50;
+const IDLE_CHECKS_MAX = 50;
 /** How long a result is cached for other clients. */
-const KEPT_MS = 1_000;
+const CACHE_MS = 1_000;
 
 /** Admits waiting callers in FIFO order. */
-class Gate {
+class Semaphore {
   #free: number;
   readonly #waiting: (() => void)[] = [];
 
@@ -38,11 +38,11 @@ class Gate {
     this.#free = count;
   }
 
-  async pass<Result>(through: () => Promise<Result>): Promise<Result> {
+  async run<Result>(task: () => Promise<Result>): Promise<Result> {
     if (this.#free > 0) this.#free -= 1;
     else await new Promise<void>((resolve) => void this.#waiting.push(resolve));
     try {
-      return await through();
+      return await task();
     } finally {
       const next = this.#waiting.shift();
       if (next === undefined) this.#free += 1;
@@ -53,27 +53,27 @@ class Gate {
 
 const NOTHING = (): void => {};
 
-export class RangeTurns {
-  static readonly #ofNodes = new WeakMap<EtcdNode, RangeTurns>();
+export class RangeLimiter {
+  static readonly #ofNodes = new WeakMap<EtcdNode, RangeLimiter>();
   readonly #node: EtcdNode;
   /** The reads in progress and the last completed read, by serialized request. */
   readonly #readings = new Map<string, Promise<FoundRange>>();
   /** Evicts the last completed read. Only one result is cached, because results are large. */
-  #forgetLast = NOTHING;
-  readonly #toRead = new Gate(RANGES_TOGETHER_MAX);
-  readonly #toAnswer = new Gate(1);
+  #evictLast = NOTHING;
+  readonly #toRead = new Semaphore(RANGES_PARALLEL_MAX);
+  readonly #toAnswer = new Semaphore(1);
   /** The number of unread bytes at the last significant change. */
   #seenBytes = 0;
-  #idleLooks = 0;
+  #idleChecks = 0;
 
   private constructor(node: EtcdNode) {
     this.#node = node;
   }
 
-  static at(node: EtcdNode): RangeTurns {
-    let turns = this.#ofNodes.get(node);
-    if (turns === undefined) this.#ofNodes.set(node, turns = new RangeTurns(node));
-    return turns;
+  static at(node: EtcdNode): RangeLimiter {
+    let limiter = this.#ofNodes.get(node);
+    if (limiter === undefined) this.#ofNodes.set(node, limiter = new RangeLimiter(node));
+    return limiter;
   }
 
   /**
@@ -97,7 +97,7 @@ export class RangeTurns {
       // The other read may fail because its client disconnected, so try again.
       const result = await theirs.catch(() => null);
       if (result === null) continue;
-      await this.#toAnswer.pass(async () => {
+      await this.#toAnswer.run(async () => {
         // Yield so that the previous response is sent and counted in `heldBytes` first.
         await nextTurn(this.#node.clock);
         await this.#untilRead();
@@ -107,15 +107,15 @@ export class RangeTurns {
   }
 
   /** Runs `read` under the concurrency and memory limits, without sharing its result. */
-  async pass<Result>(read: () => Promise<Result>): Promise<Result> {
-    return await this.#toRead.pass(async () => {
+  async run<Result>(read: () => Promise<Result>): Promise<Result> {
+    return await this.#toRead.run(async () => {
       await this.#untilRead();
       return await read();
     });
   }
 
   async #begin(name: string, read: () => Promise<FoundRange>): Promise<FoundRange> {
-    const reading = this.pass(read);
+    const reading = this.run(read);
     this.#readings.set(name, reading);
     try {
       return await reading;
@@ -128,11 +128,11 @@ export class RangeTurns {
   }
 
   #keep(name: string, reading: Promise<FoundRange>): void {
-    this.#forgetLast();
+    this.#evictLast();
     const { clock } = this.#node;
-    const timer = clock.setTimer(() => this.#forgetLast(), KEPT_MS);
-    this.#forgetLast = () => {
-      this.#forgetLast = NOTHING;
+    const timer = clock.setTimer(() => this.#evictLast(), CACHE_MS);
+    this.#evictLast = () => {
+      this.#evictLast = NOTHING;
       clock.clearTimer(timer);
       if (this.#readings.get(name) === reading) this.#readings.delete(name);
     };
@@ -143,10 +143,10 @@ export class RangeTurns {
     for (;;) {
       const { heldBytes } = this.#node;
       const isRead = heldBytes <= this.#seenBytes - READ_BYTES;
-      if (isRead) this.#idleLooks = 0;
+      if (isRead) this.#idleChecks = 0;
       if (isRead || heldBytes > this.#seenBytes) this.#seenBytes = heldBytes;
-      if (heldBytes <= RANGES_HELD_BYTES_MAX || this.#idleLooks >= IDLE_LOOKS_MAX) return;
-      this.#idleLooks += 1;
+      if (heldBytes <= RANGES_HELD_BYTES_MAX || this.#idleChecks >= IDLE_CHECKS_MAX) return;
+      this.#idleChecks += 1;
       await new Promise<void>((resolve) => void clock.setTimer(resolve, CHECK_MS));
     }
   }

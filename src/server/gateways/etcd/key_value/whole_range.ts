@@ -15,8 +15,8 @@ import {
 import { nextTurn } from "../../../../base/runtime/next_turn.ts";
 import { endOfRange, keyRange } from "../../../../core/state_machine/key_value/key_range.ts";
 import {
-  answerBytesOf,
   comparatorOf,
+  responseBytes,
 } from "../../../../core/state_machine/key_value/key_value_range.ts";
 import { type KeyValue, RangeResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
 import type {
@@ -31,7 +31,7 @@ import type { EtcdClient } from "../cluster/etcd_client.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import { etcdKeyValue, type FoundRange } from "./key_value_requests.ts";
-import { RangeTurns } from "./range_turns.ts";
+import { RangeLimiter } from "./range_turns.ts";
 import { expectResult } from "../cluster/refusal.ts";
 
 /**
@@ -68,15 +68,15 @@ export async function wholeRange(
   const isSorted = order.by === "key" && !isBackwards;
   const what = { revision: first.revision, isSorted };
   const read = (wanted: KvRange, readAll: () => Promise<FoundRange>): Promise<FoundRange> =>
-    isAtOnce ? readAll() : RangeTurns.at(client.node).read(wanted, what, readAll);
+    isAtOnce ? readAll() : RangeLimiter.at(client.node).read(wanted, what, readAll);
   if (isSorted) {
     const wanted = { ...range, revision };
     return await read(wanted, async () => {
-      const pieces = [encodeKeys(client.node, first.entries)];
-      const more = await readOn(client, wanted, { first, isAtOnce }, (page) => {
-        pieces.push(encodeKeys(client.node, page));
+      const chunks = [encodeKeys(client.node, first.entries)];
+      const more = await readPages(client, wanted, { first, isAtOnce }, (page) => {
+        chunks.push(encodeKeys(client.node, page));
       });
-      return { ...first, entries: [], encoded: new EncodedItems(pieces), more };
+      return { ...first, entries: [], encoded: new EncodedItems(chunks), more };
     });
   }
   // Sorting by another field needs all entries, and a large descending range is faster if it is
@@ -87,7 +87,7 @@ export async function wholeRange(
   const { entries } = await read(all, async () => {
     const entries: KvEntry[] = [];
     const nothing = { ...first, entries, more: true };
-    await readOn(client, all, { first: nothing, isAtOnce }, (page) => {
+    await readPages(client, all, { first: nothing, isAtOnce }, (page) => {
       for (const entry of page) entries.push(entry);
     });
     return nothing;
@@ -96,13 +96,13 @@ export async function wholeRange(
   return {
     ...first,
     entries: [],
-    encoded: await encodeInTurns(client.node, sorted, { withValues: range.withValues, isAtOnce }),
+    encoded: await encodePages(client.node, sorted, { withValues: range.withValues, isAtOnce }),
     more: limit > 0 && entries.length > limit,
   };
 }
 
 /** Reads the pages after `first`. Returns true if more keys remain beyond the limit. */
-async function readOn(
+async function readPages(
   client: EtcdClient,
   range: KvRange,
   { first, isAtOnce }: { readonly first: KvRangeResult; readonly isAtOnce: boolean },
@@ -122,7 +122,7 @@ async function readOn(
       last = found.entries.at(-1) ?? last;
       keyCount += found.entries.length;
       ({ more } = found);
-      const pageBytes = found.entries.reduce((sum, entry) => sum + answerBytesOf(entry), 0);
+      const pageBytes = found.entries.reduce((sum, entry) => sum + responseBytes(entry), 0);
       bytes += pageBytes;
       const clientBytes = count(client, pageBytes);
       const nodeBytes = count(client.node, pageBytes);
@@ -162,31 +162,31 @@ function encodeKeys({ leaseIds }: EtcdNode, entries: readonly KvEntry[]): Uint8A
   return encodeMessage(RangeResponse, { kvs });
 }
 
-async function encodeInTurns(
+async function encodePages(
   node: EtcdNode,
   entries: readonly KvEntry[],
   { withValues, isAtOnce }: { readonly withValues: boolean; readonly isAtOnce: boolean },
 ): Promise<EncodedItems<KeyValue>> {
-  const pieces: Uint8Array[] = [];
+  const chunks: Uint8Array[] = [];
   let page: KvEntry[] = [];
   let bytes = 0;
   for (const entry of entries) {
     const sent = withValues ? entry : { ...entry, value: NO_BYTES };
     page.push(sent);
-    bytes += answerBytesOf(sent);
+    bytes += responseBytes(sent);
     if (page.length < LIST_ITEMS_MAX && bytes < LIST_BYTES_MAX) continue;
-    pieces.push(encodeKeys(node, page));
+    chunks.push(encodeKeys(node, page));
     page = [];
     bytes = 0;
     if (!isAtOnce) await nextTurn(node.clock);
   }
-  if (page.length > 0) pieces.push(encodeKeys(node, page));
-  return new EncodedItems(pieces);
+  if (page.length > 0) chunks.push(encodeKeys(node, page));
+  return new EncodedItems(chunks);
 }
 
-function count(whose: EtcdClient | EtcdNode, bytes: number): number {
-  const all = (gathered.get(whose) ?? 0) + bytes;
-  gathered.set(whose, all);
+function count(owner: EtcdClient | EtcdNode, bytes: number): number {
+  const all = (gathered.get(owner) ?? 0) + bytes;
+  gathered.set(owner, all);
   return all;
 }
 

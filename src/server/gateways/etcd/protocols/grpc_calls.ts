@@ -8,19 +8,19 @@ import { GRPC_MESSAGE_BYTES_MAX } from "../../../../base/limits.ts";
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
 import {
   decodeMessage,
+  encodeChunks,
   encodeMessage,
-  encodePieces,
 } from "../../../../core/wire/protobuf/binary.ts";
 import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import type { GrpcCall, GrpcListener } from "../../http/calls.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { etcdErrorOf } from "../cluster/refusal.ts";
 import {
-  type Answering,
+  type CallContext,
   type Reply,
   type RequestStream,
   type ResponseStream,
-  sendWhenThere,
+  sendWhenReady,
   type ServedCalls,
   type SharedFields,
   type StreamCall,
@@ -35,20 +35,20 @@ const LEADER_CHECK_MS = 1_000;
 /** Such a stream ends after this many consecutive checks without a leader. */
 const LEADERLESS_CHECKS = 3;
 
-export function answerGrpc(call: GrpcCall, { client, calls, stopping }: Answering): void {
+export function handleGrpc(call: GrpcCall, { client, calls, stopping }: CallContext): void {
   const served = calls.grpc.get(call.path);
   if (served !== undefined) call.tally = served.tally.begin();
   const wantsLeader = call.header("hasleader") === "true";
   if (served?.unary === null) {
     call.isEndless = true;
-    const answer = new StreamAnswer(call, client, served.stream);
+    const answer = new StreamHandler(call, client, served.stream);
     call.listen(answer);
     return answer.begin(stopping, wantsLeader);
   }
   if (wantsLeader && client.node.leader === null) return finishCall(call, etcdError("noLeader"));
   if (served === undefined) return finishCall(call, unknownError(call.path, calls));
   call.isEndless = served.unary.isEndless === true;
-  call.listen(new UnaryAnswer(call, client, served.unary));
+  call.listen(new UnaryHandler(call, client, served.unary));
 }
 
 /** Clients use this standard gRPC error to detect which features a server supports. */
@@ -61,11 +61,11 @@ function unknownError(path: string, calls: ServedCalls): EtcdError {
   );
 }
 
-class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
+class UnaryHandler extends Wait implements GrpcListener, Reply<unknown> {
   readonly #call: GrpcCall;
   readonly #client: EtcdClient;
   readonly #unary: UnaryCall;
-  #isAsked = false;
+  #hasRequest = false;
 
   constructor(call: GrpcCall, client: EtcdClient, unary: UnaryCall) {
     super();
@@ -76,25 +76,27 @@ class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
 
   message(bytes: Uint8Array): void {
     // Ignore any messages after the first.
-    if (this.#isAsked) return;
-    this.#isAsked = true;
-    const { readUsual, request: type } = this.#unary;
-    const request = readUsual?.(bytes) ?? readRequest(this.#call, type, bytes);
+    if (this.#hasRequest) return;
+    this.#hasRequest = true;
+    const { fastDecode, request: type } = this.#unary;
+    const request = fastDecode?.(bytes) ?? readRequest(this.#call, type, bytes);
     if (request === null) return;
     try {
       const answer = this.#unary.answer(this.#client, request, this);
-      if (answer !== null) sendWhenThere(answer, this);
+      if (answer !== null) sendWhenReady(answer, this);
     } catch (error) {
       this.fail(error as Error);
     }
   }
 
   ended(): void {
-    if (!this.#isAsked) this.#call.finish(GRPC_STATUS.internal, "The call has no request message");
+    if (!this.#hasRequest) {
+      this.#call.finish(GRPC_STATUS.internal, "The call has no request message");
+    }
   }
 
   cancelled(): void {
-    this.#isAsked = true;
+    this.#hasRequest = true;
     this.abort();
   }
 
@@ -105,7 +107,7 @@ class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
     try {
       if (response instanceof Uint8Array) this.#call.send(response);
       else {
-        const [first, ...rest] = encodePieces(this.#unary.response, response);
+        const [first, ...rest] = encodeChunks(this.#unary.response, response);
         this.#call.send(first!, rest);
       }
     } catch (error) {
@@ -119,14 +121,14 @@ class UnaryAnswer extends Wait implements GrpcListener, Reply<unknown> {
   }
 }
 
-class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
+class StreamHandler implements GrpcListener, ResponseStream<unknown> {
   readonly #call: GrpcCall;
   readonly #client: EtcdClient;
   readonly #stream: StreamCall;
   /** Null before the stream starts and after it ends. */
   #requests: RequestStream<unknown> | null = null;
   #isOver = false;
-  #forget: () => void = () => {};
+  #cleanup: () => void = () => {};
 
   constructor(call: GrpcCall, client: EtcdClient, stream: StreamCall) {
     this.#call = call;
@@ -136,10 +138,10 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
 
   begin(stopping: Stopping, wantsLeader: boolean): void {
     const stop = (): void => this.#abandon(etcdError("stopped"));
-    const forgetStop = stopping.listen(stop);
+    const unlisten = stopping.listen(stop);
     const endChecks = wantsLeader ? this.#checkLeader() : null;
-    this.#forget = (): void => {
-      forgetStop();
+    this.#cleanup = (): void => {
+      unlisten();
       endChecks?.();
     };
     const requests = this.#stream.open(this.#client, this);
@@ -181,7 +183,7 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
 
   send(response: Sendable<unknown>, shared?: SharedFields<unknown>): void {
     if (this.#isOver) return;
-    this.#call.send(encodeMessage(this.#stream.response, response), shared?.pieces);
+    this.#call.send(encodeMessage(this.#stream.response, response), shared?.chunks);
   }
 
   finish(error: Error | null): void {
@@ -219,7 +221,7 @@ class StreamAnswer implements GrpcListener, ResponseStream<unknown> {
   #end(): void {
     this.#isOver = true;
     this.#requests = null;
-    this.#forget();
+    this.#cleanup();
   }
 }
 

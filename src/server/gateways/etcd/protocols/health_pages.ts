@@ -6,17 +6,17 @@
  *
  * @module
  */
-import { type HttpAnswer, TEXT_TYPE } from "../../http/calls.ts";
+import { type HttpResponse, TEXT_TYPE } from "../../http/calls.ts";
 import { catchUp, type EtcdClient } from "../cluster/etcd_client.ts";
 import { administrationOf } from "../cluster/node_administration.ts";
 import { etcdError } from "../etcd_error.ts";
 import { alarmsOf } from "../services/maintenance_service.ts";
 
-interface Asked {
+interface PageContext {
   readonly client: EtcdClient;
 }
 
-type HealthPage = (asked: Asked, query: string) => Promise<HttpAnswer>;
+type HealthPage = (params: PageContext, query: string) => Promise<HttpResponse>;
 
 /** Returns the reason why the check fails, or null if it passes. */
 type Check = (client: EtcdClient) => string | null | Promise<string | null>;
@@ -42,19 +42,19 @@ export const HEALTH_PAGES: readonly (readonly [string, HealthPage])[] = [
  * `?serializable=true`, a local check replaces the read. Probes that restart nodes should pass
  * `?exclude=NOSPACE`.
  */
-async function healthPage({ client }: Asked, query: string): Promise<HttpAnswer> {
-  const reason = await illnessOf(client, new URLSearchParams(query));
+async function healthPage({ client }: PageContext, query: string): Promise<HttpResponse> {
+  const reason = await healthError(client, new URLSearchParams(query));
   const body = JSON.stringify({ health: String(reason === ""), reason });
   return { status: reason === "" ? 200 : 503, contentType: TEXT_TYPE, body };
 }
 
 /** Returns the same text as etcd, or an empty string if the node is healthy. */
-async function illnessOf(client: EtcdClient, asked: URLSearchParams): Promise<string> {
-  const alarm = alarmsAt(client).find((name) => !asked.getAll("exclude").includes(name));
+async function healthError(client: EtcdClient, params: URLSearchParams): Promise<string> {
+  const alarm = alarmsAt(client).find((name) => !params.getAll("exclude").includes(name));
   if (alarm !== undefined) return `ALARM ${alarm}`;
-  const isOwn = asked.get("serializable") === "true";
-  if (!isOwn && client.node.leader === null) return "RAFT NO LEADER";
-  const failure = isOwn ? checkState(client) : await checkRead(client);
+  const isLocal = params.get("serializable") === "true";
+  if (!isLocal && client.node.leader === null) return "RAFT NO LEADER";
+  const failure = isLocal ? checkState(client) : await checkRead(client);
   return failure === null ? "" : `RANGE ERROR:${failure}`;
 }
 
@@ -66,15 +66,15 @@ function pagesOf(path: string, checks: readonly NamedCheck[]): (readonly [string
     if (checkVoter(client) !== null) excluded.push("non_learner");
     return checksPage(checks.filter(([name]) => !excluded.includes(name)), { client, query });
   };
-  const alone = (check: NamedCheck): HealthPage => ({ client }, query) =>
+  const single = (check: NamedCheck): HealthPage => ({ client }, query) =>
     checksPage([check], { client, query });
-  return [[path, all], ...checks.map((check) => [`${path}/${check[0]}`, alone(check)] as const)];
+  return [[path, all], ...checks.map((check) => [`${path}/${check[0]}`, single(check)] as const)];
 }
 
 async function checksPage(
   checks: readonly NamedCheck[],
-  { client, query }: Asked & { readonly query: string },
-): Promise<HttpAnswer> {
+  { client, query }: PageContext & { readonly query: string },
+): Promise<HttpResponse> {
   const failures = await Promise.all(checks.map(([, check]) => check(client)));
   const lines = checks.map(([name], index) =>
     failures[index] === null ? `[+]${name} ok\n` : `[-]${name} failed: ${failures[index]}\n`

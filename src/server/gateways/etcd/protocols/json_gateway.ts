@@ -10,12 +10,12 @@
 import { ProtocolError } from "../../../../base/errors.ts";
 import { nextTurn } from "../../../../base/runtime/next_turn.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
-import { fromJson, jsonPieces, parseJson, toJson } from "../../../../core/wire/protobuf/json.ts";
+import { fromJson, jsonChunks, parseJson, toJson } from "../../../../core/wire/protobuf/json.ts";
 import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
-import { type HttpAnswer, type HttpExchange, type Tally, TEXT_TYPE } from "../../http/calls.ts";
+import { type HttpExchange, type HttpResponse, type Tally, TEXT_TYPE } from "../../http/calls.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import type {
-  Answering,
+  CallContext,
   RequestStream,
   ResponseStream,
   SharedFields,
@@ -51,22 +51,22 @@ const TURN_CHARACTERS = 256 * 1024;
 const decoder = new TextDecoder();
 const encoder = new TextEncoder();
 
-export interface JsonAnswering extends Answering {
-  metrics(): Promise<HttpAnswer>;
+export interface JsonContext extends CallContext {
+  metrics(): Promise<HttpResponse>;
 }
 
-type Page = (answering: JsonAnswering, query: string) => Promise<HttpAnswer>;
+type Page = (context: JsonContext, query: string) => Promise<HttpResponse>;
 
 const pages: ReadonlyMap<string, Page> = new Map<string, Page>([
   ["/version", versionPage],
   ...HEALTH_PAGES,
-  ["/metrics", (answering) => answering.metrics()],
+  ["/metrics", (context) => context.metrics()],
 ]);
 
-export function answerHttp(exchange: HttpExchange, answering: JsonAnswering): void {
+export function handleHttp(exchange: HttpExchange, context: JsonContext): void {
   const { method, path } = exchange;
   const refuse = (status: number, reason: string): void =>
-    exchange.answer(status, TEXT_TYPE, `${reason}\n`);
+    exchange.respond(status, TEXT_TYPE, `${reason}\n`);
   // Otherwise any web page could write to a node that the visitor's browser can reach.
   if (exchange.header("origin") !== null) {
     return refuse(403, "Browser requests are not allowed: the request has an Origin header");
@@ -74,28 +74,28 @@ export function answerHttp(exchange: HttpExchange, answering: JsonAnswering): vo
   const page = pages.get(path);
   if (page !== undefined) {
     if (method === "GET" || method === "HEAD") {
-      return void answerPage(exchange, page(answering, exchange.query));
+      return void sendPage(exchange, page(context, exchange.query));
     }
     return refuse(405, "Method Not Allowed");
   }
   const prefix = PREFIXES.find((known) => path.startsWith(known));
   if (prefix === undefined) return refuse(404, "404 page not found");
-  const served = answering.calls.json.get(path.slice(prefix.length));
+  const served = context.calls.json.get(path.slice(prefix.length));
   if (served === undefined) return refuse(404, "Not Found");
   exchange.isEndless = served.unary === null || served.unary.isEndless === true;
   if (method !== "POST") return refuse(405, "Method Not Allowed");
   const tally = served.tally.begin();
   if (served.unary === null) {
-    void new StreamAnswer(exchange, served.stream, tally).answer(answering);
-  } else void answerUnary(exchange, answering.client, { unary: served.unary, tally });
+    void new StreamHandler(exchange, served.stream, tally).run(context);
+  } else void handleUnary(exchange, context.client, { unary: served.unary, tally });
 }
 
-async function answerPage(exchange: HttpExchange, page: Promise<HttpAnswer>): Promise<void> {
+async function sendPage(exchange: HttpExchange, page: Promise<HttpResponse>): Promise<void> {
   const { status, contentType, body } = await page;
-  exchange.answer(status, contentType, body);
+  exchange.respond(status, contentType, body);
 }
 
-function versionPage(): Promise<HttpAnswer> {
+function versionPage(): Promise<HttpResponse> {
   const body = JSON.stringify({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_CLUSTER_VERSION });
   return Promise.resolve({ status: 200, contentType: JSON_TYPE, body });
 }
@@ -116,20 +116,20 @@ async function readRequest<Request>(
   }
 }
 
-function answerError(exchange: HttpExchange, { status, message }: EtcdError): void {
+function sendError(exchange: HttpExchange, { status, message }: EtcdError): void {
   const body = JSON.stringify({ error: message, message, code: status });
-  exchange.answer(HTTP_STATUS[status] ?? 500, JSON_TYPE, body);
+  exchange.respond(HTTP_STATUS[status] ?? 500, JSON_TYPE, body);
 }
 
 /** Encodes the strings as UTF-8 chunks, and yields to the event loop after each chunk. */
-async function writeInTurns(
-  pieces: Iterable<string>,
+async function encodeChunks(
+  parts: Iterable<string>,
   clock: Clock,
 ): Promise<readonly Uint8Array[]> {
   const written: Uint8Array[] = [];
   let text = "";
-  for (const piece of pieces) {
-    text += piece;
+  for (const part of parts) {
+    text += part;
     if (text.length < TURN_CHARACTERS) continue;
     written.push(encoder.encode(text));
     text = "";
@@ -139,7 +139,7 @@ async function writeInTurns(
   return written;
 }
 
-async function answerUnary(
+async function handleUnary(
   exchange: HttpExchange,
   client: EtcdClient,
   { unary: call, tally }: { readonly unary: UnaryCall; readonly tally: Tally },
@@ -148,19 +148,19 @@ async function answerUnary(
   exchange.listen({ cancelled: () => reply.abort(), drained: () => {} });
   try {
     const request = await readRequest(exchange, call.request);
-    const response = await reply.ask(client, request);
-    const text = await writeInTurns(jsonPieces(call.response, response), client.node.clock);
-    exchange.answer(200, JSON_TYPE, text);
+    const response = await reply.run(client, request);
+    const text = await encodeChunks(jsonChunks(call.response, response), client.node.clock);
+    exchange.respond(200, JSON_TYPE, text);
     tally.end(GRPC_STATUS.ok);
   } catch (error) {
     if (reply.aborted) return tally.end(GRPC_STATUS.cancelled);
     const known = etcdErrorOf(error as Error);
     tally.end(known.status);
-    answerError(exchange, known);
+    sendError(exchange, known);
   }
 }
 
-class StreamAnswer implements ResponseStream<unknown> {
+class StreamHandler implements ResponseStream<unknown> {
   readonly messageBytesMax = Infinity;
   readonly #exchange: HttpExchange;
   readonly #stream: StreamCall;
@@ -168,7 +168,7 @@ class StreamAnswer implements ResponseStream<unknown> {
   #requests: RequestStream<unknown> | null = null;
   #hasBegun = false;
   #isOver = false;
-  #forget: () => void = () => {};
+  #unlisten: () => void = () => {};
 
   constructor(exchange: HttpExchange, stream: StreamCall, tally: Tally) {
     this.#exchange = exchange;
@@ -180,7 +180,7 @@ class StreamAnswer implements ResponseStream<unknown> {
     return this.#exchange.takesMore;
   }
 
-  async answer({ client, stopping }: Answering): Promise<void> {
+  async run({ client, stopping }: CallContext): Promise<void> {
     this.#exchange.listen({
       cancelled: () => this.#abandon(),
       drained: () => this.#requests?.drained(),
@@ -192,7 +192,7 @@ class StreamAnswer implements ResponseStream<unknown> {
         this.finish(etcdError("stopped"));
         this.#requests?.cancelled();
       };
-      this.#forget = stopping.listen(stop);
+      this.#unlisten = stopping.listen(stop);
       this.#requests = this.#stream.open(client, this);
       this.#requests.message(request);
       this.#requests.ended();
@@ -203,16 +203,16 @@ class StreamAnswer implements ResponseStream<unknown> {
   }
 
   send(response: Sendable<unknown>, shared?: SharedFields<unknown>): void {
-    const whole = shared === undefined ? response : { ...response, ...shared.value };
-    this.#write({ result: toJson(this.#stream.response, whole) });
+    const merged = shared === undefined ? response : { ...response, ...shared.value };
+    this.#write({ result: toJson(this.#stream.response, merged) });
   }
 
   finish(error: Error | null): void {
     if (this.#isOver) return;
     const known = error === null ? null : etcdErrorOf(error);
-    if (known !== null && !this.#hasBegun) answerError(this.#exchange, known);
+    if (known !== null && !this.#hasBegun) sendError(this.#exchange, known);
     else {
-      if (known !== null) this.#write({ error: lineOf(known) });
+      if (known !== null) this.#write({ error: errorLine(known) });
       this.#begin();
       this.#exchange.end();
     }
@@ -240,11 +240,11 @@ class StreamAnswer implements ResponseStream<unknown> {
   #end(status: GrpcStatus): void {
     this.#tally.end(status);
     this.#isOver = true;
-    this.#forget();
+    this.#unlisten();
   }
 }
 
 /** The error must go in the body, because HTTP status 200 has already been sent. */
-function lineOf({ status, message }: EtcdError): Readonly<Record<string, unknown>> {
+function errorLine({ status, message }: EtcdError): Readonly<Record<string, unknown>> {
   return { grpc_code: status, http_code: HTTP_STATUS[status] ?? 500, message };
 }

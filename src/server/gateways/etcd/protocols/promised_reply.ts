@@ -20,7 +20,7 @@ export class PromisedReply<Request, Response> extends Wait {
     this.#call = call;
   }
 
-  ask(client: EtcdClient, request: Request): Promise<Sendable<Response>> {
+  run(client: EtcdClient, request: Request): Promise<Sendable<Response>> {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;

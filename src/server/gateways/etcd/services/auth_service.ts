@@ -13,10 +13,10 @@ import {
 import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
 import { type EtcdCalls, unary, type UnaryCall } from "../etcd_calls.ts";
 import { etcdError } from "../etcd_error.ts";
-import { leftOut } from "./left_out.ts";
+import { unsupported } from "./left_out.ts";
 
 /** The values are the JSON gateway paths. */
-const LEFT_OUT = {
+const UNSUPPORTED = {
   AuthEnable: "auth/enable",
   UserAdd: "auth/user/add",
   UserDelete: "auth/user/delete",
@@ -39,7 +39,7 @@ function headerOnly(path: string): UnaryCall {
   }) as UnaryCall;
 }
 
-function noneOf(what: "userNotFound" | "roleNotFound", path: string): UnaryCall {
+function notFound(what: "userNotFound" | "roleNotFound", path: string): UnaryCall {
   const answer = (): Promise<never> => Promise.reject(etcdError(what));
   return unary({ request: Empty, response: Empty, json: [path], answer }) as UnaryCall;
 }
@@ -62,12 +62,12 @@ export const AUTH_CALLS: EtcdCalls = {
     "etcdserverpb.Auth/AuthDisable": headerOnly("auth/disable"),
     "etcdserverpb.Auth/UserList": headerOnly("auth/user/list"),
     "etcdserverpb.Auth/RoleList": headerOnly("auth/role/list"),
-    "etcdserverpb.Auth/UserGet": noneOf("userNotFound", "auth/user/get"),
-    "etcdserverpb.Auth/RoleGet": noneOf("roleNotFound", "auth/role/get"),
+    "etcdserverpb.Auth/UserGet": notFound("userNotFound", "auth/user/get"),
+    "etcdserverpb.Auth/RoleGet": notFound("roleNotFound", "auth/role/get"),
     ...Object.fromEntries(
-      Object.entries(LEFT_OUT).map(([name, path]): [string, UnaryCall] => [
+      Object.entries(UNSUPPORTED).map(([name, path]): [string, UnaryCall] => [
         `etcdserverpb.Auth/${name}`,
-        leftOut("users", path),
+        unsupported("users", path),
       ]),
     ),
   },

@@ -12,7 +12,7 @@ import type { MessageValue, Sendable } from "../../../../core/wire/protobuf/mess
 import { catchUp, type EtcdClient } from "../cluster/etcd_client.ts";
 import { administrationOf } from "../cluster/node_administration.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
-import { leftOut } from "./left_out.ts";
+import { unsupported } from "./left_out.ts";
 
 export const CLUSTER_CALLS: EtcdCalls = {
   unary: {
@@ -22,10 +22,10 @@ export const CLUSTER_CALLS: EtcdCalls = {
       json: ["cluster/member/list"],
       answer: memberList,
     }),
-    "etcdserverpb.Cluster/MemberAdd": leftOut("members", "cluster/member/add"),
-    "etcdserverpb.Cluster/MemberRemove": leftOut("members", "cluster/member/remove"),
-    "etcdserverpb.Cluster/MemberUpdate": leftOut("members", "cluster/member/update"),
-    "etcdserverpb.Cluster/MemberPromote": leftOut("members", "cluster/member/promote"),
+    "etcdserverpb.Cluster/MemberAdd": unsupported("members", "cluster/member/add"),
+    "etcdserverpb.Cluster/MemberRemove": unsupported("members", "cluster/member/remove"),
+    "etcdserverpb.Cluster/MemberUpdate": unsupported("members", "cluster/member/update"),
+    "etcdserverpb.Cluster/MemberPromote": unsupported("members", "cluster/member/promote"),
   },
 };
 
@@ -42,8 +42,9 @@ async function memberList(
     members: members.map(({ id, address, voter, reachable }) => {
       // Omit the client URL if a reachable member has taken over the address. Otherwise a client's
       // health check would confuse the two members.
-      const hasHeir = !reachable && members.some((one) => one.address === address && one.reachable);
-      const etcdUrl = hasHeir ? null : node.etcdUrlOf(id);
+      const isReused = !reachable &&
+        members.some((one) => one.address === address && one.reachable);
+      const etcdUrl = isReused ? null : node.etcdUrlOf(id);
       return {
         id: BigInt(id),
         // etcd clients treat a member without a name as not yet started.

@@ -26,15 +26,15 @@ import {
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 import { etcdKeyValue } from "../key_value/key_value_requests.ts";
-import { ownLeaseIdInStep } from "../cluster/etcd_leases.ts";
+import { storeLeaseIdInTxn } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { checkKey } from "./key_value_service.ts";
 import {
   awaitTurn,
   firstOf,
-  isGone,
+  isDeleted,
   leave,
-  putPlace,
+  putEntry,
   queueOf,
   untilChange,
   whereCreated,
@@ -58,10 +58,10 @@ export const ELECTION_CALLS: EtcdCalls = {
       response: HeaderResponse,
       json: ["election/proclaim"],
       answer: async (client, { leader, value }, wait) => {
-        const { key, rev, lease } = given(leader);
-        const put = putPlace(key, value, await ownLeaseIdInStep(client, lease));
-        const said = await client.command(whereCreated(key, rev, put), wait);
-        const { succeeded, revision } = expectResult(said, "transaction");
+        const { key, rev, lease } = checkLeader(leader);
+        const put = putEntry(key, value, await storeLeaseIdInTxn(client, lease));
+        const result = await client.command(whereCreated(key, rev, put), wait);
+        const { succeeded, revision } = expectResult(result, "transaction");
         if (!succeeded) throw electionError("not leader");
         return { header: client.header(revision) };
       },
@@ -85,7 +85,7 @@ export const ELECTION_CALLS: EtcdCalls = {
       response: HeaderResponse,
       json: ["election/resign"],
       answer: async (client, { leader }) => {
-        const { key, rev } = given(leader);
+        const { key, rev } = checkLeader(leader);
         return { header: client.header(await leave(client, key, rev)) };
       },
     }),
@@ -105,7 +105,7 @@ class Observer implements RequestStream<LeaderRequest> {
   readonly #client: EtcdClient;
   readonly #responses: ResponseStream<LeaderResponse>;
   readonly #stop = new AbortController();
-  #isAsked = false;
+  #hasRequest = false;
 
   constructor(client: EtcdClient, responses: ResponseStream<LeaderResponse>) {
     this.#client = client;
@@ -113,15 +113,15 @@ class Observer implements RequestStream<LeaderRequest> {
   }
 
   message({ name }: LeaderRequest): void {
-    if (this.#isAsked) return;
-    this.#isAsked = true;
+    if (this.#hasRequest) return;
+    this.#hasRequest = true;
     this.#observe(name).catch((error: Error) => {
       if (!this.#stop.signal.aborted) this.#responses.finish(error);
     });
   }
 
   ended(): void {
-    if (!this.#isAsked) this.#responses.finish(null);
+    if (!this.#hasRequest) this.#responses.finish(null);
   }
 
   cancelled(): void {
@@ -134,9 +134,9 @@ class Observer implements RequestStream<LeaderRequest> {
     const client = this.#client;
     const { signal } = this.#stop;
     const takesMore = (): boolean => this.#responses.takesMore;
-    let told: KvEntry | undefined;
-    const tell = (leader: KvEntry): void => {
-      told = leader;
+    let lastSent: KvEntry | undefined;
+    const send = (leader: KvEntry): void => {
+      lastSent = leader;
       const kv = etcdKeyValue(leader, client.node.leaseIds);
       this.#responses.send({ header: client.header(leader.revision), kv });
     };
@@ -149,21 +149,21 @@ class Observer implements RequestStream<LeaderRequest> {
         continue;
       }
       const { entries: [leader], revision: last } = expectResult(found, "range");
-      const isTold = leader?.revision === told?.revision;
-      if (leader !== undefined && !isTold) tell(leader);
+      const isSent = leader?.revision === lastSent?.revision;
+      if (leader !== undefined && !isSent) send(leader);
       const from = (revision || last) + 1;
       const keys = leader === undefined ? queueOf(name) : keyRange(leader.key);
       revision = await untilChange(client, { keys, from, signal, takesMore }, (change) => {
         if (leader === undefined) return change.op === "put";
-        if (isGone(change)) return true;
-        tell(change);
+        if (isDeleted(change)) return true;
+        send(change);
         return false;
       });
     }
   }
 }
 
-function given(leader: LeaderKey | undefined): LeaderKey {
+function checkLeader(leader: LeaderKey | undefined): LeaderKey {
   if (leader === undefined) {
     throw new EtcdError(GRPC_STATUS.unknown, `"leader" field must be provided`);
   }

@@ -22,12 +22,12 @@ import {
 const SERVING = 1;
 const NOT_SERVING = 2;
 
-const LOOK_MS = 500;
+const CHECK_MS = 500;
 /**
  * A health watch reports NOT_SERVING after this many checks without a leader. The delay covers a
  * normal election, because a client fails its calls if all nodes report NOT_SERVING.
  */
-const LEADERLESS_LOOKS = 6;
+const LEADERLESS_CHECKS = 6;
 
 export const HEALTH_CALLS: EtcdCalls = {
   unary: {
@@ -51,21 +51,21 @@ function watchHealth(
   node: EtcdNode,
   responses: ResponseStream<{ readonly status: number }>,
 ): RequestStream<unknown> {
-  let told: number | null = null;
+  let lastSent: number | null = null;
   // A watch that opens without a leader reports NOT_SERVING immediately.
-  let leaderless = LEADERLESS_LOOKS;
+  let leaderless = LEADERLESS_CHECKS;
   let timer: TimerHandle | null = null;
-  const look = (): void => {
-    timer = node.clock.setTimer(look, LOOK_MS);
+  const check = (): void => {
+    timer = node.clock.setTimer(check, CHECK_MS);
     leaderless = node.leader === null ? leaderless + 1 : 0;
-    const status = leaderless < LEADERLESS_LOOKS ? SERVING : NOT_SERVING;
-    if (status === told || (told !== null && !responses.takesMore)) return;
-    told = status;
+    const status = leaderless < LEADERLESS_CHECKS ? SERVING : NOT_SERVING;
+    if (status === lastSent || (lastSent !== null && !responses.takesMore)) return;
+    lastSent = status;
     responses.send({ status });
   };
   return {
     message: () => {
-      if (timer === null) look();
+      if (timer === null) check();
     },
     ended: () => {},
     cancelled: () => {

@@ -52,11 +52,11 @@ import {
 } from "../../../../core/wire/messages/kv_messages.ts";
 import { isWriting } from "../../../../core/wire/messages/kv_transaction_codec.ts";
 import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
-import { catchUp, type EtcdClient, type ResultTaker } from "../cluster/etcd_client.ts";
+import { catchUp, type EtcdClient, type ResultSink } from "../cluster/etcd_client.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
-import { ownLeaseId, ownLeaseIdInStep } from "../cluster/etcd_leases.ts";
+import { storeLeaseId, storeLeaseIdInTxn } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
-import { type EtcdCalls, type Reply, sendWhenThere, unary, type Wait } from "../etcd_calls.ts";
+import { type EtcdCalls, type Reply, sendWhenReady, unary, type Wait } from "../etcd_calls.ts";
 import { EtcdError, etcdError } from "../etcd_error.ts";
 import {
   deleteOf,
@@ -71,10 +71,10 @@ import {
   transactionOf,
   transactionResponse,
 } from "../key_value/key_value_requests.ts";
-import { RangeTurns } from "../key_value/range_turns.ts";
+import { RangeLimiter } from "../key_value/range_turns.ts";
 import { wholeRange } from "../key_value/whole_range.ts";
 
-const READS_MAX = 3;
+const READ_ATTEMPTS_MAX = 3;
 
 export const KEY_VALUE_CALLS: EtcdCalls = {
   unary: {
@@ -82,14 +82,14 @@ export const KEY_VALUE_CALLS: EtcdCalls = {
       request: RangeRequest,
       response: RangeResponse,
       json: ["kv/range"],
-      readUsual: readHotRange,
+      fastDecode: readHotRange,
       answer: range,
     }),
     "etcdserverpb.KV/Put": unary({
       request: PutRequest,
       response: PutResponse,
       json: ["kv/put"],
-      readUsual: readHotPut,
+      fastDecode: readHotPut,
       answer: put,
     }),
     "etcdserverpb.KV/DeleteRange": unary({
@@ -102,7 +102,7 @@ export const KEY_VALUE_CALLS: EtcdCalls = {
       request: TxnRequest,
       response: TxnResponse,
       json: ["kv/txn"],
-      readUsual: readHotTransaction,
+      fastDecode: readHotTransaction,
       answer: transact,
     }),
     "etcdserverpb.KV/Compact": unary({
@@ -161,7 +161,7 @@ function range(
 ): Promise<Sendable<RangeResponse>> | null {
   checkRange(request);
   if (!isPlainRange(request)) return anyRange(client, request);
-  const taker = new FastAnswer(PLAIN_RANGE, client, request, reply);
+  const taker = new FastCall(PLAIN_RANGE, client, request, reply);
   client.ask(encodeGet(request.key), request.serializable, taker);
   return null;
 }
@@ -171,8 +171,8 @@ async function anyRange(
   request: RangeRequest,
 ): Promise<Sendable<RangeResponse>> {
   const wanted = rangeOf(request);
-  const result = await readWhole(client, wanted.revision === 0, async (isAtOnce) => {
-    const isSerializable = isAtOnce || isForThisNode(client, request);
+  const result = await readPages(client, wanted.revision === 0, async (isAtOnce) => {
+    const isSerializable = isAtOnce || isLocalRead(client, request);
     const first = await firstPage(client, { wanted, isSerializable });
     return await wholeRange(client, wanted, first, isAtOnce);
   });
@@ -195,7 +195,7 @@ function put(
 ): Promise<Sendable<PutResponse>> | null {
   checkPut(request);
   if (!isPlainPut(request)) return anyPut(client, request, reply);
-  const taker = new FastAnswer(PLAIN_PUT, client, request, reply);
+  const taker = new FastCall(PLAIN_PUT, client, request, reply);
   client.propose(encodePlainPut(request.key, request.value), taker);
   return null;
 }
@@ -206,7 +206,7 @@ async function anyPut(
   wait: Wait,
 ): Promise<Sendable<PutResponse>> {
   const { lease } = request;
-  const leases = new Map(lease === 0n ? [] : [[lease, await ownLeaseId(client, lease)]]);
+  const leases = new Map(lease === 0n ? [] : [[lease, await storeLeaseId(client, lease)]]);
   const { revision, previous } = await putStep(client, putOf(request, leases), wait);
   return putResponse({ previous }, client.header(revision), client.node.leaseIds);
 }
@@ -219,7 +219,7 @@ async function putStep(
 ): Promise<Pick<Extract<KvOperationResult, { type: "put" }>, "revision" | "previous">> {
   const { keepValue, keepLease, returnPrevious, ...plain } = step;
   if (keepValue || keepLease || returnPrevious) {
-    return await carryOut(client, step, "put", wait);
+    return await runStep(client, step, "put", wait);
   }
   const command = { ...plain, condition: NO_CONDITION, returnPrevious };
   const { revision } = expectResult(await client.command(command, wait), "put");
@@ -233,7 +233,7 @@ async function deleteRange(
 ): Promise<Sendable<DeleteRangeResponse>> {
   checkKey(request);
   // A transaction returns the current revision even if nothing was deleted.
-  const result = await carryOut(client, deleteOf(request), "delete", wait);
+  const result = await runStep(client, deleteOf(request), "delete", wait);
   return deleteResponse(result, client.header(result.revision), client.node.leaseIds);
 }
 
@@ -245,7 +245,7 @@ function transact(
   checkTransaction(request);
   const command = conditionalPutOf(request);
   if (command === null) return anyTransaction(client, request, reply);
-  client.propose(encodeKvCommand(command), new FastAnswer(CONDITIONAL_PUT, client, request, reply));
+  client.propose(encodeKvCommand(command), new FastCall(CONDITIONAL_PUT, client, request, reply));
   return null;
 }
 
@@ -258,7 +258,7 @@ async function anyTransaction(
   if (findRepeatedKey(transaction) !== null) throw etcdError("duplicateKey");
   const result = isWriting(transaction)
     ? expectResult(
-      await client.command(withoutForgotten(transaction, client.node.keptFrom), wait),
+      await client.command(failCompacted(transaction, client.node.keptFrom), wait),
       "transaction",
     )
     : await readTransaction(client, transaction, isSerializable(client, request));
@@ -281,7 +281,7 @@ async function compact(
   return { header: client.header(expectResult(result, "history").revision) };
 }
 
-async function carryOut<Type extends "put" | "delete">(
+async function runStep<Type extends "put" | "delete">(
   client: EtcdClient,
   step: KvOperation & { readonly type: Type },
   type: Type,
@@ -298,19 +298,19 @@ async function readTransaction(
   transaction: KvTransaction,
   isSerializable: boolean,
 ): Promise<KvTransactionResult> {
-  return await readWhole(client, true, async (isAtOnce) => {
-    const asked = client.query(transaction, { isSerializable: isAtOnce || isSerializable });
-    return await wholeRanges(
+  return await readPages(client, true, async (isAtOnce) => {
+    const pending = client.query(transaction, { isSerializable: isAtOnce || isSerializable });
+    return await readRanges(
       client,
       transaction,
-      expectResult(await asked, "transaction"),
+      expectResult(await pending, "transaction"),
       isAtOnce,
     );
   });
 }
 
 /** Reads the remaining pages of every range in a transaction result. */
-async function wholeRanges(
+async function readRanges(
   client: EtcdClient,
   { then, else: otherwise }: KvTransaction,
   found: KvTransactionResult,
@@ -323,7 +323,7 @@ async function wholeRanges(
       checkRevision(client, step, found.revision);
       results.push(await wholeRange(client, step, result, isAtOnce));
     } else if (step.type === "transaction" && result.type === "transaction") {
-      results.push(await wholeRanges(client, step, result, isAtOnce));
+      results.push(await readRanges(client, step, result, isAtOnce));
     } else results.push(result);
   }
   return { ...found, results };
@@ -346,11 +346,11 @@ const REVISION_FIRST = 1;
  * compacted. Otherwise the store would accept `keptFrom - 1`, which etcd rejects. The error cannot
  * be thrown here, because the branch to execute is not known yet.
  */
-function withoutForgotten(transaction: KvTransaction, keptFrom: Index): KvTransaction {
+function failCompacted(transaction: KvTransaction, keptFrom: Index): KvTransaction {
   const adapt = (step: KvOperation): KvOperation => {
-    if (step.type === "transaction") return withoutForgotten(step, keptFrom);
-    const isForgotten = step.type === "range" && step.revision > 0 && step.revision < keptFrom;
-    return isForgotten ? { ...step, revision: REVISION_FIRST } : step;
+    if (step.type === "transaction") return failCompacted(step, keptFrom);
+    const isCompacted = step.type === "range" && step.revision > 0 && step.revision < keptFrom;
+    return isCompacted ? { ...step, revision: REVISION_FIRST } : step;
   };
   const { then, else: otherwise } = transaction;
   return { ...transaction, then: then.map(adapt), else: otherwise.map(adapt) };
@@ -361,23 +361,23 @@ function withoutForgotten(transaction: KvTransaction, keptFrom: Index): KvTransa
  * meanwhile. In etcd a compaction never fails a running read, so the last attempt reads all pages
  * without yielding to the event loop.
  */
-async function readWhole<Result>(
+async function readPages<Result>(
   client: EtcdClient,
   isNewest: boolean,
   read: (isAtOnce: boolean) => Promise<Result>,
 ): Promise<Result> {
   for (let reads = 1;; reads += 1) {
     try {
-      if (reads < READS_MAX) return await read(false);
-      return await RangeTurns.at(client.node).pass(async () => {
+      if (reads < READ_ATTEMPTS_MAX) return await read(false);
+      return await RangeLimiter.at(client.node).run(async () => {
         // After catching up, the read can use local queries, which do not yield.
         await catchUp(client);
         return await read(true);
       });
     } catch (error) {
-      const isForgotten = error instanceof EtcdError &&
+      const isCompacted = error instanceof EtcdError &&
         error.kind === "compacted";
-      if (!isForgotten || !isNewest || reads === READS_MAX) throw error;
+      if (!isCompacted || !isNewest || reads === READ_ATTEMPTS_MAX) throw error;
     }
   }
 }
@@ -386,7 +386,7 @@ async function readWhole<Result>(
  * True if this node may serve the range from its local state. A client, such as etcd's software
  * transactional memory client, can request a newer revision that it got from another node.
  */
-export function isForThisNode(
+export function isLocalRead(
   { node }: EtcdClient,
   { serializable, revision }: RangeRequest,
 ): boolean {
@@ -396,12 +396,12 @@ export function isForThisNode(
 function isSerializable(client: EtcdClient, { success, failure }: TxnRequest): boolean {
   const steps: readonly RequestOp[] = [...success, ...failure];
   return steps.length > 0 &&
-    steps.every(({ requestRange: range }) => range !== undefined && isForThisNode(client, range));
+    steps.every(({ requestRange: range }) => range !== undefined && isLocalRead(client, range));
 }
 
 async function namedLeases(client: EtcdClient, ids: readonly bigint[]): Promise<NamedLeases> {
   const leases = new Map<bigint, number>();
-  for (const id of ids) leases.set(id, await ownLeaseIdInStep(client, id));
+  for (const id of ids) leases.set(id, await storeLeaseIdInTxn(client, id));
   return leases;
 }
 
@@ -486,7 +486,7 @@ const CONDITIONAL_PUT: FastPath<TxnRequest, TxnResponse> = {
 };
 
 /** One object per fast-path request, which avoids allocating a promise or a closure. */
-class FastAnswer<Request, Response> implements ResultTaker {
+class FastCall<Request, Response> implements ResultSink {
   readonly #path: FastPath<Request, Response>;
   readonly #client: EtcdClient;
   readonly #request: Request;
@@ -508,13 +508,13 @@ class FastAnswer<Request, Response> implements ResultTaker {
     return this.#reply.aborted;
   }
 
-  answered(result: Uint8Array): void {
+  succeeded(result: Uint8Array): void {
     const reply = this.#reply;
     const response = this.#path.respond(result, this.#client, this.#request);
     if (response !== null) reply.send(response);
     // The fallback could perform a write that the client has abandoned.
     else if (reply.aborted) reply.fail(etcdError("timedOut"));
-    else sendWhenThere(this.#path.otherwise(this.#client, this.#request, reply), reply);
+    else sendWhenReady(this.#path.otherwise(this.#client, this.#request, reply), reply);
   }
 
   failed(error: EtcdError): void {

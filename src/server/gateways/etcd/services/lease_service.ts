@@ -23,7 +23,7 @@ import {
 import { parseEtcdId } from "../../../../core/wire/messages/etcd_id.ts";
 import type { KvLease } from "../../../../core/wire/messages/kv_messages.ts";
 import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
-import { type Carried, catchUp, type EtcdClient } from "../cluster/etcd_client.ts";
+import { catchUp, type EtcdClient, type ValidResult } from "../cluster/etcd_client.ts";
 import { grantLease } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import {
@@ -59,7 +59,7 @@ export const LEASE_CALLS: EtcdCalls = {
       request: LeaseTimeToLiveRequest,
       response: LeaseTimeToLiveResponse,
       json: ["lease/timetolive", "kv/lease/timetolive"],
-      answer: tellTimeToLive,
+      answer: timeToLive,
     }),
     "etcdserverpb.Lease/LeaseLeases": unary({
       request: LeaseLeasesRequest,
@@ -108,7 +108,7 @@ async function revoke(
   return { header: count === 0 ? client.header() : client.header(revision) };
 }
 
-async function tellTimeToLive(
+async function timeToLive(
   client: EtcdClient,
   { id, keys: withKeys }: LeaseTimeToLiveRequest,
 ): Promise<Sendable<LeaseTimeToLiveResponse>> {
@@ -152,9 +152,9 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   readonly #over = new AbortController();
   /** Ids of the leases whose keep-alive has not started yet. */
   #waiting: bigint[] = [];
-  #underWay = 0;
+  #inFlight = 0;
   /** Settles after the response to the latest started keep-alive has been sent. */
-  #answered: Promise<void> = Promise.resolve();
+  #lastSent: Promise<void> = Promise.resolve();
   #hasEnded = false;
 
   constructor(client: EtcdClient, responses: ResponseStream<LeaseKeepAliveResponse>) {
@@ -166,12 +166,12 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
     // No client can have more than `LEASES_MAX` leases.
     if (this.#waiting.length >= LEASES_MAX) return this.#finish(etcdError("tooManyRequests"));
     this.#waiting.push(id);
-    this.#goOn();
+    this.#pump();
   }
 
   ended(): void {
     this.#hasEnded = true;
-    this.#goOn();
+    this.#pump();
   }
 
   cancelled(): void {
@@ -180,7 +180,7 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
   }
 
   drained(): void {
-    this.#goOn();
+    this.#pump();
   }
 
   #finish(error: Error | null): void {
@@ -189,18 +189,18 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
     this.#responses.finish(error);
   }
 
-  #goOn(): void {
+  #pump(): void {
     let taken = 0;
     while (
-      taken < this.#waiting.length && this.#underWay < KEEP_ALIVES_AT_ONCE &&
+      taken < this.#waiting.length && this.#inFlight < KEEP_ALIVES_AT_ONCE &&
       this.#responses.takesMore
     ) {
-      this.#underWay += 1;
-      this.#answered = this.#keepAlive(this.#waiting[taken]!, this.#answered);
+      this.#inFlight += 1;
+      this.#lastSent = this.#keepAlive(this.#waiting[taken]!, this.#lastSent);
       taken += 1;
     }
     if (taken > 0) this.#waiting.splice(0, taken);
-    if (this.#hasEnded && this.#underWay + this.#waiting.length === 0) this.#finish(null);
+    if (this.#hasEnded && this.#inFlight + this.#waiting.length === 0) this.#finish(null);
   }
 
   async #keepAlive(id: bigint, before: Promise<void>): Promise<void> {
@@ -220,8 +220,8 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
     } catch (error) {
       this.#finish(error as Error);
     }
-    this.#underWay -= 1;
-    this.#goOn();
+    this.#inFlight -= 1;
+    this.#pump();
   }
 }
 
@@ -234,15 +234,15 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
 async function withLease(
   client: EtcdClient,
   etcdId: bigint,
-  ask: (leaseId: Index) => Promise<Carried>,
-): Promise<Carried | null> {
-  let gone: Index | null = null;
+  run: (leaseId: Index) => Promise<ValidResult>,
+): Promise<ValidResult | null> {
+  let staleId: Index | null = null;
   for (let isCurrent = false;; isCurrent = true) {
     const leaseId = client.node.leaseIds.ours(etcdId);
-    if (leaseId !== null && leaseId !== gone) {
-      const result = await ask(leaseId);
+    if (leaseId !== null && leaseId !== staleId) {
+      const result = await run(leaseId);
       if (result.type !== "leaseNotFound") return result;
-      gone = leaseId;
+      staleId = leaseId;
     } else if (isCurrent) return null;
     await catchUp(client);
   }

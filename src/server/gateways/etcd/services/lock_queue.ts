@@ -26,10 +26,10 @@ import {
   PLAIN_RANGE,
 } from "../../../../core/wire/messages/kv_messages.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
-import { grantLease, ownLeaseId } from "../cluster/etcd_leases.ts";
+import { grantLease, storeLeaseId } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { etcdError } from "../etcd_error.ts";
-import { LastingWatch } from "../watches/lasting_watch.ts";
+import { ResumingWatch } from "../watches/lasting_watch.ts";
 
 /** The queue entry that holds the lock. */
 export interface Turn {
@@ -68,7 +68,7 @@ export function firstOf(keys: KvKeys, revision: Index = 0): KvRange {
   };
 }
 
-function foundBy(result: KvOperationResult | undefined): KvEntry | undefined {
+function firstEntry(result: KvOperationResult | undefined): KvEntry | undefined {
   return result?.type === "range" ? result.entries[0] : undefined;
 }
 
@@ -88,7 +88,7 @@ export function whereCreated(
   return { type: "transaction", compares: [isSame], then: [then], else: otherwise };
 }
 
-export function putPlace(key: Uint8Array, value: Uint8Array, leaseId: Index): KvPutOperation {
+export function putEntry(key: Uint8Array, value: Uint8Array, leaseId: Index): KvPutOperation {
   const lifetime = { type: "lease", leaseId } as const;
   const isPlain = { returnPrevious: false, keepValue: false, keepLease: false };
   return { type: "put", key, value, ...isPlain, lifetime };
@@ -113,7 +113,9 @@ export async function awaitTurn(
   signal: AbortSignal,
 ): Promise<Turn> {
   const { lease } = candidate;
-  if (lease !== 0n) return await turnOf(client, candidate, await ownLeaseId(client, lease), signal);
+  if (lease !== 0n) {
+    return await turnOf(client, candidate, await storeLeaseId(client, lease), signal);
+  }
   const { id: leaseId } = await grantLease(client, {
     type: "leaseGrant",
     ttlMs: ETCD_LOCK_TTL_MS,
@@ -135,11 +137,11 @@ async function turnOf(
 ): Promise<Turn> {
   const lease = wantedLease === 0n ? client.node.leaseIds.theirs(leaseId) : wantedLease;
   const key = joinBytes([name, encoder.encode(`/${lease.toString(16)}`)]);
-  const put = putPlace(key, value ?? NO_BYTES, leaseId);
+  const put = putEntry(key, value ?? NO_BYTES, leaseId);
   // This command must not be cancelled, because its result is needed to delete the queue key.
-  const asked = await client.command(whereCreated(key, 0, put, [firstOf(keyRange(key))]));
-  const { succeeded: isNew, revision, results } = expectResult(asked, "transaction");
-  const token = isNew ? revision : foundBy(results[0])!.createRevision;
+  const joined = await client.command(whereCreated(key, 0, put, [firstOf(keyRange(key))]));
+  const { succeeded: isNew, revision, results } = expectResult(joined, "transaction");
+  const token = isNew ? revision : firstEntry(results[0])!.createRevision;
   try {
     if (!isNew && value !== null) await client.command(whereCreated(key, token, put));
     return { key, lease, token, revision: await untilFirst(client, { name, key, token }, signal) };
@@ -163,14 +165,14 @@ async function untilFirst(
   };
   for (;;) {
     signal.throwIfAborted();
-    const looked = await client.query(whereCreated(key, token, lastBefore));
-    const { succeeded: isThere, results, revision } = expectResult(looked, "transaction");
+    const checked = await client.query(whereCreated(key, token, lastBefore));
+    const { succeeded: exists, results, revision } = expectResult(checked, "transaction");
     // The lease has expired, or another client has deleted the queue key.
-    if (!isThere) throw etcdError("leaseNotFound");
-    const before = foundBy(results[0]);
+    if (!exists) throw etcdError("leaseNotFound");
+    const before = firstEntry(results[0]);
     if (before === undefined) return revision;
     const watched = { keys: keyRange(before.key), from: revision + 1, signal };
-    await untilChange(client, watched, isGone);
+    await untilChange(client, watched, isDeleted);
   }
 }
 
@@ -178,7 +180,7 @@ async function untilFirst(
  * True if the key was deleted. A put can also show this, because a key can be deleted and created
  * again in the same revision.
  */
-export function isGone({ op, createRevision, revision }: KvChange): boolean {
+export function isDeleted({ op, createRevision, revision }: KvChange): boolean {
   return op !== "put" || createRevision === revision;
 }
 
@@ -214,7 +216,7 @@ export function untilChange(
       end();
       resolve(revision);
     };
-    const watch = new LastingWatch(client, wanted, {
+    const watch = new ResumingWatch(client, wanted, {
       get takesMore() {
         return takesMore?.() ?? true;
       },
@@ -222,7 +224,7 @@ export function untilChange(
         const enough = changes.find(isEnough);
         if (enough !== undefined) found(enough.revision);
       },
-      passed: () => found(0),
+      compacted: () => found(0),
       refused: (error) => {
         end();
         reject(error);

@@ -31,7 +31,7 @@ import { ETCD_VERSION } from "../cluster/etcd_version.ts";
 import { administrationOf } from "../cluster/node_administration.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
-import { leftOut, leftOutStream } from "./left_out.ts";
+import { unsupported, unsupportedStream } from "./left_out.ts";
 import { isStuckAlarm } from "../../../../core/wire/messages/node_status.ts";
 
 export const MAINTENANCE_CALLS: EtcdCalls = {
@@ -79,10 +79,10 @@ export const MAINTENANCE_CALLS: EtcdCalls = {
         return { header: client.header() };
       },
     }),
-    "etcdserverpb.Maintenance/Downgrade": leftOut("downgrade", "maintenance/downgrade"),
+    "etcdserverpb.Maintenance/Downgrade": unsupported("downgrade", "maintenance/downgrade"),
   },
   streams: {
-    "etcdserverpb.Maintenance/Snapshot": leftOutStream("snapshot", "maintenance/snapshot"),
+    "etcdserverpb.Maintenance/Snapshot": unsupportedStream("snapshot", "maintenance/snapshot"),
   },
 };
 
@@ -136,8 +136,8 @@ function alarm(
 ): Sendable<MessageValue<typeof AlarmResponse>> {
   const administration = administrationOf(client);
   const own = alarmsOf(administration.readings());
-  const isTold = (id: NodeId): boolean => own.some(({ memberId }) => memberId === BigInt(id));
-  const others = administration.withoutRoom.filter((id) => !isTold(id));
+  const isListed = (id: NodeId): boolean => own.some(({ memberId }) => memberId === BigInt(id));
+  const others = administration.fullDiskIds.filter((id) => !isListed(id));
   const all = [
     ...own,
     ...others.map((id): Alarm => ({ memberId: BigInt(id), alarm: "NOSPACE" })),

@@ -17,7 +17,7 @@ import { type EtcdCalls, type RequestStream, type ResponseStream, stream } from 
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 import { etcdKeyValue, rangeOf } from "../key_value/key_value_requests.ts";
 import { nextPage } from "../key_value/whole_range.ts";
-import { checkRange, firstPage, isForThisNode } from "./key_value_service.ts";
+import { checkRange, firstPage, isLocalRead } from "./key_value_service.ts";
 
 /** etcd's JSON gateway does not offer RangeStream. */
 export const RANGE_STREAM_CALLS: EtcdCalls = {
@@ -33,7 +33,7 @@ export const RANGE_STREAM_CALLS: EtcdCalls = {
 class RangeStream implements RequestStream<RangeRequest> {
   readonly #client: EtcdClient;
   readonly #responses: ResponseStream<RangeStreamResponse>;
-  #isAsked = false;
+  #hasRequest = false;
   #isCancelled = false;
   /** Resumes the sender that is waiting for the client to read. */
   #wake: () => void = () => {};
@@ -45,14 +45,14 @@ class RangeStream implements RequestStream<RangeRequest> {
 
   message(request: RangeRequest): void {
     // Ignore any message after the first.
-    if (this.#isAsked) return;
-    this.#isAsked = true;
+    if (this.#hasRequest) return;
+    this.#hasRequest = true;
     const finish = (error: Error | null): void => this.#responses.finish(error);
-    this.#answer(request).then(() => finish(null), finish);
+    this.#respond(request).then(() => finish(null), finish);
   }
 
   ended(): void {
-    if (this.#isAsked) return;
+    if (this.#hasRequest) return;
     this.#responses.finish(new EtcdError(GRPC_STATUS.internal, "The call has no request message"));
   }
 
@@ -65,11 +65,11 @@ class RangeStream implements RequestStream<RangeRequest> {
     this.#wake();
   }
 
-  async #answer(request: RangeRequest): Promise<void> {
+  async #respond(request: RangeRequest): Promise<void> {
     checkStreamed(request);
     const client = this.#client;
     const wanted = rangeOf(request);
-    let page = await firstPage(client, { wanted, isSerializable: isForThisNode(client, request) });
+    let page = await firstPage(client, { wanted, isSerializable: isLocalRead(client, request) });
     const { revision, count } = page;
     const range = { ...wanted, revision: wanted.revision === 0 ? revision : wanted.revision };
     for (let keyCount = 0;;) {
@@ -81,13 +81,13 @@ class RangeStream implements RequestStream<RangeRequest> {
         return this.#responses.send({ rangeResponse: { header, kvs, more, count } });
       }
       this.#responses.send({ rangeResponse: { kvs } });
-      await this.#untilTaken();
+      await this.#untilDrained();
       if (this.#isCancelled) return;
       page = await nextPage(client, { range, last: entries.at(-1), keyCount });
     }
   }
 
-  async #untilTaken(): Promise<void> {
+  async #untilDrained(): Promise<void> {
     // Local reads complete immediately, so a large range would otherwise block the event loop.
     await nextTurn(this.#client.node.clock);
     while (!this.#responses.takesMore && !this.#isCancelled) {

@@ -22,7 +22,7 @@ import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { comesBefore } from "../../../../core/state_machine/byte_string.ts";
 import {
   isOneKey,
-  isWithoutEnd,
+  isUnbounded,
   prefixRange,
 } from "../../../../core/state_machine/key_value/key_range.ts";
 import type { Index } from "../../../../base/types.ts";
@@ -36,8 +36,8 @@ import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { type EtcdCalls, type RequestStream, type ResponseStream, stream } from "../etcd_calls.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
-import { LastingWatch } from "../watches/lasting_watch.ts";
-import { MissedRoom } from "../watches/missed_room.ts";
+import { ResumingWatch } from "../watches/lasting_watch.ts";
+import { CatchUpBudget } from "../watches/missed_room.ts";
 import { WatchEvents } from "../watches/watch_events.ts";
 
 /** The watch id of a response that belongs to no watch, or to all watches of the stream. */
@@ -72,18 +72,18 @@ export const WATCH_CALLS: EtcdCalls = {
 interface NumberedWatch {
   readonly id: bigint;
   readonly request: WatchCreateRequest;
-  readonly watch: LastingWatch;
-  readonly missed: MissedRoom;
+  readonly watch: ResumingWatch;
+  readonly missed: CatchUpBudget;
 }
 
 /** For each client, the watch that may buffer an incomplete revision. */
-const holders = new WeakMap<EtcdClient, LastingWatch>();
+const holders = new WeakMap<EtcdClient, ResumingWatch>();
 
 /**
  * Per client, only one watch at a time may continue an incomplete revision, which bounds the total
  * buffer size. The other watches wait after their first chunk.
  */
-function mayHold(client: EtcdClient, watch: LastingWatch): boolean {
+function mayHold(client: EtcdClient, watch: ResumingWatch): boolean {
   if (!watch.isHolding) return true;
   if (holders.get(client)?.isHolding !== true) holders.set(client, watch);
   return holders.get(client) === watch;
@@ -95,7 +95,7 @@ class WatchStream implements RequestStream<WatchRequest> {
   readonly #watches = new Map<bigint, NumberedWatch>();
   #nextId = 0n;
   /** The watch that has not sent its "created" response yet. */
-  #beginning: NumberedWatch | null = null;
+  #starting: NumberedWatch | null = null;
   #waiting: WatchRequest[] = [];
   #waitingBytes = 0;
   #sentRevision: Index = 0;
@@ -111,16 +111,16 @@ class WatchStream implements RequestStream<WatchRequest> {
   readonly #quiet = new Set<NumberedWatch>();
   #noticeTimer: TimerHandle | null = null;
   /** Memory reserved for sent batches of past events that the client has not read yet. */
-  readonly #unread: MissedRoom;
+  readonly #unread: CatchUpBudget;
 
   constructor(client: EtcdClient, responses: ResponseStream<WatchResponse>) {
     this.#client = client;
-    this.#unread = new MissedRoom(client.node);
+    this.#unread = new CatchUpBudget(client.node);
     this.#responses = responses;
   }
 
   message(request: WatchRequest): void {
-    if (this.#beginning === null && this.#waiting.length === 0) return this.#take(request);
+    if (this.#starting === null && this.#waiting.length === 0) return this.#handle(request);
     const { key = NO_KEY, rangeEnd = NO_KEY } = request.createRequest ?? {};
     this.#waitingBytes += MESSAGE_BYTES + key.length + rangeEnd.length;
     this.#waiting.push(request);
@@ -153,20 +153,20 @@ class WatchStream implements RequestStream<WatchRequest> {
     this.#responses.finish(error);
   }
 
-  #take({ createRequest, cancelRequest, progressRequest }: WatchRequest): void {
+  #handle({ createRequest, cancelRequest, progressRequest }: WatchRequest): void {
     if (createRequest !== undefined) this.#create(createRequest);
     else if (cancelRequest !== undefined) this.#cancel(cancelRequest.watchId);
     else if (progressRequest !== undefined) {
       this.#knownIndex = this.#client.knownIndex;
       this.#wantedProgress = null;
-      if (this.#progressTimer === null) this.#tellProgress();
+      if (this.#progressTimer === null) this.#checkProgress();
     }
   }
 
   #create(request: WatchCreateRequest): void {
     if (request.startRevision < 0) return this.#refuse(etcdError("compacted").message);
     const keys = keysOf(request);
-    const isEmpty = !isOneKey(keys) && !isWithoutEnd(keys) && !comesBefore(keys.key, keys.end);
+    const isEmpty = !isOneKey(keys) && !isUnbounded(keys) && !comesBefore(keys.key, keys.end);
     if (isEmpty) return this.#refuse("mvcc: watcher range is empty");
     const { watchId, filters } = request;
     if (watchId !== 0n && this.#watches.has(watchId)) {
@@ -182,24 +182,24 @@ class WatchStream implements RequestStream<WatchRequest> {
     };
     const client = this.#client;
     const responses = this.#responses;
-    const missed = new MissedRoom(client.node);
-    const watch: LastingWatch = new LastingWatch(client, wanted, {
+    const missed = new CatchUpBudget(client.node);
+    const watch: ResumingWatch = new ResumingWatch(client, wanted, {
       get takesMore() {
         return responses.takesMore && mayHold(client, watch);
       },
       // With fragmentation, each message is small enough for any client.
-      gatheredBytesMax: request.fragment
+      batchBytesMax: request.fragment
         ? WATCH_MISSED_BYTES_MAX
         : Math.min(WATCH_MISSED_BYTES_MAX, responses.messageBytesMax),
-      mayGather: (bytes) => missed.take(bytes),
+      mayBatch: (bytes) => missed.reserve(bytes),
       begun: (revision) => this.#begun(numbered, revision),
       changed: (changes) => this.#changed(numbered, changes),
-      passed: (keptFrom) => this.#passed(numbered, keptFrom),
+      compacted: (keptFrom) => this.#compacted(numbered, keptFrom),
       refused: (error) => this.#refused(numbered, error),
     });
     const numbered = { id, request, watch, missed };
     this.#watches.set(id, numbered);
-    this.#beginning = numbered;
+    this.#starting = numbered;
     if (request.progressNotify) {
       this.#quiet.add(numbered);
       this.#armNotices();
@@ -233,16 +233,16 @@ class WatchStream implements RequestStream<WatchRequest> {
 
   #begun(watch: NumberedWatch, revision: Index): void {
     // Without a start revision, the client starts from the header's revision.
-    const isNamed = watch.request.startRevision > 0;
-    this.#send({ watchId: watch.id, created: true }, isNamed ? undefined : revision);
-    this.#goOn();
+    const hasStart = watch.request.startRevision > 0;
+    this.#send({ watchId: watch.id, created: true }, hasStart ? undefined : revision);
+    this.#resume();
   }
 
   #changed(watch: NumberedWatch, changes: readonly KvChange[]): void {
     this.#quiet.delete(watch);
     const { id: watchId, request } = watch;
     const { revision } = changes.at(-1)!;
-    const parts = request.fragment ? partsOf(changes) : [changes];
+    const parts = request.fragment ? fragmentsOf(changes) : [changes];
     for (const [index, part] of parts.entries()) {
       const events = new WatchEvents(part, this.#client.node.leaseIds);
       this.#send({ watchId, fragment: index < parts.length - 1 }, revision, events);
@@ -250,8 +250,8 @@ class WatchStream implements RequestStream<WatchRequest> {
     watch.missed.free(this.#responses.takesMore ? undefined : this.#unread);
   }
 
-  #passed(watch: NumberedWatch, compactRevision: Index): void {
-    if (watch === this.#beginning) this.#begun(watch, watch.request.startRevision - 1);
+  #compacted(watch: NumberedWatch, compactRevision: Index): void {
+    if (watch === this.#starting) this.#begun(watch, watch.request.startRevision - 1);
     this.#forget(watch);
     this.#send({ watchId: watch.id, canceled: true, compactRevision });
   }
@@ -264,28 +264,28 @@ class WatchStream implements RequestStream<WatchRequest> {
     }
     this.#forget(watch);
     const cancelReason = `rpc error: code = ${name} desc = ${message}`;
-    if (watch !== this.#beginning) {
+    if (watch !== this.#starting) {
       return this.#send({ watchId: watch.id, canceled: true, cancelReason });
     }
     this.#refuse(cancelReason);
-    this.#goOn();
+    this.#resume();
   }
 
   /** Queued requests are deferred until the response for the started watch has been sent. */
-  #goOn(): void {
-    this.#beginning = null;
-    if (this.#waiting.length > 0) this.#client.node.clock.defer(() => this.#takeWaiting());
+  #resume(): void {
+    this.#starting = null;
+    if (this.#waiting.length > 0) this.#client.node.clock.defer(() => this.#handleWaiting());
   }
 
-  #takeWaiting(): void {
-    while (this.#beginning === null) {
+  #handleWaiting(): void {
+    while (this.#starting === null) {
       const request = this.#waiting.shift();
       if (request === undefined) return void (this.#waitingBytes = 0);
-      this.#take(request);
+      this.#handle(request);
     }
   }
 
-  #tellProgress(): void {
+  #checkProgress(): void {
     this.#progressTimer = null;
     const { appliedIndex, lastChange, clock } = this.#client.node;
     if (appliedIndex >= this.#knownIndex) {
@@ -298,7 +298,7 @@ class WatchStream implements RequestStream<WatchRequest> {
       const isEnough = revision >= Math.max(this.#wantedProgress, this.#sentRevision);
       if (this.#responses.takesMore && isEnough) return this.#sendProgress(revision);
     }
-    this.#progressTimer = clock.setTimer(() => this.#tellProgress(), PROGRESS_RETRY_MS);
+    this.#progressTimer = clock.setTimer(() => this.#checkProgress(), PROGRESS_RETRY_MS);
   }
 
   /** If some watches start after `revision`, each of the other watches gets its own response. */
@@ -319,7 +319,7 @@ class WatchStream implements RequestStream<WatchRequest> {
         const isQuiet = this.#quiet.has(numbered);
         this.#quiet.add(numbered);
         // The client does not know the id of a starting watch yet.
-        if (!isQuiet || numbered === this.#beginning || !this.#responses.takesMore) continue;
+        if (!isQuiet || numbered === this.#starting || !this.#responses.takesMore) continue;
         const revision = Math.min(watch.progress(), this.#client.node.lastChange);
         if (revision < this.#sentRevision || !isReached(numbered, revision)) continue;
         this.#send({ watchId }, revision);
@@ -344,11 +344,11 @@ function keysOf({ key, rangeEnd: end }: WatchCreateRequest): KvKeys {
   const isFirst = key.length === 0 || (key.length === 1 && key[0] === 0);
   if (!isFirst) return { key, end };
   // The node recognizes a watch of all keys by an empty start key.
-  return isWithoutEnd({ key, end }) ? prefixRange(NO_KEY) : { key: FIRST_KEY, end };
+  return isUnbounded({ key, end }) ? prefixRange(NO_KEY) : { key: FIRST_KEY, end };
 }
 
 /** Splits changes into non-empty fragments of about `WATCH_PART_BYTES`. */
-function partsOf(changes: readonly KvChange[]): KvChange[][] {
+function fragmentsOf(changes: readonly KvChange[]): KvChange[][] {
   const parts: KvChange[][] = [];
   let bytes = Infinity;
   for (const change of changes) {

@@ -12,7 +12,7 @@ import { WATCH_MISSED_REVISIONS_MAX, WATCHED_REVISION_BYTES_MAX } from "../../..
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
 import type { Index } from "../../../../base/types.ts";
 import type { KvChange, KvChanges, KvWatch } from "../../../../core/wire/messages/kv_messages.ts";
-import type { Carried, EtcdClient, OpenWatch, WatchListener } from "../cluster/etcd_client.ts";
+import type { EtcdClient, OpenWatch, ValidResult, WatchListener } from "../cluster/etcd_client.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
 
 const RETRY_MS = 50;
@@ -21,30 +21,30 @@ const RETRY_MS = 50;
 const CHANGE_BYTES = 160;
 
 /** The methods must not throw or make requests to the node. */
-export interface LastingWatchListener {
+export interface ResumingWatchListener {
   readonly takesMore: boolean;
   /** Called once when the watch has started. All changes after `revision` will be delivered. */
   begun?(revision: Index): void;
   /** Size limit for a batch of past changes. A single revision may exceed it. Default: 0. */
-  readonly gatheredBytesMax?: number;
+  readonly batchBytesMax?: number;
   /** Returns true if `bytes` more of past changes may be batched. Default: no batching. */
-  mayGather?(bytes: number): boolean;
+  mayBatch?(bytes: number): boolean;
   /** Receives all changes of one or more revisions, in order. The array is never empty. */
   changed(changes: readonly KvChange[]): void;
   /** Ends the watch because its changes were compacted. A new watch can start at `keptFrom`. */
-  passed(keptFrom: Index): void;
+  compacted(keptFrom: Index): void;
   /** Ends the watch with a permanent error. */
   refused(error: EtcdError): void;
 }
 
-export class LastingWatch implements WatchListener {
+export class ResumingWatch implements WatchListener {
   readonly #client: EtcdClient;
   readonly #wanted: KvWatch;
-  readonly #listener: LastingWatchListener;
+  readonly #listener: ResumingWatchListener;
   /** The last revision delivered to the listener. Null until the watch has started. */
-  #toldTo: Index | null = null;
+  #deliveredTo: Index | null = null;
   /** The last revision received completely from the node. */
-  #heardTo: Index = 0;
+  #receivedTo: Index = 0;
   /** A batch of past changes, followed by the first changes of an incomplete revision. */
   #held: KvChange[] = [];
   #heldBytes = 0;
@@ -53,7 +53,7 @@ export class LastingWatch implements WatchListener {
   #timer: TimerHandle | null = null;
   #isClosed = false;
 
-  constructor(client: EtcdClient, wanted: KvWatch, listener: LastingWatchListener) {
+  constructor(client: EtcdClient, wanted: KvWatch, listener: ResumingWatchListener) {
     this.#client = client;
     this.#wanted = wanted;
     this.#listener = listener;
@@ -62,13 +62,13 @@ export class LastingWatch implements WatchListener {
   /** True if the buffer holds an incomplete revision. */
   get isHolding(): boolean {
     const last = this.#held.at(-1);
-    return last !== undefined && last.revision > this.#heardTo;
+    return last !== undefined && last.revision > this.#receivedTo;
   }
 
   /** Requests a progress update from the node, and returns the last delivered revision. */
   progress(): Index {
     this.#open?.askProgress();
-    return this.#toldTo ?? 0;
+    return this.#deliveredTo ?? 0;
   }
 
   get takesMore(): boolean {
@@ -78,9 +78,9 @@ export class LastingWatch implements WatchListener {
   /** Opens the underlying watch, or resumes it after a failure. */
   begin(): void {
     this.#timer = null;
-    this.#letGo();
-    this.#heardTo = this.#toldTo ?? 0;
-    const from = this.#toldTo === null ? this.#wanted.from : this.#toldTo + 1;
+    this.#clear();
+    this.#receivedTo = this.#deliveredTo ?? 0;
+    const from = this.#deliveredTo === null ? this.#wanted.from : this.#deliveredTo + 1;
     const open = this.#client.watch({ ...this.#wanted, from }, this);
     // The watch may have ended synchronously during the call above.
     if (this.#isClosed) open.close();
@@ -92,12 +92,12 @@ export class LastingWatch implements WatchListener {
     this.#isClosed = true;
     this.#open?.close();
     if (this.#timer !== null) this.#client.node.clock.clearTimer(this.#timer);
-    this.#letGo();
+    this.#clear();
   }
 
-  told(result: Carried): void {
+  notify(result: ValidResult): void {
     if (this.#isClosed) return;
-    if (result.type === "changes") this.#toldChanges(result);
+    if (result.type === "changes") this.#onChanges(result);
     else if (result.type === "compacted") this.#end(result.keptFrom);
     else this.failed(new Error(`Unexpected watch response of type "${result.type}"`));
   }
@@ -105,9 +105,9 @@ export class LastingWatch implements WatchListener {
   failed(error: Error): void {
     if (this.#isClosed) return;
     const status = error instanceof EtcdError ? error.status : GRPC_STATUS.unknown;
-    const isPassing = status === GRPC_STATUS.unavailable ||
-      (status === GRPC_STATUS.resourceExhausted && this.#toldTo !== null);
-    if (isPassing) {
+    const isTransient = status === GRPC_STATUS.unavailable ||
+      (status === GRPC_STATUS.resourceExhausted && this.#deliveredTo !== null);
+    if (isTransient) {
       this.#timer = this.#client.node.clock.setTimer(() => this.begin(), RETRY_MS);
       return;
     }
@@ -117,50 +117,50 @@ export class LastingWatch implements WatchListener {
     );
   }
 
-  #toldChanges({ revision, changes }: KvChanges): void {
-    const { gatheredBytesMax = 0 } = this.#listener;
+  #onChanges({ revision, changes }: KvChanges): void {
+    const { batchBytesMax = 0 } = this.#listener;
     const bytes = changes.reduce((sum, change) => sum + bytesOf(change), 0);
-    if (this.#toldTo === null) {
-      this.#toldTo = revision;
+    if (this.#deliveredTo === null) {
+      this.#deliveredTo = revision;
       this.#listener.begun?.(revision);
-    } else if (this.#heldBytes + bytes > gatheredBytesMax) this.#tell(this.#heardTo, []);
+    } else if (this.#heldBytes + bytes > batchBytesMax) this.#deliver(this.#receivedTo, []);
     // The listener may have closed the watch in its callback.
     if (this.#isClosed) return;
-    this.#heardTo = revision;
+    this.#receivedTo = revision;
     // A result without changes means that the watch has caught up.
-    const isMissing = changes.length > 0 && revision < this.#client.node.lastChange;
-    if (isMissing && this.#mayGather(bytes)) {
+    const isBehind = changes.length > 0 && revision < this.#client.node.lastChange;
+    if (isBehind && this.#mayBatch(bytes)) {
       // A progress update flushes the batch even if no further change matches.
       if (this.#held.length === 0) this.#client.node.clock.defer(() => this.#open?.askProgress());
       for (const change of changes) this.#hold(change);
       return;
     }
-    this.#tell(revision, changes);
+    this.#deliver(revision, changes);
     // The revision is too large for any client. Report it as compacted, so that the client reads
     // the current state instead.
     if (this.#heldBytes > WATCHED_REVISION_BYTES_MAX) this.#end(this.#held[0]!.revision + 1);
   }
 
-  #mayGather(bytes: number): boolean {
-    const { gatheredBytesMax = 0, mayGather } = this.#listener;
+  #mayBatch(bytes: number): boolean {
+    const { batchBytesMax = 0, mayBatch } = this.#listener;
     return this.#heldRevisions < WATCH_MISSED_REVISIONS_MAX &&
-      this.#heldBytes + bytes <= gatheredBytesMax && (mayGather?.(bytes) ?? false);
+      this.#heldBytes + bytes <= batchBytesMax && (mayBatch?.(bytes) ?? false);
   }
 
   /** Delivers all changes up to and including `revision`. Later changes stay in the buffer. */
-  #tell(revision: Index, changes: readonly KvChange[]): void {
-    this.#toldTo = revision;
-    const isWhole = (change: KvChange): boolean => change.revision <= revision;
+  #deliver(revision: Index, changes: readonly KvChange[]): void {
+    this.#deliveredTo = revision;
+    const isComplete = (change: KvChange): boolean => change.revision <= revision;
     const [first] = this.#held;
     // Otherwise the buffer holds only an incomplete revision, and nothing can be delivered.
-    if (first === undefined || isWhole(first)) {
+    if (first === undefined || isComplete(first)) {
       const held = this.#held;
-      this.#letGo();
-      const whole = [...held, ...changes].filter(isWhole);
-      if (whole.length > 0) this.#listener.changed(whole);
-      for (const change of held) if (!isWhole(change)) this.#hold(change);
+      this.#clear();
+      const complete = [...held, ...changes].filter(isComplete);
+      if (complete.length > 0) this.#listener.changed(complete);
+      for (const change of held) if (!isComplete(change)) this.#hold(change);
     }
-    for (const change of changes) if (!isWhole(change)) this.#hold(change);
+    for (const change of changes) if (!isComplete(change)) this.#hold(change);
   }
 
   #hold(change: KvChange): void {
@@ -169,7 +169,7 @@ export class LastingWatch implements WatchListener {
     this.#heldBytes += bytesOf(change);
   }
 
-  #letGo(): void {
+  #clear(): void {
     this.#held = [];
     this.#heldBytes = 0;
     this.#heldRevisions = 0;
@@ -177,7 +177,7 @@ export class LastingWatch implements WatchListener {
 
   #end(keptFrom: Index): void {
     this.close();
-    this.#listener.passed(keptFrom);
+    this.#listener.compacted(keptFrom);
   }
 }
 

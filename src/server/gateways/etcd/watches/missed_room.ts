@@ -10,10 +10,10 @@
 import { WATCHES_MISSED_BYTES_MAX } from "../../../../base/limits.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 
-const takenBytes = new WeakMap<EtcdNode, number>();
+const reservedBytes = new WeakMap<EtcdNode, number>();
 
 /** One reservation from the node's budget. */
-export class MissedRoom {
+export class CatchUpBudget {
   readonly #node: EtcdNode;
   #bytes = 0;
 
@@ -21,19 +21,19 @@ export class MissedRoom {
     this.#node = node;
   }
 
-  take(bytes: number): boolean {
-    const taken = (takenBytes.get(this.#node) ?? 0) + bytes;
-    if (taken > (this.#node.missedBytesMax ?? WATCHES_MISSED_BYTES_MAX)) return false;
-    takenBytes.set(this.#node, taken);
+  reserve(bytes: number): boolean {
+    const total = (reservedBytes.get(this.#node) ?? 0) + bytes;
+    if (total > (this.#node.missedBytesMax ?? WATCHES_MISSED_BYTES_MAX)) return false;
+    reservedBytes.set(this.#node, total);
     this.#bytes += bytes;
     return true;
   }
 
   /** Releases the reservation, or transfers it to `target`. */
-  free(heir?: MissedRoom): void {
+  free(target?: CatchUpBudget): void {
     if (this.#bytes === 0) return;
-    if (heir !== undefined) heir.#bytes += this.#bytes;
-    else takenBytes.set(this.#node, takenBytes.get(this.#node)! - this.#bytes);
+    if (target !== undefined) target.#bytes += this.#bytes;
+    else reservedBytes.set(this.#node, reservedBytes.get(this.#node)! - this.#bytes);
     this.#bytes = 0;
   }
 }

@@ -24,7 +24,7 @@ interface EventBytes {
   readonly end: number;
 }
 
-const made = new WeakMap<KvChange, EventBytes>();
+const cache = new WeakMap<KvChange, EventBytes>();
 
 export class WatchEvents implements SharedFields<WatchResponse> {
   readonly #changes: readonly KvChange[];
@@ -41,7 +41,7 @@ export class WatchEvents implements SharedFields<WatchResponse> {
   }
 
   /** Events that are adjacent in a block are returned as one chunk. */
-  get pieces(): readonly Uint8Array[] {
+  get chunks(): readonly Uint8Array[] {
     const pieces: Uint8Array[] = [];
     let { block, start, end } = this.#bytesOf(0);
     for (let index = 1; index < this.#changes.length; index += 1) {
@@ -57,19 +57,19 @@ export class WatchEvents implements SharedFields<WatchResponse> {
   }
 
   #bytesOf(index: number): EventBytes {
-    const known = made.get(this.#changes[index]!);
+    const known = cache.get(this.#changes[index]!);
     if (known !== undefined) return known;
-    this.#make(index);
-    return made.get(this.#changes[index]!)!;
+    this.#encode(index);
+    return cache.get(this.#changes[index]!)!;
   }
 
   /** Encodes and caches consecutive uncached changes as one block. */
-  #make(first: number): void {
+  #encode(first: number): void {
     const events: Uint8Array[] = [];
     let bytes = 0;
     for (let index = first; index < this.#changes.length && bytes < BLOCK_BYTES; index += 1) {
       const change = this.#changes[index]!;
-      if (made.has(change)) break;
+      if (cache.has(change)) break;
       const event = encodeMessage(WatchResponse, { events: [eventOf(change, this.#leaseIds)] });
       events.push(event);
       bytes += event.length;
@@ -77,7 +77,7 @@ export class WatchEvents implements SharedFields<WatchResponse> {
     const block = events.length === 1 ? events[0]! : joinBytes(events);
     let start = 0;
     for (const [index, { length }] of events.entries()) {
-      made.set(this.#changes[first + index]!, { block, start, end: start + length });
+      cache.set(this.#changes[first + index]!, { block, start, end: start + length });
       start += length;
     }
   }

@@ -8,7 +8,7 @@
  * @module
  */
 import {
-  HELLO_TIMEOUT_MS,
+  HANDSHAKE_TIMEOUT_MS,
   HTTP_AHEAD_BYTES_MAX,
   STOP_GRACE_MS,
   WATCH_UNREAD_BYTES_MAX,
@@ -31,9 +31,9 @@ const UNREADABLE: RequestHead = {
   path: "",
   query: "",
   headers: new Map(),
-  isOld: false,
+  isHttp10: false,
   isKeptAlive: false,
-  asksToContinue: false,
+  expectsContinue: false,
 };
 
 export interface Http1Options extends Pick<HttpOptions, "clock" | "closed"> {
@@ -49,7 +49,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   readonly #options: Http1Options;
   readonly #reader: RequestReader;
   #exchange: Http1Exchange | null = null;
-  #isRead = false;
+  #isComplete = false;
   #isReading = false;
   #isFull = false;
   #isStopping = false;
@@ -57,8 +57,8 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   #isClosed = false;
   #headTimer: TimerHandle | null = null;
   /** Limits how long a draining connection waits for the client's last request. */
-  #leaveTimer: TimerHandle | null = null;
-  #complaint: string | null = null;
+  #drainTimer: TimerHandle | null = null;
+  #fault: string | null = null;
 
   constructor(stream: ByteStream, options: Http1Options) {
     this.#stream = stream;
@@ -87,12 +87,12 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   data(chunk: Uint8Array): void {
     if (this.#isClosed) return;
-    const isAhead = this.#isRead && this.#exchange !== null;
-    if (isAhead && this.#reader.waitingBytes + chunk.length > HTTP_AHEAD_BYTES_MAX) {
+    const isPipelined = this.#isComplete && this.#exchange !== null;
+    if (isPipelined && this.#reader.waitingBytes + chunk.length > HTTP_AHEAD_BYTES_MAX) {
       this.#isStopping = true;
     }
     // Drop pipelined data, because the connection closes after the current response.
-    if (isAhead && this.#isStopping) return;
+    if (isPipelined && this.#isStopping) return;
     this.#reader.push(chunk);
     this.#read();
   }
@@ -110,15 +110,15 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
   }
 
   /** HTTP/1.1 can announce the close only in a response, so one more request may arrive. */
-  leave(reason: string): void {
+  drain(reason: string): void {
     if (this.#isClosed) return;
     this.#isStopping = true;
-    this.#leaveTimer ??= this.#options.clock.setTimer(() => {
+    this.#drainTimer ??= this.#options.clock.setTimer(() => {
       const exchange = this.#exchange;
       // A client whose request races with the close reads this 408, and may safely retry (RFC 9110,
       // 15.5.9).
       if (exchange === null) {
-        new Http1Exchange(this, UNREADABLE).answer(408, "text/plain", `${reason}\n`);
+        new Http1Exchange(this, UNREADABLE).respond(408, "text/plain", `${reason}\n`);
       } else if (exchange.state === "is over") this.#close();
       else if (exchange.isEndless) exchange.refuse(reason);
     }, STOP_GRACE_MS);
@@ -129,7 +129,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.dismissSoon();
     const exchange = this.#exchange;
     if (exchange === null || exchange.state === "is over") this.#close();
-    else if (exchange.isEndless || !this.#isRead) exchange.refuse(reason);
+    else if (exchange.isEndless || !this.#isComplete) exchange.refuse(reason);
   }
 
   dismissSoon(): void {
@@ -147,9 +147,9 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.#options.clock.setTimer(() => this.#checkDrained(), DRAIN_CHECK_MS);
   }
 
-  answered(exchange: Http1Exchange): void {
+  responded(exchange: Http1Exchange): void {
     if (exchange.endsConnection || this.#isStopping) this.#close();
-    else if (this.#isRead) {
+    else if (this.#isComplete) {
       this.#exchange = null;
       this.#read();
     }
@@ -160,10 +160,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     if (this.#isReading) return;
     this.#isReading = true;
     try {
-      while (!this.#isClosed && !this.#isFull && !(this.#isRead && this.#exchange !== null)) {
+      while (!this.#isClosed && !this.#isFull && !(this.#isComplete && this.#exchange !== null)) {
         const part = this.#reader.next();
         if (part === null) break;
-        this.#take(part);
+        this.#onPart(part);
       }
     } catch (error) {
       if (!(error instanceof Http1Error)) throw error;
@@ -174,16 +174,16 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     this.#limitHead();
   }
 
-  #take(part: RequestPart): void {
+  #onPart(part: RequestPart): void {
     if (part === "end") {
-      this.#isRead = true;
+      this.#isComplete = true;
       this.#exchange!.ended();
       if (this.#exchange!.state === "is over") this.#exchange = null;
     } else if (part instanceof Uint8Array) this.#exchange!.received(part);
     else {
-      this.#isRead = false;
+      this.#isComplete = false;
       this.#exchange = new Http1Exchange(this, part);
-      if (part.asksToContinue) this.#stream.write(CONTINUE);
+      if (part.expectsContinue) this.#stream.write(CONTINUE);
       this.#options.handler.http(this.#exchange);
     }
   }
@@ -198,9 +198,12 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
       this.#headTimer = clock.setTimer(() => {
         this.#headTimer = null;
         this.#refuse(
-          new Http1Error(408, `The request headers did not arrive within ${HELLO_TIMEOUT_MS} ms`),
+          new Http1Error(
+            408,
+            `The request headers did not arrive within ${HANDSHAKE_TIMEOUT_MS} ms`,
+          ),
         );
-      }, HELLO_TIMEOUT_MS);
+      }, HANDSHAKE_TIMEOUT_MS);
     } else {
       clock.clearTimer(this.#headTimer);
       this.#headTimer = null;
@@ -209,12 +212,12 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   #refuse({ status, message }: Http1Error): void {
     if (this.#isClosed) return;
-    this.#complaint = message;
+    this.#fault = message;
     const exchange = this.#exchange;
-    const isAnswered = exchange !== null && exchange.state !== "waits";
+    const hasResponse = exchange !== null && exchange.state !== "waits";
     exchange?.cancelled(message);
-    if (isAnswered) this.#close();
-    else new Http1Exchange(this, UNREADABLE).answer(status, "text/plain", `${message}\n`);
+    if (hasResponse) this.#close();
+    else new Http1Exchange(this, UNREADABLE).respond(status, "text/plain", `${message}\n`);
   }
 
   #checkDrained(): void {
@@ -240,9 +243,9 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#limitHead();
-    if (this.#leaveTimer !== null) this.#options.clock.clearTimer(this.#leaveTimer);
+    if (this.#drainTimer !== null) this.#options.clock.clearTimer(this.#drainTimer);
     this.#exchange?.cancelled("The client disconnected");
     this.#exchange = null;
-    this.#options.closed(this.#complaint);
+    this.#options.closed(this.#fault);
   }
 }

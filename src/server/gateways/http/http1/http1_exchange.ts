@@ -5,13 +5,13 @@
  */
 import { toBytes } from "../../../../base/checks.ts";
 import type { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
-import type { AnswerBody, ExchangeListener, HttpClient, HttpExchange } from "../calls.ts";
-import { bodyPieces, lengthOf, NOBODY, RequestBody } from "../exchange.ts";
+import type { ExchangeListener, HttpClient, HttpExchange, ResponseBody } from "../calls.ts";
+import { bodyChunks, lengthOf, NO_LISTENER, RequestBody } from "../exchange.ts";
 import type { RequestHead } from "./request_reader.ts";
 
 const encoder = new TextEncoder();
 const LINE_END = encoder.encode("\r\n");
-const LAST_PIECE = encoder.encode("0\r\n\r\n");
+const LAST_CHUNK = encoder.encode("0\r\n\r\n");
 
 const REASONS: Readonly<Record<number, string>> = {
   200: "OK",
@@ -31,7 +31,7 @@ const REASONS: Readonly<Record<number, string>> = {
 };
 
 /** A response is also over if the client has disconnected. */
-type AnswerState = "waits" | "goes on" | "is over";
+type ResponseState = "waits" | "goes on" | "is over";
 
 export interface ExchangeOwner {
   readonly client: HttpClient;
@@ -40,7 +40,7 @@ export interface ExchangeOwner {
   readonly isStopping: boolean;
   readonly builder: ByteBuilder;
   flush(): void;
-  answered(exchange: Http1Exchange): void;
+  responded(exchange: Http1Exchange): void;
 }
 
 export class Http1Exchange implements HttpExchange {
@@ -53,8 +53,8 @@ export class Http1Exchange implements HttpExchange {
   readonly #head: RequestHead;
   readonly #builder: ByteBuilder;
   readonly #body = new RequestBody();
-  #listener: ExchangeListener = NOBODY;
-  #state: AnswerState = "waits";
+  #listener: ExchangeListener = NO_LISTENER;
+  #state: ResponseState = "waits";
   #endsConnection = false;
   #moreHeaders: Readonly<Record<string, string>> = {};
 
@@ -68,7 +68,7 @@ export class Http1Exchange implements HttpExchange {
     this.query = head.query;
   }
 
-  get state(): AnswerState {
+  get state(): ResponseState {
     return this.#state;
   }
 
@@ -107,15 +107,15 @@ export class Http1Exchange implements HttpExchange {
   }
 
   /** Does nothing if a response has already started. */
-  answer(status: number, contentType: string, body: AnswerBody): void {
+  respond(status: number, contentType: string, body: ResponseBody): void {
     if (this.#state !== "waits") return;
-    const pieces = bodyPieces(body);
-    this.#writeHead(status, contentType, `content-length: ${lengthOf(pieces)}`);
+    const chunks = bodyChunks(body);
+    this.#writeHead(status, contentType, `content-length: ${lengthOf(chunks)}`);
     if (this.method !== "HEAD") {
-      for (const [index, piece] of pieces.entries()) {
+      for (const [index, chunk] of chunks.entries()) {
         // A body has several chunks only if it is large, so flush between chunks.
         if (index > 0) this.#owner.flush();
-        this.#builder.append(piece);
+        this.#builder.append(chunk);
       }
     }
     this.#finish();
@@ -128,21 +128,21 @@ export class Http1Exchange implements HttpExchange {
     this.#owner.flush();
   }
 
-  write(piece: string | Uint8Array): void {
-    const bytes = toBytes(piece);
+  write(chunk: string | Uint8Array): void {
+    const bytes = toBytes(chunk);
     // A zero-length chunk would end a chunked response.
     if (this.#state !== "goes on" || this.method === "HEAD" || bytes.length === 0) return;
-    if (!this.#head.isOld) {
+    if (!this.#head.isHttp10) {
       this.#builder.append(encoder.encode(`${bytes.length.toString(16)}\r\n`));
     }
     this.#builder.append(bytes);
-    if (!this.#head.isOld) this.#builder.append(LINE_END);
+    if (!this.#head.isHttp10) this.#builder.append(LINE_END);
     this.#owner.flush();
   }
 
   end(): void {
     if (this.#state !== "goes on") return;
-    if (!this.#head.isOld && this.method !== "HEAD") this.#builder.append(LAST_PIECE);
+    if (!this.#head.isHttp10 && this.method !== "HEAD") this.#builder.append(LAST_CHUNK);
     this.#finish();
   }
 
@@ -168,7 +168,7 @@ export class Http1Exchange implements HttpExchange {
 
   /** Responds with 503, or ends a streaming response. Also cancels the handler. */
   refuse(reason: string): void {
-    this.answer(503, "text/plain", `${reason}\n`);
+    this.respond(503, "text/plain", `${reason}\n`);
     this.end();
     this.#body.fail(reason);
     this.#listener.cancelled();
@@ -187,24 +187,24 @@ export class Http1Exchange implements HttpExchange {
   }
 
   #writeHead(status: number, contentType: string, length: string): void {
-    const { isOld, isKeptAlive } = this.#head;
+    const { isHttp10, isKeptAlive } = this.#head;
     const lines = [
       `HTTP/1.1 ${status} ${REASONS[status] ?? ""}`,
       `content-type: ${contentType}`,
     ];
     // HTTP/1.0 has no chunked encoding, so a streaming response ends by closing the connection.
-    const endsByClosing = isOld && this.#state === "goes on";
+    const endsByClosing = isHttp10 && this.#state === "goes on";
     if (!endsByClosing) lines.push(length);
     for (const [name, value] of Object.entries(this.#moreHeaders)) lines.push(`${name}: ${value}`);
     this.#endsConnection = endsByClosing || !isKeptAlive || this.#owner.isStopping;
     if (this.#endsConnection) lines.push("connection: close");
-    else if (isOld || "keep-alive" in this.#moreHeaders) lines.push("connection: keep-alive");
+    else if (isHttp10 || "keep-alive" in this.#moreHeaders) lines.push("connection: keep-alive");
     this.#builder.append(encoder.encode(`${lines.join("\r\n")}\r\n\r\n`));
   }
 
   #finish(): void {
     this.#state = "is over";
     this.#owner.flush();
-    this.#owner.answered(this);
+    this.#owner.responded(this);
   }
 }

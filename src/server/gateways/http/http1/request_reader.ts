@@ -37,10 +37,10 @@ export interface RequestHead {
   readonly query: string;
   /** Names are in lower case. The values of a repeated header are joined with commas. */
   readonly headers: ReadonlyMap<string, string>;
-  readonly isOld: boolean;
+  readonly isHttp10: boolean;
   /** True if another request may follow on this connection. */
   readonly isKeptAlive: boolean;
-  readonly asksToContinue: boolean;
+  readonly expectsContinue: boolean;
 }
 
 /** The parser's output for one request: the head, then any body chunks, then "end". */
@@ -58,17 +58,17 @@ export class Http1Error extends Error {
 }
 
 /** The part of the request that is expected next. */
-type Place = "line" | "headers" | "body" | "pieceLine" | "piece" | "pieceEnd" | "trailers" | "end";
+type State = "line" | "headers" | "body" | "pieceLine" | "piece" | "pieceEnd" | "trailers" | "end";
 
 export class RequestReader {
   readonly #headBytesMax: number;
   #bytes: Uint8Array = NO_BYTES;
   #at = 0;
-  #place: Place = "line";
+  #state: State = "line";
   #method = "";
   #path = "";
   #query = "";
-  #isOld = false;
+  #isHttp10 = false;
   #headers = new Map<string, string>();
   /** Total size of the lines parsed since the start of the request or of the current body chunk. */
   #lineBytes = 0;
@@ -82,7 +82,7 @@ export class RequestReader {
 
   /** True if a request has started to arrive but its headers are incomplete. */
   get isWithinHead(): boolean {
-    return this.#place === "headers" || (this.#place === "line" && this.waitingBytes > 0);
+    return this.#state === "headers" || (this.#state === "line" && this.waitingBytes > 0);
   }
 
   get waitingBytes(): number {
@@ -103,22 +103,22 @@ export class RequestReader {
    */
   next(): RequestPart | null {
     for (;;) {
-      if (this.#place === "body" || this.#place === "piece") return this.#readBody();
-      if (this.#place === "end") {
-        this.#place = "line";
+      if (this.#state === "body" || this.#state === "piece") return this.#readBody();
+      if (this.#state === "end") {
+        this.#state = "line";
         this.#lineBytes = 0;
         return "end";
       }
       const line = this.#line();
       if (line === null) return null;
-      const head = this.#take(line);
+      const head = this.#onLine(line);
       if (head !== null) return head;
     }
   }
 
   /** Returns the request head if this line completes it. */
-  #take(line: string): RequestHead | null {
-    switch (this.#place) {
+  #onLine(line: string): RequestHead | null {
+    switch (this.#state) {
       case "line":
         // Some clients send an empty line after a body.
         if (line !== "") this.#readRequestLine(line);
@@ -128,14 +128,14 @@ export class RequestReader {
         this.#readHeader(line);
         return null;
       case "pieceLine":
-        this.#beginPiece(line);
+        this.#beginChunk(line);
         return null;
       case "pieceEnd":
         if (line !== "") throw new Http1Error(400, "A body chunk is longer than its declared size");
-        this.#place = "pieceLine";
+        this.#state = "pieceLine";
         return null;
       default:
-        if (line === "") this.#place = "end";
+        if (line === "") this.#state = "end";
         // Trailers are validated but otherwise ignored.
         else if (!HEADER.test(line)) throw new Http1Error(400, "Malformed header line");
         return null;
@@ -143,7 +143,7 @@ export class RequestReader {
   }
 
   #line(): string | null {
-    const isOfBody = this.#place === "pieceLine" || this.#place === "pieceEnd";
+    const isOfBody = this.#state === "pieceLine" || this.#state === "pieceEnd";
     const bytesMax = isOfBody ? CHUNK_LINE_BYTES_MAX : this.#headBytesMax;
     const end = this.#bytes.indexOf(LINE_FEED, this.#at);
     const length = (end < 0 ? this.#bytes.length : end + 1) - this.#at;
@@ -171,9 +171,9 @@ export class RequestReader {
     this.#method = method;
     this.#path = path;
     this.#query = query;
-    this.#isOld = version === "0";
+    this.#isHttp10 = version === "0";
     this.#headers = new Map();
-    this.#place = "headers";
+    this.#state = "headers";
   }
 
   #readHeader(line: string): void {
@@ -186,7 +186,7 @@ export class RequestReader {
 
   #endHead(): RequestHead {
     const headers = this.#headers;
-    if (!this.#isOld && !headers.has("host")) {
+    if (!this.#isHttp10 && !headers.has("host")) {
       throw new Http1Error(400, "The Host header is missing");
     }
     this.#lineBytes = 0;
@@ -198,17 +198,17 @@ export class RequestReader {
       path: this.#path,
       query: this.#query,
       headers,
-      isOld: this.#isOld,
+      isHttp10: this.#isHttp10,
       isKeptAlive: !connection.includes("close") &&
-        (!this.#isOld || connection.includes("keep-alive")),
-      asksToContinue: !this.#isOld && headers.get("expect")?.toLowerCase() === "100-continue" &&
-        this.#place !== "end",
+        (!this.#isHttp10 || connection.includes("keep-alive")),
+      expectsContinue: !this.#isHttp10 && headers.get("expect")?.toLowerCase() === "100-continue" &&
+        this.#state !== "end",
     };
   }
 
   #beginBody(length: string | undefined, encoding: string | undefined): void {
     if (encoding !== undefined) {
-      if (length !== undefined || this.#isOld) {
+      if (length !== undefined || this.#isHttp10) {
         throw new Http1Error(
           400,
           "Transfer-Encoding is not allowed with Content-Length or in HTTP/1.0",
@@ -220,22 +220,22 @@ export class RequestReader {
           `Unsupported Transfer-Encoding "${encoding}", expected "chunked"`,
         );
       }
-      this.#place = "pieceLine";
+      this.#state = "pieceLine";
       return;
     }
     if (length !== undefined && !/^\d+$/.test(length)) {
       throw new Http1Error(400, `Invalid Content-Length "${length}", expected a number`);
     }
     this.#expect(Number(length ?? 0));
-    this.#place = this.#leftBytes === 0 ? "end" : "body";
+    this.#state = this.#leftBytes === 0 ? "end" : "body";
   }
 
-  #beginPiece(line: string): void {
+  #beginChunk(line: string): void {
     const [, length] = CHUNK_LINE.exec(line) ?? [];
     if (length === undefined) throw new Http1Error(400, "A body chunk has no valid size");
     this.#lineBytes = 0;
     this.#expect(parseInt(length, 16));
-    this.#place = this.#leftBytes === 0 ? "trailers" : "piece";
+    this.#state = this.#leftBytes === 0 ? "trailers" : "piece";
   }
 
   #expect(bytes: number): void {
@@ -251,7 +251,7 @@ export class RequestReader {
     const bytes = this.#bytes.subarray(this.#at, this.#at + count);
     this.#at += count;
     this.#leftBytes -= count;
-    if (this.#leftBytes === 0) this.#place = this.#place === "piece" ? "pieceEnd" : "end";
+    if (this.#leftBytes === 0) this.#state = this.#state === "piece" ? "pieceEnd" : "end";
     return bytes;
   }
 }

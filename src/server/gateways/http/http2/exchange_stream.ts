@@ -5,8 +5,8 @@
  */
 import { toBytes } from "../../../../base/checks.ts";
 import { WRITE_BUFFER_BYTES_MAX } from "../../../../base/limits.ts";
-import type { AnswerBody, ExchangeListener, HttpExchange } from "../calls.ts";
-import { bodyPieces, lengthOf, NOBODY, RequestBody } from "../exchange.ts";
+import type { ExchangeListener, HttpExchange, ResponseBody } from "../calls.ts";
+import { bodyChunks, lengthOf, NO_LISTENER, RequestBody } from "../exchange.ts";
 import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
 import { Flag, FrameType } from "./frames.ts";
 import { Http2Stream, type StreamOwner, type StreamStart } from "./http2_stream.ts";
@@ -14,7 +14,7 @@ import { Http2Stream, type StreamOwner, type StreamStart } from "./http2_stream.
 export class ExchangeStream extends Http2Stream implements HttpExchange {
   readonly method: string;
   readonly query: string;
-  #listener: ExchangeListener = NOBODY;
+  #listener: ExchangeListener = NO_LISTENER;
   readonly #body = new RequestBody();
   #hasBegun = false;
 
@@ -28,10 +28,10 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
     return this.#body.read();
   }
 
-  answer(status: number, contentType: string, body: AnswerBody): void {
-    const pieces = bodyPieces(body);
-    this.#writeStart(status, contentType, lengthOf(pieces));
-    this.#send(pieces);
+  respond(status: number, contentType: string, body: ResponseBody): void {
+    const chunks = bodyChunks(body);
+    this.#writeStart(status, contentType, lengthOf(chunks));
+    this.#send(chunks);
     this.end();
   }
 
@@ -39,8 +39,8 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
     this.#writeStart(status, contentType, null);
   }
 
-  write(piece: string | Uint8Array): void {
-    this.#send([toBytes(piece)]);
+  write(chunk: string | Uint8Array): void {
+    this.#send([toBytes(chunk)]);
   }
 
   end(): void {
@@ -70,19 +70,19 @@ export class ExchangeStream extends Http2Stream implements HttpExchange {
 
   override refuse(_status: GrpcStatus, message: string): void {
     if (this.isFinished) return;
-    if (!this.#hasBegun) this.answer(503, "text/plain", `${message}\n`);
+    if (!this.#hasBegun) this.respond(503, "text/plain", `${message}\n`);
     else this.end();
     this.cancelled();
   }
 
   protected override writeEnd(): void {
     this.sender.frame(FrameType.data, Flag.endStream, this.id, 0);
-    this.owner.answered(this);
+    this.owner.responded(this);
   }
 
-  #send(pieces: readonly Uint8Array[]): void {
+  #send(chunks: readonly Uint8Array[]): void {
     if (this.isFinished || this.method === "HEAD") return;
-    for (const piece of pieces) this.sender.sendData(this, piece);
+    for (const chunk of chunks) this.sender.sendData(this, chunk);
     if (this.sender.heldBytes <= 2 * WRITE_BUFFER_BYTES_MAX) return;
     this.refuse(GRPC_STATUS.unavailable, "The client is not reading its responses");
   }

@@ -51,15 +51,15 @@ export interface Frame {
   end: number;
 }
 
-const NOTHING = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 
 /** Splits incoming chunks into frames. A frame is copied only if it spans chunks. */
 export class FrameReader {
   /** Reused for every frame, to avoid allocations. */
-  readonly #frame: Frame = { type: 0, flags: 0, streamId: 0, bytes: NOTHING, start: 0, end: 0 };
-  #chunk: Uint8Array = NOTHING;
+  readonly #frame: Frame = { type: 0, flags: 0, streamId: 0, bytes: NO_BYTES, start: 0, end: 0 };
+  #chunk: Uint8Array = NO_BYTES;
   #at = 0;
-  #partial: Uint8Array = NOTHING;
+  #partial: Uint8Array = NO_BYTES;
   #partialBytes = 0;
 
   /** Call this only after `next` has returned null. */
@@ -75,7 +75,7 @@ export class FrameReader {
     const start = this.#at;
     const left = chunk.length - start;
     if (left === 0) {
-      this.#chunk = NOTHING;
+      this.#chunk = NO_BYTES;
       this.#at = 0;
       return null;
     }
@@ -83,7 +83,7 @@ export class FrameReader {
     if (left < length) {
       this.#partial = new Uint8Array(length === Infinity ? FRAME_HEADER_BYTES : length);
       this.#fill(left);
-      this.#chunk = NOTHING;
+      this.#chunk = NO_BYTES;
       this.#at = 0;
       return null;
     }
@@ -100,7 +100,7 @@ export class FrameReader {
     }
     if (!this.#fill(this.#partial.length)) return null;
     const frame = this.#partial;
-    this.#partial = NOTHING;
+    this.#partial = NO_BYTES;
     this.#partialBytes = 0;
     return this.#read(frame, 0, frame.length);
   }

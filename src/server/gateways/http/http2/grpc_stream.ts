@@ -9,7 +9,7 @@ import type { GrpcCall, GrpcListener } from "../calls.ts";
 import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
 import { Http2Stream } from "./http2_stream.ts";
 import { MESSAGE_HEADER_BYTES, MessageReader, UnreadableMessage } from "./message_reader.ts";
-import { NOBODY } from "../exchange.ts";
+import { NO_LISTENER } from "../exchange.ts";
 
 /** Status messages are truncated, so that the trailers fit every client's header size limit. */
 const STATUS_CHARACTERS_MAX = 1024;
@@ -19,13 +19,13 @@ const SMALL_BYTES = 1024;
 /** A larger message is queued only after checking the memory use of all connections. */
 const LARGE_BYTES = 64 * 1024;
 
-const NO_PIECES: readonly Uint8Array[] = [];
+const NO_CHUNKS: readonly Uint8Array[] = [];
 
 const encoder = new TextEncoder();
 
 export class GrpcStream extends Http2Stream implements GrpcCall {
   tally: GrpcCall["tally"] = null;
-  #listener: GrpcListener = NOBODY;
+  #listener: GrpcListener = NO_LISTENER;
   /** Null as long as every DATA frame has contained exactly one message. */
   #reader: MessageReader | null = null;
   #hasBegun = false;
@@ -37,14 +37,14 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
   }
 
   /** Fails the call instead if the client has too much unread data. */
-  send(message: Uint8Array, rest: readonly Uint8Array[] = NO_PIECES): void {
+  send(message: Uint8Array, rest: readonly Uint8Array[] = NO_CHUNKS): void {
     if (this.isFinished) return;
     let messageBytes = message.length;
     for (const { length } of rest) messageBytes += length;
     const unreadBytes = this.sender.heldBytes;
     const mayWait = messageBytes <= SMALL_BYTES && this.queue.length === 0;
     const isTooMuch = unreadBytes > WRITE_BUFFER_BYTES_MAX ||
-      (unreadBytes > 0 && messageBytes > LARGE_BYTES && this.owner.isCrowded);
+      (unreadBytes > 0 && messageBytes > LARGE_BYTES && this.owner.isMemoryFull);
     if (isTooMuch && !mayWait) {
       // Clients do not assume after UNAVAILABLE that the request had no effect.
       const reason = `The client has not read ${unreadBytes} bytes of responses`;
@@ -71,14 +71,14 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
 
   override received(bytes: Uint8Array, start: number, end: number): void {
     const length = end - start - MESSAGE_HEADER_BYTES;
-    const isWhole = this.#reader === null && length >= 0 && bytes[start] === 0 &&
+    const isSingle = this.#reader === null && length >= 0 && bytes[start] === 0 &&
       getUint32BigEndian(bytes, start + 1) === length;
-    if (isWhole) return this.#handOn(bytes.subarray(start + MESSAGE_HEADER_BYTES, end));
+    if (isSingle) return this.#deliver(bytes.subarray(start + MESSAGE_HEADER_BYTES, end));
     const reader = this.#reader ??= new MessageReader();
     reader.push(bytes, start, end);
     try {
       for (let message = reader.next(); message !== null; message = reader.next()) {
-        this.#handOn(message);
+        this.#deliver(message);
         if (this.isFinished) return;
       }
     } catch (error) {
@@ -107,7 +107,7 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     this.#listener.cancelled();
   }
 
-  #handOn(message: Uint8Array): void {
+  #deliver(message: Uint8Array): void {
     this.hasMessage = true;
     if (this.tally !== null) this.tally.traffic.receivedBytes += message.length;
     this.#listener.message(message);
@@ -121,14 +121,14 @@ export class GrpcStream extends Http2Stream implements GrpcCall {
     const { headers } = this.sender;
     this.sender.beginHeaders();
     if (!this.#hasBegun) headers.writeGrpcStart();
-    headers.writeGrpcEnd(this.#status, this.#statusText === "" ? "" : onLine(this.#statusText));
+    headers.writeGrpcEnd(this.#status, this.#statusText === "" ? "" : escaped(this.#statusText));
     this.sender.endHeaders(this.id, true);
-    this.owner.answered(this);
+    this.owner.responded(this);
   }
 }
 
 /** Truncates and percent-encodes a text for the `grpc-message` trailer. */
-function onLine(text: string): string {
+function escaped(text: string): string {
   const bytes = encoder.encode(text.slice(0, STATUS_CHARACTERS_MAX));
   return Array.from(
     bytes,

@@ -24,16 +24,16 @@ interface HeaderField {
 }
 
 /** HTTP/2 forbids these connection-specific headers. */
-const FOREIGN = new Set([
+const FORBIDDEN = new Set([
   ...["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"],
 ]);
-const OF_REQUEST = new Set([":method", ":scheme", ":path", ":authority"]);
+const PSEUDO_HEADERS = new Set([":method", ":scheme", ":path", ":authority"]);
 
 const NAME = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/;
 const BAD_VALUE = /[\0\r\n]|^[ \t]|[ \t]$/;
 
 function headerField(name: string, value: string): HeaderField {
-  const isNamed = OF_REQUEST.has(name) || (NAME.test(name) && !FOREIGN.has(name));
+  const isNamed = PSEUDO_HEADERS.has(name) || (NAME.test(name) && !FORBIDDEN.has(name));
   const isValid = isNamed && !BAD_VALUE.test(value) && (name !== "te" || value === "trailers");
   return { name, value, isValid };
 }
@@ -43,7 +43,7 @@ export interface HeaderList {
   /** The size as defined by RFC 7541. */
   readonly bytes: number;
   /** True if fields were dropped because the list exceeds the size limit. */
-  readonly isCut: boolean;
+  readonly isTruncated: boolean;
 }
 
 /** The protocol's default size of the dynamic table. */
@@ -86,8 +86,8 @@ export class HeaderReader {
       listBytes += sizeOf(field);
       if (listBytes <= HTTP_HEADERS_BYTES_MAX) fields.push(field);
     }
-    this.#bytes = NOTHING;
-    return { fields, bytes: listBytes, isCut: listBytes > HTTP_HEADERS_BYTES_MAX };
+    this.#bytes = NO_BYTES;
+    return { fields, bytes: listBytes, isTruncated: listBytes > HTTP_HEADERS_BYTES_MAX };
   }
 
   /** Returns null for a table size update. */
@@ -106,7 +106,7 @@ export class HeaderReader {
     }
     this.#tableBytesMax = bytesMax;
     this.#tableVersion += 1;
-    this.#makeRoom(0);
+    this.#evict(0);
     return null;
   }
 
@@ -131,7 +131,7 @@ export class HeaderReader {
   #add(field: HeaderField): void {
     const bytes = sizeOf(field);
     this.#tableVersion += 1;
-    this.#makeRoom(bytes);
+    this.#evict(bytes);
     if (bytes > this.#tableBytesMax) return;
     this.#table[this.#added % TABLE_FIELDS_MAX] = field;
     this.#added += 1;
@@ -139,7 +139,7 @@ export class HeaderReader {
     this.#tableBytes += bytes;
   }
 
-  #makeRoom(bytes: number): void {
+  #evict(bytes: number): void {
     while (this.#tableCount > 0 && this.#tableBytes + bytes > this.#tableBytesMax) {
       const oldest = this.#table[(this.#added - this.#tableCount) % TABLE_FIELDS_MAX]!;
       this.#tableBytes -= sizeOf(oldest);
@@ -178,7 +178,7 @@ export class HeaderReader {
   }
 }
 
-const NOTHING = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 
 function sizeOf({ name, value }: HeaderField): number {
   return name.length + value.length + FIELD_BYTES;

@@ -9,8 +9,8 @@ import type { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
 import { STATIC_TABLE } from "./header_tables.ts";
 
 /** Prefix bits of a literal field that is added, or not added, to the dynamic table. */
-const KEPT = 0x40;
-const NOT_KEPT = 0;
+const INDEXED = 0x40;
+const NOT_INDEXED = 0;
 const SIZE_ZERO = 0x20;
 /** The default size of the dynamic table. A client can request a smaller one. */
 const TABLE_BYTES = 4096;
@@ -28,13 +28,13 @@ function indexOf(name: string): number {
 export class HeaderWriter {
   readonly #builder: ByteBuilder;
   /** Number of fields added to the client's dynamic table, at most two. */
-  #keptCount = 0;
+  #addedCount = 0;
   /** The insertion order (0 or 1) of each indexed field, or -1 if it is not in the table. */
   #grpcTypeAt = -1;
-  #allWellAt = -1;
-  #mayKeep = true;
+  #statusOkAt = -1;
+  #mayIndex = true;
   /** False while a table size update to zero is pending. */
-  #isToldSize = true;
+  #isSizeSent = true;
 
   constructor(builder: ByteBuilder) {
     this.#builder = builder;
@@ -42,28 +42,28 @@ export class HeaderWriter {
 
   /** Stops using the dynamic table if the client sets a size below the default. */
   limitTable(bytesMax: number): void {
-    if (bytesMax >= TABLE_BYTES || !this.#mayKeep) return;
-    this.#mayKeep = false;
-    this.#isToldSize = false;
+    if (bytesMax >= TABLE_BYTES || !this.#mayIndex) return;
+    this.#mayIndex = false;
+    this.#isSizeSent = false;
     this.#grpcTypeAt = -1;
-    this.#allWellAt = -1;
+    this.#statusOkAt = -1;
   }
 
   writeGrpcStart(): void {
     this.#begin();
     this.#byte(STATUS_200);
-    if (this.#grpcTypeAt >= 0) return this.#byte(this.#kept(this.#grpcTypeAt));
-    this.#writeField(CONTENT_TYPE, "", "application/grpc", this.#mayKeep);
-    if (this.#mayKeep) this.#grpcTypeAt = this.#keptCount++;
+    if (this.#grpcTypeAt >= 0) return this.#byte(this.#indexed(this.#grpcTypeAt));
+    this.#writeField(CONTENT_TYPE, "", "application/grpc", this.#mayIndex);
+    if (this.#mayIndex) this.#grpcTypeAt = this.#addedCount++;
   }
 
   /** `message` must already be percent-encoded. */
   writeGrpcEnd(status: number, message: string): void {
     this.#begin();
-    if (status === 0 && this.#allWellAt >= 0) return this.#byte(this.#kept(this.#allWellAt));
-    const isKept = status === 0 && this.#mayKeep;
-    this.#writeField(0, "grpc-status", String(status), isKept);
-    if (isKept) this.#allWellAt = this.#keptCount++;
+    if (status === 0 && this.#statusOkAt >= 0) return this.#byte(this.#indexed(this.#statusOkAt));
+    const isIndexed = status === 0 && this.#mayIndex;
+    this.#writeField(0, "grpc-status", String(status), isIndexed);
+    if (isIndexed) this.#statusOkAt = this.#addedCount++;
     if (message !== "") this.#writeField(0, "grpc-message", message, false);
   }
 
@@ -76,8 +76,8 @@ export class HeaderWriter {
   }
 
   #begin(): void {
-    if (this.#isToldSize) return;
-    this.#isToldSize = true;
+    if (this.#isSizeSent) return;
+    this.#isSizeSent = true;
     this.#byte(SIZE_ZERO);
   }
 
@@ -85,14 +85,14 @@ export class HeaderWriter {
    * Encodes a reference to the field with insertion order `at`. The newest field has the lowest
    * index.
    */
-  #kept(at: number): number {
-    return 0x80 | (STATIC_TABLE.length + this.#keptCount - at);
+  #indexed(at: number): number {
+    return 0x80 | (STATIC_TABLE.length + this.#addedCount - at);
   }
 
   /** The name is written as a literal if `nameIndex` is 0. */
-  #writeField(nameIndex: number, name: string, value: string, isKept: boolean): void {
-    if (isKept) this.#writeInteger(KEPT, 6, nameIndex);
-    else this.#writeInteger(NOT_KEPT, 4, nameIndex);
+  #writeField(nameIndex: number, name: string, value: string, isIndexed: boolean): void {
+    if (isIndexed) this.#writeInteger(INDEXED, 6, nameIndex);
+    else this.#writeInteger(NOT_INDEXED, 4, nameIndex);
     if (nameIndex === 0) this.#writeText(name);
     this.#writeText(value);
   }

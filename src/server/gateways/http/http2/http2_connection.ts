@@ -7,7 +7,7 @@
  *
  * The resources per client are bounded:
  *
- * - {@linkcode RequestRoom} limits the buffered request data.
+ * - {@linkcode FlowControl} limits the buffered request data.
  * - HTTP_IDLE_FRAMES_MAX limits the frames that do not advance a request.
  * - WRITE_BUFFER_BYTES_MAX and UNREAD_MS_MAX limit the size and age of unread responses.
  * - The server stops reading from a client that is not reading from its socket.
@@ -18,12 +18,12 @@ import { hostOf } from "../../../../base/address.ts";
 import { getUint32BigEndian, joinBytes, putUint32BigEndian } from "../../../../base/bytes.ts";
 import {
   CLIENT_REQUESTS_MAX,
-  HELLO_TIMEOUT_MS,
+  HANDSHAKE_TIMEOUT_MS,
   HTTP_HEADERS_BYTES_MAX,
   HTTP_IDLE_FRAMES_MAX,
   HTTP_IDLE_FRAMES_PER_MS,
   STOP_GRACE_MS,
-  STOP_PATIENCE_MS,
+  STOP_TIMEOUT_MS,
   UNREAD_MS_MAX,
 } from "../../../../base/limits.ts";
 import type { LimitName } from "../../../../core/observability/limit_reports.ts";
@@ -35,7 +35,7 @@ import { ExchangeStream } from "./exchange_stream.ts";
 import { checkFrame, Flag, type Frame, FrameReader, FrameType, PREFACE, unpad } from "./frames.ts";
 import { GrpcStream } from "./grpc_stream.ts";
 import { ErrorCode, Http2Error, protocolError } from "./http2_error.ts";
-import { Http2Sender, WINDOW_BYTES_FIRST, WINDOW_BYTES_MAX } from "./http2_sender.ts";
+import { DEFAULT_WINDOW_BYTES, Http2Sender, WINDOW_BYTES_MAX } from "./http2_sender.ts";
 import {
   type Http2Stream,
   OpenStreams,
@@ -43,7 +43,7 @@ import {
   type StreamOwner,
 } from "./http2_stream.ts";
 import { areTrailers, type ReadBlock, RequestReader } from "./request_reader.ts";
-import { FIRST_WINDOW_BYTES, RequestRoom } from "./request_room.ts";
+import { FIRST_WINDOW_BYTES, FlowControl } from "./request_room.ts";
 
 /** Identifiers in a SETTINGS frame (RFC 9113, 6.5.2). */
 const Setting = {
@@ -63,7 +63,7 @@ const STREAM_BYTES = 4096;
  * Each completed call allows this many more idle frames, because some clients send a PING or a
  * WINDOW_UPDATE with every call.
  */
-const IDLE_FRAMES_A_CALL = 4;
+const IDLE_FRAMES_PER_CALL = 4;
 
 const STREAM_ID_MAX = 2 ** 31 - 1;
 
@@ -74,21 +74,21 @@ const LAST_PING = new TextEncoder().encode("farewell");
 interface PartialHeaders {
   readonly streamId: number;
   readonly isEnd: boolean;
-  readonly pieces: Uint8Array[];
+  readonly chunks: Uint8Array[];
   bytes: number;
 }
 
 export class Http2Connection implements HttpProtocol, StreamOwner {
   readonly client: HttpClient;
   readonly sender: Http2Sender;
-  sendWindowFirst = WINDOW_BYTES_FIRST;
+  initialWindow = DEFAULT_WINDOW_BYTES;
   readonly #stream: ByteStream;
   readonly #options: HttpOptions;
   readonly #frames = new FrameReader();
   readonly #requests = new RequestReader();
   readonly #streams = new OpenStreams<Http2Stream>();
   readonly #deadlines: StreamDeadlines;
-  readonly #room: RequestRoom<Http2Stream>;
+  readonly #flow: FlowControl<Http2Stream>;
   #prefaceBytes = 0;
   #hasSettings = false;
   #lastStreamId = 0;
@@ -102,7 +102,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
    * Set while the connection is being drained. The timer limits the wait for the PING
    * acknowledgement.
    */
-  #leaving: { readonly reason: string; readonly timer: TimerHandle } | null = null;
+  #draining: { readonly reason: string; readonly timer: TimerHandle } | null = null;
   #isClosed = false;
   /** The handshake timeout at first, and later the timeout for pending calls after `stop`. */
   #timer: TimerHandle;
@@ -116,9 +116,9 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.sender = new Http2Sender(stream, clock, (isFull) => this.#fullChanged(isFull));
     this.#deadlines = new StreamDeadlines(clock, this.#streams);
     this.#tooIdleAtMs = clock.nowMs();
-    this.#timer = clock.setTimer(() => this.#checkGreeted(), HELLO_TIMEOUT_MS);
-    this.#greet();
-    this.#room = new RequestRoom(this.sender, this.#streams, (refused, reason) => {
+    this.#timer = clock.setTimer(() => this.#checkHandshake(), HANDSHAKE_TIMEOUT_MS);
+    this.#sendSettings();
+    this.#flow = new FlowControl(this.sender, this.#streams, (refused, reason) => {
       this.#report("bytes_in_flight", reason);
       refused.refuse(GRPC_STATUS.resourceExhausted, reason);
     });
@@ -128,13 +128,13 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     return this.#options.clock.nowMs();
   }
 
-  get isCrowded(): boolean {
-    return this.#options.isCrowded?.() ?? false;
+  get isMemoryFull(): boolean {
+    return this.#options.isMemoryFull?.() ?? false;
   }
 
   get heldBytes(): number {
     // Request data counts twice, because the buffer of an incomplete message grows by doubling.
-    return 2 * this.#room.heldBytes + this.sender.heldBytes + STREAM_BYTES * this.#streams.size;
+    return 2 * this.#flow.heldBytes + this.sender.heldBytes + STREAM_BYTES * this.#streams.size;
   }
 
   get unreadBytes(): number {
@@ -151,7 +151,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     try {
       this.#frames.push(this.#prefaceBytes < PREFACE.length ? this.#readPreface(chunk) : chunk);
       for (let frame = this.#frames.next(); frame !== null; frame = this.#frames.next()) {
-        this.#take(frame);
+        this.#onFrame(frame);
         if (this.#isClosed) return;
       }
     } catch (error) {
@@ -171,8 +171,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#isStopping = true;
     const { clock } = this.#options;
     clock.clearTimer(this.#timer);
-    this.#timer = clock.setTimer(() => this.#close(null), STOP_PATIENCE_MS);
-    this.#sayGoAway(ErrorCode.noError, "");
+    this.#timer = clock.setTimer(() => this.#close(null), STOP_TIMEOUT_MS);
+    this.#sendGoAway(ErrorCode.noError, "");
     for (const stream of this.#streams.values()) {
       if (!stream.hasEnded) stream.refuse(GRPC_STATUS.unavailable, "The node is stopping");
     }
@@ -183,11 +183,11 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
    * Sends a GOAWAY with the maximum stream id, and a PING (RFC 9113, 6.8). The client opens no more
    * streams after it acknowledges the PING, so the final GOAWAY rejects no request.
    */
-  leave(reason: string): void {
-    if (this.#isClosed || this.#isStopping || this.#leaving !== null) return;
-    const timer = this.#options.clock.setTimer(() => this.#takeNoMore(), STOP_GRACE_MS);
-    this.#leaving = { reason, timer };
-    this.#sayGoAway(ErrorCode.noError, "", STREAM_ID_MAX);
+  drain(reason: string): void {
+    if (this.#isClosed || this.#isStopping || this.#draining !== null) return;
+    const timer = this.#options.clock.setTimer(() => this.#finishDrain(), STOP_GRACE_MS);
+    this.#draining = { reason, timer };
+    this.#sendGoAway(ErrorCode.noError, "", STREAM_ID_MAX);
     const at = this.sender.frame(FrameType.ping, 0, 0, LAST_PING.length);
     this.sender.bytes.set(LAST_PING, at);
   }
@@ -197,7 +197,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#isStopping = true;
     this.#isDismissed = true;
     // Send GOAWAY before ending any stream, so that the client retries on another connection.
-    this.#sayGoAway(ErrorCode.noError, reason);
+    this.#sendGoAway(ErrorCode.noError, reason);
     for (const stream of [...this.#streams.values()]) {
       if (stream.isEndless) stream.refuse(GRPC_STATUS.unavailable, reason);
       else if (!stream.hasEnded && !stream.hasMessage && !stream.isFinished) {
@@ -214,13 +214,13 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   }
 
   release(stream: Http2Stream, keptBytes = 0): void {
-    this.#room.release(stream, keptBytes);
+    this.#flow.release(stream, keptBytes);
   }
 
-  answered(stream: Http2Stream): void {
+  responded(stream: Http2Stream): void {
     // The response is complete, so the client can stop sending the rest of the request.
     if (!stream.hasEnded) this.sender.reset(stream.id, ErrorCode.noError);
-    this.#idleCount = Math.max(0, this.#idleCount - IDLE_FRAMES_A_CALL);
+    this.#idleCount = Math.max(0, this.#idleCount - IDLE_FRAMES_PER_CALL);
     this.#forget(stream);
     if (this.#isStopping) this.#closeIfDone();
   }
@@ -236,7 +236,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     this.#cancel(stream);
   }
 
-  #greet(): void {
+  #sendSettings(): void {
     const settings = [
       [Setting.maxConcurrentStreams, CLIENT_REQUESTS_MAX],
       [Setting.initialWindowSize, FIRST_WINDOW_BYTES],
@@ -250,7 +250,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
   }
 
-  #checkGreeted(): void {
+  #checkHandshake(): void {
     if (!this.#hasSettings) {
       this.#fail(protocolError("The client did not complete the HTTP/2 handshake in time"));
     }
@@ -267,7 +267,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     return chunk.subarray(count);
   }
 
-  #take(frame: Frame): void {
+  #onFrame(frame: Frame): void {
     const { type, flags, streamId } = frame;
     checkFrame(frame);
     if ((this.#partialHeaders !== null) !== (type === FrameType.continuation)) {
@@ -283,27 +283,27 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
     switch (type) {
       case FrameType.data:
-        return this.#takeData(frame);
+        return this.#onData(frame);
       case FrameType.headers:
-        return this.#takeHeaders(frame);
+        return this.#onHeaders(frame);
       case FrameType.continuation:
-        return this.#takeContinuation(frame);
+        return this.#onContinuation(frame);
       case FrameType.resetStream:
-        return this.#takeReset(streamId);
+        return this.#onReset(streamId);
       case FrameType.settings:
-        return this.#takeSettings(frame);
+        return this.#onSettings(frame);
       case FrameType.ping:
-        return this.#takePing(frame);
+        return this.#onPing(frame);
       case FrameType.windowUpdate:
-        return this.#takeWindowUpdate(frame);
+        return this.#onWindowUpdate(frame);
       default:
         return this.#countIdle();
     }
   }
 
-  #takeData(frame: Frame): void {
+  #onData(frame: Frame): void {
     const length = frame.end - frame.start;
-    this.#room.receive(length);
+    this.#flow.receive(length);
     unpad(frame);
     const bodyBytes = frame.end - frame.start;
     const stream = this.#streams.get(frame.streamId);
@@ -315,14 +315,14 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     stream.hasEnded = isEnd;
     stream.missingBytes -= bodyBytes;
     stream.receiveWindow -= length;
-    this.#room.hold(stream, bodyBytes);
-    if (isEnd) this.#room.pass(stream);
-    else this.#room.goOn(stream);
+    this.#flow.hold(stream, bodyBytes);
+    if (isEnd) this.#flow.pass(stream);
+    else this.#flow.replenish(stream);
     if (bodyBytes > 0 && !stream.isFinished) stream.received(frame.bytes, frame.start, frame.end);
     if (isEnd) this.#requestEnded(stream);
   }
 
-  #takeHeaders(frame: Frame): void {
+  #onHeaders(frame: Frame): void {
     const { flags, streamId, bytes } = frame;
     const isEnd = (flags & Flag.endStream) !== 0;
     unpad(frame);
@@ -331,10 +331,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       return this.#headersEnded(streamId, isEnd, block);
     }
     const first = bytes.slice(frame.start, frame.end);
-    this.#partialHeaders = { streamId, isEnd, pieces: [first], bytes: first.length };
+    this.#partialHeaders = { streamId, isEnd, chunks: [first], bytes: first.length };
   }
 
-  #takeContinuation({ flags, streamId, bytes, start, end }: Frame): void {
+  #onContinuation({ flags, streamId, bytes, start, end }: Frame): void {
     const partial = this.#partialHeaders!;
     if (partial.streamId !== streamId) {
       throw protocolError(
@@ -342,7 +342,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
       );
     }
     this.#countIdle();
-    partial.pieces.push(bytes.slice(start, end));
+    partial.chunks.push(bytes.slice(start, end));
     partial.bytes += end - start;
     if (partial.bytes > HTTP_HEADERS_BYTES_MAX) {
       const reason = `Headers have more than ${HTTP_HEADERS_BYTES_MAX} bytes`;
@@ -350,7 +350,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     }
     if ((flags & Flag.endHeaders) === 0) return;
     this.#partialHeaders = null;
-    const block = this.#requests.read(joinBytes(partial.pieces), 0, partial.bytes);
+    const block = this.#requests.read(joinBytes(partial.chunks), 0, partial.bytes);
     this.#headersEnded(streamId, partial.isEnd, block);
   }
 
@@ -376,14 +376,14 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     // Ignore new streams after GOAWAY. The client retries them on another connection.
     if (this.#isStopping) return;
     this.#lastStreamId = id;
-    if (headers.isCut) return this.#refuseHeaders(id, isEnd, headers);
+    if (headers.isTruncated) return this.#refuseHeaders(id, isEnd, headers);
     if (head === null) return this.#reset(id, ErrorCode.protocol);
     if (this.#streams.size >= CLIENT_REQUESTS_MAX) return this.#reset(id, ErrorCode.refusedStream);
     const start = { id, head, headers };
     const stream = head.isGrpc ? new GrpcStream(this, start) : new ExchangeStream(this, start);
     stream.hasEnded = isEnd;
     this.#streams.add(stream);
-    this.#room.hold(stream, headers.bytes);
+    this.#flow.hold(stream, headers.bytes);
     if (stream instanceof GrpcStream) this.#options.handler.grpc(stream);
     else this.#options.handler.http(stream);
     if (isEnd) this.#requestEnded(stream);
@@ -405,20 +405,20 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (!isEnd) this.sender.reset(id, ErrorCode.noError);
   }
 
-  #takeReset(id: number): void {
+  #onReset(id: number): void {
     this.#countIdle();
     const stream = this.#streams.get(id);
     if (stream !== null) this.#cancel(stream);
   }
 
-  #takePing({ flags, bytes, start, end }: Frame): void {
+  #onPing({ flags, bytes, start, end }: Frame): void {
     this.#countIdle();
-    if ((flags & Flag.ack) !== 0) return this.#takeNoMore();
+    if ((flags & Flag.ack) !== 0) return this.#finishDrain();
     const at = this.sender.frame(FrameType.ping, Flag.ack, 0, end - start);
     this.sender.bytes.set(bytes.subarray(start, end), at);
   }
 
-  #takeSettings({ flags, bytes, start, end }: Frame): void {
+  #onSettings({ flags, bytes, start, end }: Frame): void {
     this.#countIdle();
     if (!this.#hasSettings) {
       this.#hasSettings = true;
@@ -455,8 +455,8 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
 
   /** The send window of every open stream changes by the difference, and may become negative. */
   #setWindows(bytes: number): void {
-    const change = bytes - this.sendWindowFirst;
-    this.sendWindowFirst = bytes;
+    const change = bytes - this.initialWindow;
+    this.initialWindow = bytes;
     const areValid = [...this.#streams.values()].every((stream) =>
       this.sender.widenStream(stream, change)
     );
@@ -464,10 +464,10 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     throw new Http2Error(ErrorCode.flowControl, `Invalid initial window size of ${bytes} bytes`);
   }
 
-  #takeWindowUpdate({ streamId, bytes, start }: Frame): void {
+  #onWindowUpdate({ streamId, bytes, start }: Frame): void {
     const more = getUint32BigEndian(bytes, start) & WINDOW_BYTES_MAX;
     const stream = this.#streams.get(streamId);
-    if (!this.sender.payForWindow()) this.#countIdle();
+    if (!this.sender.spendCredit()) this.#countIdle();
     if (streamId === 0) {
       if (more > 0 && this.sender.widen(more)) return;
       const code = more === 0 ? ErrorCode.protocol : ErrorCode.flowControl;
@@ -496,7 +496,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   #forget(stream: Http2Stream): void {
     this.#streams.delete(stream);
     this.sender.forget(stream);
-    this.#room.forget(stream);
+    this.#flow.forget(stream);
   }
 
   /**
@@ -531,17 +531,17 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
   }
 
   /** The second phase of draining, after the PING acknowledgement or the grace period. */
-  #takeNoMore(): void {
-    if (this.#leaving === null || this.#isStopping) return;
+  #finishDrain(): void {
+    if (this.#draining === null || this.#isStopping) return;
     this.#isStopping = true;
-    this.#sayGoAway(ErrorCode.noError, "");
+    this.#sendGoAway(ErrorCode.noError, "");
     for (const stream of this.#streams.values()) {
-      if (stream.isEndless) stream.refuse(GRPC_STATUS.unavailable, this.#leaving.reason);
+      if (stream.isEndless) stream.refuse(GRPC_STATUS.unavailable, this.#draining.reason);
     }
     this.#closeIfDone();
   }
 
-  #sayGoAway(code: ErrorCode, reason: string, lastStreamId = this.#lastStreamId): void {
+  #sendGoAway(code: ErrorCode, reason: string, lastStreamId = this.#lastStreamId): void {
     const text = new TextEncoder().encode(reason);
     const at = this.sender.frame(FrameType.goAway, 0, 0, 8 + text.length);
     putUint32BigEndian(this.sender.bytes, at, lastStreamId);
@@ -551,7 +551,7 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
 
   #fail(error: Http2Error): void {
     if (this.#isClosed) return;
-    this.#sayGoAway(error.code, error.message);
+    this.#sendGoAway(error.code, error.message);
     if (error.limit !== null) this.#report(error.limit, error.message);
     this.#close(error.limit === null ? error.message : null);
   }
@@ -560,22 +560,22 @@ export class Http2Connection implements HttpProtocol, StreamOwner {
     if (this.#streams.size === 0) this.#close(null);
   }
 
-  #close(complaint: string | null): void {
+  #close(fault: string | null): void {
     if (this.#isClosed) return;
     this.sender.flush();
     if (this.#isDismissed) closeWhenSent(this.#stream, this.#options.clock);
     else this.#stream.close();
-    this.#end(complaint);
+    this.#end(fault);
   }
 
-  #end(complaint: string | null): void {
+  #end(fault: string | null): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.sender.close();
     for (const stream of this.#streams.values()) this.#cancel(stream);
     this.#deadlines.close();
     this.#options.clock.clearTimer(this.#timer);
-    if (this.#leaving !== null) this.#options.clock.clearTimer(this.#leaving.timer);
-    this.#options.closed(complaint);
+    if (this.#draining !== null) this.#options.clock.clearTimer(this.#draining.timer);
+    this.#options.closed(fault);
   }
 }

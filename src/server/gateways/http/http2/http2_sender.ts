@@ -18,20 +18,20 @@ import type { ErrorCode } from "./http2_error.ts";
 import { MESSAGE_HEADER_BYTES } from "./message_reader.ts";
 
 /** The protocol's default flow control window, for the connection and for each stream. */
-export const WINDOW_BYTES_FIRST = 65_535;
+export const DEFAULT_WINDOW_BYTES = 65_535;
 export const WINDOW_BYTES_MAX = 0x7fff_ffff;
 
 /** DATA frames pause while the socket's write buffer exceeds this size. */
 const SOCKET_BYTES_MAX = 1024 * 1024;
 const SOCKET_CHECK_MS = 5;
 /** Estimated memory overhead of each queued chunk. */
-const PIECE_BYTES = 128;
+const CHUNK_BYTES = 128;
 /** A message up to this size is copied into one chunk with its gRPC prefix. */
 const SMALL_BYTES = 1024;
 /** The output buffer is flushed at this size, so that it does not have to grow. */
 const WRITE_BYTES = 48 * 1024;
 
-export interface Sending {
+export interface SendState {
   readonly id: number;
   /** In bytes. It can be negative if the client has reduced the initial window size. */
   sendWindow: number;
@@ -40,7 +40,7 @@ export interface Sending {
   queueAt: number;
   queuedBytes: number;
   /** Called when data is added to the empty queue. */
-  waits(): void;
+  queued(): void;
   sent(bytes: number): void;
 }
 
@@ -52,11 +52,11 @@ export class Http2Sender {
   /** Called when the socket's write buffer fills or drains. */
   readonly #fullChanged: (isFull: boolean) => void;
   /** Streams with queued data that wait only for the connection's window or for the socket. */
-  readonly #ready = new Fifo<Sending>();
-  #window = WINDOW_BYTES_FIRST;
+  readonly #ready = new Fifo<SendState>();
+  #window = DEFAULT_WINDOW_BYTES;
   #queuedBytes = 0;
-  #pieceCount = 0;
-  #paidWindows = 0;
+  #chunkCount = 0;
+  #updateCredits = 0;
   /** The length of the output buffer at the start of the current HEADERS frame. */
   #headersAt = 0;
   #isFull = false;
@@ -77,7 +77,7 @@ export class Http2Sender {
 
   /** Memory used by the send queues of all streams. */
   get heldBytes(): number {
-    return this.#queuedBytes + PIECE_BYTES * this.#pieceCount;
+    return this.#queuedBytes + CHUNK_BYTES * this.#chunkCount;
   }
 
   /** Bytes in the output buffer that have not been written to the socket yet. */
@@ -89,10 +89,10 @@ export class Http2Sender {
    * Accounts for a received WINDOW_UPDATE. Each DATA frame earns two credits, for its stream and
    * for the connection. Returns false if none is left, so the update was unnecessary.
    */
-  payForWindow(): boolean {
-    this.#paidWindows -= 1;
-    if (this.#paidWindows >= 0) return true;
-    this.#paidWindows = 0;
+  spendCredit(): boolean {
+    this.#updateCredits -= 1;
+    if (this.#updateCredits >= 0) return true;
+    this.#updateCredits = 0;
     return false;
   }
 
@@ -152,21 +152,21 @@ export class Http2Sender {
    * parameters are positional to avoid an allocation per response.
    */
   sendMessage(
-    stream: Sending,
+    stream: SendState,
     messageBytes: number,
     message: Uint8Array,
     rest: readonly Uint8Array[],
   ): void {
     const frameBytes = MESSAGE_HEADER_BYTES + messageBytes;
-    if (this.#mayPass(stream, frameBytes)) {
+    if (this.#maySendNow(stream, frameBytes)) {
       let at = this.frame(FrameType.data, 0, stream.id, frameBytes);
       putUint32BigEndian(this.bytes, at + 1, messageBytes);
       at += MESSAGE_HEADER_BYTES;
       this.bytes.set(message, at);
       at += message.length;
-      for (const piece of rest) {
-        this.bytes.set(piece, at);
-        at += piece.length;
+      for (const chunk of rest) {
+        this.bytes.set(chunk, at);
+        at += chunk.length;
       }
       this.#spend(stream, frameBytes);
       return;
@@ -177,21 +177,21 @@ export class Http2Sender {
     if (isSmall) first.set(message, MESSAGE_HEADER_BYTES);
     this.#queue(stream, first);
     if (!isSmall) this.#queue(stream, message);
-    for (const piece of rest) this.#queue(stream, piece);
+    for (const chunk of rest) this.#queue(stream, chunk);
     this.#pumpFrom(stream);
   }
 
-  sendData(stream: Sending, bytes: Uint8Array): void {
+  sendData(stream: SendState, bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     this.#queue(stream, bytes);
     this.#pumpFrom(stream);
   }
 
-  forget(stream: Sending): void {
+  forget(stream: SendState): void {
     if (stream.queuedBytes === 0) return;
     this.#ready.delete(stream);
     this.#queuedBytes -= stream.queuedBytes;
-    this.#pieceCount -= stream.queue.length;
+    this.#chunkCount -= stream.queue.length;
     stream.queuedBytes = 0;
     stream.queue.length = 0;
   }
@@ -204,7 +204,7 @@ export class Http2Sender {
   }
 
   /** `bytes` may be negative. Returns false if the window exceeds the protocol's maximum. */
-  widenStream(stream: Sending, bytes: number): boolean {
+  widenStream(stream: SendState, bytes: number): boolean {
     stream.sendWindow += bytes;
     if (stream.sendWindow <= 0) this.#ready.delete(stream);
     else if (stream.queuedBytes > 0) {
@@ -239,26 +239,26 @@ export class Http2Sender {
     if (!this.#isFull) this.#fullChanged(false);
   }
 
-  #mayPass(stream: Sending, bytes: number): boolean {
+  #maySendNow(stream: SendState, bytes: number): boolean {
     return stream.queuedBytes === 0 && !this.#isFull && bytes <= PAYLOAD_BYTES_MAX &&
       bytes <= stream.sendWindow && bytes <= this.#window;
   }
 
-  #spend(stream: Sending, bytes: number): void {
+  #spend(stream: SendState, bytes: number): void {
     stream.sendWindow -= bytes;
     this.#window -= bytes;
-    this.#paidWindows += 2;
+    this.#updateCredits += 2;
   }
 
-  #queue(stream: Sending, piece: Uint8Array): void {
-    if (stream.queuedBytes === 0) stream.waits();
-    stream.queue.push(piece);
-    stream.queuedBytes += piece.length;
-    this.#queuedBytes += piece.length;
-    this.#pieceCount += 1;
+  #queue(stream: SendState, chunk: Uint8Array): void {
+    if (stream.queuedBytes === 0) stream.queued();
+    stream.queue.push(chunk);
+    stream.queuedBytes += chunk.length;
+    this.#queuedBytes += chunk.length;
+    this.#chunkCount += 1;
   }
 
-  #pumpFrom(stream: Sending): void {
+  #pumpFrom(stream: SendState): void {
     if (stream.sendWindow <= 0) return;
     this.#ready.add(stream);
     this.#pump();
@@ -278,22 +278,22 @@ export class Http2Sender {
     }
   }
 
-  #sendQueued(stream: Sending, frameBytes: number): void {
+  #sendQueued(stream: SendState, frameBytes: number): void {
     let at = this.frame(FrameType.data, 0, stream.id, frameBytes);
     const end = at + frameBytes;
     let sentCount = 0;
     while (at < end) {
-      const piece = stream.queue[sentCount]!;
-      const taken = piece.subarray(stream.queueAt, stream.queueAt + end - at);
+      const chunk = stream.queue[sentCount]!;
+      const taken = chunk.subarray(stream.queueAt, stream.queueAt + end - at);
       this.bytes.set(taken, at);
       at += taken.length;
       stream.queueAt += taken.length;
-      if (stream.queueAt < piece.length) break;
+      if (stream.queueAt < chunk.length) break;
       stream.queueAt = 0;
       sentCount += 1;
     }
     stream.queue.splice(0, sentCount);
-    this.#pieceCount -= sentCount;
+    this.#chunkCount -= sentCount;
     stream.queuedBytes -= frameBytes;
     this.#queuedBytes -= frameBytes;
     this.#spend(stream, frameBytes);

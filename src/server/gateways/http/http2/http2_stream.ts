@@ -10,23 +10,23 @@ import type { Clock, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import type { HttpClient } from "../calls.ts";
 import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
 import type { HeaderList } from "./header_reader.ts";
-import type { Http2Sender, Sending } from "./http2_sender.ts";
+import type { Http2Sender, SendState } from "./http2_sender.ts";
 import type { RequestHead } from "./request_reader.ts";
-import { FIRST_WINDOW_BYTES, type Receiving } from "./request_room.ts";
+import { FIRST_WINDOW_BYTES, type ReceiveState } from "./request_room.ts";
 
 export interface StreamOwner {
   readonly client: HttpClient;
   readonly sender: Http2Sender;
-  readonly sendWindowFirst: number;
+  readonly initialWindow: number;
   readonly nowMs: number;
   /** True if the server is at its memory limit. */
-  readonly isCrowded: boolean;
+  readonly isMemoryFull: boolean;
   /** Schedules a check of the stream deadlines at `atMs` or earlier. */
   wakeAt(atMs: number): void;
   /** Stops counting the stream's request data, except for `keptBytes`. */
   release(stream: Http2Stream, keptBytes?: number): void;
   /** Called after the stream has sent its last frame. */
-  answered(stream: Http2Stream): void;
+  responded(stream: Http2Stream): void;
   /** Called if the client has not read any of the queued response for `UNREAD_MS_MAX`. */
   unread(stream: Http2Stream): void;
 }
@@ -37,7 +37,7 @@ export interface StreamStart {
   readonly headers: HeaderList;
 }
 
-export abstract class Http2Stream implements Sending, Receiving {
+export abstract class Http2Stream implements SendState, ReceiveState {
   readonly id: number;
   readonly client: HttpClient;
   readonly path: string;
@@ -59,21 +59,21 @@ export abstract class Http2Stream implements Sending, Receiving {
   protected readonly owner: StreamOwner;
   protected readonly sender: Http2Sender;
   readonly #headers: HeaderList;
-  readonly #waitsUntilMs: number;
+  readonly #deadlineMs: number;
   /** The client must read some queued data by this time. Infinity if nothing is queued. */
-  #readsUntilMs = Infinity;
+  #readByMs = Infinity;
 
   constructor(owner: StreamOwner, { id, head, headers }: StreamStart) {
     this.owner = owner;
     this.sender = owner.sender;
     this.client = owner.client;
-    this.sendWindow = owner.sendWindowFirst;
+    this.sendWindow = owner.initialWindow;
     this.id = id;
     this.path = head.path;
     this.#headers = headers;
     this.missingBytes = head.bodyBytes;
-    this.#waitsUntilMs = head.timeoutMs === Infinity ? Infinity : owner.nowMs + head.timeoutMs;
-    if (this.#waitsUntilMs !== Infinity) owner.wakeAt(this.#waitsUntilMs);
+    this.#deadlineMs = head.timeoutMs === Infinity ? Infinity : owner.nowMs + head.timeoutMs;
+    if (this.#deadlineMs !== Infinity) owner.wakeAt(this.#deadlineMs);
   }
 
   get takesMore(): boolean {
@@ -82,7 +82,7 @@ export abstract class Http2Stream implements Sending, Receiving {
 
   /** The earliest deadline on the monotonic clock, or Infinity. */
   get dueMs(): number {
-    return Math.min(this.isFinished ? Infinity : this.#waitsUntilMs, this.#readsUntilMs);
+    return Math.min(this.isFinished ? Infinity : this.#deadlineMs, this.#readByMs);
   }
 
   header(name: string): string | null {
@@ -90,13 +90,13 @@ export abstract class Http2Stream implements Sending, Receiving {
     return null;
   }
 
-  waits(): void {
-    this.#readsUntilMs = this.owner.nowMs + UNREAD_MS_MAX;
-    this.owner.wakeAt(this.#readsUntilMs);
+  queued(): void {
+    this.#readByMs = this.owner.nowMs + UNREAD_MS_MAX;
+    this.owner.wakeAt(this.#readByMs);
   }
 
   sent(bytes: number): void {
-    this.#readsUntilMs = this.queuedBytes === 0 ? Infinity : this.owner.nowMs + UNREAD_MS_MAX;
+    this.#readByMs = this.queuedBytes === 0 ? Infinity : this.owner.nowMs + UNREAD_MS_MAX;
     if (this.isFinished) {
       if (this.queuedBytes === 0) this.writeEnd();
     } else if (this.takesMore && this.queuedBytes + bytes >= WATCH_UNREAD_BYTES_MAX) this.drained();
@@ -104,7 +104,7 @@ export abstract class Http2Stream implements Sending, Receiving {
 
   /** Called when the read timeout or the call deadline has expired. */
   expire(): void {
-    if (this.owner.nowMs >= this.#readsUntilMs) this.owner.unread(this);
+    if (this.owner.nowMs >= this.#readByMs) this.owner.unread(this);
     else this.refuse(GRPC_STATUS.deadlineExceeded, "The deadline of the call has expired");
   }
 
@@ -158,7 +158,7 @@ export class OpenStreams<Stream extends { readonly id: number }> {
 }
 
 /** Runtimes support timer delays of only a few weeks, but a deadline can be years away. */
-const LOOK_MS_MAX = 24 * 60 * 60 * 1000;
+const DELAY_MS_MAX = 24 * 60 * 60 * 1000;
 
 /**
  * One timer for all streams of a connection. A timer per call would cost more than the call itself.
@@ -179,7 +179,7 @@ export class StreamDeadlines {
     this.close();
     this.#wakeAtMs = atMs;
     const delayMs = Math.max(0, atMs - this.#clock.nowMs());
-    this.#timer = this.#clock.setTimer(() => this.#look(), Math.min(delayMs, LOOK_MS_MAX));
+    this.#timer = this.#clock.setTimer(() => this.#check(), Math.min(delayMs, DELAY_MS_MAX));
   }
 
   close(): void {
@@ -188,7 +188,7 @@ export class StreamDeadlines {
     this.#wakeAtMs = Infinity;
   }
 
-  #look(): void {
+  #check(): void {
     this.#timer = null;
     this.#wakeAtMs = Infinity;
     const nowMs = this.#clock.nowMs();

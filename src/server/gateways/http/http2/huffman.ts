@@ -50,8 +50,8 @@ function groupCodes(): CodeGroup[] {
  */
 function longCode(ahead: number): Code | null {
   for (const { bits, firstCode, symbols } of groups) {
-    const place = (ahead >>> (32 - bits)) - firstCode;
-    if (place < symbols.length) return { symbol: symbols[place]!, bits };
+    const index = (ahead >>> (32 - bits)) - firstCode;
+    if (index < symbols.length) return { symbol: symbols[index]!, bits };
   }
   return null;
 }

@@ -24,15 +24,15 @@ export class UnreadableMessage extends Error {
   }
 }
 
-const NOTHING = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 
 /** Time and memory are linear in the number of bytes received. */
 export class MessageReader {
-  #bytes: Uint8Array = NOTHING;
+  #bytes: Uint8Array = NO_BYTES;
   #at = 0;
   #end = 0;
   /** Buffer for an incomplete message, including its prefix. */
-  #partial: Uint8Array = NOTHING;
+  #partial: Uint8Array = NO_BYTES;
   #partialBytes = 0;
 
   get partialBytes(): number {
@@ -61,7 +61,7 @@ export class MessageReader {
     const wantedBytes = MESSAGE_HEADER_BYTES + lengthAt(this.#partial, 0);
     if (!this.#fill(wantedBytes)) return null;
     const message = this.#partial.subarray(MESSAGE_HEADER_BYTES, wantedBytes);
-    this.#partial = NOTHING;
+    this.#partial = NO_BYTES;
     this.#partialBytes = 0;
     return message;
   }

@@ -28,13 +28,13 @@ export interface ReadBlock {
   readonly head: RequestHead | null;
 }
 
-interface KnownBlock {
+interface CachedBlock {
   readonly bytes: Uint8Array;
   readonly block: ReadBlock;
 }
 
-const KNOWN_BLOCKS_MAX = 4;
-const KNOWN_BYTES_MAX = 256;
+const CACHED_BLOCKS_MAX = 4;
+const CACHED_BYTES_MAX = 256;
 
 const GRPC = /^application\/grpc(?:$|[+; ])/;
 const UNIT_MS = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 } as const;
@@ -43,17 +43,17 @@ const UNIT_MS = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 } as
 export class RequestReader {
   readonly #reader = new HeaderReader();
   /** Oldest first. */
-  #known: KnownBlock[] = [];
+  #cache: CachedBlock[] = [];
 
   read(bytes: Uint8Array, start: number, end: number): ReadBlock {
-    for (const known of this.#known) if (isAt(known.bytes, bytes, start, end)) return known.block;
+    for (const known of this.#cache) if (isAt(known.bytes, bytes, start, end)) return known.block;
     const { tableVersion } = this.#reader;
     const headers = this.#reader.read(bytes, start, end);
-    const block = { headers, head: headers.isCut ? null : readHead(headers) };
+    const block = { headers, head: headers.isTruncated ? null : readHead(headers) };
     if (this.#reader.tableVersion !== tableVersion) {
-      if (this.#known.length > 0) this.#known = [];
-    } else if (end - start <= KNOWN_BYTES_MAX) {
-      this.#known = [...this.#known.slice(1 - KNOWN_BLOCKS_MAX), {
+      if (this.#cache.length > 0) this.#cache = [];
+    } else if (end - start <= CACHED_BYTES_MAX) {
+      this.#cache = [...this.#cache.slice(1 - CACHED_BLOCKS_MAX), {
         bytes: bytes.slice(start, end),
         block,
       }];

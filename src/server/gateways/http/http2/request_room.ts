@@ -12,7 +12,7 @@
  */
 import { CLIENT_REQUEST_BYTES_MAX } from "../../../../base/limits.ts";
 import { FrameType } from "./frames.ts";
-import { type Http2Sender, WINDOW_BYTES_FIRST } from "./http2_sender.ts";
+import { DEFAULT_WINDOW_BYTES, type Http2Sender } from "./http2_sender.ts";
 
 export const FIRST_WINDOW_BYTES: number = 32 * 1024;
 /** The large window. */
@@ -22,7 +22,7 @@ const CONNECTION_WINDOW_BYTES: number = 16 * STREAM_WINDOW_BYTES;
 /** The streams with a large window can together fill half of the connection's buffer limit. */
 const WIDE_STREAMS_MAX = CLIENT_REQUEST_BYTES_MAX / 2 / STREAM_WINDOW_BYTES;
 
-export interface Receiving {
+export interface ReceiveState {
   readonly id: number;
   /** The full size of the stream's window at its last update. */
   windowBytes: number;
@@ -34,7 +34,7 @@ export interface Receiving {
   readonly isFinished: boolean;
 }
 
-export class RequestRoom<Stream extends Receiving> {
+export class FlowControl<Stream extends ReceiveState> {
   readonly #sender: Http2Sender;
   readonly #streams: { values(): readonly Stream[] };
   /** The callback must end the stream. */
@@ -55,7 +55,7 @@ export class RequestRoom<Stream extends Receiving> {
     this.#sender = sender;
     this.#streams = streams;
     this.#refuse = refuse;
-    const more = CONNECTION_WINDOW_BYTES - WINDOW_BYTES_FIRST;
+    const more = CONNECTION_WINDOW_BYTES - DEFAULT_WINDOW_BYTES;
     sender.sendNumber(FrameType.windowUpdate, 0, more);
   }
 
@@ -78,7 +78,7 @@ export class RequestRoom<Stream extends Receiving> {
   /**
    * Called for a stream that has more to send. The stream waits if no large window is available.
    */
-  goOn(stream: Stream): void {
+  replenish(stream: Stream): void {
     if (stream.receiveWindow >= stream.windowBytes / 2) return;
     if (!this.#wide.has(stream) && this.#wide.size === WIDE_STREAMS_MAX) {
       this.#waiting.add(stream);
@@ -96,7 +96,7 @@ export class RequestRoom<Stream extends Receiving> {
     if (!this.#wide.delete(stream)) return;
     for (const next of this.#waiting) {
       this.#waiting.delete(next);
-      return this.goOn(next);
+      return this.replenish(next);
     }
   }
 
@@ -114,7 +114,7 @@ export class RequestRoom<Stream extends Receiving> {
   }
 
   #widen(): void {
-    if (this.#heldBytes > CLIENT_REQUEST_BYTES_MAX) return this.#makeRoom();
+    if (this.#heldBytes > CLIENT_REQUEST_BYTES_MAX) return this.#shedLoad();
     this.#sender.sendNumber(FrameType.windowUpdate, 0, this.#receivedBytes);
     this.#receivedBytes = 0;
   }
@@ -123,7 +123,7 @@ export class RequestRoom<Stream extends Receiving> {
    * Resolves a deadlock by rejecting the newest incomplete requests. Each rejection calls
    * `release`, which reopens the connection's window.
    */
-  #makeRoom(): void {
+  #shedLoad(): void {
     const isStuck = this.#receivedBytes >= CONNECTION_WINDOW_BYTES * 0.75;
     if (!isStuck || this.#isRefusing) return;
     const streams = this.#streams.values();

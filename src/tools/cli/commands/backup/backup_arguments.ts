@@ -7,12 +7,12 @@ import { settings, text } from "../../../../core/config/settings.ts";
 import { NetworkError } from "../../../../base/runtime/runtime.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 
-export const placeArgument = settings({
+export const destArgument = settings({
   place: text({ placeholder: "DIR|URL", summary: "An existing directory, or s3://BUCKET/PREFIX" }),
 });
 
 /** Gives a network error from the backup destination the exit code of an unreachable cluster. */
-export function explainSilence(error: unknown): never {
+export function explainOutage(error: unknown): never {
   if (!(error instanceof NetworkError)) throw error;
   throw new CommandFailure(error.message, {
     exit: ExitCode.unreachable,

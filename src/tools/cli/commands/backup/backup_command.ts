@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { shellText } from "../../../../base/advice.ts";
+import { shellQuote } from "../../../../base/advice.ts";
 import { ambiguityAdvice } from "../../../../server/backup/backup_advice.ts";
 import { BackupKeeper, reasonOf } from "../../../../server/backup/backup_keeper.ts";
 import {
@@ -13,7 +13,7 @@ import {
   parseBackupName,
   prefixOf,
 } from "../../../../server/backup/backup_names.ts";
-import type { BackupPlace } from "../../../../server/backup/backup_place.ts";
+import type { Destination } from "../../../../server/backup/backup_place.ts";
 import { readHistories } from "../../../../server/backup/destination_survey.ts";
 import { holdersOf, resolveHistories } from "../../../../server/backup/histories.ts";
 import { parseRecordName, retireCluster } from "../../../../server/backup/membership_record.ts";
@@ -24,8 +24,8 @@ import {
   takeBackup,
   type TakenBackup,
 } from "../../../../server/backup/take_backup.ts";
-import type { KeepRule } from "../../../../core/config/keep_rule.ts";
-import { duration, keepRule, optional, settings, text } from "../../../../core/config/settings.ts";
+import type { RetentionPolicy } from "../../../../core/config/keep_rule.ts";
+import { duration, optional, retention, settings, text } from "../../../../core/config/settings.ts";
 import { storeSettings } from "../../../../core/config/store_settings.ts";
 import { formatDuration, formatSize } from "../../../../core/config/units.ts";
 import { NotFoundError } from "../../../../base/errors.ts";
@@ -37,14 +37,14 @@ import { type CommandContext, type CommandResult, declareCommand } from "../../c
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { interruptible, onStopSignals } from "../../terminal.ts";
-import { explainSilence, placeArgument } from "./backup_arguments.ts";
-import { openPlace } from "./named_place.ts";
+import { destArgument, explainOutage } from "./backup_arguments.ts";
+import { openDestination } from "./named_place.ts";
 import { alignColumns } from "../../format/style.ts";
 
 /** A null `keep` retains all backups. */
 interface Target {
-  readonly place: BackupPlace;
-  readonly keep: KeepRule | null;
+  readonly place: Destination;
+  readonly keep: RetentionPolicy | null;
 }
 
 function backupFields(backup: Backup): JsonObject {
@@ -53,7 +53,7 @@ function backupFields(backup: Backup): JsonObject {
   return { file, cluster, clusterId, number, time, index, bytes, verified: backup.isVerified };
 }
 
-function takenResult({ name }: BackupPlace, backup: TakenBackup): CommandResult {
+function takenResult({ name }: Destination, backup: TakenBackup): CommandResult {
   const { bytes, index, file, checksum } = backup;
   return {
     document: { place: name, ...backupFields(backup), checksum },
@@ -95,7 +95,7 @@ async function runOnce(context: CommandContext, { place, keep }: Target): Promis
   const runtime = await context.runtime();
   const stopping = new AbortController();
   const { signal } = stopping;
-  const visit = place.visit(signal);
+  const visit = place.open(signal);
   const source = await sourceOf(context, await context.cluster());
   const removed: string[] = [];
   const prune = (): Promise<void> =>
@@ -126,7 +126,7 @@ async function runOnce(context: CommandContext, { place, keep }: Target): Promis
     const lines = [text, ...removed.map((file) => `removed ${file}`)];
     return { document: { ...document, removed }, text: lines.join("\n") };
   };
-  return await interruptible(context, work, () => stopping.abort()).catch(explainSilence);
+  return await interruptible(context, work, () => stopping.abort()).catch(explainOutage);
 }
 
 async function runOnSchedule(
@@ -136,21 +136,21 @@ async function runOnSchedule(
   const runtime = await context.runtime();
   const stopping = new AbortController();
   // Fail immediately if the destination is misconfigured. Network errors may be temporary.
-  await place.visit(stopping.signal).list(prefixOf("")).catch((error) => {
+  await place.open(stopping.signal).list(prefixOf("")).catch((error) => {
     if (!(error instanceof NetworkError)) throw error;
   });
   let cluster = await connectCluster({ runtime, ...context.reach });
-  const teller = (tell: (line: string) => void) => (message: string, fields: LogFields = {}) => {
+  const logTo = (print: (line: string) => void) => (message: string, fields: LogFields = {}) => {
     const time = new Date(runtime.clock.wallMs()).toISOString();
-    if (fields["event"] !== "backup") tell(`${time} ${message}: ${fields["reason"]}`);
+    if (fields["event"] !== "backup") print(`${time} ${message}: ${fields["reason"]}`);
   };
-  const warn = teller(context.warn);
+  const warn = logTo(context.warn);
   const keeper = new BackupKeeper({
     runtime,
     place,
     everyMs,
     keep,
-    logger: { debug: () => {}, info: teller(context.talk), warn, error: warn },
+    logger: { debug: () => {}, info: logTo(context.info), warn, error: warn },
     writes: () => true,
     source: () =>
       sourceOf(context, cluster).catch(async (error) => {
@@ -165,7 +165,7 @@ async function runOnSchedule(
     stopping.abort();
     cluster.close();
   });
-  context.talk(
+  context.info(
     `writing a backup to ${place.name} every ${formatDuration(everyMs)}; press Ctrl-C to stop`,
   );
   await keeper.run(stopping.signal).finally(release);
@@ -194,7 +194,7 @@ export const backupRun = declareCommand({
       "back up to S3, with RAFT_S3_ACCESS_KEY_ID and RAFT_S3_SECRET_ACCESS_KEY set",
   },
   isForShell: false,
-  arguments: placeArgument,
+  arguments: destArgument,
   options: settings({
     everyMs: optional(duration({
       flag: "every",
@@ -203,13 +203,13 @@ export const backupRun = declareCommand({
       defaultNote: "once",
     })),
     keep: optional(
-      keepRule({ summary: "Retention rule: which backups to keep", defaultNote: "keep all" }),
+      retention({ summary: "Retention rule: which backups to keep", defaultNote: "keep all" }),
     ),
     ...storeSettings,
   }),
   async run(context, { arguments: { place: named }, options: values }) {
     const { everyMs, keep = null } = values;
-    const place = await openPlace(context, { named, values });
+    const place = await openDestination(context, { named, values });
     if (everyMs === undefined) return await runOnce(context, { place, keep });
     await runOnSchedule(context, { place, keep, everyMs });
     return { document: { stopped: true }, isPrinted: true };
@@ -219,15 +219,15 @@ export const backupRun = declareCommand({
 /**
  * Finds the latest backup of each cluster name, and labels the ids that `--restore latest` skips.
  */
-async function judge(
+async function findLatest(
   context: CommandContext,
-  place: BackupPlace,
+  place: Destination,
   clusterNames: readonly string[],
 ): Promise<{ latest: Set<string>; labels: Map<string, "retired" | "held" | "ambiguous"> }> {
   const files = new Set<string>();
   const labels = new Map<string, "retired" | "held" | "ambiguous">();
   for (const clusterName of clusterNames) {
-    const histories = await readHistories(place.visit(context.signal), clusterName);
+    const histories = await readHistories(place.open(context.signal), clusterName);
     for (const one of histories) {
       if (one.isRetired) labels.set(one.clusterId, "retired");
       else if (holdersOf(one, histories).length > 0) labels.set(one.clusterId, "held");
@@ -251,18 +251,22 @@ export const backupLs = declareCommand({
     "raft backup ls /mnt/backups": "list the backups of all clusters",
     "raft backup ls /mnt/backups --cluster shop -o json": "list the backups of one cluster as JSON",
   },
-  arguments: placeArgument,
+  arguments: destArgument,
   options: settings(storeSettings),
   async run(context, { arguments: { place: named }, options: values }) {
-    const place = await openPlace(context, { named, values });
+    const place = await openDestination(context, { named, values });
     const { cluster } = context.globals;
     const prefix = cluster === undefined ? "" : prefixOf(cluster);
-    const all = backupsOf(await place.visit(context.signal).list(prefix).catch(explainSilence));
+    const all = backupsOf(await place.open(context.signal).list(prefix).catch(explainOutage));
     const ofEach = [...new Set(all.map(({ clusterName }) => clusterName))]
       .sort((a, b) => a < b ? -1 : 1)
       .map((name) => all.filter(({ clusterName }) => clusterName === name));
-    const { latest, labels } = await judge(context, place, ofEach.map((one) => one[0]!.clusterName))
-      .catch(explainSilence);
+    const { latest, labels } = await findLatest(
+      context,
+      place,
+      ofEach.map((one) => one[0]!.clusterName),
+    )
+      .catch(explainOutage);
     const backups = ofEach.flat();
     const stateOf = ({ file, clusterId, isVerified }: Backup): string =>
       [isVerified ? "verified" : "unverified", latest.has(file) ? "latest" : labels.get(clusterId)]
@@ -309,7 +313,7 @@ export const backupRetire = declareCommand({
       "make --restore latest skip this cluster id; raft backup ls shows the ids",
   },
   arguments: settings({
-    ...placeArgument.shape,
+    ...destArgument.shape,
     clusterId: text({
       placeholder: "CLUSTER_ID",
       summary: "The id of the cluster whose backups " +
@@ -318,21 +322,21 @@ export const backupRetire = declareCommand({
   }),
   options: settings(storeSettings),
   async run(context, { arguments: { place: named, clusterId }, options: values }) {
-    const place = await openPlace(context, { named, values });
-    const visit = place.visit(context.signal);
+    const place = await openDestination(context, { named, values });
+    const visit = place.open(context.signal);
     const { cluster } = context.globals;
     const files = await visit.list(cluster === undefined ? "" : prefixOf(cluster))
-      .catch(explainSilence);
+      .catch(explainOutage);
     const found = files.find(({ name }) =>
       (parseBackupName(name) ?? parseRecordName(name))?.clusterId === clusterId
     );
     if (found === undefined) {
       throw new NotFoundError(`${place.name} has no files of a cluster with id "${clusterId}"`, {
-        fix: [`the file names contain the ids: raft backup ls ${shellText(place.name)}`],
+        fix: [`the file names contain the ids: raft backup ls ${shellQuote(place.name)}`],
       });
     }
     const clusterName = clusterNameOf(found.name);
-    await retireCluster(visit, { clusterName, clusterId }).catch(explainSilence);
+    await retireCluster(visit, { clusterName, clusterId }).catch(explainOutage);
     return {
       document: { place: place.name, cluster: clusterName, clusterId, retired: true },
       text: `retired cluster ${clusterId} at ${place.name}: --restore latest now skips its ` +

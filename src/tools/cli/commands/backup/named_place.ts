@@ -5,8 +5,8 @@
  *
  * @module
  */
-import type { BackupPlace } from "../../../../server/backup/backup_place.ts";
-import { FolderPlace } from "../../../../server/backup/folder_place.ts";
+import type { Destination } from "../../../../server/backup/backup_place.ts";
+import { FolderDestination } from "../../../../server/backup/folder_place.ts";
 import type { SettingValues } from "../../../../core/config/settings.ts";
 import type { storeSettings } from "../../../../core/config/store_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
@@ -71,19 +71,19 @@ function bucketUrlOf(endpoint: string, bucket: string): string {
 }
 
 /** Does not access the destination yet. The S3 modules are loaded only if they are needed. */
-export async function openPlace(
+export async function openDestination(
   context: Pick<CommandContext, "host" | "runtime">,
   { named, values }: { readonly named: string; readonly values: StoreValues },
-): Promise<BackupPlace> {
+): Promise<Destination> {
   const { environment, files } = context.host;
   const runtime = await context.runtime();
   const bucket = bucketOf(named, values);
   if (bucket === null) {
     // The shell does not expand `~` in an environment variable or a configuration file.
     const home = environment["HOME"];
-    return new FolderPlace(runtime, home ? named.replace(/^~(?=\/|$)/, () => home) : named);
+    return new FolderDestination(runtime, home ? named.replace(/^~(?=\/|$)/, () => home) : named);
   }
-  const { s3Place } = await import("../../../../server/backup/s3_place.ts");
+  const { s3Destination: s3Place } = await import("../../../../server/backup/s3_place.ts");
   const { credentialsOf, parseCredentials } = await import(
     "../../../../server/backup/s3_credentials.ts"
   );

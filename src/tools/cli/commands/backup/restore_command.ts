@@ -20,8 +20,8 @@ import { type CommandResult, declareCommand } from "../../command.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { aboveSetting, restoredResult } from "../snapshot/restored_result.ts";
-import { explainSilence, placeArgument } from "./backup_arguments.ts";
-import { openPlace } from "./named_place.ts";
+import { destArgument, explainOutage } from "./backup_arguments.ts";
+import { openDestination } from "./named_place.ts";
 
 export const backupRestore = declareCommand({
   name: "backup restore",
@@ -40,7 +40,7 @@ export const backupRestore = declareCommand({
       "restore an older backup; raft backup ls shows the names",
   },
   isForShell: false,
-  arguments: placeArgument,
+  arguments: destArgument,
   options: settings({
     file: optional(text({
       placeholder: "NAME",
@@ -56,9 +56,9 @@ export const backupRestore = declareCommand({
     const { file, data, id, above = 0 } = values;
     const { signal, globals: { cluster } } = context;
     const runtime = await context.runtime();
-    const place = await openPlace(context, { named, values });
+    const place = await openDestination(context, { named, values });
     const backup = await chooseBackup(place, { runtime, signal, clusterName: cluster, file })
-      .catch(explainSilence);
+      .catch(explainOutage);
     const restored = await withProgress(
       context,
       "restoring",
@@ -68,10 +68,10 @@ export const backupRestore = declareCommand({
           nodeId: id,
           above,
           // Each byte is read twice: first to verify the backup, then to copy it.
-          progressed: (step, { bytes, totalBytes }) =>
+          onProgress: (step, { bytes, totalBytes }) =>
             progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
         }),
-    ).catch(explainSilence);
+    ).catch(explainOutage);
     const { oldAddresses, rivalIds } = restored;
     if (rivalIds.length > 0) context.warn(`warning: ${rivalsAdvice(place.name, rivalIds)}`);
     const { clusterName } = backup;
@@ -126,7 +126,7 @@ export const backupVerify = declareCommand({
     "raft backup verify /mnt/backups --cluster shop --latest":
       "check the backup that a restore would use",
   },
-  arguments: placeArgument,
+  arguments: destArgument,
   options: settings({
     file: optional(text({ placeholder: "NAME", summary: "Check only this backup" })),
     latest: toggle({ summary: "Check only the latest backup" }),
@@ -137,7 +137,7 @@ export const backupVerify = declareCommand({
     if (latest && file !== undefined) throw new UsageError("Cannot use --latest with --file");
     const { signal, globals: { cluster } } = context;
     const runtime = await context.runtime();
-    const place = await openPlace(context, { named, values });
+    const place = await openDestination(context, { named, values });
     const selection = { runtime, signal, clusterName: cluster, file };
     const checked: Checked[] = [];
     await withProgress(context, "verifying", async (progress) => {
@@ -147,12 +147,12 @@ export const backupVerify = declareCommand({
       const totalBytes = backups.reduce((sum, { bytes }) => sum + bytes, 0);
       let doneBytes = 0;
       for (const backup of backups) {
-        const verdict = await verifyStoredBackup(place.visit(signal), backup, runtime.clock);
+        const verdict = await verifyStoredBackup(place.open(signal), backup, runtime.clock);
         progress(doneBytes += backup.bytes, totalBytes);
         if (verdict === "removed") continue;
         checked.push({ backup, problem: verdict === "intact" ? null : verdict });
       }
-    }).catch(explainSilence);
+    }).catch(explainOutage);
     if (checked.length > 0) return verifiedResult(place.name, checked);
     throw new NotFoundError(
       `The selected backups were deleted from ${place.name} during the check`,

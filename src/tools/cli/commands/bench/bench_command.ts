@@ -19,8 +19,8 @@ import { UsageError } from "../../../../core/config/usage_error.ts";
 import { counted, isOrAre } from "../../../../base/counted.ts";
 import { VALUE_BYTES_MAX } from "../../../../base/limits.ts";
 import { AcknowledgedRecorder, findLostWrites, parseAcknowledged } from "./acknowledged_writes.ts";
-import { benchKey, commonPrefix, KeyPicker, OwnKeys } from "./bench_keys.ts";
-import { typedAgain } from "../../line/typed_again.ts";
+import { benchKey, commonPrefix, KeyPicker, PreloadedKeys } from "./bench_keys.ts";
+import { commandHint } from "../../line/typed_again.ts";
 import { BenchTarget } from "./bench_target.ts";
 import { generateLoad, loadDocument, type LoadReport, type LoadSlot } from "./load_generator.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
@@ -136,7 +136,7 @@ function progressLine({ seconds, operations, errors, histogram }: LoadReport): s
 }
 
 function cleanUp(context: CommandContext, { keys }: BenchOptions): string {
-  return typedAgain(context, [`del --prefix ${commonPrefix(keys)}`]);
+  return commandHint(context, [`del --prefix ${commonPrefix(keys)}`]);
 }
 
 function resultOf(
@@ -208,14 +208,14 @@ async function measure(
   const { signal } = stopping;
   const release = onStopSignals(context, () => stopping.abort());
   const { timeoutMs } = globals;
-  let ownKeys: OwnKeys | null = null;
+  let ownKeys: PreloadedKeys | null = null;
   try {
     // Wait through the command's own client, because that client shows the reason for the wait.
     await (await context.cluster()).leader({ timeoutMs });
     await target.connect();
     if (operation === "get" && !values.skipPreload) {
       const { keyValue } = await context.cluster();
-      ownKeys = new OwnKeys({ keyValue, timeoutMs, signal });
+      ownKeys = new PreloadedKeys({ keyValue, timeoutMs, signal });
       context.detail(`writing ${counted(values.keys, "key")} first`);
       await ownKeys.write({ count: values.keys, valueBytes: values.valueBytes });
     }
@@ -228,15 +228,15 @@ async function measure(
       ...(values.count === undefined ? {} : { operationsMax: values.count }),
       rate: values.rate ?? null,
       signal,
-      onMeasuring: () => context.talk("measuring"),
+      onMeasuring: () => context.info("measuring"),
       ...(host.standardError.isTerminal
-        ? { onSecond: (sofar: LoadReport) => context.talk(progressLine(sofar)) }
+        ? { onSecond: (sofar: LoadReport) => context.info(progressLine(sofar)) }
         : {}),
     });
     return resultOf(operation, { ...values, cleanUp: cleanUp(context, values) }, report);
   } finally {
     await ownKeys?.remove().catch(() => {
-      context.talk(
+      context.info(
         `some benchmark keys were not deleted; to delete them: ${cleanUp(context, values)}`,
       );
     });

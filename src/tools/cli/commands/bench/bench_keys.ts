@@ -54,18 +54,18 @@ const IN_FLIGHT = 256;
 
 const LETTER_V = 118;
 
-export interface OwnKeysOptions {
+export interface PreloadOptions {
   readonly keyValue: KeyValueAccess;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }
 
-export class OwnKeys {
-  readonly #options: OwnKeysOptions;
+export class PreloadedKeys {
+  readonly #options: PreloadOptions;
   /** The numbers of the keys that did not exist before the preloading. */
   readonly #created: number[] = [];
 
-  constructor(options: OwnKeysOptions) {
+  constructor(options: PreloadOptions) {
     this.#options = options;
   }
 

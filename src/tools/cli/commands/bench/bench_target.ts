@@ -19,11 +19,11 @@ import {
   readPlainPut,
 } from "../../../../core/wire/messages/kv_codec.ts";
 import { NO_CONDITION } from "../../../../core/wire/messages/kv_messages.ts";
-import type { Reach } from "../../cluster_client.ts";
+import type { Connection } from "../../cluster_client.ts";
 import { BENCH_KEY_BYTES, putBenchKey } from "./bench_keys.ts";
 import type { LoadSlot } from "./load_generator.ts";
 
-export interface BenchTargetOptions extends Reach {
+export interface BenchTargetOptions extends Connection {
   /** Each client has its own connections. */
   readonly clients: number;
   /** The timeout for each operation. */
@@ -41,7 +41,7 @@ const LETTER_V = 118;
 export class KeyedRequests {
   readonly #template: Uint8Array;
   readonly #keyOffset: number;
-  readonly #ofSlot: Uint8Array[] = [];
+  readonly #buffers: Uint8Array[] = [];
 
   constructor(template: Uint8Array, keyOffset: number) {
     this.#template = template;
@@ -50,7 +50,7 @@ export class KeyedRequests {
 
   /** Overwrites the slot's buffer, so its previous request must have completed. */
   forSlot(number: number, keyNumber: number): Uint8Array {
-    const request = this.#ofSlot[number] ??= this.#template.slice();
+    const request = this.#buffers[number] ??= this.#template.slice();
     putBenchKey(request, this.#keyOffset, keyNumber);
     return request;
   }
@@ -60,16 +60,16 @@ export function keyedPuts(value: Uint8Array): KeyedRequests {
   const key = new Uint8Array(BENCH_KEY_BYTES);
   const put = { type: "put", key, value, condition: NO_CONDITION, returnPrevious: false } as const;
   const command = encodeKvCommand(put);
-  const place: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
-  assert(readPlainPut(command, place), "a put without a condition is a plain one");
-  return new KeyedRequests(command, place.keyStart);
+  const offsets: PlainPut = { keyStart: 0, keyEnd: 0, valueStart: 0, valueEnd: 0 };
+  assert(readPlainPut(command, offsets), "a put without a condition is a plain one");
+  return new KeyedRequests(command, offsets.keyStart);
 }
 
 export function keyedGets(): KeyedRequests {
   const query = encodeKvQuery({ type: "get", key: new Uint8Array(BENCH_KEY_BYTES) });
-  const place: PlainGet = { keyStart: 0, keyEnd: 0 };
-  assert(readPlainGet(query, place), "a get is a plain one");
-  return new KeyedRequests(query, place.keyStart);
+  const offsets: PlainGet = { keyStart: 0, keyEnd: 0 };
+  assert(readPlainGet(query, offsets), "a get is a plain one");
+  return new KeyedRequests(query, offsets.keyStart);
 }
 
 export class BenchTarget {

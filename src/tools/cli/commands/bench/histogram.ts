@@ -46,10 +46,10 @@ export class Histogram {
 
   /** Records one latency, rounded up to a whole microsecond. */
   record(micros: number): void {
-    const whole = Math.min(MICROS_MAX, Math.max(0, Math.ceil(micros)));
-    this.#counts[bucketOf(whole)]! += 1;
+    const rounded = Math.min(MICROS_MAX, Math.max(0, Math.ceil(micros)));
+    this.#counts[bucketOf(rounded)]! += 1;
     this.#count += 1;
-    if (whole > this.#maxMicros) this.#maxMicros = whole;
+    if (rounded > this.#maxMicros) this.#maxMicros = rounded;
   }
 
   /** Returns 0 if the histogram is empty. `percent` ranges from 0 to 100. */

@@ -76,7 +76,7 @@ class LoadGenerator {
   readonly #slotStartMs: Float64Array;
   readonly #slots: readonly LoadSlot[];
   readonly #freeSlots: number[] = [];
-  #underWay = 0;
+  #inFlight = 0;
   #operations = 0;
   #errors = 0;
   #firstError: Error | null = null;
@@ -134,7 +134,7 @@ class LoadGenerator {
     }, delayMs);
   }
 
-  #intendedMs(operation: number, rate: number): number {
+  #scheduledMs(operation: number, rate: number): number {
     return this.#startMs + (operation / rate) * SECOND_MS;
   }
 
@@ -142,26 +142,26 @@ class LoadGenerator {
     if (this.#isOver) return;
     const { clock } = this.#options;
     const nowMs = clock.nowMs();
-    while (this.#freeSlots.length > 0 && this.#intendedMs(this.#started, rate) <= nowMs) {
-      this.#start(this.#freeSlots.pop()!, this.#intendedMs(this.#started, rate));
+    while (this.#freeSlots.length > 0 && this.#scheduledMs(this.#started, rate) <= nowMs) {
+      this.#start(this.#freeSlots.pop()!, this.#scheduledMs(this.#started, rate));
       this.#started += 1;
     }
     clock.setTimer(() => this.#tick(rate), TICK_MS);
   }
 
-  #start(slot: number, intendedMs: number): void {
-    this.#slotStartMs[slot] = intendedMs;
-    this.#underWay += 1;
+  #start(slot: number, scheduledMs: number): void {
+    this.#slotStartMs[slot] = scheduledMs;
+    this.#inFlight += 1;
     this.#options.start(this.#slots[slot]!);
   }
 
   #finish(slot: number, error: Error | null): void {
-    this.#underWay -= 1;
+    this.#inFlight -= 1;
     const { clock } = this.#options;
     const nowMs = clock.nowMs();
     if (this.#isMeasured(slot, nowMs)) this.#count(nowMs - this.#slotStartMs[slot]!, error);
     if (this.#isOver || nowMs > this.#endMs) {
-      this.#endIfQuiet();
+      this.#resolveIfIdle();
     } else if (error === null) {
       this.#next(slot, nowMs);
     } else {
@@ -175,8 +175,8 @@ class LoadGenerator {
     if (this.#options.rate === null) {
       return nowMs >= this.#measureMs && nowMs <= this.#endMs && !this.#isOver;
     }
-    const intendedMs = this.#slotStartMs[slot]!;
-    return intendedMs >= this.#measureMs && intendedMs < this.#endMs;
+    const scheduledMs = this.#slotStartMs[slot]!;
+    return scheduledMs >= this.#measureMs && scheduledMs < this.#endMs;
   }
 
   #count(latencyMs: number, error: Error | null): void {
@@ -208,7 +208,7 @@ class LoadGenerator {
     clock.clearTimer(this.#endTimer);
     clock.clearTimer(this.#secondTimer);
     if (rate !== null) this.#countUnstarted(rate);
-    this.#endIfQuiet();
+    this.#resolveIfIdle();
   }
 
   /**
@@ -216,18 +216,18 @@ class LoadGenerator {
    */
   #countUnstarted(rate: number): void {
     for (let operation = this.#started;; operation += 1) {
-      const intendedMs = this.#intendedMs(operation, rate);
-      if (intendedMs >= this.#endMs) return;
-      if (intendedMs < this.#measureMs) continue;
+      const scheduledMs = this.#scheduledMs(operation, rate);
+      if (scheduledMs >= this.#endMs) return;
+      if (scheduledMs < this.#measureMs) continue;
       // A slot is free, so this operation only became due after the last tick.
       if (this.#freeSlots.length > 0) continue;
       this.#unstarted += 1;
-      this.#histogram.record((this.#endMs - intendedMs) * 1000);
+      this.#histogram.record((this.#endMs - scheduledMs) * 1000);
     }
   }
 
-  #endIfQuiet(): void {
-    if (this.#isOver && this.#underWay === 0) this.#resolve(this.#report(this.#endMs));
+  #resolveIfIdle(): void {
+    if (this.#isOver && this.#inFlight === 0) this.#resolve(this.#report(this.#endMs));
   }
 }
 

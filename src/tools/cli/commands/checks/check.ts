@@ -18,7 +18,7 @@ export interface Check {
   readonly health?: HealthVerdict;
 }
 
-export function fine(name: string, message: string): Check {
+export function ok(name: string, message: string): Check {
   return { name, status: "ok", message, fix: [], exit: ExitCode.ok };
 }
 

@@ -14,7 +14,7 @@ import type { Check } from "./check.ts";
 const STATUS_WIDTH = 9;
 const NAME_WIDTH = 15;
 
-const GRAVITY: readonly ExitCode[] = [
+const MOST_SEVERE_FIRST: readonly ExitCode[] = [
   ExitCode.badData,
   ExitCode.denied,
   ExitCode.noQuorum,
@@ -56,6 +56,6 @@ export function reportChecks(checks: readonly Check[], style: Style): CommandRes
       ...(health && { health }),
     },
     text: lines.join("\n"),
-    exit: GRAVITY.find((code) => exits.has(code)) ?? ExitCode.ok,
+    exit: MOST_SEVERE_FIRST.find((code) => exits.has(code)) ?? ExitCode.ok,
   };
 }

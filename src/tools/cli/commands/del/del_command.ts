@@ -25,11 +25,11 @@ import {
   requestIdSetting,
   writeOptions,
 } from "../../key_value_requests.ts";
-import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../../line/typed_again.ts";
 import type { JsonObject } from "../../format/json.ts";
-import { askPerson } from "../../terminal.ts";
-import { undoOfFile } from "./deleted_file.ts";
-import { roomInHistory, SavedDeletion } from "./saved_deletion.ts";
+import { askYesNo } from "../../terminal.ts";
+import { undoCommand } from "./deleted_file.ts";
+import { historyCapacity, SavedDeletion } from "./saved_deletion.ts";
 
 type Deleted = KvDeleteResult & AppliedCommand;
 
@@ -49,26 +49,26 @@ function resultOf(
   return {
     document: { deleted, revision, ...(dryRun ? { dryRun } : {}) },
     text: dryRun ? `would delete ${count}` : `deleted ${count}, revision ${revision}`,
-    askedText: dryRun ? `would delete ${count}` : "",
+    quietText: dryRun ? `would delete ${count}` : "",
   };
 }
 
 /** An empty prefix matches every key, and often comes from an unset shell variable. */
 async function confirmAll(context: CommandContext): Promise<void> {
   const { host, globals, isInShell } = context;
-  const isWatched = host.standardInput.isTerminal && host.standardError.isTerminal;
-  if (globals.yes || !isWatched) return;
+  const isTerminal = host.standardInput.isTerminal && host.standardError.isTerminal;
+  if (globals.yes || !isTerminal) return;
   const { keyValue } = await context.cluster();
-  const look = { timeoutMs: context.remainingMs(), dryRun: true };
-  const { count } = await keyValue.deletePrefix(toBytes(""), look);
+  const options = { timeoutMs: context.remainingMs(), dryRun: true };
+  const { count } = await keyValue.deletePrefix(toBytes(""), options);
   if (count === 0) return;
-  const isMeant = !isInShell && await askPerson(
+  const confirmed = !isInShell && await askYesNo(
     host,
     `The prefix is empty: delete ${
       count === 1 ? "the only key" : `all ${count} keys`
     } of the cluster?`,
   );
-  if (isMeant) return;
+  if (confirmed) return;
   throw new CommandFailure("nothing was deleted", {
     exit: ExitCode.refused,
     why: [`the prefix is empty, so it matches every key (${count} in total)`],
@@ -123,7 +123,7 @@ async function deleteSaved(
     else {
       await finish(null);
       context.warn(
-        `if the keys were deleted, restore them with: ${undoOfFile(context, saved.path)}`,
+        `if the keys were deleted, restore them with: ${undoCommand(context, saved.path)}`,
       );
     }
     throw error;
@@ -132,7 +132,7 @@ async function deleteSaved(
   return deleted;
 }
 
-function wayBack(
+function undoHint(
   context: CommandContext,
   { prefix, deleted: { count, revision, duplicate }, saved }: {
     readonly prefix: Uint8Array;
@@ -143,14 +143,14 @@ function wayBack(
   const them = count === 1 ? "it" : "them";
   // An earlier attempt with the same request id deleted the keys, and may have saved its own file.
   if (duplicate) {
-    const listing = typedAgain(context, ["undelete", flagWithValue("--prefix", prefix)]);
+    const listing = commandHint(context, ["undelete", flagWithValue("--prefix", prefix)]);
     return {
       lines: [`to restore ${them}, find the deletion with: ${listing}`],
       fields: {},
     };
   }
   if (saved === null) {
-    const undo = typedAgain(context, [
+    const undo = commandHint(context, [
       "undelete",
       flagWithValue("--prefix", prefix),
       `--revision ${revision - 1}`,
@@ -161,7 +161,7 @@ function wayBack(
     };
   }
   const { path: file, hasLifetimes } = saved;
-  const undo = undoOfFile(context, saved.path);
+  const undo = undoCommand(context, saved.path);
   const lack = hasLifetimes ? "" : " (without expiry times, which older nodes do not report)";
   const kept = `too large for the history: saved ${them} to ${file}, which is kept for ` +
     `${DELETED_FILE_DAYS} days`;
@@ -179,20 +179,22 @@ async function deletePrefix(
   if (dryRun) return resultOf(await keyValue.deletePrefix(prefix, options), dryRun);
   const isAll = prefix.length === 0;
   if (isAll) await confirmAll(context);
-  const room = force ? null : await roomInHistory(context, prefix);
-  const saved = room === null || room === "enough" ? null : await save(context, prefix);
+  const capacity = force ? null : await historyCapacity(context, prefix);
+  const saved = capacity === null || capacity === "enough" ? null : await save(context, prefix);
   // Use a fresh timeout, because the prompt and the saving may have used up the first one.
   const send = (): Promise<Deleted> => keyValue.deletePrefix(prefix, { ...options, timeoutMs });
   const deleted = saved === null ? await send() : await deleteSaved(context, { saved, send });
   const { count } = deleted;
   const result = resultOf(deleted, dryRun);
   if (count === 0) return result;
-  const hasWay = room === "enough" || saved !== null;
-  const { lines = [], fields = {} } = hasWay ? wayBack(context, { prefix, deleted, saved }) : {};
+  const canUndo = capacity === "enough" || saved !== null;
+  const { lines = [], fields = {} } = canUndo ? undoHint(context, { prefix, deleted, saved }) : {};
   const all = count === 1 ? "the only key" : `all ${count} keys`;
   const notes = [...(isAll ? [`the prefix is empty, so this deleted ${all}`] : []), ...lines];
   // Override `--quiet` if the deletion looks accidental or needed a file.
-  if (quiet && ((isAll && !yes && !force) || room === "too little")) notes.forEach(context.warn);
+  if (quiet && ((isAll && !yes && !force) || capacity === "too little")) {
+    notes.forEach(context.warn);
+  }
   return { ...result, document: { ...result.document, ...fields }, notes };
 }
 

@@ -27,7 +27,7 @@ import type { Index } from "../../../../base/types.ts";
 import type { KvCopiedEntry } from "../../../../core/wire/messages/kv_messages.ts";
 import { keyFields, valueFields } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
-import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../../line/typed_again.ts";
 import { bytesOf, parseObject } from "../import/key_line.ts";
 import { numberLines } from "../import/number_lines.ts";
 import type { JsonObject } from "../../format/json.ts";
@@ -43,7 +43,7 @@ const PARTIAL = ".partial";
 export type KeyState = KvCopiedEntry | { readonly key: Uint8Array; readonly value: null };
 
 /** The header of a saved file. */
-export interface DeletedOrigin {
+export interface FileHeader {
   readonly clusterId: string;
   /** The revision of the saved keys. A write after this revision is newer than the file. */
   readonly revision: Index;
@@ -110,7 +110,7 @@ export class DeletedFileWriter {
    */
   static async create(
     context: CommandContext,
-    { prefix, ...origin }: DeletedOrigin,
+    { prefix, ...header }: FileHeader,
   ): Promise<DeletedFileWriter> {
     const { files, random } = await context.runtime();
     const now = new Date();
@@ -130,7 +130,7 @@ export class DeletedFileWriter {
       await openIn(await context.host.files.makeTemporaryDirectory("raft-deleted-"));
     const writer = new DeletedFileWriter(files, file);
     try {
-      writer.#write([{ deletedKeys: FORMAT, ...origin, ...keyFields(prefix) }]);
+      writer.#write([{ deletedKeys: FORMAT, ...header, ...keyFields(prefix) }]);
     } catch (error) {
       await writer.discard();
       throw error;
@@ -184,7 +184,7 @@ export class DeletedFileWriter {
 }
 
 /** A saved file that has been validated. */
-export interface DeletedFile extends DeletedOrigin {
+export interface DeletedFile extends FileHeader {
   /** The approximate number of keys. A key that changed during the copy may be counted twice. */
   readonly count: number;
   /** True if the file includes every write up to the deletion. */
@@ -223,7 +223,7 @@ function stateOf(line: JsonObject): KeyState {
 }
 
 /** Returns null if the line is not the header of a saved file. */
-function originOf(text: string): DeletedOrigin | null {
+function parseHeader(text: string): FileHeader | null {
   try {
     const line = parseObject(text);
     const { deletedKeys, clusterId } = line;
@@ -237,11 +237,11 @@ function originOf(text: string): DeletedOrigin | null {
 }
 
 /** Returns null if the file was not saved by `raft del`. */
-export async function readOrigin(
+export async function readHeader(
   context: CommandContext,
   path: string,
-): Promise<DeletedOrigin | null> {
-  for await (const { text } of numberLines(chunksOf(context, path))) return originOf(text);
+): Promise<FileHeader | null> {
+  for await (const { text } of numberLines(chunksOf(context, path))) return parseHeader(text);
   return null;
 }
 
@@ -257,8 +257,8 @@ export async function openDeletedFile(context: CommandContext, path: string): Pr
   }
   const refuse = (why: string, fix: string): BadDataError =>
     new BadDataError(`Cannot restore keys from "${path}": ${why}`, [fix]);
-  const origin = await readOrigin(context, path);
-  if (origin === null) {
+  const header = await readHeader(context, path);
+  if (header === null) {
     throw refuse(
       "the file was not saved by raft del",
       "if the file is an export, use: raft import FILE",
@@ -300,11 +300,11 @@ export async function openDeletedFile(context: CommandContext, path: string): Pr
     }
     for (const state of later.values()) if (state.value !== null) yield state;
   }
-  const revision = Math.max(origin.revision, deletedAt);
+  const revision = Math.max(header.revision, deletedAt);
   const isExact = deletedAt > 0;
-  return { ...origin, revision, count: count + later.size, isExact, hasLifetimes, entries };
+  return { ...header, revision, count: count + later.size, isExact, hasLifetimes, entries };
 }
 
-export function undoOfFile(context: CommandContext, path: string): string {
-  return typedAgain(context, ["undelete", flagWithValue("--file", path)]);
+export function undoCommand(context: CommandContext, path: string): string {
+  return commandHint(context, ["undelete", flagWithValue("--file", path)]);
 }

@@ -9,10 +9,10 @@ import { RefusedError } from "../../../../base/errors.ts";
 import type { Index } from "../../../../base/types.ts";
 import { keyFields, printable, startsWithBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
-import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../../line/typed_again.ts";
 import type { JsonObject } from "../../format/json.ts";
-import { findDeletedFiles, readOrigin, undoOfFile } from "./deleted_file.ts";
-import { type Deletion, findDeletions, type MeantKeys } from "./recent_changes.ts";
+import { findDeletedFiles, readHeader, undoCommand } from "./deleted_file.ts";
+import { type Deletion, findDeletions, type KeySelector } from "./recent_changes.ts";
 
 export interface DeletionList {
   readonly document: JsonObject;
@@ -32,28 +32,28 @@ export async function clusterIdOf(context: CommandContext): Promise<string> {
 export function undeleteCommand(
   context: CommandContext,
   { keys: { key, isPrefix }, flags = [] }: {
-    readonly keys: MeantKeys;
+    readonly keys: KeySelector;
     readonly flags?: readonly string[];
   },
 ): string {
   const selection = key.length === 0 ? [] : [isPrefix ? flagWithValue("--prefix", key) : key];
-  return typedAgain(context, ["undelete", ...selection, ...flags]);
+  return commandHint(context, ["undelete", ...selection, ...flags]);
 }
 
 type SavedFile = { readonly file: string; readonly savedAt: string; readonly undo: string };
 
 /** Returns this cluster's complete saved files that may contain the selected keys, newest first. */
-async function savedFiles(context: CommandContext, keys: MeantKeys): Promise<SavedFile[]> {
+async function savedFiles(context: CommandContext, keys: KeySelector): Promise<SavedFile[]> {
   const clusterId = await clusterIdOf(context);
   const files: SavedFile[] = [];
   for (const { path, madeAtMs, isPartial } of await findDeletedFiles(context)) {
     if (isPartial) continue;
-    const origin = await readOrigin(context, path).catch(() => null);
-    if (origin?.clusterId !== clusterId) continue;
-    const isWholeFile = keys.isPrefix && startsWithBytes(origin.prefix, keys.key);
-    if (!isWholeFile && !startsWithBytes(keys.key, origin.prefix)) continue;
+    const header = await readHeader(context, path).catch(() => null);
+    if (header?.clusterId !== clusterId) continue;
+    const isWholeFile = keys.isPrefix && startsWithBytes(header.prefix, keys.key);
+    if (!isWholeFile && !startsWithBytes(keys.key, header.prefix)) continue;
     const undo = isWholeFile
-      ? undoOfFile(context, path)
+      ? undoCommand(context, path)
       : undeleteCommand(context, { keys, flags: [flagWithValue("--file", path)] });
     files.push({ file: path, savedAt: new Date(madeAtMs).toISOString(), undo });
   }
@@ -63,13 +63,13 @@ async function savedFiles(context: CommandContext, keys: MeantKeys): Promise<Sav
 /** Lists the latest `limit` deletions of the selected keys, and all matching saved files. */
 export async function listDeletions(
   context: CommandContext,
-  { keys, limit }: { readonly keys: MeantKeys; readonly limit: number },
+  { keys, limit }: { readonly keys: KeySelector; readonly limit: number },
 ): Promise<DeletionList> {
   let historyNotes: string[] = [];
-  const onForgotten = (keptFrom: Index): void => {
+  const onCompacted = (keptFrom: Index): void => {
     historyNotes = [`the history starts at revision ${keptFrom}: earlier deletions are not listed`];
   };
-  const deletions = await findDeletions(context, { ...keys, onForgotten }).catch((error) => {
+  const deletions = await findDeletions(context, { ...keys, onCompacted }).catch((error) => {
     if (!(error instanceof RefusedError)) throw error;
     historyNotes = ["this cluster keeps no history: only saved files are listed"];
     return [];

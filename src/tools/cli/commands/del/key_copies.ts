@@ -92,7 +92,7 @@ async function listPage(
 }
 
 /** Adds up how much of the history the deletion of some keys would use. */
-export class HistoryShare {
+export class HistoryUsage {
   #changes = 0;
   #bytes = 0;
 

@@ -36,7 +36,7 @@ import { copyPage } from "./key_copies.ts";
  */
 export type Outcome = "restored" | "written" | "ended" | "places";
 
-export interface PutBackOptions {
+export interface KeyRestoreOptions {
   /** Keys that were created again after the deletion, as byte strings. */
   readonly created: ReadonlySet<string>;
   /**
@@ -61,36 +61,36 @@ function unlessDenied(error: unknown): false {
   throw error;
 }
 
-export class PutBack {
+export class KeyRestorer {
   readonly counts: Record<Outcome, number> = { restored: 0, written: 0, ended: 0, places: 0 };
-  firstPlace: Uint8Array | null = null;
+  firstWaiter: Uint8Array | null = null;
   /** Keys that are named like lock queue entries. They are classified after all other keys. */
-  readonly #doubtful: KvCopiedEntry[] = [];
+  readonly #deferred: KvCopiedEntry[] = [];
   /** The folders in which a lease has ordinary keys. */
   readonly #folders = new Set<string>();
   readonly #context: CommandContext;
   readonly #store: KeyValueAccess;
-  readonly #options: PutBackOptions;
+  readonly #options: KeyRestoreOptions;
   readonly #send: { readonly timeoutMs: number };
-  #isSorted: boolean;
+  #skipQueueCheck: boolean;
   /** The cluster's log time minus this process's clock. */
   #aheadMs: Promise<number> | null = null;
 
-  constructor(context: CommandContext, store: KeyValueAccess, options: PutBackOptions) {
+  constructor(context: CommandContext, store: KeyValueAccess, options: KeyRestoreOptions) {
     this.#context = context;
     this.#store = store;
     this.#options = options;
-    this.#isSorted = options.withPlaces;
+    this.#skipQueueCheck = options.withPlaces;
     this.#send = { timeoutMs: context.globals.timeoutMs };
   }
 
   async run(entries: Entries, progress: (done: number) => void): Promise<void> {
     await this.#putAll(entries, progress);
-    const others = this.#doubtful.filter((entry) => this.#folders.has(folderOf(entry)));
-    this.#isSorted = true;
+    const others = this.#deferred.filter((entry) => this.#folders.has(folderOf(entry)));
+    this.#skipQueueCheck = true;
     await this.#putAll(others, () => {});
-    this.counts.places = this.#doubtful.length - others.length;
-    this.firstPlace = this.#doubtful.find((one) => !this.#folders.has(folderOf(one)))?.key ?? null;
+    this.counts.places = this.#deferred.length - others.length;
+    this.firstWaiter = this.#deferred.find((one) => !this.#folders.has(folderOf(one)))?.key ?? null;
   }
 
   async #putAll(entries: Entries, progress: (done: number) => void): Promise<void> {
@@ -100,7 +100,7 @@ export class PutBack {
       for await (const entry of entries) {
         const { key, value } = entry;
         const send = async (): Promise<void> => {
-          const outcome = await this.#putBack(entry);
+          const outcome = await this.#restore(entry);
           if (outcome !== "places") this.counts[outcome] += 1;
         };
         number += 1;
@@ -113,7 +113,7 @@ export class PutBack {
     if (window.failure !== null) throw window.failure.error;
   }
 
-  async #putBack(entry: KvCopiedEntry): Promise<Outcome> {
+  async #restore(entry: KvCopiedEntry): Promise<Outcome> {
     const { key, value, leaseId, deadlineMs } = entry;
     const { created, isForeign, dryRun } = this.#options;
     const store = this.#store;
@@ -128,7 +128,7 @@ export class PutBack {
     }
     try {
       if (leaseId > 0) {
-        if (await this.#isDoubtful(entry)) return "places";
+        if (await this.#shouldDefer(entry)) return "places";
         if (dryRun) await store.lease(leaseId, { ...this.#send, limit: 1 }).catch(unlessDenied);
         lifetime = { lifetime: { type: "lease", leaseId } };
       }
@@ -142,12 +142,12 @@ export class PutBack {
     }
   }
 
-  async #isDoubtful(entry: KvCopiedEntry): Promise<boolean> {
-    if (this.#isSorted) return false;
-    const isNamedSo = await belongsToQueue(this.#store, entry, this.#send).catch(unlessDenied);
-    if (isNamedSo) this.#doubtful.push(entry);
+  async #shouldDefer(entry: KvCopiedEntry): Promise<boolean> {
+    if (this.#skipQueueCheck) return false;
+    const isQueued = await belongsToQueue(this.#store, entry, this.#send).catch(unlessDenied);
+    if (isQueued) this.#deferred.push(entry);
     else this.#folders.add(folderOf(entry));
-    return isNamedSo;
+    return isQueued;
   }
 
   async #readClock(key: Uint8Array): Promise<number> {

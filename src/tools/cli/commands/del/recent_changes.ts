@@ -17,23 +17,23 @@ import type { CommandContext } from "../../command.ts";
 import { type CopiedPage, copyPage } from "./key_copies.ts";
 
 /** A single key, or all keys with `key` as their prefix. */
-export interface MeantKeys {
+export interface KeySelector {
   readonly key: Uint8Array;
   readonly isPrefix: boolean;
 }
 
-export function rangeOf({ key, isPrefix }: MeantKeys): KvKeys {
+export function rangeOf({ key, isPrefix }: KeySelector): KvKeys {
   return isPrefix ? prefixRange(key) : keyRange(key);
 }
 
-interface WantedChanges extends MeantKeys {
+interface ChangeQuery extends KeySelector {
   /** Read the changes after this revision. */
   readonly after: Index;
   /** True to skip compacted changes instead of failing. */
-  readonly mayBeFewer: boolean;
+  readonly skipCompacted: boolean;
   readonly withPrevious?: boolean;
   /** Called with the oldest retained revision if earlier changes were compacted. */
-  readonly onForgotten?: (keptFrom: Index) => void;
+  readonly onCompacted?: (keptFrom: Index) => void;
 }
 
 /**
@@ -43,12 +43,12 @@ interface WantedChanges extends MeantKeys {
  */
 async function* changesSince(
   context: CommandContext,
-  { key, isPrefix, after, mayBeFewer, withPrevious = false, onForgotten }: WantedChanges,
+  { key, isPrefix, after, skipCompacted, withPrevious = false, onCompacted }: ChangeQuery,
 ): AsyncGenerator<KvChange, void> {
   const { keyValue } = await context.cluster();
   const { timeoutMs } = context.globals;
-  const look = isPrefix ? { list: key, limit: 1, withValues: false } : { get: key };
-  const { revision: last } = await keyValue.transaction({ then: [look] }, { timeoutMs });
+  const read = isPrefix ? { list: key, limit: 1, withValues: false } : { get: key };
+  const { revision: last } = await keyValue.transaction({ then: [read] }, { timeoutMs });
   for (let from = after + 1; from <= last;) {
     const options = { from, withPrevious, timeoutMs };
     const watch = isPrefix ? keyValue.watchPrefix(key, options) : keyValue.watch(key, options);
@@ -56,15 +56,15 @@ async function* changesSince(
       yield* watch.upTo(last);
       return;
     } catch (error) {
-      if (!mayBeFewer || !(error instanceof RevisionCompactedError)) throw error;
-      onForgotten?.(error.keptFrom);
+      if (!skipCompacted || !(error instanceof RevisionCompactedError)) throw error;
+      onCompacted?.(error.keptFrom);
       from = Math.max(from + 1, error.keptFrom);
     }
   }
 }
 
 /** The changes to keys after a revision. Keys are byte strings. */
-export interface Fates {
+export interface KeyChanges {
   /** The deleted keys, each with the revision of its first deletion. */
   readonly deleted: ReadonlyMap<string, Index>;
   /** Keys that were updated and later deleted or expired, each with its last live revision. */
@@ -76,12 +76,15 @@ export interface Fates {
   readonly created: ReadonlySet<string>;
 }
 
-export async function fatesSince(context: CommandContext, wanted: WantedChanges): Promise<Fates> {
+export async function summarizeSince(
+  context: CommandContext,
+  query: ChangeQuery,
+): Promise<KeyChanges> {
   const deleted = new Map<string, Index>();
   const updated = new Map<string, Index>();
   const created = new Set<string>();
   const overwritten = new Set<string>();
-  for await (const { op, key, version, revision } of changesSince(context, wanted)) {
+  for await (const { op, key, version, revision } of changesSince(context, query)) {
     const name = toByteString(key);
     if (op === "put") (version === 1 ? created : overwritten).add(name);
     else if (overwritten.has(name)) updated.set(name, revision - 1);
@@ -122,7 +125,7 @@ export async function readAsOf(
 
 export async function readLastEntries(
   context: CommandContext,
-  { updated, keys }: { readonly updated: Fates["updated"]; readonly keys: KvKeys },
+  { updated, keys }: { readonly updated: KeyChanges["updated"]; readonly keys: KvKeys },
 ): Promise<Map<string, KvCopiedEntry>> {
   const namesByRevision = new Map<Index, Set<string>>();
   for (const [name, revision] of updated) {
@@ -150,16 +153,16 @@ export interface Deletion {
  */
 export async function findDeletions(
   context: CommandContext,
-  keys: MeantKeys & Pick<WantedChanges, "onForgotten">,
+  keys: KeySelector & Pick<ChangeQuery, "onCompacted">,
 ): Promise<Deletion[]> {
   const found = new Map<Index, Deletion>();
-  const meant = new Set<Index>();
-  const wanted = { ...keys, after: 0, mayBeFewer: true, withPrevious: true };
-  for await (const { op, key, revision, previous } of changesSince(context, wanted)) {
+  const unleased = new Set<Index>();
+  const query = { ...keys, after: 0, skipCompacted: true, withPrevious: true };
+  for await (const { op, key, revision, previous } of changesSince(context, query)) {
     if (op !== "delete") continue;
     const { count = 0, firstKey = key.slice() } = found.get(revision) ?? {};
     found.set(revision, { revision, count: count + 1, firstKey });
-    if (previous?.leaseId === 0) meant.add(revision);
+    if (previous?.leaseId === 0) unleased.add(revision);
   }
-  return [...found.values()].filter(({ revision }) => meant.has(revision)).reverse();
+  return [...found.values()].filter(({ revision }) => unleased.has(revision)).reverse();
 }

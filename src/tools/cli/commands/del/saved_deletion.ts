@@ -16,19 +16,19 @@ import type { Index } from "../../../../base/types.ts";
 import type { CommandContext } from "../../command.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { DeletedFileWriter, type KeyState } from "./deleted_file.ts";
-import { copyPrefix, HistoryShare } from "./key_copies.ts";
+import { copyPrefix, HistoryUsage } from "./key_copies.ts";
 
 /**
  * Checks whether deleting the prefix fits in the history. Returns `none` if there is no history.
  */
-export async function roomInHistory(
+export async function historyCapacity(
   context: CommandContext,
   prefix: Uint8Array,
 ): Promise<"enough" | "too little" | "none"> {
-  const share = new HistoryShare();
+  const usage = new HistoryUsage();
   for await (const page of copyPrefix(context, prefix)) {
-    share.add(page.entries);
-    if (share.exceeds(page)) return page.changesMax === 0 ? "none" : "too little";
+    usage.add(page.entries);
+    if (usage.exceeds(page)) return page.changesMax === 0 ? "none" : "too little";
   }
   return "enough";
 }
@@ -43,7 +43,7 @@ export class SavedDeletion {
   readonly #changed = new Map<string, KeyState>();
   /** Resolves to the revision of the deletion. Null until the keys are saved. */
   #deletedAt: Promise<Index> | null = null;
-  #tellRevision: (revision: Index) => void = () => {};
+  #setRevision: (revision: Index) => void = () => {};
   #followed: Promise<boolean> = Promise.resolve(false);
 
   private constructor(context: CommandContext, file: DeletedFileWriter, watch: KeyValueWatch) {
@@ -91,7 +91,7 @@ export class SavedDeletion {
     const { clock } = await this.#context.runtime();
     const waitMs = revision === null ? 0 : this.#context.globals.timeoutMs;
     const timer = clock.setTimer(() => this.#watch.close(), waitMs);
-    this.#tellRevision(revision ?? 0);
+    this.#setRevision(revision ?? 0);
     const isExact = await this.#followed;
     clock.clearTimer(timer);
     try {
@@ -105,7 +105,7 @@ export class SavedDeletion {
 
   async discard(): Promise<void> {
     this.#watch.close();
-    this.#tellRevision(0);
+    this.#setRevision(0);
     await this.#file.discard();
   }
 
@@ -127,7 +127,7 @@ export class SavedDeletion {
     this.#file.add(this.#changed.values());
     this.#changed.clear();
     await this.#file.sync();
-    this.#deletedAt = new Promise((resolve) => this.#tellRevision = resolve);
+    this.#deletedAt = new Promise((resolve) => this.#setRevision = resolve);
   }
 
   /** Returns true if the watch reached the deletion without missing a change. */

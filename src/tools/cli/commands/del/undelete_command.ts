@@ -27,21 +27,21 @@ import { reportError } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { onStopSignals, signalExitCode } from "../../terminal.ts";
-import { DeletedFileWriter, openDeletedFile, undoOfFile } from "./deleted_file.ts";
+import { DeletedFileWriter, openDeletedFile, undoCommand } from "./deleted_file.ts";
 import { clusterIdOf, listDeletions, undeleteCommand } from "./deletion_list.ts";
-import { type CopiedPage, HistoryShare } from "./key_copies.ts";
-import { type Entries, PutBack, type PutBackOptions } from "./put_back.ts";
+import { type CopiedPage, HistoryUsage } from "./key_copies.ts";
+import { type Entries, type KeyRestoreOptions, KeyRestorer } from "./put_back.ts";
 import {
-  fatesSince,
-  type MeantKeys,
+  type KeySelector,
   rangeOf,
   readAsOf,
   readLastEntries,
+  summarizeSince,
 } from "./recent_changes.ts";
 
-type Wanted = MeantKeys & Pick<PutBackOptions, "withPlaces" | "dryRun">;
+type Selection = KeySelector & Pick<KeyRestoreOptions, "withPlaces" | "dryRun">;
 
-interface Source extends PutBackOptions {
+interface Source extends KeyRestoreOptions {
   readonly entries: Entries;
   readonly count: number;
   readonly notes: readonly string[];
@@ -49,9 +49,9 @@ interface Source extends PutBackOptions {
   readonly again: string;
 }
 
-async function putBack(context: CommandContext, source: Source): Promise<CommandResult> {
+async function restore(context: CommandContext, source: Source): Promise<CommandResult> {
   const { entries, count, dryRun, again } = source;
-  const work = new PutBack(context, (await context.cluster()).keyValue, source);
+  const work = new KeyRestorer(context, (await context.cluster()).keyValue, source);
   const show = (count: number): string => counted(count, "key");
   const release = onStopSignals(context, (signal) => {
     if (!dryRun) context.warn(`interrupted before all keys were restored; ${again}`);
@@ -79,18 +79,21 @@ async function putBack(context: CommandContext, source: Source): Promise<Command
     release();
   }
   const { restored, written, ended, places } = work.counts;
-  const place = printable(work.firstPlace ?? new Uint8Array());
-  const left: readonly [number, string][] = [
+  const waiter = printable(work.firstWaiter ?? new Uint8Array());
+  const skipped: readonly [number, string][] = [
     [written, "created again after the deletion"],
     [ended, "whose lease or TTL has expired"],
-    [places, `in lock or election queues, such as "${place}" (to restore them, add --with-places)`],
+    [
+      places,
+      `in lock or election queues, such as "${waiter}" (to restore them, add --with-places)`,
+    ],
   ];
   return {
     document: { ...work.counts, ...(dryRun ? { dryRun } : {}) },
     text: `${dryRun ? "would restore" : "restored"} ${show(restored)}`,
-    askedText: dryRun ? `would restore ${show(restored)}` : "",
+    quietText: dryRun ? `would restore ${show(restored)}` : "",
     notes: [
-      ...left.filter(([n]) => n > 0).map(([n, why]) => `skipped ${show(n)} ${why}`),
+      ...skipped.filter(([n]) => n > 0).map(([n, why]) => `skipped ${show(n)} ${why}`),
       ...source.notes,
     ],
   };
@@ -98,7 +101,8 @@ async function putBack(context: CommandContext, source: Source): Promise<Command
 
 const NO_LIFETIMES =
   "an older node did not report expiry times: restored keys that had a --ttl no longer expire";
-const BLIND = "the cluster no longer has all changes since this deletion: if a key was later " +
+const HISTORY_GAP =
+  "the cluster no longer has all changes since this deletion: if a key was later " +
   "recreated and deleted on purpose, it may have been restored too";
 const BACKUP_FIX = "read the old keys from a backup: raft export --snapshot FILE";
 
@@ -120,12 +124,12 @@ async function saveFirst(
     await file.complete({ hasLifetimes: logTimeMs !== null });
     file.deletedAt(revision);
     await file.sync();
-    context.talk(`if this command is interrupted, resume with: ${undoOfFile(context, file.path)}`);
+    context.info(`if this command is interrupted, resume with: ${undoCommand(context, file.path)}`);
     return file;
   } catch (error) {
     if (!(error instanceof FileError)) throw error;
     await file?.discard();
-    context.talk(
+    context.info(
       "do not interrupt this command, because the keys could not be saved to a file " +
         `first: ${error.message}`,
     );
@@ -150,22 +154,22 @@ interface DeletedKeys extends CopiedPage {
 
 async function readDeletedKeys(
   context: CommandContext,
-  { revision, isOneDeletion, ...keys }: MeantKeys & HistorySelection,
+  { revision, isOneDeletion, ...keys }: KeySelector & HistorySelection,
 ): Promise<DeletedKeys> {
-  const fates = await fatesSince(context, { ...keys, after: revision, mayBeFewer: false });
+  const changes = await summarizeSince(context, { ...keys, after: revision, skipCompacted: false });
   const names = new Set<string>();
-  for (const [name, deletedAt] of fates.deleted) {
+  for (const [name, deletedAt] of changes.deleted) {
     if (!isOneDeletion || deletedAt === revision + 1) names.add(name);
   }
   const range = rangeOf(keys);
   const page = await readAsOf(context, { names, keys: range, revision });
-  const updated = new Map([...fates.updated].filter(([name]) => names.has(name)));
+  const updated = new Map([...changes.updated].filter(([name]) => names.has(name)));
   const last = await readLastEntries(context, { updated, keys: range });
-  const deletions = new Set(page.entries.map(({ key }) => fates.deleted.get(toByteString(key))));
+  const deletions = new Set(page.entries.map(({ key }) => changes.deleted.get(toByteString(key))));
   return {
     ...page,
     entries: page.entries.map((entry) => last.get(toByteString(entry.key)) ?? entry),
-    created: fates.created,
+    created: changes.created,
     updatedCount: last.size,
     deletionCount: deletions.size,
   };
@@ -173,7 +177,7 @@ async function readDeletedKeys(
 
 async function fromHistory(
   context: CommandContext,
-  { revision, isOneDeletion, dryRun, withPlaces, ...keys }: Wanted & HistorySelection,
+  { revision, isOneDeletion, dryRun, withPlaces, ...keys }: Selection & HistorySelection,
 ): Promise<CommandResult> {
   const selection = { ...keys, revision, isOneDeletion };
   const named = isOneDeletion ? revision + 1 : revision;
@@ -195,9 +199,9 @@ async function fromHistory(
       fix: [`list the deletions: ${listing}`],
     });
   }
-  const share = new HistoryShare();
-  share.add(entries);
-  const isSaved = !dryRun && share.exceeds(found);
+  const usage = new HistoryUsage();
+  usage.add(entries);
+  const isSaved = !dryRun && usage.exceeds(found);
   const file = isSaved ? await saveFirst(context, { ...found, revision, prefix: keys.key }) : null;
   const notes: string[] = [];
   if (entries.length === 0) {
@@ -218,7 +222,7 @@ async function fromHistory(
   }
   const again = file === null
     ? "run the same command again to resume"
-    : `resume with: ${undoOfFile(context, file.path)}`;
+    : `resume with: ${undoCommand(context, file.path)}`;
   const source = {
     entries,
     count: entries.length,
@@ -229,7 +233,7 @@ async function fromHistory(
     notes,
     again,
   };
-  const result = await putBack(context, source).catch(async (error) => {
+  const result = await restore(context, source).catch(async (error) => {
     await file?.close();
     throw error;
   });
@@ -239,7 +243,7 @@ async function fromHistory(
 
 async function fromFile(
   context: CommandContext,
-  { path, force, dryRun, withPlaces, ...named }: Wanted & {
+  { path, force, dryRun, withPlaces, ...named }: Selection & {
     readonly path: string;
     readonly force: boolean;
   },
@@ -259,14 +263,14 @@ async function fromFile(
     });
   }
   const keys = named.key.length === 0 ? { ...named, key: file.prefix } : named;
-  let isBlind = false;
-  const wanted = {
+  let hasGap = false;
+  const query = {
     ...keys,
     after: file.revision,
-    mayBeFewer: true,
-    onForgotten: () => isBlind = true,
+    skipCompacted: true,
+    onCompacted: () => hasGap = true,
   };
-  const fates = isForeign ? null : await fatesSince(context, wanted).catch((error) => {
+  const changes = isForeign ? null : await summarizeSince(context, query).catch((error) => {
     // Continuing without the history is safe, because the restore never overwrites a key.
     if (error instanceof RefusedError || error instanceof DeniedError) return null;
     throw error;
@@ -274,7 +278,7 @@ async function fromFile(
   const range = rangeOf(keys);
   // If the deletion was delayed or never applied, a key may have changed after the file was saved.
   const last = await readLastEntries(context, {
-    updated: fates?.updated ?? new Map(),
+    updated: changes?.updated ?? new Map(),
     keys: range,
   });
   const entries = async function* (): AsyncGenerator<KvCopiedEntry, void> {
@@ -282,16 +286,16 @@ async function fromFile(
       if (isInRange(entry.key, range)) yield last.get(toByteString(entry.key)) ?? entry;
     }
   };
-  return await putBack(context, {
+  return await restore(context, {
     entries: entries(),
     count: file.count,
-    created: fates?.created ?? new Set(),
+    created: changes?.created ?? new Set(),
     isForeign,
     withPlaces,
     dryRun,
     notes: [
       ...(file.isExact ? [] : ["the file may miss writes made just before the deletion"]),
-      ...(isBlind || fates === null ? [BLIND] : []),
+      ...(hasGap || changes === null ? [HISTORY_GAP] : []),
       ...(file.hasLifetimes ? [] : [NO_LIFETIMES]),
     ],
     again: "run the same command again to resume",
@@ -300,7 +304,7 @@ async function fromFile(
 
 async function showDeletions(
   context: CommandContext,
-  { keys, limit }: { readonly keys: MeantKeys; readonly limit: number },
+  { keys, limit }: { readonly keys: KeySelector; readonly limit: number },
 ): Promise<CommandResult> {
   const { document, lines, omitted, historyNotes } = await listDeletions(context, { keys, limit });
   if (lines.length === 0 && !keys.isPrefix) {
@@ -316,7 +320,7 @@ async function showDeletions(
   const summary = lines.length === 0
     ? "no deletions found"
     : "nothing was restored yet: run the command next to a deletion to restore its keys";
-  return { document, text, askedText: text, notes: [...omitted, ...historyNotes, summary] };
+  return { document, text, quietText: text, notes: [...omitted, ...historyNotes, summary] };
 }
 
 export const undelete = declareCommand({

@@ -20,11 +20,11 @@ import {
 } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
 
-export class CutNetwork implements Network {
+export class PartitionedNetwork implements Network {
   readonly #network: Network;
   /** Includes closed connections. An entry is removed when its address is blocked. */
   #dialed: { readonly address: Address; readonly stream: ByteStream }[] = [];
-  #lost: readonly Address[] = [];
+  #blocked: readonly Address[] = [];
 
   constructor(network: Network) {
     this.#network = network;
@@ -32,7 +32,7 @@ export class CutNetwork implements Network {
 
   /** Replaces the list of blocked addresses, and closes the open connections to them. */
   cut(addresses: readonly Address[]): void {
-    this.#lost = addresses;
+    this.#blocked = addresses;
     for (const { address, stream } of this.#dialed) {
       if (addresses.includes(address)) stream.destroy();
     }
@@ -63,7 +63,7 @@ export class CutNetwork implements Network {
 
   /** Throws EHOSTUNREACH, because ECONNREFUSED would indicate that the peer has crashed. */
   #check(address: Address): void {
-    if (!this.#lost.includes(address)) return;
+    if (!this.#blocked.includes(address)) return;
     throw new NetworkError("EHOSTUNREACH", `Cannot reach ${address}: the demo has cut it off`);
   }
 }

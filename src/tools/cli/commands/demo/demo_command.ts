@@ -19,10 +19,10 @@ import type { Address } from "../../../../base/types.ts";
 import { connectCluster } from "../../cluster_client.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { makeDemoCertificates } from "./demo_certificates.ts";
-import { DemoGuard } from "./demo_guard.ts";
+import { DemoWatchdog } from "./demo_guard.ts";
 import { openDemoPage, pageLines } from "./demo_page.ts";
-import { tellStory } from "./demo_story.ts";
-import { hasPrompt, invitation, openPrompt, runScript } from "./demo_visit.ts";
+import { runTour } from "./demo_story.ts";
+import { hasPrompt, openPrompt, runScript, usageHints } from "./demo_visit.ts";
 import { findFreeAddresses, LocalCluster } from "./local_cluster.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { onStopSignals, readAllLines, readLines, standardInputOf } from "../../terminal.ts";
@@ -93,7 +93,7 @@ async function explain(error: unknown, cluster: LocalCluster): Promise<unknown> 
   });
 }
 
-interface Stage {
+interface Setup {
   readonly cluster: LocalCluster;
   readonly spareAddress: Address;
   readonly tlsDir: string | undefined;
@@ -106,7 +106,7 @@ type Undo = (() => Promise<void> | void)[];
  * Adds a cleanup step to `undo` right after it creates each resource, so that a later failure leaks
  * nothing.
  */
-async function prepare(context: CommandContext, options: DemoOptions, undo: Undo): Promise<Stage> {
+async function prepare(context: CommandContext, options: DemoOptions, undo: Undo): Promise<Setup> {
   const { host, globals } = context;
   const { files } = host;
   const { nodes, port, keep, tls, witness: hasWitness } = options;
@@ -117,13 +117,13 @@ async function prepare(context: CommandContext, options: DemoOptions, undo: Undo
   const directory = keep ?? await files.makeTemporaryDirectory("raft-demo-");
   const remove = (): void => keep === undefined ? files.removeDirectory(directory) : undefined;
   undo.push(remove);
-  const guard = new DemoGuard(host, keep === undefined ? directory : null);
+  const guard = new DemoWatchdog(host, keep === undefined ? directory : null);
   undo.push(() => guard.end());
   const isSecured = tls || tlsFilesOf(globals) !== undefined;
   const certificates = isSecured ? `${directory}/tls` : undefined;
   const onStart = (pids: readonly number[]): void => guard.watch(pids);
-  const place = { host, runtime, directory, addresses, hasWitness, certificates, onStart };
-  const cluster = new LocalCluster(place);
+  const config = { host, runtime, directory, addresses, hasWitness, certificates, onStart };
+  const cluster = new LocalCluster(config);
   // On a forced exit, the cluster's exit hook must kill the nodes before this hook removes their
   // files.
   undo.push(host.onExit(remove), () => cluster.stop());
@@ -138,9 +138,9 @@ async function prepare(context: CommandContext, options: DemoOptions, undo: Undo
 /**
  * Runs the tour and the script. Unless the demo is headless, it then waits for the user to quit.
  */
-async function play(
+async function runDemo(
   context: CommandContext,
-  { cluster, spareAddress, tlsDir, headless, lines, signaled }: Stage & {
+  { cluster, spareAddress, tlsDir, headless, lines, signaled }: Setup & {
     readonly headless: boolean;
     readonly lines: Lines | null;
     readonly signaled: Promise<SignalName>;
@@ -162,19 +162,19 @@ async function play(
   const stopped = signaled.then((signal) => {
     throw new CommandFailure(`the demo was stopped by ${signal}`, { exit: ExitCode.failed });
   });
-  const died = cluster.endedByItself.then((id) => {
+  const died = cluster.unexpectedExit.then((id) => {
     throw new Error(`node ${id} exited unexpectedly`);
   });
   for (const promise of [stopped, died]) promise.catch(() => {});
-  const cast = cluster.witness === null
+  const roster = cluster.witness === null
     ? counted(nodes.length, "node")
     : `${counted(nodes.length - 1, "server")} and a witness`;
-  context.show(`Starting ${cast} as separate processes on this machine:\n`);
-  const stage = { nodes: cluster, cluster: client, spareAddress };
+  context.show(`Starting ${roster} as separate processes on this machine:\n`);
+  const setup = { nodes: cluster, cluster: client, spareAddress };
   const over = new AbortController();
   undo.push(() => over.abort());
-  const story = tellStory(context, { runtime, ...stage, signal: over.signal });
-  const steps = await Promise.race([stopped, story, died]);
+  const tour = runTour(context, { runtime, ...setup, signal: over.signal });
+  const steps = await Promise.race([stopped, tour, died]);
   const document = {
     ok: true,
     nodes: nodes.map(({ id, address }) => ({ id, address, pid: cluster.pidOf(id) })),
@@ -182,15 +182,15 @@ async function play(
     steps: steps.map((step) => ({ ...step })),
     ...(page === null ? {} : { page: page.link }),
   };
-  const visit = { context, ...stage, tlsDir, page };
+  const shell = { context, ...setup, tlsDir, page };
   if (lines !== null) {
-    const exit = await Promise.race([stopped, runScript(visit, lines), died]);
+    const exit = await Promise.race([stopped, runScript(shell, lines), died]);
     if (headless || exit !== 0) return { document: { exit }, exit, isPrinted: true };
   } else if (headless) return { document, text: "" };
   if (context.isJson) await context.emit(document);
-  if (hasPrompt(context)) await openPrompt(visit, signaled);
+  if (hasPrompt(context)) await openPrompt(shell, signaled);
   else {
-    invitation(visit).forEach(context.show);
+    usageHints(shell).forEach(context.show);
     await signaled;
   }
   return { document, isPrinted: true };
@@ -235,16 +235,16 @@ export const demo = declareCommand({
     // Also stop on SIGHUP: after the terminal is closed, the user cannot press Ctrl-C.
     const undo: Undo = [release, host.onSignal("SIGHUP", () => stop("SIGHUP"))];
     try {
-      const stage = await prepare(context, options, undo);
+      const setup = await prepare(context, options, undo);
       try {
-        return await play(context, { ...stage, headless, lines, signaled }, undo);
+        return await runDemo(context, { ...setup, headless, lines, signaled }, undo);
       } catch (error) {
-        throw await explain(error, stage.cluster);
+        throw await explain(error, setup.cluster);
       }
     } finally {
       for (const step of undo.reverse()) await step();
       // An open standard input would otherwise keep the process alive.
-      host.endOnceWritten();
+      host.exitAfterFlush();
     }
   },
 });

@@ -6,7 +6,7 @@
  */
 import { settings, texts } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { wordFor } from "../../../../base/counted.ts";
+import { plural } from "../../../../base/counted.ts";
 import type { ClusterPages } from "../../../../server/pages/cluster_pages.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address, NodeId } from "../../../../base/types.ts";
@@ -22,20 +22,20 @@ import {
 import { listIds } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { pageLines } from "./demo_page.ts";
-import { STEP_TIMEOUT_MS, tellStory } from "./demo_story.ts";
+import { runTour, STEP_TIMEOUT_MS } from "./demo_story.ts";
 import type { LocalCluster, NodeState } from "./local_cluster.ts";
 
 const HEADING = "THIS DEMO";
 
 /** Gives the user time to watch each step of a repeated tour. */
-const STORY_PAUSE_MS = 2_000;
+const TOUR_PAUSE_MS = 2_000;
 
 const LEADER = "leader";
 
 const WITNESS = "witness";
 
 /** The running demo that the commands act on. */
-export interface DemoStage {
+export interface DemoEnv {
   readonly nodes: LocalCluster;
   readonly cluster: Cluster;
   readonly runtime: Runtime;
@@ -57,21 +57,21 @@ function namesOf({ witness }: LocalCluster): string[] {
 }
 
 /** Resolves arguments such as `2` or `leader` to sorted node ids, without duplicates. */
-async function named(words: readonly string[], { nodes, cluster }: DemoStage): Promise<NodeId[]> {
+async function resolveIds(args: readonly string[], { nodes, cluster }: DemoEnv): Promise<NodeId[]> {
   const ids = new Set<NodeId>();
   const known = [...nodes.nodes.map(({ id }) => String(id)), ...namesOf(nodes)];
-  for (const word of words) {
-    if (!known.includes(word)) {
-      throw new UsageError(`Unknown node "${word}": expected one of ${known.join(", ")}`);
+  for (const arg of args) {
+    if (!known.includes(arg)) {
+      throw new UsageError(`Unknown node "${arg}": expected one of ${known.join(", ")}`);
     }
-    if (word === LEADER) ids.add((await cluster.leader({ timeoutMs: 5_000 })).id);
-    else ids.add(word === WITNESS ? nodes.witness!.id : Number(word));
+    if (arg === LEADER) ids.add((await cluster.leader({ timeoutMs: 5_000 })).id);
+    else ids.add(arg === WITNESS ? nodes.witness!.id : Number(arg));
   }
   return [...ids].sort((a, b) => a - b);
 }
 
 /** Explains how the current faults affect the quorum and the witness. */
-export function consequences(
+export function quorumNotes(
   nodes: Pick<LocalCluster, "nodes" | "witness" | "largestSide">,
 ): string[] {
   const servers = nodes.nodes.map(({ id }) => id).filter((id) => id !== nodes.witness?.id);
@@ -79,21 +79,21 @@ export function consequences(
   const witness = servers.length % 2 === 0 ? nodes.witness?.id : undefined;
   const voters = witness === undefined ? servers : [...servers, witness];
   const side = nodes.largestSide();
-  const away = voters.filter((id) => !side.includes(id));
-  const [together, all] = [voters.length - away.length, voters.length];
+  const down = voters.filter((id) => !side.includes(id));
+  const [together, all] = [voters.length - down.length, voters.length];
   if (2 * together <= all) {
     return [
       `no quorum (${together} of ${all} voters connected): writes wait until a majority is back`,
     ];
   }
-  if (witness === undefined || away.length === 0) return [];
-  const isNeeded = !away.includes(witness) && 2 * (together - 1) <= all;
+  if (witness === undefined || down.length === 0) return [];
+  const isNeeded = !down.includes(witness) && 2 * (together - 1) <= all;
   if (!isNeeded) return ["the servers are a majority without the witness: writes continue"];
-  const whom = `${wordFor(away.length, "node")} ${listIds(away, "and")}`;
+  const whom = `${plural(down.length, "node")} ${listIds(down, "and")}`;
   return [`the witness is active: writes continue, and it stores them for ${whom}`];
 }
 
-function requireLiving(ids: readonly NodeId[], { nodes }: DemoStage, verb: string): void {
+function requireAlive(ids: readonly NodeId[], { nodes }: DemoEnv, verb: string): void {
   const dead = ids.filter((id) => nodes.stateOf(id) === "dead");
   if (dead.length === 0) return;
   throw new CommandFailure(
@@ -106,18 +106,18 @@ function requireLiving(ids: readonly NodeId[], { nodes }: DemoStage, verb: strin
 }
 
 /** Throws an error with a node's last log lines if the node exits or times out. */
-async function answering(ids: readonly NodeId[], { nodes, cluster }: DemoStage): Promise<void> {
-  const silent = new Set(ids);
-  const answers = nodes.nodes.filter(({ id }) => silent.has(id)).map(async ({ id, address }) => {
+async function waitUntilUp(ids: readonly NodeId[], { nodes, cluster }: DemoEnv): Promise<void> {
+  const pending = new Set(ids);
+  const responses = nodes.nodes.filter(({ id }) => pending.has(id)).map(async ({ id, address }) => {
     await cluster.status({ endpoint: address, timeoutMs: STEP_TIMEOUT_MS });
-    silent.delete(id);
+    pending.delete(id);
   });
-  const endings = ids.map(async (id) => {
+  const exits = ids.map(async (id) => {
     await nodes.ended(id);
     return id;
   });
-  const all = Promise.all(answers).then(() => null, () => [...silent][0]!);
-  const failed = await Promise.race([all, ...endings]);
+  const all = Promise.all(responses).then(() => null, () => [...pending][0]!);
+  const failed = await Promise.race([all, ...exits]);
   if (failed === null) return;
   throw new CommandFailure(`node ${failed} was started but does not respond`, {
     exit: ExitCode.failed,
@@ -133,7 +133,7 @@ interface FaultDeclaration {
   /** Returns the message to print after the command, such as "node 2 is down". */
   readonly outcome: (ids: readonly NodeId[]) => string;
   readonly state: NodeState | "isolated";
-  readonly act: (ids: readonly NodeId[], stage: DemoStage) => Promise<void> | void;
+  readonly act: (ids: readonly NodeId[], env: DemoEnv) => Promise<void> | void;
 }
 
 const declarations: readonly FaultDeclaration[] = [
@@ -151,8 +151,8 @@ const declarations: readonly FaultDeclaration[] = [
       `${ids.length === 1 ? "it" : "them"} back`,
     state: "dead",
     act: async (ids, { nodes }) => {
-      const living = ids.filter((id) => nodes.stateOf(id) !== "dead");
-      await Promise.all(living.map((id) => nodes.kill(id)));
+      const alive = ids.filter((id) => nodes.stateOf(id) !== "dead");
+      await Promise.all(alive.map((id) => nodes.kill(id)));
     },
   },
   {
@@ -165,12 +165,12 @@ const declarations: readonly FaultDeclaration[] = [
     },
     outcome: (ids) => `${subject(ids, ["is running", "are running"])} again`,
     state: "running",
-    act: async (ids, stage) => {
-      const { nodes } = stage;
-      const living = ids.filter((id) => nodes.stateOf(id) !== "dead");
-      await Promise.all(living.map((id) => nodes.end(id)));
+    act: async (ids, env) => {
+      const { nodes } = env;
+      const alive = ids.filter((id) => nodes.stateOf(id) !== "dead");
+      await Promise.all(alive.map((id) => nodes.end(id)));
       ids.forEach((id) => nodes.start(id));
-      await answering(ids, stage);
+      await waitUntilUp(ids, env);
     },
   },
   {
@@ -182,9 +182,9 @@ const declarations: readonly FaultDeclaration[] = [
     outcome: (ids) =>
       `${subject(ids, ["is", "are"])} paused; undo this with "resume ${ids.join(" ")}"`,
     state: "paused",
-    act: (ids, stage) => {
-      requireLiving(ids, stage, "pause");
-      ids.forEach((id) => stage.nodes.pause(id));
+    act: (ids, env) => {
+      requireAlive(ids, env, "pause");
+      ids.forEach((id) => env.nodes.pause(id));
     },
   },
   {
@@ -194,9 +194,9 @@ const declarations: readonly FaultDeclaration[] = [
     examples: { "resume 2": "node 2 continues and catches up" },
     outcome: (ids) => `${subject(ids, ["has", "have"])} resumed`,
     state: "running",
-    act: (ids, stage) => {
-      requireLiving(ids, stage, "resume");
-      ids.forEach((id) => stage.nodes.resume(id));
+    act: (ids, env) => {
+      requireAlive(ids, env, "resume");
+      ids.forEach((id) => env.nodes.resume(id));
     },
   },
   {
@@ -218,7 +218,7 @@ const declarations: readonly FaultDeclaration[] = [
 ];
 
 /** Describes the faults that are still active, each with the command that ends it. */
-export function standingFaults(nodes: LocalCluster): string[] {
+export function activeFaults(nodes: LocalCluster): string[] {
   const all = nodes.nodes.map(({ id }) => id);
   return declarations.filter(({ state }) => state !== "running").flatMap(({ state, outcome }) => {
     const ids = state === "isolated"
@@ -228,10 +228,10 @@ export function standingFaults(nodes: LocalCluster): string[] {
   });
 }
 
-function faultCommand(declaration: FaultDeclaration, stage: DemoStage): Command {
+function faultCommand(declaration: FaultDeclaration, env: DemoEnv): Command {
   const { name, summary, description, examples, outcome, state, act } = declaration;
-  const names = namesOf(stage.nodes);
-  const choices = [...stage.nodes.nodes.map(({ id }) => String(id)), ...names];
+  const names = namesOf(env.nodes);
+  const choices = [...env.nodes.nodes.map(({ id }) => String(id)), ...names];
   return declareCommand({
     name,
     summary,
@@ -241,35 +241,35 @@ function faultCommand(declaration: FaultDeclaration, stage: DemoStage): Command 
       nodes: texts({ placeholder: "NODE", summary: `Its id, or ${names.join(" or ")}`, choices }),
     }),
     async run(_context: CommandContext, { arguments: { nodes } }): Promise<CommandResult> {
-      const ids = await named(nodes, stage);
-      await act(ids, stage);
-      const notes = consequences(stage.nodes);
+      const ids = await resolveIds(nodes, env);
+      await act(ids, env);
+      const notes = quorumNotes(env.nodes);
       return { document: { nodes: ids, state }, text: outcome(ids), notes };
     },
   });
 }
 
-function healCommand(stage: DemoStage): Command {
+function healCommand(env: DemoEnv): Command {
   return declareCommand({
     name: "heal",
     summary: "End the network partition",
     description: "Undoes isolate. It does not restart killed nodes or resume paused ones.",
     examples: { heal: "reconnect both sides, so that all nodes follow one leader" },
     run(): Promise<CommandResult> {
-      const healed = stage.nodes.heal();
+      const healed = env.nodes.heal();
       const text = healed.length === 0
         ? "no node was cut off"
         : `${subject(healed, ["can", "can"])} reach the others again`;
       return Promise.resolve({
         document: { nodes: healed },
         text,
-        notes: consequences(stage.nodes),
+        notes: quorumNotes(env.nodes),
       });
     },
   });
 }
 
-function storyCommand(stage: DemoStage): Command {
+function tourCommand(env: DemoEnv): Command {
   return declareCommand({
     name: "story",
     summary: "Repeat the tour slowly, so that you can watch it on the live page",
@@ -278,13 +278,13 @@ function storyCommand(stage: DemoStage): Command {
     examples: { story: "write, read, crash, fail over, restart, grow, shrink" },
     async run(context): Promise<CommandResult> {
       const { signal } = context;
-      const steps = await tellStory(context, { ...stage, pauseMs: STORY_PAUSE_MS, signal });
+      const steps = await runTour(context, { ...env, pauseMs: TOUR_PAUSE_MS, signal });
       return { document: { steps: steps.map((step) => ({ ...step })) }, text: "" };
     },
   });
 }
 
-function linkCommand({ page }: DemoStage): Command {
+function linkCommand({ page }: DemoEnv): Command {
   return declareCommand({
     name: "link",
     summary: "Print the link to the live page",
@@ -304,12 +304,12 @@ function linkCommand({ page }: DemoStage): Command {
 }
 
 /** Each command is rebuilt when it is loaded, so that it accepts the current node ids. */
-export function demoCatalogue(stage: DemoStage): Catalogue {
+export function demoCatalogue(env: DemoEnv): Catalogue {
   const commands = [
-    ...declarations.map((declaration) => () => faultCommand(declaration, stage)),
-    () => healCommand(stage),
-    () => storyCommand(stage),
-    () => linkCommand(stage),
+    ...declarations.map((declaration) => () => faultCommand(declaration, env)),
+    () => healCommand(env),
+    () => tourCommand(env),
+    () => linkCommand(env),
   ];
   return commands.map((make) => ({
     name: make().name,

@@ -34,7 +34,7 @@ for seconds in 0.3 1 3 0; do
   sleep "$seconds"
 done`;
 
-export class DemoGuard {
+export class DemoWatchdog {
   readonly #shell: ChildProcess;
 
   /** If `folder` is null, the watchdog removes no files. */
@@ -47,7 +47,7 @@ export class DemoGuard {
   }
 
   watch(pids: readonly number[]): void {
-    this.#shell.tell(`${pids.join(" ")}\n`);
+    this.#shell.send(`${pids.join(" ")}\n`);
   }
 
   /** Call this when the demo cleans up by itself. */

@@ -40,13 +40,13 @@ export async function openDemoPage(
  */
 export function pageLines(
   { address, link }: ClusterPages,
-  { environment, machineName }: HostProcess,
+  { environment, hostname }: HostProcess,
 ): string[] {
   const port = splitAddress(address)!.port;
   const isRemote = (environment["SSH_CONNECTION"] ?? "") !== "";
   return [
     ...(isRemote
-      ? [`First run this on your own machine: ssh -L ${port}:${address} ${machineName}`]
+      ? [`First run this on your own machine: ssh -L ${port}:${address} ${hostname}`]
       : []),
     `Watch it live: ${link}`,
   ];

@@ -29,7 +29,7 @@ export interface DemoStep {
   readonly millis: number;
 }
 
-export interface StoryOptions {
+export interface TourOptions {
   readonly runtime: Runtime;
   readonly nodes: LocalCluster;
   readonly cluster: Cluster;
@@ -55,32 +55,32 @@ export class DemoError extends Error {
   override readonly name = "DemoError";
 }
 
-export class DemoStory {
-  readonly #options: StoryOptions;
+export class DemoTour {
+  readonly #options: TourOptions;
   readonly #steps: DemoStep[] = [];
   #leader: Leader = { id: 0, address: "", term: 0 };
   #killedMs = 0;
 
-  constructor(options: StoryOptions) {
+  constructor(options: TourOptions) {
     this.#options = options;
   }
 
-  async tell(): Promise<readonly DemoStep[]> {
+  async run(): Promise<readonly DemoStep[]> {
     const { nodes } = this.#options;
     const { witness } = nodes;
     await this.#step("start", () => this.#start());
     await this.#step("elect", () => this.#elect());
-    if (witness !== null) await this.#step("witness", () => this.#meet(witness));
+    if (witness !== null) await this.#step("witness", () => this.#awaitWitness(witness));
     await this.#step("write", () => this.#write());
     await this.#step("read", () => this.#readThroughAll());
     await this.#step("crash", () => this.#crash());
     const dead = this.#leader;
     await this.#step("fail over", () => this.#failOver(dead));
-    if (witness !== null) await this.#step("stand in", () => this.#standIn(witness, dead.id));
+    if (witness !== null) await this.#step("stand in", () => this.#checkActive(witness, dead.id));
     await this.#step("nothing lost", () => this.#countKeys());
     await this.#step("restart", () => this.#restart(dead.id));
-    if (witness !== null) await this.#step("rest", () => this.#rest(witness));
-    await this.#step("hand over", () => this.#handOver(dead.id));
+    if (witness !== null) await this.#step("rest", () => this.#checkIdle(witness));
+    await this.#step("hand over", () => this.#transfer(dead.id));
     await this.#step("grow", () => this.#grow());
     await this.#step("read", () => this.#readThroughAll());
     await this.#step("shrink", () => this.#shrink());
@@ -130,9 +130,9 @@ export class DemoStory {
   }
 
   /** Until the witness votes, killing one of two servers would lose the quorum. */
-  async #meet(witness: LocalNode): Promise<string> {
+  async #awaitWitness(witness: LocalNode): Promise<string> {
     await this.#voters(witness, { hasVote: true });
-    await this.#atRest(witness);
+    await this.#awaitIdle(witness);
     return `node ${witness.id} votes but has no copy of the data; it is idle`;
   }
 
@@ -140,14 +140,14 @@ export class DemoStory {
    * With four or more servers, the remaining servers are still a majority, so the witness is active
    * only during the election.
    */
-  async #standIn(witness: LocalNode, dead: NodeId): Promise<string> {
+  async #checkActive(witness: LocalNode, dead: NodeId): Promise<string> {
     const { nodes } = this.#options;
     const left = nodes.nodes.length - 2;
     if (2 * left > nodes.nodes.length) {
-      await this.#atRest(witness);
+      await this.#awaitIdle(witness);
       return `the witness is idle: the ${left} remaining servers are a majority without it`;
     }
-    const { storedBytes } = await this.#eventually(() => this.#ask(witness));
+    const { storedBytes } = await this.#eventually(() => this.#statusOf(witness));
     if (storedBytes === 0) {
       throw new DemoError(
         "The witness stores nothing, but should have the " +
@@ -157,19 +157,19 @@ export class DemoStory {
     return `the witness is active and stores ${formatSize(storedBytes)} for node ${dead}`;
   }
 
-  async #rest(witness: LocalNode): Promise<string> {
-    await this.#atRest(witness);
+  async #checkIdle(witness: LocalNode): Promise<string> {
+    await this.#awaitIdle(witness);
     return "all servers have caught up: the witness is idle and stores nothing";
   }
 
-  #atRest(witness: LocalNode): Promise<void> {
+  #awaitIdle(witness: LocalNode): Promise<void> {
     return this.#eventually(async () => {
-      const { isCalled, storedBytes } = await this.#ask(witness);
+      const { isCalled, storedBytes } = await this.#statusOf(witness);
       if (isCalled) throw new DemoError(`The witness stores ${storedBytes} bytes, expected none`);
     });
   }
 
-  async #ask({ id, address: endpoint }: LocalNode): Promise<WitnessStatus> {
+  async #statusOf({ id, address: endpoint }: LocalNode): Promise<WitnessStatus> {
     const { cluster } = this.#options;
     const { witness } = await cluster.status({ endpoint, timeoutMs: READ_TIMEOUT_MS });
     if (witness?.id !== id) throw new DemoError(`Node ${id} is not a witness yet`);
@@ -266,9 +266,9 @@ export class DemoStory {
     nodes.start(id);
     const commitIndex = await this.#eventually(async () => {
       const statuses = await cluster.statusOfAll({ timeoutMs: READ_TIMEOUT_MS });
-      const answers = statuses.flatMap(({ status }) => status === null ? [] : [status]);
-      const own = answers.find(({ nodeId }) => nodeId === id);
-      const leader = answers.find(({ role }) => role === "leader");
+      const responses = statuses.flatMap(({ status }) => status === null ? [] : [status]);
+      const own = responses.find(({ nodeId }) => nodeId === id);
+      const leader = responses.find(({ role }) => role === "leader");
       if (own === undefined || leader === undefined) {
         throw new DemoError(`Node ${id} is unreachable, or there is no leader`);
       }
@@ -283,7 +283,7 @@ export class DemoStory {
     return `node ${id} is back and has caught up to index ${commitIndex}`;
   }
 
-  async #handOver(target: NodeId): Promise<string> {
+  async #transfer(target: NodeId): Promise<string> {
     const { cluster } = this.#options;
     const { leaderId, term } = await this.#eventually(() =>
       cluster.transferLeadership({ target, timeoutMs: STEP_TIMEOUT_MS })
@@ -333,8 +333,8 @@ export class DemoStory {
       try {
         return await attempt();
       } catch (error) {
-        const mayPass = error instanceof RaftError || error instanceof DemoError;
-        if (!mayPass || clock.nowMs() >= deadlineMs) throw error;
+        const isRetryable = error instanceof RaftError || error instanceof DemoError;
+        if (!isRetryable || clock.nowMs() >= deadlineMs) throw error;
       }
       await this.#pause(PAUSE_MS);
       this.#options.signal?.throwIfAborted();
@@ -357,11 +357,11 @@ function stepLine({ name, detail, millis }: DemoStep, position: number, style: S
   return `  ${style.green("ok")}  ${style.bold(label)}  ${seen}${style.dim(time)}`;
 }
 
-export function tellStory(
+export function runTour(
   { show, style }: Pick<CommandContext, "show" | "style">,
-  options: Omit<StoryOptions, "onStep">,
+  options: Omit<TourOptions, "onStep">,
 ): Promise<readonly DemoStep[]> {
   let position = 0;
   const onStep = (step: DemoStep): void => show(stepLine(step, ++position, style));
-  return new DemoStory({ ...options, onStep }).tell();
+  return new DemoTour({ ...options, onStep }).run();
 }

@@ -13,11 +13,11 @@ import { runBatch } from "../shell/run_batch.ts";
 import type { Address } from "../../../../base/types.ts";
 import type { ConnectedCluster } from "../../cluster_client.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
-import { demoCatalogue, standingFaults } from "./demo_commands.ts";
+import { activeFaults, demoCatalogue } from "./demo_commands.ts";
 import { pageLines } from "./demo_page.ts";
 import { DEMO_CLUSTER, type LocalCluster } from "./local_cluster.ts";
 
-export interface DemoVisitOptions {
+export interface DemoShellOptions {
   readonly context: CommandContext;
   readonly nodes: LocalCluster;
   readonly cluster: ConnectedCluster;
@@ -29,18 +29,18 @@ export interface DemoVisitOptions {
 }
 
 /** The demo lists its active faults after these commands, and after these exit codes. */
-const INQUIRIES: readonly string[] = ["status", "health", "doctor"];
-const UNWELL: readonly number[] = [
+const HEALTH_COMMANDS: readonly string[] = ["status", "health", "doctor"];
+const OUTAGE_EXITS: readonly number[] = [
   ExitCode.unreachable,
   ExitCode.noQuorum,
   ExitCode.unknownOutcome,
 ];
 
-async function insideDemo(
-  { context, nodes, cluster, spareAddress, tlsDir, page }: DemoVisitOptions,
+async function demoContext(
+  { context, nodes, cluster, spareAddress, tlsDir, page }: DemoShellOptions,
 ): Promise<CommandContext> {
-  const stage = { nodes, cluster, spareAddress, page, runtime: await context.runtime() };
-  const catalogue = [...context.catalogue, ...demoCatalogue(stage)];
+  const env = { nodes, cluster, spareAddress, page, runtime: await context.runtime() };
+  const catalogue = [...context.catalogue, ...demoCatalogue(env)];
   return {
     ...context,
     catalogue,
@@ -56,8 +56,11 @@ async function insideDemo(
         },
       });
       // The command's own advice assumes a real outage, so also list the injected faults.
-      if (options.print && (INQUIRIES.includes(words[0]!) || UNWELL.includes(outcome.exit))) {
-        for (const fault of standingFaults(nodes)) context.talk(`in this demo: ${fault}`);
+      if (
+        options.print &&
+        (HEALTH_COMMANDS.includes(words[0]!) || OUTAGE_EXITS.includes(outcome.exit))
+      ) {
+        for (const fault of activeFaults(nodes)) context.info(`in this demo: ${fault}`);
       }
       return outcome;
     },
@@ -66,14 +69,14 @@ async function insideDemo(
 
 /** Returns the exit code of the first command that fails, or 0. */
 export async function runScript(
-  options: DemoVisitOptions,
+  options: DemoShellOptions,
   lines: Iterable<string> | AsyncIterable<string>,
 ): Promise<number> {
-  return await runBatch(await insideDemo(options), { lines });
+  return await runBatch(await demoContext(options), { lines });
 }
 
 /** Callers print these lines last, so that the link does not scroll out of view. */
-function lastWords({ context, page }: DemoVisitOptions): string[] {
+function footer({ context, page }: DemoShellOptions): string[] {
   return page === null ? [] : ["", ...pageLines(page, context.host)];
 }
 
@@ -83,7 +86,7 @@ export function hasPrompt({ host, isJson }: CommandContext): boolean {
 
 /** Runs the interactive prompt until the user quits or `ended` resolves. */
 export async function openPrompt(
-  options: DemoVisitOptions,
+  options: DemoShellOptions,
   ended: Promise<unknown>,
 ): Promise<void> {
   const { context: { style }, nodes } = options;
@@ -106,12 +109,12 @@ export async function openPrompt(
     ...examples.map(([line, does]) => `  ${style.cyan(line.padEnd(17))} ${style.dim(does)}`),
     "",
     "Ctrl-C or Ctrl-D stops the demo and deletes its data (unless --keep is set).",
-    ...lastWords(options),
+    ...footer(options),
   ];
-  await runInteractive(await insideDemo(options), { greeting, endsWithInterrupt: true, ended });
+  await runInteractive(await demoContext(options), { greeting, endsWithInterrupt: true, ended });
 }
 
-export function invitation(options: DemoVisitOptions): string[] {
+export function usageHints(options: DemoShellOptions): string[] {
   const { context: { style }, nodes, tlsDir } = options;
   const endpoints = nodes.endpoints.join(",");
   const isDefault = nodes.endpoints[0] === "127.0.0.1:7238";
@@ -130,6 +133,6 @@ export function invitation(options: DemoVisitOptions): string[] {
     ...commands.map((command) => `  ${style.cyan(command)}`),
     "",
     `Ctrl-C stops it.`,
-    ...lastWords(options),
+    ...footer(options),
   ];
 }

@@ -16,7 +16,7 @@ import { listenError, NetworkError, type Runtime } from "../../../../base/runtim
 import type { Address, NodeId } from "../../../../base/types.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { nodeCertificates } from "./demo_certificates.ts";
-import { cutWords } from "./parent_line.ts";
+import { blockCommand } from "./parent_line.ts";
 
 export const DEMO_CLUSTER = "demo";
 
@@ -61,7 +61,7 @@ function nodeEnvironment(
 
 export class LocalCluster {
   /** Resolves with the id of the first node that exits without being stopped, killed or removed. */
-  readonly endedByItself: Promise<NodeId>;
+  readonly unexpectedExit: Promise<NodeId>;
   readonly #options: LocalClusterOptions;
   readonly #children = new Map<NodeId, ChildProcess>();
   readonly #nodes: LocalNode[];
@@ -85,7 +85,7 @@ export class LocalCluster {
         : ["--witness", "--join", servers.join(",")];
       return this.#describe(position + 1, { address, formation });
     });
-    this.endedByItself = new Promise((resolve) => this.#reportEnd = resolve);
+    this.unexpectedExit = new Promise((resolve) => this.#reportEnd = resolve);
     this.#releaseExit = options.host.onExit(() => this.killAll());
   }
 
@@ -132,7 +132,7 @@ export class LocalCluster {
       logPath: node.logPath,
     });
     this.#children.set(id, child);
-    this.#tellSides(id);
+    this.#sendPartition(id);
     this.#options.onStart?.([...this.#children.values()].map(({ pid }) => pid));
     child.ended.then(({ code }) => {
       if (this.#children.get(id) !== child) return;
@@ -162,7 +162,7 @@ export class LocalCluster {
   isolate(ids: readonly NodeId[]): void {
     this.#lastSide += 1;
     for (const id of ids) this.#sides.set(id, this.#lastSide);
-    for (const id of this.running()) this.#tellSides(id);
+    for (const id of this.running()) this.#sendPartition(id);
   }
 
   isolated(): readonly NodeId[] {
@@ -173,7 +173,7 @@ export class LocalCluster {
   heal(): readonly NodeId[] {
     const cutOff = this.isolated();
     this.#sides.clear();
-    for (const id of this.running()) this.#tellSides(id);
+    for (const id of this.running()) this.#sendPartition(id);
     return cutOff;
   }
 
@@ -258,10 +258,10 @@ export class LocalCluster {
   }
 
   /** Sends a node the addresses that it must block. */
-  #tellSides(id: NodeId): void {
+  #sendPartition(id: NodeId): void {
     const side = (of: NodeId): number => this.#sides.get(of) ?? 0;
     const others = this.#nodes.filter((node) => side(node.id) !== side(id));
-    this.#child(id).tell(cutWords(others.map(({ address }) => address)));
+    this.#child(id).send(blockCommand(others.map(({ address }) => address)));
   }
 
   #child(id: NodeId): ChildProcess {

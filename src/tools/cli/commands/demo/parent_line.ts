@@ -10,7 +10,7 @@
 import type { InputStream } from "../../../../base/runtime/process.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
-import { CutNetwork } from "./cut_network.ts";
+import { PartitionedNetwork } from "./cut_network.ts";
 
 const CUT = "cut ";
 
@@ -18,11 +18,11 @@ const CUT = "cut ";
 const LINE_CHARACTERS_MAX = 4_096;
 
 /** Returns the command that makes a node block exactly these addresses. */
-export function cutWords(addresses: readonly Address[]): string {
+export function blockCommand(addresses: readonly Address[]): string {
   return `${CUT}${addresses.join(",")}\n`;
 }
 
-export interface ObedientNode {
+export interface ControlledNode {
   /**
    * The node must use this runtime, whose network blocks the addresses that the parent has sent.
    */
@@ -32,18 +32,18 @@ export interface ObedientNode {
 }
 
 /** Ignores input lines that are not commands. */
-export function heedParent(input: InputStream, runtime: Runtime): ObedientNode {
+export function attachParent(input: InputStream, runtime: Runtime): ControlledNode {
   const { name, version, files, clock, random } = runtime;
-  const network = new CutNetwork(runtime.network);
+  const network = new PartitionedNetwork(runtime.network);
   const decoder = new TextDecoder();
   let line = "";
-  const hear = (chunk: Uint8Array): void => {
+  const onChunk = (chunk: Uint8Array): void => {
     const lines = (line + decoder.decode(chunk, { stream: true })).split("\n");
     line = lines.pop()!.slice(0, LINE_CHARACTERS_MAX);
-    for (const said of lines) {
-      if (said.startsWith(CUT)) network.cut(said.slice(CUT.length).split(","));
+    for (const command of lines) {
+      if (command.startsWith(CUT)) network.cut(command.slice(CUT.length).split(","));
     }
   };
-  const released = new Promise<void>((resolve) => input.onEnd(resolve, hear));
+  const released = new Promise<void>((resolve) => input.onEnd(resolve, onChunk));
   return { runtime: { name, version, files, clock, random, network }, released };
 }

@@ -16,10 +16,10 @@ import { isOrAre, namedNodes } from "../../../../base/counted.ts";
 import { DeniedError } from "../../../../base/errors.ts";
 import { describeVersions } from "../../../../core/state_machine/versioned_state_machine.ts";
 import type { FindingCode, HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
-import { isOfWitness, type NodeStatus } from "../../../../core/wire/messages/node_status.ts";
+import { isFromWitness, type NodeStatus } from "../../../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../../../core/wire/messages/note_codes.ts";
 import { noteDetail, notesOf } from "../../../../core/wire/messages/status_notes.ts";
-import { confirmVerdict, leavingTimeForRead } from "../../cluster/cluster_health.ts";
+import { confirmVerdict, reserveReadTime } from "../../cluster/cluster_health.ts";
 import { type ClusterView, viewCluster } from "../../cluster/cluster_view.ts";
 import { needNotes, waitNotes } from "../../cluster/machine_view.ts";
 import { surveyTimes } from "../../cluster/survey_times.ts";
@@ -27,7 +27,7 @@ import type { CommandContext } from "../../command.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { unanswered } from "../../errors/unanswered.ts";
-import { type Check, fine, problem, warning } from "../checks/check.ts";
+import { type Check, ok, problem, warning } from "../checks/check.ts";
 import { checkNames } from "./name_checks.ts";
 import { checkWitness } from "./witness_checks.ts";
 
@@ -38,9 +38,9 @@ const LOG_TIME_MS_HIGH = 2_000;
 /** Clocks that use NTP differ by only a few milliseconds. */
 const CLOCK_MS_HIGH = 1_000;
 
-const TOLD_ADDRESS_MS = 2_000;
+const PROBE_TIMEOUT_MS = 2_000;
 
-interface Answer {
+interface Probe {
   readonly status: NodeStatus;
   readonly address: string;
   readonly roundTripMs: number;
@@ -59,37 +59,37 @@ export async function checkCluster(
 ): Promise<Check[]> {
   const cluster = await context.cluster();
   // Discard the first round, because its round trip times include connection setup.
-  await cluster.statusOfAll(leavingTimeForRead(surveyTimes(context)));
-  const times = leavingTimeForRead(surveyTimes(context));
+  await cluster.statusOfAll(reserveReadTime(surveyTimes(context)));
+  const times = reserveReadTime(surveyTimes(context));
   const statuses = await cluster.statusOfAll(times);
-  const answers = statuses.flatMap(({ status, address, roundTripMs, clockAheadMs }) =>
+  const probes = statuses.flatMap(({ status, address, roundTripMs, clockAheadMs }) =>
     status === null ? [] : [{ status, address, roundTripMs: roundTripMs ?? 0, clockAheadMs }]
   );
-  const silent = statuses.filter(({ status }) => status === null);
+  const failed = statuses.filter(({ status }) => status === null);
   const names = await checkNames(await context.runtime(), [
     ...statuses.map(({ address }) => address),
-    ...answers.flatMap(({ status }) => status.members.map(({ address }) => address)),
-    ...answers.length === 0 ? addresses : [],
+    ...probes.flatMap(({ status }) => status.members.map(({ address }) => address)),
+    ...probes.length === 0 ? addresses : [],
   ]);
-  if (answers.length === 0) {
-    const check = nobody(context, silent);
+  if (probes.length === 0) {
+    const check = noResponse(context, failed);
     return [{ ...check, health: unknownVerdict(check.message, check.fix) }, ...names];
   }
   const view = viewCluster(statuses);
   const verdict = await confirmVerdict(context, { view, probes: statuses, times });
   return [
-    ...answers.map(checkAnswer),
-    ...await checkAddresses(context, { answers, view }),
-    ...silent.map((one) => checkUnanswered(one, verdict)),
+    ...probes.map(checkProbe),
+    ...await checkAddresses(context, { probes, view }),
+    ...failed.map((one) => checkUnreachable(one, verdict)),
     ...names,
-    checkIdentity(answers, clusterId),
-    ...answers.flatMap(checkNamedNodes),
-    checkVersions(answers),
+    checkIdentity(probes, clusterId),
+    ...probes.flatMap(checkOtherCluster),
+    checkVersions(probes),
     ...checkMachine(view),
     ...checkCode(view),
     ...checkStuck(view, verdict),
-    checkLogTime(answers),
-    ...checkClocks(answers),
+    checkLogTime(probes),
+    ...checkClocks(probes),
     ...checkDrained(verdict),
     ...checkWitness(view, verdict),
     checkQuorum(view, verdict),
@@ -100,31 +100,31 @@ export async function checkCluster(
  * This is only a warning if the user gave no endpoints, because there may be no node at the default
  * endpoint.
  */
-function nobody(context: CommandContext, silent: readonly MemberStatus[]): Check {
-  const reasons = silent.map(({ address, error }) => error?.message ?? `${address}: no response`);
+function noResponse(context: CommandContext, failed: readonly MemberStatus[]): Check {
+  const reasons = failed.map(({ address, error }) => error?.message ?? `${address}: no response`);
   const message = `no endpoint responded: ${reasons.join("; ")}`;
   const named = context.resolved.find(({ field }) => field.flag === "endpoints");
   if (named?.source === "default") {
     return warning("endpoints", message, ["specify the nodes to check: -e HOST:PORT,…"]);
   }
-  const isDenied = silent.some(({ error }) => error instanceof DeniedError);
+  const isDenied = failed.some(({ error }) => error instanceof DeniedError);
   return problem("endpoints", {
     message,
     fix: isDenied
-      ? denialAdvice(silent.map(({ failure }) => failure?.reasonCode))
-      : unanswered(silent.map(({ failure }) => failure?.code)).fix,
+      ? denialAdvice(failed.map(({ failure }) => failure?.reasonCode))
+      : unanswered(failed.map(({ failure }) => failure?.code)).fix,
     exit: isDenied ? ExitCode.denied : ExitCode.unreachable,
   });
 }
 
-function checkAnswer({ status, address, roundTripMs }: Answer): Check {
+function checkProbe({ status, address, roundTripMs }: Probe): Check {
   const name = `node ${status.nodeId}`;
   const time = formatDuration(roundTripMs);
   const server = status.spares?.includes(status.nodeId) ? "spare" : status.role;
-  const role = isOfWitness(status) ? "witness" : server;
+  const role = isFromWitness(status) ? "witness" : server;
   const text = `${address} responded as ${role} in ${time}, version ${status.version}`;
   // A witness may have a higher latency. See witness_checks.ts.
-  if (isOfWitness(status) || roundTripMs <= ROUND_TRIP_MS_HIGH) return fine(name, text);
+  if (isFromWitness(status) || roundTripMs <= ROUND_TRIP_MS_HIGH) return ok(name, text);
   return warning(name, text, [
     "if latency between the nodes is this high, increase --heartbeat and --election-timeout on " +
     "all nodes",
@@ -134,17 +134,17 @@ function checkAnswer({ status, address, roundTripMs }: Answer): Check {
 /** Checks that each node is also reachable at its advertised address. */
 async function checkAddresses(
   context: CommandContext,
-  { answers, view }: { readonly answers: readonly Answer[]; readonly view: ClusterView },
+  { probes, view }: { readonly probes: readonly Probe[]; readonly view: ClusterView },
 ): Promise<Check[]> {
   const cluster = await context.cluster();
-  const checks = answers.map(async ({ status: { nodeId }, address }): Promise<Check[]> => {
-    const told = view.members.find(({ id }) => id === nodeId)?.address ?? address;
-    if (told === address) return [];
-    const timeoutMs = Math.min(TOLD_ADDRESS_MS, context.remainingMs());
-    const found = await cluster.status({ endpoint: told, timeoutMs }).catch(() => null);
+  const checks = probes.map(async ({ status: { nodeId }, address }): Promise<Check[]> => {
+    const declared = view.members.find(({ id }) => id === nodeId)?.address ?? address;
+    if (declared === address) return [];
+    const timeoutMs = Math.min(PROBE_TIMEOUT_MS, context.remainingMs());
+    const found = await cluster.status({ endpoint: declared, timeoutMs }).catch(() => null);
     if (found?.nodeId === nodeId) return [];
     return [
-      warning(`node ${nodeId}`, `the node does not respond at its advertised address ${told}`, [
+      warning(`node ${nodeId}`, `the node does not respond at its advertised address ${declared}`, [
         "if its --listen port differs from its port in --peers, restart it on the port in --peers",
         `if its address has changed: raft member set ${nodeId} --address ${address}`,
         "if only other nodes can reach the advertised address, no action is needed",
@@ -154,13 +154,13 @@ async function checkAddresses(
   return (await Promise.all(checks)).flat();
 }
 
-const UNANSWERED: readonly FindingCode[] = [
+const UNREACHABLE: readonly FindingCode[] = [
   "member_down",
   "member_unreachable",
   "unreachable_from_client",
 ];
 
-function checkUnanswered(
+function checkUnreachable(
   { id, address, error, failure }: MemberStatus,
   { findings }: HealthVerdict,
 ): Check {
@@ -170,7 +170,7 @@ function checkUnanswered(
   }
   const reason = failure?.detail ?? error?.message ?? "unknown reason";
   const found = findings.find(({ code, nodes }) =>
-    UNANSWERED.includes(code) && nodes.includes(id!)
+    UNREACHABLE.includes(code) && nodes.includes(id!)
   );
   if (found === undefined) {
     return warning(name, `${address} does not respond: ${reason}`, ["check the address"]);
@@ -181,9 +181,9 @@ function checkUnanswered(
   return warning(name, message, found.actions.map(actionText));
 }
 
-function checkIdentity(answers: readonly Answer[], own: string | null): Check {
-  const ids = new Map(answers.map(({ status }) => [status.clusterId, status.nodeId]));
-  const name = answers[0]!.status.clusterName;
+function checkIdentity(probes: readonly Probe[], own: string | null): Check {
+  const ids = new Map(probes.map(({ status }) => [status.clusterId, status.nodeId]));
+  const name = probes[0]!.status.clusterName;
   const [first] = ids.keys();
   if (ids.size > 1) {
     const list = [...ids].map(([id, node]) => `node ${node}: ${id}`).join(", ");
@@ -201,11 +201,11 @@ function checkIdentity(answers: readonly Answer[], own: string | null): Check {
       exit: ExitCode.denied,
     });
   }
-  return fine("cluster", `all nodes belong to "${name}" (${first})`);
+  return ok("cluster", `all nodes belong to "${name}" (${first})`);
 }
 
 /** Reports a node that was started with the addresses of another cluster's nodes. */
-function checkNamedNodes({ status }: Answer): Check[] {
+function checkOtherCluster({ status }: Probe): Check[] {
   const details = (code: NoteCode): string[] =>
     notesOf(status).filter((note) => note.code === code).map(noteDetail);
   const message = details("other_cluster").join("; ");
@@ -216,15 +216,15 @@ function checkNamedNodes({ status }: Answer): Check[] {
   return [problem(name, { message, fix: details("other_cluster_fix"), exit: ExitCode.denied })];
 }
 
-function checkVersions(answers: readonly Answer[]): Check {
-  const all = answers.map(({ status }) => status);
+function checkVersions(probes: readonly Probe[]): Check {
+  const all = probes.map(({ status }) => status);
   // Only a server's version has a `+…` suffix for its state machine. Ignore a witness that differs
   // only by that suffix.
-  const told = all.filter((one) =>
-    !isOfWitness(one) || !all.some(({ version }) => version.startsWith(`${one.version}+`))
+  const declared = all.filter((one) =>
+    !isFromWitness(one) || !all.some(({ version }) => version.startsWith(`${one.version}+`))
   );
-  const versions = [...new Set(told.map(({ version }) => version))];
-  if (versions.length === 1) return fine("versions", `all nodes run ${versions[0]}`);
+  const versions = [...new Set(declared.map(({ version }) => version))];
+  if (versions.length === 1) return ok("versions", `all nodes run ${versions[0]}`);
   return warning("versions", `nodes run different versions: ${versions.join(" and ")}`, [
     "this is normal during a rolling upgrade; upgrade the remaining nodes one at a time",
   ]);
@@ -239,9 +239,9 @@ function checkMachine({ machine }: ClusterView): Check[] {
   const needs = needNotes(machine).join("; ");
   const name = "state machine";
   return [
-    waits.length === 0 ? fine(name, text) : warning(name, text, waitNotes(machine)),
+    waits.length === 0 ? ok(name, text) : warning(name, text, waitNotes(machine)),
     ...needs === "" ? [] : [
-      unknown.length === 0 ? fine("older rules", needs) : warning("older rules", needs, [
+      unknown.length === 0 ? ok("older rules", needs) : warning("older rules", needs, [
         "keep the code for older state machine versions until every member responds",
       ]),
     ],
@@ -268,17 +268,17 @@ function checkStuck(view: ClusterView, { status }: HealthVerdict): Check[] {
  * entry. So non-leaders with the same last index must report the same time, and the leader must not
  * report an earlier time.
  */
-function checkLogTime(answers: readonly Answer[]): Check {
+function checkLogTime(probes: readonly Probe[]): Check {
   // A witness's log time can be the time at which the leader sent its base snapshot.
-  const statuses = answers.map(({ status }) => status).filter((status) => !isOfWitness(status));
+  const statuses = probes.map(({ status }) => status).filter((status) => !isFromWitness(status));
   const lastIndex = Math.max(...statuses.map((status) => status.lastIndex));
   const alike = statuses.filter((status) => status.lastIndex === lastIndex);
-  const standing = alike.filter(({ role }) => role !== "leader").map((each) => each.logTimeMs);
-  const running = alike.filter(({ role }) => role === "leader").map((each) => each.logTimeMs);
-  const newestMs = Math.max(...standing);
-  const differenceMs = newestMs - Math.min(...standing, ...running);
-  if (standing.length === 0 || differenceMs <= LOG_TIME_MS_HIGH) {
-    return fine(
+  const followerMs = alike.filter(({ role }) => role !== "leader").map((each) => each.logTimeMs);
+  const leaderMs = alike.filter(({ role }) => role === "leader").map((each) => each.logTimeMs);
+  const newestMs = Math.max(...followerMs);
+  const differenceMs = newestMs - Math.min(...followerMs, ...leaderMs);
+  if (followerMs.length === 0 || differenceMs <= LOG_TIME_MS_HIGH) {
+    return ok(
       "log time",
       "nodes with the same last index agree on the cluster's clock (log " +
         "time)",
@@ -291,9 +291,9 @@ function checkLogTime(answers: readonly Answer[]): Check {
 }
 
 /** Raft does not depend on system clocks, but log timestamps and certificate validation do. */
-function checkClocks(answers: readonly Answer[]): Check[] {
+function checkClocks(probes: readonly Probe[]): Check[] {
   const name = "node clocks";
-  const clocks = answers.flatMap(({ status, roundTripMs, clockAheadMs }) =>
+  const clocks = probes.flatMap(({ status, roundTripMs, clockAheadMs }) =>
     clockAheadMs === null
       ? []
       : [{ id: status.nodeId, aheadMs: clockAheadMs, errorMs: roundTripMs / 2 }]
@@ -302,7 +302,7 @@ function checkClocks(answers: readonly Answer[]): Check[] {
   const wrong = clocks.filter(({ aheadMs, errorMs }) =>
     Math.abs(aheadMs) > CLOCK_MS_HIGH + errorMs
   );
-  if (wrong.length === 0) return [fine(name, "the node clocks agree with this machine's clock")];
+  if (wrong.length === 0) return [ok(name, "the node clocks agree with this machine's clock")];
   const differences = wrong.map(({ id, aheadMs }) =>
     `node ${id} is ${formatDuration(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead" : "behind"}`
   );
@@ -338,14 +338,14 @@ function checkQuorum({ state, leader }: ClusterView, health: HealthVerdict): Che
   const voters = votersText(state);
   const summary = `${voters}; ${capacityText(health)}`;
   if (health.status === "healthy") {
-    return { ...fine("quorum", `${summary}; leader ${leader?.id}`), health };
+    return { ...ok("quorum", `${summary}; leader ${leader?.id}`), health };
   }
   const findings = health.findings.filter(({ code }) => !SHOWN_ELSEWHERE.includes(code));
   const reasons = findings.map(({ message }) => message).filter((reason) => reason !== voters);
   const message = [summary, ...reasons].join("; ");
   const steps = fixLines({
     ...health,
-    findings: findings.filter(({ code }) => !UNANSWERED.includes(code)),
+    findings: findings.filter(({ code }) => !UNREACHABLE.includes(code)),
   });
   const fix = steps.length > 0 ? steps : ["see: raft status"];
   if (health.status === "no_quorum" && findings.some(({ severity }) => severity === "critical")) {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { endNeedFix } from "../../cluster/machine_view.ts";
+import { snapshotFix } from "../../cluster/machine_view.ts";
 import type { HostProcess } from "../../../../base/runtime/process.ts";
 import { describeVersions } from "../../../../core/state_machine/versioned_state_machine.ts";
 import { findUnusable } from "../../../../core/storage/directory/foreign_files.ts";
@@ -19,7 +19,7 @@ import { ExitCode } from "../../errors/exit_codes.ts";
 import { problemText, readReport } from "../log/data_directory.ts";
 import { obstacleOf } from "../log/directory_advice.ts";
 import { logText, tailText } from "../log/report_fields.ts";
-import { type Check, fine, problem, warning } from "../checks/check.ts";
+import { type Check, ok, problem, warning } from "../checks/check.ts";
 import type { StoredCluster } from "./cluster_checks.ts";
 
 /** Permission bits for the group and for other users. */
@@ -27,7 +27,7 @@ const OTHERS = 0o077;
 
 export interface DirectoryChecks extends StoredCluster {
   readonly checks: readonly Check[];
-  readonly isThere: boolean;
+  readonly exists: boolean;
   readonly isWitness?: boolean;
 }
 
@@ -44,8 +44,8 @@ export async function checkDirectory(
     const { exit, message, fix } = reportError(error);
     if (exit === ExitCode.failed) throw error;
     const check = problem("data directory", { message, fix, exit });
-    const isThere = exit !== ExitCode.notFound;
-    return { checks: owners ?? [check], clusterId: null, addresses: [], isThere };
+    const exists = exit !== ExitCode.notFound;
+    return { checks: owners ?? [check], clusterId: null, addresses: [], exists };
   }
   // If wrong ownership makes files unreadable, the other checks would report them again as damage.
   const checks = owners !== null && report.problems.some(({ kind }) => kind === "unreadable")
@@ -58,7 +58,7 @@ export async function checkDirectory(
     ];
   const addresses = report.identity?.members.map(({ address }) => address) ?? [];
   const { clusterId, isWitness = false } = report.identity ?? {};
-  return { checks, clusterId: clusterId || null, addresses, isThere: true, isWitness };
+  return { checks, clusterId: clusterId || null, addresses, exists: true, isWitness };
 }
 
 /** Reports the node that the directory belongs to, and the process that is using it. */
@@ -88,7 +88,7 @@ function checkUse({ identity, holder }: DirectoryReport, path: string): Check {
       exit: ExitCode.denied,
     });
   }
-  if (born) return fine("data directory", text);
+  if (born) return ok("data directory", text);
   return warning("data directory", `${text}: it has not formed or joined a cluster yet`, [
     "start the other nodes listed in its --peers or --join",
   ]);
@@ -103,7 +103,7 @@ async function checkOwner(host: HostProcess, path: string): Promise<Check[]> {
     ])];
   }
   if ((owner.mode & OTHERS) === 0) {
-    return [fine("owner", "the directory belongs to this user, and other users cannot read it")];
+    return [ok("owner", "the directory belongs to this user, and other users cannot read it")];
   }
   return [warning("owner", `other users can access "${path}" (mode ${owner.mode.toString(8)})`, [
     `restrict access: chmod 700 ${path}`,
@@ -128,7 +128,7 @@ function checkContents(report: DirectoryReport, path: string): Check {
       exit: ExitCode.badData,
     });
   }
-  if (!tornTail) return fine("stored data", `intact: ${logText(report)}`);
+  if (!tornTail) return ok("stored data", `intact: ${logText(report)}`);
   return warning("stored data", tailText(report), [
     "no action is needed: the node truncates the incomplete record when it starts",
   ]);
@@ -144,9 +144,9 @@ function checkNeededVersions({ log, snapshots, identity }: DirectoryReport): Che
   const end = needed.oldest === needed.newest || identity === null
     ? ""
     : "; before you delete the code of older versions, take a snapshot while the node runs: " +
-      `${endNeedFix([identity.nodeId])}`;
+      `${snapshotFix([identity.nodeId])}`;
   return [
-    fine(
+    ok(
       "stored rules",
       `the stored data requires ${describeVersions(needed)} of the state machine${end}`,
     ),

@@ -9,7 +9,7 @@ import { optional, settings, text } from "../../../../core/config/settings.ts";
 import type { TlsFiles } from "../../../../core/transport/credentials.ts";
 import { surveyTimes } from "../../cluster/survey_times.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
-import { type Check, fine } from "../checks/check.ts";
+import { type Check, ok } from "../checks/check.ts";
 import { reportChecks } from "../checks/check_report.ts";
 import { checkCluster, type StoredCluster } from "./cluster_checks.ts";
 import { checkDirectory } from "./directory_checks.ts";
@@ -18,14 +18,14 @@ import { ExitCode } from "../../errors/exit_codes.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 
 /** Checks the local certificate files, then the cluster, then each node's certificate. */
-async function checkSecured(
+async function checkWithTls(
   context: CommandContext,
   files: TlsFiles,
   stored: StoredCluster,
 ): Promise<readonly Check[]> {
   const { CredentialChecks } = await import("../tls/credential_checks.ts");
   const checks = new CredentialChecks(context, (await context.runtime()).clock.wallMs());
-  await checks.checkNamed(files);
+  await checks.checkFlags(files);
   // The client cannot connect to any node if its certificate files are missing or invalid.
   const isUsable = checks.found.every(({ exit }) =>
     exit !== ExitCode.badData && exit !== ExitCode.notFound
@@ -33,8 +33,8 @@ async function checkSecured(
   if (!isUsable) return checks.found;
   checks.found.push(...await checkCluster(context, stored));
   const statuses = await (await context.cluster()).statusOfAll(surveyTimes(context));
-  const answers = statuses.filter(({ status }) => status !== null);
-  for (const { id, address } of answers) {
+  const results = statuses.filter(({ status }) => status !== null);
+  for (const { id, address } of results) {
     await checks.checkServer(splitAddress(address)!, { name: `TLS of node ${id}`, files });
   }
   return checks.found;
@@ -61,7 +61,7 @@ export const doctor = declareCommand({
     const runtime = await context.runtime();
     const clock = new ClockCheck(runtime);
     const checks: Check[] = [
-      fine("program", `raft ${program.version} on ${runtime.name} ${runtime.version}`),
+      ok("program", `raft ${program.version} on ${runtime.name} ${runtime.version}`),
       await checkOpenFiles(host),
     ];
     let stored: StoredCluster = { clusterId: null, addresses: [] };
@@ -69,7 +69,7 @@ export const doctor = declareCommand({
       const directory = await checkDirectory(context, data);
       stored = directory;
       checks.push(...directory.checks);
-      if (directory.isThere) {
+      if (directory.exists) {
         checks.push(
           await checkSpace(host, data),
           await checkSync(runtime, data, directory.isWitness),
@@ -77,10 +77,10 @@ export const doctor = declareCommand({
       }
     }
     const files = tlsFilesOf(context.globals);
-    const answers = files === undefined
+    const results = files === undefined
       ? await checkCluster(context, stored)
-      : await checkSecured(context, files, stored);
-    checks.push(...answers, clock.end());
+      : await checkWithTls(context, files, stored);
+    checks.push(...results, clock.end());
     return reportChecks(checks, style);
   },
 });

@@ -10,19 +10,19 @@ import { FileError, type Runtime } from "../../../../base/runtime/runtime.ts";
 import { isDiskFull } from "../../../../core/storage/storage_errors.ts";
 import { syncFile } from "../../../../core/storage/sync_file.ts";
 import { fileFailureOf } from "../../errors/file_failure.ts";
-import { type Check, fine, problem, warning } from "../checks/check.ts";
+import { type Check, ok, problem, warning } from "../checks/check.ts";
 
 const FREE_BYTES_LOW = 1024 ** 3;
 const FREE_SHARE_LOW = 0.05;
 /** A node preallocates the next log segment, and also needs space for a snapshot. */
-const FREE_BYTES_LEAST = 64 * 1024 ** 2;
+const FREE_BYTES_MIN = 64 * 1024 ** 2;
 
 /** Log segments, snapshots and temporary files each need an inode. */
-const FREE_INODES_LEAST = 16;
+const FREE_INODES_MIN = 16;
 const FREE_INODES_LOW = 1_000;
 
 const OPEN_FILES_LOW = 4096;
-const OPEN_FILES_LEAST = 256;
+const OPEN_FILES_MIN = 256;
 
 const SYNCS = 9;
 const SYNC_BYTES = 4096;
@@ -31,7 +31,7 @@ const SYNC_BYTES = 4096;
  * leader steps down after two election timeouts.
  */
 const SYNC_MS_HIGH = 25;
-const SYNC_MS_MOST = 500;
+const SYNC_MS_MAX = 500;
 /**
  * Flash storage needs longer than this to write a page. A faster fsync has probably reached only
  * the device's cache.
@@ -43,32 +43,32 @@ const CLOCK_DRIFT_MS = 100;
 
 export async function checkSpace(host: HostProcess, path: string): Promise<Check> {
   const space = await host.machine.diskSpace(path);
-  if (space === null) return fine("disk space", "cannot be measured on this system");
+  if (space === null) return ok("disk space", "cannot be measured on this system");
   const { freeBytes, totalBytes, inodes } = space;
   const text = `${formatSize(freeBytes)} of ${formatSize(totalBytes)} are free`;
   const fix = ["free disk space: a node with a full disk accepts no writes"];
-  if (freeBytes < FREE_BYTES_LEAST) return problem("disk space", { message: text, fix });
+  if (freeBytes < FREE_BYTES_MIN) return problem("disk space", { message: text, fix });
   if (inodes !== undefined && inodes.free < FREE_INODES_LOW) {
     const message = `${inodes.free} of ${inodes.total} inodes are free, and each file needs one; ` +
       text;
     const fix = [
       "delete files from that disk, even small ones: a node without free inodes accepts no writes",
     ];
-    if (inodes.free < FREE_INODES_LEAST) return problem("disk space", { message, fix });
+    if (inodes.free < FREE_INODES_MIN) return problem("disk space", { message, fix });
     return warning("disk space", message, fix);
   }
   const isLow = freeBytes < FREE_BYTES_LOW || freeBytes < totalBytes * FREE_SHARE_LOW;
-  return isLow ? warning("disk space", text, fix) : fine("disk space", text);
+  return isLow ? warning("disk space", text, fix) : ok("disk space", text);
 }
 
 /** A node needs file descriptors for its log segments and for each client connection. */
 export async function checkOpenFiles(host: HostProcess): Promise<Check> {
   const count = await host.machine.openFilesMax();
-  if (count === null) return fine("open files", "the limit cannot be read on this system");
+  if (count === null) return ok("open files", "the limit cannot be read on this system");
   const text = `the limit is ${count} per process`;
   const fix = [`raise the limit of the service (LimitNOFILE, ulimit -n) to ${OPEN_FILES_LOW}`];
-  if (count < OPEN_FILES_LEAST) return problem("open files", { message: text, fix });
-  return count < OPEN_FILES_LOW ? warning("open files", text, fix) : fine("open files", text);
+  if (count < OPEN_FILES_MIN) return problem("open files", { message: text, fix });
+  return count < OPEN_FILES_LOW ? warning("open files", text, fix) : ok("open files", text);
 }
 
 export async function checkSync(
@@ -101,10 +101,10 @@ export async function checkSync(
         : ["make sure that the node's user owns the directory, and check the disk for errors"],
     });
   }
-  return judgeSync(times.sort((one, other) => one - other), isWitness);
+  return evaluateSync(times.sort((one, other) => one - other), isWitness);
 }
 
-function judgeSync(times: readonly number[], isWitness: boolean): Check {
+function evaluateSync(times: readonly number[], isWitness: boolean): Check {
   const medianMs = times[Math.floor(times.length / 2)]!;
   const maxMs = times.at(-1)!;
   const text = `median ${medianMs.toFixed(1)}ms over ${times.length} syncs, maximum ${
@@ -114,7 +114,7 @@ function judgeSync(times: readonly number[], isWitness: boolean): Check {
     "use a faster or less busy disk: every write waits for a disk sync on a majority " +
     "of the voters",
   ];
-  if (medianMs > SYNC_MS_MOST) return problem("disk sync", { message: text, fix });
+  if (medianMs > SYNC_MS_MAX) return problem("disk sync", { message: text, fix });
   if (isWitness && medianMs < SYNC_MS_LOW) {
     return warning(
       "disk sync",
@@ -125,7 +125,7 @@ function judgeSync(times: readonly number[], isWitness: boolean): Check {
       ],
     );
   }
-  return medianMs > SYNC_MS_HIGH ? warning("disk sync", text, fix) : fine("disk sync", text);
+  return medianMs > SYNC_MS_HIGH ? warning("disk sync", text, fix) : ok("disk sync", text);
 }
 
 /** Detects jumps of the system clock by comparing it with the monotonic clock. */
@@ -144,7 +144,7 @@ export class ClockCheck {
     const driftMs = Math.abs(this.#offsetMs() - this.#startOffsetMs);
     const watched = formatDuration(this.#runtime.clock.nowMs() - this.#startMs);
     if (driftMs <= CLOCK_DRIFT_MS) {
-      return fine("clock", `the system clock did not jump during ${watched}`);
+      return ok("clock", `the system clock did not jump during ${watched}`);
     }
     return warning(
       "clock",

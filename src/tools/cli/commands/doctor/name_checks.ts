@@ -18,9 +18,9 @@ import { ownNameFix } from "../../../../server/node/membership_advice.ts";
 import { sourcesFor } from "../../../../server/node/port/named_listener.ts";
 import type { Network, Routes, Runtime } from "../../../../base/runtime/runtime.ts";
 import type { Address } from "../../../../base/types.ts";
-import { type Check, fine, problem, warning } from "../checks/check.ts";
+import { type Check, ok, problem, warning } from "../checks/check.ts";
 
-const PATIENCE_MS = 1_000;
+const TIMEOUT_MS = 1_000;
 
 /** Reports nothing for a name that resolves to a non-loopback address. */
 export async function checkNames(
@@ -29,10 +29,10 @@ export async function checkNames(
 ): Promise<Check[]> {
   const { routes: system } = network;
   if (system === undefined) return [];
-  const inTime = (looking: Promise<readonly string[]>): Promise<readonly string[]> =>
+  const inTime = (lookup: Promise<readonly string[]>): Promise<readonly string[]> =>
     new Promise((resolve) => {
-      const timer = clock.setTimer(() => resolve([]), PATIENCE_MS);
-      void looking.catch(() => []).then(resolve).finally(() => clock.clearTimer(timer));
+      const timer = clock.setTimer(() => resolve([]), TIMEOUT_MS);
+      void lookup.catch(() => []).then(resolve).finally(() => clock.clearTimer(timer));
     });
   const routes = {
     lookUp: (host: string) => inTime(system.lookUp(host)),
@@ -53,7 +53,7 @@ async function accepting(
   { hosts, port }: { readonly hosts: readonly string[]; readonly port: number },
 ): Promise<string[]> {
   const dials = hosts.map((host) =>
-    network.connect({ host, port, timeoutMs: PATIENCE_MS }).then((stream) => {
+    network.connect({ host, port, timeoutMs: TIMEOUT_MS }).then((stream) => {
       stream.start({ data: () => {}, closed: () => {} });
       stream.close();
       return [host];
@@ -75,7 +75,7 @@ async function checkLoopbacks(network: Network, { host, port }: HostAndPort): Pr
     return [warning("localhost", text, [`connect with -e localhost:${port}`, both])];
   }
   const text = `${asked} is open on ${open.join(" and ")}`;
-  if (open[0] === LOOPBACKS[0]) return [fine("localhost", text)];
+  if (open[0] === LOOPBACKS[0]) return [ok("localhost", text)];
   return [
     warning("localhost", `${text} only, but clients connect to 127.0.0.1 by default`, [both]),
   ];
@@ -107,7 +107,7 @@ async function checkOwnName(
         "once it finds a route to them",
       ])];
     }
-    if (others.length > 0) return [fine(name, `${text}, as do the host names of the other nodes`)];
+    if (others.length > 0) return [ok(name, `${text}, as do the host names of the other nodes`)];
     return [warning(name, `${text}: no other machine can join this node`, [ownNameFix(host)])];
   }
   const open = await accepting(network, { hosts: [...own, ...sources], port });
@@ -115,10 +115,10 @@ async function checkOwnName(
   const where = (hosts: string[]): string =>
     hosts.map((one) => joinAddress({ host: one, port })).join(", ");
   if (closed.length === 0) {
-    return [fine(name, `${text}; other nodes can connect to ${where(sources)}`)];
+    return [ok(name, `${text}; other nodes can connect to ${where(sources)}`)];
   }
   if (open.length === 0) {
-    return [fine(
+    return [ok(
       name,
       `${text}; this is harmless, because the node will ` +
         `listen on ${where(sources)}`,

@@ -12,7 +12,7 @@ import type { Address } from "../../../../base/types.ts";
 import type { HealthVerdict } from "../../../../core/wire/messages/health_verdict.ts";
 import type { NodeStatus } from "../../../../core/wire/messages/node_status.ts";
 import type { ClusterView } from "../../cluster/cluster_view.ts";
-import { type Check, fine, problem, warning } from "../checks/check.ts";
+import { type Check, ok, problem, warning } from "../checks/check.ts";
 
 const NAME = "witness";
 
@@ -26,19 +26,19 @@ export function checkWitness(view: ClusterView, { findings }: HealthVerdict): Ch
       if (code === "witness_disk") return problem(NAME, { message, fix });
       return code === "witness_filling" ? warning(NAME, message, fix) : [];
     }),
-    ...checkPlace(view),
+    ...checkColocation(view),
     ...checkRoundTrip(view.state.leader),
     ...alarms.length === 0 ? checkVote(view) : [],
   ];
   // The checks of the members and of the quorum report an unreachable witness.
-  return found.length > 0 || state === "unknown" ? found : [fine(NAME, `node ${id}, ${text}`)];
+  return found.length > 0 || state === "unknown" ? found : [ok(NAME, `node ${id}, ${text}`)];
 }
 
 function machineOf(address: Address): string {
   return isLoopbackHost(hostOf(address)) ? "" : hostOf(address);
 }
 
-function checkPlace({ members, witness }: ClusterView): Check[] {
+function checkColocation({ members, witness }: ClusterView): Check[] {
   const { id, address } = members.find((member) => member.id === witness!.id)!;
   const beside = members.filter((member) =>
     member.id !== id && machineOf(member.address) === machineOf(address)

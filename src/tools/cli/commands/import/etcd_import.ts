@@ -8,13 +8,13 @@
  *
  * @module
  */
-import { IMPORT_HELD_BYTES_MAX, IMPORT_LEASES_UNDER_WAY_MAX } from "../../../../base/limits.ts";
+import { IMPORT_HELD_BYTES_MAX, IMPORT_INFLIGHT_LEASES_MAX } from "../../../../base/limits.ts";
 import {
   endOfRange,
   keyRange,
   prefixRange,
 } from "../../../../core/state_machine/key_value/key_range.ts";
-import { answerBytesOf } from "../../../../core/state_machine/key_value/key_value_range.ts";
+import { responseBytes } from "../../../../core/state_machine/key_value/key_value_range.ts";
 import type { Index } from "../../../../base/types.ts";
 import type { KeyValue } from "../../../../core/wire/etcd/key_value_messages.ts";
 import type { KvKeys } from "../../../../core/wire/messages/kv_messages.ts";
@@ -53,12 +53,12 @@ export class EtcdImport {
    * Copies the keys with the prefix. With an empty prefix, also copies the leases that have no
    * keys.
    */
-  async run(prefix: Uint8Array, told: (count: number) => void): Promise<void> {
+  async run(prefix: Uint8Array, progress: (count: number) => void): Promise<void> {
     try {
       for await (const entries of this.#leasedLast(prefixRange(prefix))) {
         await this.#copyLeases(entries.map(({ lease }) => lease));
         for (const entry of entries) if (!await this.#put(entry)) return;
-        told(this.#number);
+        progress(this.#number);
       }
     } finally {
       await this.window.settled();
@@ -68,20 +68,20 @@ export class EtcdImport {
   }
 
   async *#leasedLast(keys: KvKeys): AsyncGenerator<readonly KeyValue[], void> {
-    const held: (readonly KeyValue[])[] = [];
-    let heldBytes = 0;
+    const buffered: (readonly KeyValue[])[] = [];
+    let bufferedBytes = 0;
     let first: Uint8Array | null = null;
     let last = keys.key;
     for await (const page of this.#source.pages(keys)) {
       yield page.filter(({ lease }) => lease === 0n);
       const leased = page.filter(({ lease }) => lease !== 0n);
       if (leased.length === 0) continue;
-      for (const entry of leased) heldBytes += answerBytesOf(entry);
-      if (heldBytes <= IMPORT_HELD_BYTES_MAX) held.push(leased);
+      for (const entry of leased) bufferedBytes += responseBytes(entry);
+      if (bufferedBytes <= IMPORT_HELD_BYTES_MAX) buffered.push(leased);
       else first ??= leased[0]!.key;
       last = leased.at(-1)!.key;
     }
-    yield* held;
+    yield* buffered;
     if (first === null) return;
     const rest = { key: first, end: endOfRange(keyRange(last))! };
     for await (const page of this.#source.pages(rest)) {
@@ -99,7 +99,7 @@ export class EtcdImport {
         wanted.length = 0;
       }
     };
-    const copying = Array.from({ length: IMPORT_LEASES_UNDER_WAY_MAX }, copyNext);
+    const copying = Array.from({ length: IMPORT_INFLIGHT_LEASES_MAX }, copyNext);
     await Promise.allSettled(copying);
     await Promise.all(copying);
   }

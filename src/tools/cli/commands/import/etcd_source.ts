@@ -5,7 +5,7 @@
  * @module
  */
 import { joinAddress } from "../../../../base/address.ts";
-import { ETCD_ANSWER_BYTES_MAX, ETCD_PAGE_BYTES } from "../../../../base/limits.ts";
+import { ETCD_PAGE_BYTES, ETCD_RESPONSE_BYTES_MAX } from "../../../../base/limits.ts";
 import type { HttpReply, HttpRequestOptions } from "../../../../base/runtime/process.ts";
 import { NetworkError } from "../../../../base/runtime/runtime.ts";
 import { endOfRange, keyRange } from "../../../../core/state_machine/key_value/key_range.ts";
@@ -29,7 +29,7 @@ import { fromJson, parseJson, toJson } from "../../../../core/wire/protobuf/json
 import type { MessageType, Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import { CommandFailure, type CommandFailureOptions, ExitCode } from "../../errors/exit_codes.ts";
 
-const ANSWER_MS_MAX = 30_000;
+const TIMEOUT_MS = 30_000;
 
 /** The first page is small because the key sizes are not known yet. */
 const KEYS_FIRST = 16;
@@ -39,7 +39,7 @@ const KEYS_MAX = 5_000;
 const FIRST_KEY = new Uint8Array(1);
 
 /** An auth token expires after a few minutes, or when users or roles change. */
-const TOKEN_ENDED = /invalid auth token|revision of auth store is old/;
+const TOKEN_EXPIRED = /invalid auth token|revision of auth store is old/;
 
 export interface EtcdUser {
   readonly name: string;
@@ -114,12 +114,12 @@ export class EtcdSource {
   /** The TTLs are in seconds. The remaining TTL is negative if the lease no longer exists. */
   lease(id: bigint): Promise<LeaseTimeToLiveResponse> {
     const [request, response] = [LeaseTimeToLiveRequest, LeaseTimeToLiveResponse];
-    return this.#ask("lease/timetolive", { request, response }, { id });
+    return this.#call("lease/timetolive", { request, response }, { id });
   }
 
   async leases(): Promise<readonly bigint[]> {
     const [request, response] = [LeaseLeasesRequest, LeaseLeasesResponse];
-    const { leases } = await this.#ask("lease/leases", { request, response }, {});
+    const { leases } = await this.#call("lease/leases", { request, response }, {});
     return leases.map(({ id }) => id);
   }
 
@@ -136,10 +136,10 @@ export class EtcdSource {
   }
 
   #range(request: Sendable<RangeRequest>): Promise<RangeResponse> {
-    return this.#ask("kv/range", { request: RangeRequest, response: RangeResponse }, request);
+    return this.#call("kv/range", { request: RangeRequest, response: RangeResponse }, request);
   }
 
-  async #ask<Request, Response>(
+  async #call<Request, Response>(
     path: string,
     types: { request: MessageType<Request>; response: MessageType<Response> },
     request: Sendable<Request>,
@@ -177,7 +177,7 @@ export class EtcdSource {
     if (user === undefined) return await this.#request(path, body);
     const token = this.#token ??= this.#signIn(user);
     const reply = await this.#request(path, body, await token);
-    if (reply.status === 200 || !TOKEN_ENDED.test(reply.text)) return reply;
+    if (reply.status === 200 || !TOKEN_EXPIRED.test(reply.text)) return reply;
     // Log in again only if no concurrent request has already replaced the token.
     if (this.#token === token) this.#token = this.#signIn(user);
     return await this.#request(path, body, await this.#token);
@@ -197,7 +197,7 @@ export class EtcdSource {
 
   async #request(path: string, body?: string, token = ""): Promise<HttpReply> {
     const { request, host, port, tls } = this.#options;
-    const limits = { timeoutMs: ANSWER_MS_MAX, bytesMax: ETCD_ANSWER_BYTES_MAX };
+    const limits = { timeoutMs: TIMEOUT_MS, bytesMax: ETCD_RESPONSE_BYTES_MAX };
     const headers = token === "" ? {} : { authorization: token };
     try {
       return await request({ host, port, tls, path, headers, ...(body && { body }), ...limits });

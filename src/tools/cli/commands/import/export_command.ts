@@ -58,10 +58,10 @@ async function* stateOf(
   progress: Progress,
 ): AsyncGenerator<Uint8Array, void> {
   let done = 0;
-  for await (const piece of verifySnapshot(bytes, address)) {
-    done += piece.bytes.length;
+  for await (const chunk of verifySnapshot(bytes, address)) {
+    done += chunk.bytes.length;
     progress(done, totalBytes);
-    yield* piece.state;
+    yield* chunk.state;
   }
 }
 
@@ -124,7 +124,7 @@ export const exportKeys = declareCommand({
     const { keys, index, origin } = exported;
     const document = { keys, index };
     if (keys === null) return { document, exit: BROKEN_PIPE_EXIT, isPrinted: true };
-    context.talk(`exported ${counted(keys, "key")} as of index ${index}, from ${origin}`);
+    context.info(`exported ${counted(keys, "key")} as of index ${index}, from ${origin}`);
     return { document, isPrinted: true };
   },
 });

@@ -32,7 +32,7 @@ class ListScanner {
   /** The first character of the input, `[` or `{`. Every document must start with it. */
   #opening = "";
   #depth = 0;
-  #isInText = false;
+  #isInString = false;
   #isEscaped = false;
   /** Nesting depth at which the current element started, or -1 outside an element. */
   #elementDepth = -1;
@@ -47,14 +47,14 @@ class ListScanner {
 
   /** Consumes the next byte. Returns false if the input cannot be a Consul or etcd export. */
   take(byte: number): boolean {
-    if (this.#isInText) {
+    if (this.#isInString) {
       if (this.#isEscaped) this.#isEscaped = false;
       else if (byte === BACKSLASH) this.#isEscaped = true;
-      else if (byte === QUOTE) this.#isInText = false;
+      else if (byte === QUOTE) this.#isInString = false;
       return this.isInElement || this.#keep(byte);
     }
     if (byte <= SPACE) return true;
-    if (byte === QUOTE) this.#isInText = true;
+    if (byte === QUOTE) this.#isInString = true;
     if (byte === OPEN_OBJECT && !this.isInElement && /(\[|\[\{\},)$/.test(this.#frame)) {
       this.#frame = this.#frame.replace(/\{\},$/, "");
       this.#elementDepth = this.#depth;
@@ -102,30 +102,30 @@ function isList(elements: Json): boolean {
 
 /** Yields the array elements of one or more concatenated documents. */
 export async function* splitList(
-  pieces: AsyncIterable<Uint8Array>,
+  chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<ListElement, void> {
   const scanner = new ListScanner();
   let held: Uint8Array[] = [];
   let heldBytes = 0;
   let before = 0;
-  for await (const piece of pieces) {
+  for await (const chunk of chunks) {
     let start = 0;
-    for (let at = 0; at < piece.length; at += 1) {
+    for (let at = 0; at < chunk.length; at += 1) {
       const wasInElement = scanner.isInElement;
-      if (!scanner.take(piece[at]!)) return yield { bytes: null, endBytes: before + at };
+      if (!scanner.take(chunk[at]!)) return yield { bytes: null, endBytes: before + at };
       if (scanner.isInElement === wasInElement) continue;
       if (!wasInElement) start = at;
       else {
-        const bytes = joinBytes([...held, piece.subarray(start, at + 1)]);
+        const bytes = joinBytes([...held, chunk.subarray(start, at + 1)]);
         yield { bytes, endBytes: before + at + 1 };
         held = [];
         heldBytes = 0;
       }
     }
-    before += piece.length;
+    before += chunk.length;
     if (!scanner.isInElement) continue;
-    held.push(piece.subarray(start));
-    heldBytes += piece.length - start;
+    held.push(chunk.subarray(start));
+    heldBytes += chunk.length - start;
     if (heldBytes > IMPORT_LINE_BYTES_MAX) return yield { bytes: null, endBytes: before };
   }
   if (!scanner.isBetweenDocuments) yield { bytes: null, endBytes: before };

@@ -51,17 +51,17 @@ async function sendRecords(
   context: CommandContext,
   { file, above }: { readonly file: string; readonly above: number | undefined },
 ): Promise<Import> {
-  const { host, globals: { timeoutMs, yes: areEmptyMeant } } = context;
+  const { host, globals: { timeoutMs, yes: allowEmpty } } = context;
   const cluster = await context.cluster();
   const { keyValue } = cluster;
   const { files } = await context.runtime();
   const isInput = file === "-";
   if (!isInput) await refuseEtcdDirectory(files, file);
-  const pieces = isInput
+  const chunks = isInput
     ? standardInputOf(host, ["pass a file name, or redirect standard input: raft import < FILE"])
     : host.files.chunks(file);
   const totalBytes = isInput ? 0 : await files.size(file) ?? 0;
-  const { unit, records, revision: source } = await openImport(pieces, { areEmptyMeant });
+  const { unit, records, revision: source } = await openImport(chunks, { allowEmpty });
   const copies = new LeaseCopies(cluster, { timeoutMs });
   const window = new PutWindow();
   const counts = { leases: 0, flags: 0 };
@@ -197,11 +197,11 @@ async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promis
     );
   } catch (error) {
     if (copy.window.applied === 0) throw error;
-    throw endedEarly(error, { what: "the import is incomplete", keys: copy.window.applied });
+    throw partialError(error, { what: "the import is incomplete", keys: copy.window.applied });
   }
   const { applied: keys, failure } = copy.window;
   if (failure !== null) {
-    throw endedEarly(failure.error, { what: `key ${failure.number} was not imported`, keys });
+    throw partialError(failure.error, { what: `key ${failure.number} was not imported`, keys });
   }
   const { leaseCount: leases, expired } = copy;
   const copied = `${counted(keys, "key")} and ${counted(leases, "lease")}`;
@@ -212,7 +212,7 @@ async function importFromEtcd(context: CommandContext, flags: EtcdFlags): Promis
   };
 }
 
-function endedEarly(
+function partialError(
   error: unknown,
   { what, keys }: { readonly what: string; readonly keys: number },
 ): CommandFailure {
@@ -313,8 +313,8 @@ export const importKeys = declareCommand({
       if (named === undefined) return await importFromEtcd(context, options);
       throw new UsageError("Cannot use both FILE and --from-etcd");
     }
-    const { above, ...ofEtcd } = options;
-    if (Object.values(ofEtcd).some((value) => value !== undefined)) {
+    const { above, ...etcdFlags } = options;
+    if (Object.values(etcdFlags).some((value) => value !== undefined)) {
       throw new UsageError("--prefix and the --etcd-… flags require --from-etcd");
     }
     const file = named ?? "-";

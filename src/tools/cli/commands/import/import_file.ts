@@ -51,15 +51,15 @@ const UNDECIDED = /^\s*(\{\s*("[^"]*("\s*(:\s*)?)?)?)?$/;
 
 export interface ImportOptions {
   /** True to accept an etcd export in which no key has a value. */
-  readonly areEmptyMeant: boolean;
+  readonly allowEmpty: boolean;
 }
 
 /** Throws a `UsageError` if the input is not in a supported format. */
 export async function openImport(
-  pieces: AsyncIterable<Uint8Array>,
-  { areEmptyMeant }: ImportOptions,
+  chunks: AsyncIterable<Uint8Array>,
+  { allowEmpty }: ImportOptions,
 ): Promise<ImportFile> {
-  const { head: start, all } = await peek(pieces, (head) => head.length >= MAGIC_BYTES);
+  const { head: start, all } = await peek(chunks, (head) => head.length >= MAGIC_BYTES);
   refuseBinary(start);
   const [, encoding] = ENCODINGS.find(([beginning]) => beginning.test(start)) ?? [];
   if (encoding === "utf-32") {
@@ -75,10 +75,10 @@ export async function openImport(
     const digits = ETCD_REVISION.exec(opening)?.[1];
     const revision = digits === undefined ? undefined : Math.min(Number(digits), INTEGER_MAX);
     const keys = keysOf(list, parseEtcdKey);
-    return { unit: "key", records: areEmptyMeant ? keys : await withValues(keys), revision };
+    return { unit: "key", records: allowEmpty ? keys : await withValues(keys), revision };
   }
   refuseText(head);
-  const { pieces: again, map } = await readKeyMap(records);
+  const { chunks: again, map } = await readKeyMap(records);
   if (map === null) return { unit: "line", records: linesOf(again) };
   return { unit: "key", records: recordsOf(map) };
 }
@@ -134,32 +134,32 @@ function isReadable({ read }: ImportRecord): boolean {
  * whole input.
  */
 async function peek(
-  pieces: AsyncIterable<Uint8Array>,
+  chunks: AsyncIterable<Uint8Array>,
   isEnough: (head: string) => boolean,
 ): Promise<{ readonly head: string; readonly all: AsyncIterable<Uint8Array> }> {
-  const rest = pieces[Symbol.asyncIterator]();
-  const drawn: Uint8Array[] = [];
+  const rest = chunks[Symbol.asyncIterator]();
+  const buffered: Uint8Array[] = [];
   let head = "";
   while (!isEnough(head) && head.length < HEAD_BYTES) {
     const { value, done } = await rest.next();
     if (done) break;
-    drawn.push(value);
+    buffered.push(value);
     head += String.fromCharCode(...value.subarray(0, HEAD_BYTES));
   }
   const all = async function* (): AsyncGenerator<Uint8Array, void> {
-    yield* drawn;
+    yield* buffered;
     yield* { [Symbol.asyncIterator]: () => rest };
   };
   return { head, all: all() };
 }
 
 async function* toUtf8(
-  pieces: AsyncIterable<Uint8Array>,
+  chunks: AsyncIterable<Uint8Array>,
   encoding: string,
 ): AsyncGenerator<Uint8Array, void> {
   const [decoder, encoder] = [new TextDecoder(encoding, { fatal: true }), new TextEncoder()];
   try {
-    for await (const piece of pieces) yield encoder.encode(decoder.decode(piece, { stream: true }));
+    for await (const chunk of chunks) yield encoder.encode(decoder.decode(chunk, { stream: true }));
     yield encoder.encode(decoder.decode());
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
@@ -172,8 +172,8 @@ async function* toUtf8(
   }
 }
 
-async function* linesOf(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<ImportRecord, void> {
-  for await (const { number, text, fault, endBytes } of numberLines(pieces)) {
+async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<ImportRecord, void> {
+  for await (const { number, text, fault, endBytes } of numberLines(chunks)) {
     const read = (): ImportedItem => {
       if (fault !== null) throw new UsageError(fault);
       return parseKeyLine(text);
@@ -189,11 +189,11 @@ async function* recordsOf({ items, bytes }: KeyMap): AsyncGenerator<ImportRecord
 }
 
 async function* keysOf(
-  pieces: AsyncIterable<Uint8Array>,
+  chunks: AsyncIterable<Uint8Array>,
   parse: (text: string) => ImportedItem,
 ): AsyncGenerator<ImportRecord, void> {
   let number = 0;
-  for await (const { bytes, endBytes } of splitList(pieces)) {
+  for await (const { bytes, endBytes } of splitList(chunks)) {
     number += 1;
     const read = (): ImportedItem => {
       if (bytes === null) {

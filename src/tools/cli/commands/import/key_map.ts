@@ -48,7 +48,7 @@ function parseMap(text: string): JsonObject {
   try {
     return JSON.parse(text);
   } catch (cause) {
-    if (/^\s*\{[^{}]*"key"\s*:/.test(text)) throw spreadLines(text);
+    if (/^\s*\{[^{}]*"key"\s*:/.test(text)) throw multilineError(text);
     throw new UsageError(`Cannot import the document: ${describeJsonFault(text, cause)}`, {
       why: ["nothing was imported"],
       fix: [
@@ -59,7 +59,7 @@ function parseMap(text: string): JsonObject {
   }
 }
 
-function spreadLines(source: string): UsageError {
+function multilineError(source: string): UsageError {
   return new UsageError("Cannot import raft export records that span several lines", {
     fix: jqAdvice(source, ["put each record on one line: jq -c . FILE | raft import"]),
   });
@@ -112,7 +112,7 @@ function mapOf(bytes: Uint8Array): KeyMap {
     });
   }
   const document = parseMap(text);
-  if ("key" in document && "value" in document) throw spreadLines(text);
+  if ("key" in document && "value" in document) throw multilineError(text);
   if (Array.isArray(document["items"]) && "more" in document) {
     throw new UsageError("Cannot import the output of raft ls", {
       fix: ["raft export | raft import"],
@@ -143,33 +143,33 @@ function isKeyLine(line: Uint8Array): boolean {
  * @throws {UsageError} If the input is in neither format, or the key map is too large.
  */
 export async function readKeyMap(
-  pieces: AsyncIterable<Uint8Array>,
-): Promise<{ readonly map: KeyMap | null; readonly pieces: AsyncIterable<Uint8Array> }> {
-  const rest = pieces[Symbol.asyncIterator]();
-  const drawn: Uint8Array[] = [];
+  chunks: AsyncIterable<Uint8Array>,
+): Promise<{ readonly map: KeyMap | null; readonly chunks: AsyncIterable<Uint8Array> }> {
+  const rest = chunks[Symbol.asyncIterator]();
+  const buffered: Uint8Array[] = [];
   const again = (async function* (): AsyncGenerator<Uint8Array, void> {
-    yield* drawn;
+    yield* buffered;
     yield* { [Symbol.asyncIterator]: () => rest };
   })();
   let [count, isMap, hasBegun] = [0, false, false];
   for (;;) {
-    const { value: piece, done } = await rest.next();
-    const start = done || hasBegun ? 0 : piece.findIndex((byte: number) => byte > SPACE);
+    const { value: chunk, done } = await rest.next();
+    const start = done || hasBegun ? 0 : chunk.findIndex((byte: number) => byte > SPACE);
     hasBegun ||= start >= 0;
-    const lineEnd = done ? 0 : start < 0 ? -1 : piece.indexOf(LINE_END, start);
+    const lineEnd = done ? 0 : start < 0 ? -1 : chunk.indexOf(LINE_END, start);
     if (!isMap && lineEnd >= 0) {
-      const line = joinBytes(done ? drawn : [...drawn, piece.subarray(0, lineEnd)]);
+      const line = joinBytes(done ? buffered : [...buffered, chunk.subarray(0, lineEnd)]);
       isMap = !isKeyLine(line);
       if (!isMap) {
-        if (!done) drawn.push(piece);
-        return { map: null, pieces: again };
+        if (!done) buffered.push(chunk);
+        return { map: null, chunks: again };
       }
     }
-    if (done) return { map: mapOf(joinBytes(drawn)), pieces: again };
-    drawn.push(piece);
-    count += piece.length;
+    if (done) return { map: mapOf(joinBytes(buffered)), chunks: again };
+    buffered.push(chunk);
+    count += chunk.length;
     if (count <= IMPORT_LINE_BYTES_MAX) continue;
-    if (!isMap) return { map: null, pieces: again };
+    if (!isMap) return { map: null, chunks: again };
     throw new UsageError(
       `Cannot import a single JSON document larger than ${IMPORT_LINE_BYTES_MAX} bytes`,
       {

@@ -19,11 +19,11 @@ export interface NumberedLine {
 
 /** Skips blank lines but counts them. Stops after a line longer than `IMPORT_LINE_BYTES_MAX`. */
 export async function* numberLines(
-  pieces: AsyncIterable<Uint8Array>,
+  chunks: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<NumberedLine, void> {
   let endBytes = 0;
   let number = 0;
-  for await (const bytes of splitLines(pieces, IMPORT_LINE_BYTES_MAX)) {
+  for await (const bytes of splitLines(chunks, IMPORT_LINE_BYTES_MAX)) {
     number += 1;
     endBytes += bytes.length;
     const isTooLong = bytes.length > IMPORT_LINE_BYTES_MAX && bytes.at(-1) !== LINE_END;

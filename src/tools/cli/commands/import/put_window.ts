@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { IMPORT_BYTES_UNDER_WAY_MAX, IMPORT_PUTS_UNDER_WAY_MAX } from "../../../../base/limits.ts";
+import { IMPORT_INFLIGHT_BYTES_MAX, IMPORT_INFLIGHT_PUTS_MAX } from "../../../../base/limits.ts";
 import { toByteString } from "../../../../core/state_machine/byte_string.ts";
 
 /** `number` is the position of the record in the input. */
@@ -21,7 +21,7 @@ export class PutWindow {
   applied = 0;
   /** The failed put with the lowest record number. */
   failure: { readonly number: number; readonly error: unknown } | null = null;
-  readonly #underWay = new Map<string, Promise<void>>();
+  readonly #inFlight = new Map<string, Promise<void>>();
   #bytes = 0;
 
   /**
@@ -30,9 +30,9 @@ export class PutWindow {
    */
   async add(put: LinePut): Promise<boolean> {
     const key = toByteString(put.key);
-    await this.#underWay.get(key);
+    await this.#inFlight.get(key);
     while (this.#isFull(put.bytes) && this.failure === null) {
-      await Promise.race(this.#underWay.values());
+      await Promise.race(this.#inFlight.values());
     }
     if (this.failure !== null) return false;
     this.#bytes += put.bytes;
@@ -43,19 +43,19 @@ export class PutWindow {
       if (isFirst) this.failure = { number: put.number, error };
     }).then(() => {
       this.#bytes -= put.bytes;
-      this.#underWay.delete(key);
+      this.#inFlight.delete(key);
     });
-    this.#underWay.set(key, sent);
+    this.#inFlight.set(key, sent);
     return true;
   }
 
   async settled(): Promise<void> {
-    await Promise.all(this.#underWay.values());
+    await Promise.all(this.#inFlight.values());
   }
 
   #isFull(bytes: number): boolean {
-    const count = this.#underWay.size;
+    const count = this.#inFlight.size;
     if (count === 0) return false;
-    return count >= IMPORT_PUTS_UNDER_WAY_MAX || this.#bytes + bytes > IMPORT_BYTES_UNDER_WAY_MAX;
+    return count >= IMPORT_INFLIGHT_PUTS_MAX || this.#bytes + bytes > IMPORT_INFLIGHT_BYTES_MAX;
   }
 }

@@ -10,12 +10,15 @@ import { resultOf } from "../../../../client/key_value/key_value_answer.ts";
 import { explainNewerCommand } from "../../../../client/key_value/key_value_client.ts";
 import { DeniedError, InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
 import { REVISION_ABOVE_MAX, REVISION_LEAP } from "../../../../base/limits.ts";
-import { isFarAbove, isLeap } from "../../../../core/state_machine/key_value/undone_revisions.ts";
+import {
+  isFarAbove,
+  isRestoreGap,
+} from "../../../../core/state_machine/key_value/undone_revisions.ts";
 import type { Index } from "../../../../base/types.ts";
 import { encodeKvCommand } from "../../../../core/wire/messages/kv_codec.ts";
 import { lastRevision } from "../../cluster/last_revision.ts";
 import type { CommandContext } from "../../command.ts";
-import { typedAgain } from "../../line/typed_again.ts";
+import { commandHint } from "../../line/typed_again.ts";
 
 const EARLIER_BACKUPS = "after such a large jump in revisions, restoring an earlier backup can " +
   "make revisions and fencing tokens go backwards, unless you pass the last revision to raft " +
@@ -46,7 +49,8 @@ export async function raiseRevision(
   const { revision: last, index } = await lastRevision(context);
   const isAbove = isFarAbove(Math.max(last, index), above);
   if (isAbove && !despiteKeys) return [];
-  const isFar = !isAbove && above <= REVISION_ABOVE_MAX && isLeap(index, above + REVISION_LEAP);
+  const isFar = !isAbove && above <= REVISION_ABOVE_MAX &&
+    isRestoreGap(index, above + REVISION_LEAP);
   const kept = (why: string): string[] => keptNotes(context, { above, why, isFar });
   if (isFar && !despiteKeys) return kept(EARLIER_BACKUPS);
   if (isFar && !context.globals.yes) {
@@ -82,7 +86,7 @@ function keptNotes(
 ): string[] {
   const orRaise =
     ", or raise the revision before they connect (this discards the cluster's history): " +
-    typedAgain(context, [`import --above ${above}${isFar ? " --yes" : ""} /dev/null`]);
+    commandHint(context, [`import --above ${above}${isFar ? " --yes" : ""} /dev/null`]);
   return [
     `the revision was not raised above etcd's revision ${above}: ${why}`,
     "etcd clients that are still running, such as Kubernetes controllers, may miss changes " +

@@ -10,7 +10,7 @@ import type { MemberStatus } from "../../../../client/administration/ask_every_m
 import { Link } from "../../../../client/connections/link.ts";
 import { securedRuntime } from "../../../../client/connections/secured_runtime.ts";
 import { BadDataError, ProtocolError, RaftError } from "../../../../base/errors.ts";
-import type { GivenBox } from "../../../incident/make_incident.ts";
+import type { RecorderData } from "../../../incident/make_incident.ts";
 import { BLACK_BOX_BYTES_MAX } from "../../../../base/limits.ts";
 import { BLACK_BOX_FILE } from "../../../../core/storage/directory/data_directory.ts";
 import { isMissing } from "../../../../core/storage/storage_errors.ts";
@@ -21,18 +21,18 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { describeFailure } from "../../errors/unanswered.ts";
 
 /** The result of fetching one node's recording. `source` is an address or a path. */
-export interface SoughtBox extends GivenBox {
+export interface FetchedBox extends RecorderData {
   readonly nodeId: NodeId | null;
   /** The explanation to show if `pages` contains no usable data. */
   readonly reason: string;
   /** The data directory of an unreachable node may still contain a recording. */
-  readonly isSilent: boolean;
+  readonly isDown: boolean;
 }
 
 const NOTHING = new Uint8Array(0);
 
 /** Reads a data directory or a copied file. Does not lock or modify the directory. */
-export async function readBox(context: CommandContext, source: string): Promise<SoughtBox> {
+export async function readBox(context: CommandContext, source: string): Promise<FetchedBox> {
   const isFolder = await isDirectory(await context.runtime(), source);
   const path = isFolder ? `${source}/${BLACK_BOX_FILE}` : source;
   const chunks: Uint8Array[] = [];
@@ -65,18 +65,18 @@ export async function readBox(context: CommandContext, source: string): Promise<
     });
   }
   const reason = "it is not a flight recorder file, or it is completely damaged";
-  return { source, pages: joinBytes(chunks), nodeId: null, reason, isSilent: false };
+  return { source, pages: joinBytes(chunks), nodeId: null, reason, isDown: false };
 }
 
 /** Skips a member that did not respond to the status request. */
-export async function askForBox(
+export async function fetchBox(
   context: CommandContext,
   { address, id: nodeId, status, failure }: MemberStatus,
-): Promise<SoughtBox> {
-  const none = { source: address, pages: NOTHING, nodeId, isSilent: false };
+): Promise<FetchedBox> {
+  const none = { source: address, pages: NOTHING, nodeId, isDown: false };
   if (status === null) {
     const reason = describeFailure(failure);
-    return { ...none, reason, isSilent: true };
+    return { ...none, reason, isDown: true };
   }
   const { clusterId, clusterName, version } = status;
   const runtime = securedRuntime(await context.runtime(), context.reach.tls);
@@ -85,7 +85,7 @@ export async function askForBox(
   try {
     // Learn the protocol version first, because an older node would close the connection on
     // `readBlackBox`.
-    await link.ask({ type: "status", requestId: 0 }, { timeoutMs });
+    await link.request({ type: "status", requestId: 0 }, { timeoutMs });
     if (link.protocol < BLACK_BOX_PROTOCOL) {
       return {
         ...none,
@@ -98,7 +98,7 @@ export async function askForBox(
     return { ...none, pages: await download(link, timeoutMs), reason };
   } catch (failure) {
     if (!(failure instanceof RaftError)) throw failure;
-    return { ...none, reason: failure.message, isSilent: true };
+    return { ...none, reason: failure.message, isDown: true };
   } finally {
     link.close();
   }
@@ -111,17 +111,17 @@ async function download(link: Link, timeoutMs: number): Promise<Uint8Array> {
   // Limit the download, because a busy node may record faster than a slow network can transfer.
   while (bytesCount < 2 * BLACK_BOX_BYTES_MAX) {
     const request = { type: "readBlackBox", requestId: 0, fromStretch } as const;
-    const answer = await link.ask(request, { timeoutMs });
-    if (answer.type !== "blackBoxData") {
+    const response = await link.request(request, { timeoutMs });
+    if (response.type !== "blackBoxData") {
       throw new ProtocolError(
         "Unexpected response " +
-          `"${answer.type}"`,
+          `"${response.type}"`,
       );
     }
-    parts.push(new Uint8Array(answer.bytes));
-    bytesCount += answer.bytes.length;
-    if (answer.nextStretch <= fromStretch || answer.bytes.length === 0) break;
-    fromStretch = answer.nextStretch;
+    parts.push(new Uint8Array(response.bytes));
+    bytesCount += response.bytes.length;
+    if (response.nextStretch <= fromStretch || response.bytes.length === 0) break;
+    fromStretch = response.nextStretch;
   }
   return joinBytes(parts);
 }

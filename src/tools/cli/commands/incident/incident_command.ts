@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { findStretches } from "../../../../core/black_box/pages.ts";
+import { findSections } from "../../../../core/black_box/pages.ts";
 import { repeated, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { formatDuration, formatSize } from "../../../../core/config/units.ts";
 import { namedNodes } from "../../../../base/counted.ts";
 import { InvalidRequestError } from "../../../../base/errors.ts";
-import { type MadeIncident, makeIncident } from "../../../incident/make_incident.ts";
+import { type BuiltIncident, makeIncident } from "../../../incident/make_incident.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
 import { viewCluster } from "../../cluster/cluster_view.ts";
 import { surveyTimes } from "../../cluster/survey_times.ts";
@@ -16,11 +16,11 @@ import { type CommandContext, type CommandResult, declareCommand } from "../../c
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { openTarget } from "../../output/save_target.ts";
 import { interruptible } from "../../terminal.ts";
-import { askForBox, readBox, type SoughtBox } from "./black_boxes.ts";
+import { fetchBox, type FetchedBox, readBox } from "./black_boxes.ts";
 
 /** `boxes[i]` corresponds to `nodeIds[i]`. */
-interface Collected extends MadeIncident {
-  readonly boxes: readonly SoughtBox[];
+interface Collected extends BuiltIncident {
+  readonly boxes: readonly FetchedBox[];
 }
 
 async function collect(
@@ -31,9 +31,9 @@ async function collect(
   const members = await (await context.cluster()).statusOfAll(surveyTimes(context));
   // Throws if no node responded.
   if (stored.length === 0) viewCluster(members);
-  const asked = await Promise.all(members.map((member) => askForBox(context, member)));
-  const make = async (boxes: readonly SoughtBox[]): Promise<Collected> => {
-    if (boxes.some(holdsAnything)) {
+  const fetched = await Promise.all(members.map((member) => fetchBox(context, member)));
+  const make = async (boxes: readonly FetchedBox[]): Promise<Collected> => {
+    if (boxes.some(hasData)) {
       return { ...await makeIncident(boxes, { hasNames }), boxes };
     }
     throw new CommandFailure("no flight recorder has any data: nothing was saved", {
@@ -41,22 +41,22 @@ async function collect(
       why: boxes.map(missingText),
     });
   };
-  return await make([...stored, ...asked]).catch((error) => {
+  return await make([...stored, ...fetched]).catch((error) => {
     // The files may come from another cluster than the one at the default endpoint. In that case,
     // use only the files.
     const endpoints = context.resolved.find(({ field }) => field.flag === "endpoints");
-    const isUnmeant = stored.length > 0 && endpoints?.source === "default";
-    if (!(error instanceof InvalidRequestError) || !isUnmeant) throw error;
+    const isImplicit = stored.length > 0 && endpoints?.source === "default";
+    if (!(error instanceof InvalidRequestError) || !isImplicit) throw error;
     return make(stored);
   });
 }
 
-function holdsAnything({ pages }: SoughtBox): boolean {
-  const { stretches, hasNewerPages } = findStretches(pages);
-  return stretches.length > 0 || hasNewerPages;
+function hasData({ pages }: FetchedBox): boolean {
+  const { sections, hasNewerPages } = findSections(pages);
+  return sections.length > 0 || hasNewerPages;
 }
 
-function missingText({ nodeId, source, reason }: SoughtBox): string {
+function missingText({ nodeId, source, reason }: FetchedBox): string {
   return `${nodeId === null ? "" : `node ${nodeId} at `}${source}: ${reason}`;
 }
 
@@ -68,13 +68,13 @@ function spanText(ms: number): string {
 
 function resultOf({ header, bytes, nodeIds, boxes }: Collected, file: string): CommandResult {
   const { startsAtMs, durationMs, turnsCount: turns } = header;
-  const sources = boxes.flatMap(({ source }, place) => {
-    const nodeId = nodeIds[place] ?? null;
+  const sources = boxes.flatMap(({ source }, index) => {
+    const nodeId = nodeIds[index] ?? null;
     return nodeId === null ? [] : [{ nodeId, source }];
   }).sort((a, b) => a.nodeId - b.nodeId);
   const nodes = [...new Set(header.tracks)].sort((a, b) => a - b);
-  const missing = boxes.filter(({ nodeId }, place) =>
-    nodeIds[place] === null && !sources.some((one) => one.nodeId === nodeId)
+  const missing = boxes.filter(({ nodeId }, index) =>
+    nodeIds[index] === null && !sources.some((one) => one.nodeId === nodeId)
   );
   const hasNames = header.names !== undefined;
   const [from, to] = [0, durationMs].map((ms) => new Date(startsAtMs + ms).toISOString());
@@ -98,7 +98,7 @@ function resultOf({ header, bytes, nodeIds, boxes }: Collected, file: string): C
       `${formatSize(Math.ceil(bytes.length / 1024) * 1024)}${file === "-" ? "" : ` in ${file}`}`,
       ...sources.map(({ nodeId, source }) => `  node ${nodeId} from ${source}`),
       ...missing.map((box) => `  nothing from ${missingText(box)}`),
-      ...(missing.some(({ isSilent }) => isSilent)
+      ...(missing.some(({ isDown }) => isDown)
         ? [
           "to include a node that is down, save again with --data and that node's data " +
           "directory, or a copy of its black_box file",
@@ -162,7 +162,7 @@ export const incidentSave = declareCommand({
     const collected = await interruptible(context, save, () => interrupt(new Error("Interrupted")));
     const result = resultOf(collected, file);
     if (file !== "-") return result;
-    for (const line of result.text as readonly string[]) context.talk(line);
+    for (const line of result.text as readonly string[]) context.info(line);
     return { document: result.document, isPrinted: true };
   },
 });

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { findStretches, PAGE_BYTES } from "../../../../core/black_box/pages.ts";
+import { findSections, PAGE_BYTES } from "../../../../core/black_box/pages.ts";
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import { BadDataError } from "../../../../base/errors.ts";
 import { FileError } from "../../../../base/runtime/runtime.ts";
@@ -31,7 +31,7 @@ export async function readIncidentFile(context: CommandContext, path: string): P
       cause: error,
     });
   });
-  if (findStretches(bytes.subarray(0, PAGE_BYTES)).lastNumber === 0) return bytes;
+  if (findSections(bytes.subarray(0, PAGE_BYTES)).lastNumber === 0) return bytes;
   throw new BadDataError(
     `Cannot read the incident "${path}": it is a raw flight recorder file`,
     saveFirst,

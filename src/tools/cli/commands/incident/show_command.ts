@@ -7,7 +7,7 @@
 import { checkFree } from "../../../../server/backup/saved_file.ts";
 import { integer, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { type Story, WEIGHTS } from "../../../incident/story/story.ts";
+import { type IncidentReport, WEIGHTS } from "../../../incident/story/story.ts";
 import { dayAndTime } from "../../../incident/story/wording.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { onStopSignals } from "../../terminal.ts";
@@ -15,14 +15,14 @@ import { readIncidentFile } from "./read_incident_file.ts";
 
 const HOST = "127.0.0.1";
 
-function resultOf(story: Story): CommandResult & { readonly text: readonly string[] } {
-  const { startsAtMs, durationMs, verdict, outages, episodes, limits, moments, nodes } = story;
+function resultOf(report: IncidentReport): CommandResult & { readonly text: readonly string[] } {
+  const { startsAtMs, durationMs, verdict, outages, episodes, limits, moments, nodes } = report;
   const timeOf = (atMs: number): string => new Date(startsAtMs + atMs).toISOString();
   const wordOf = (weight: number): string => Object.keys(WEIGHTS)[weight]!;
   const names = nodes.filter(({ name }) => name !== "").map(({ id, name }) =>
     `Node ${id} is ${name}.`
   );
-  const lacks = [...limits, ...names];
+  const notes = [...limits, ...names];
   return {
     document: {
       from: timeOf(0),
@@ -60,7 +60,7 @@ function resultOf(story: Story): CommandResult & { readonly text: readonly strin
         `${dayAndTime(startsAtMs + span[0])} UTC`,
         ...sentences.map((sentence) => `  ${sentence}`),
       ]),
-      ...(lacks.length > 0 ? ["", ...lacks] : []),
+      ...(notes.length > 0 ? ["", ...notes] : []),
     ],
   };
 }
@@ -92,7 +92,7 @@ async function serve(
       `open ${url}`,
     ];
     await context.print({ document: { ...result.document, url }, text });
-    context.talk("Ctrl-C stops the server; to view the page on another machine, use --html PAGE");
+    context.info("Ctrl-C stops the server; to view the page on another machine, use --html PAGE");
     await stopped;
   } finally {
     release();
@@ -143,12 +143,12 @@ export const incidentShow = declareCommand({
       await checkFree(await context.runtime(), { path: html, overwrite });
     }
     const { openIncident } = await import("../../../incident/incident_file.ts");
-    const { tellStory } = await import("../../../incident/story/tell_story.ts");
-    const story = await tellStory(await openIncident(await readIncidentFile(context, file)));
-    const result = resultOf(story);
+    const { buildReport: tellStory } = await import("../../../incident/story/tell_story.ts");
+    const report = await tellStory(await openIncident(await readIncidentFile(context, file)));
+    const result = resultOf(report);
     const isForProgram = isJson || globals.field !== undefined;
     if (isForProgram && html === undefined && port === undefined) return result;
-    const page = (await import("../../../../server/pages/story_page.ts")).storyPage(story);
+    const page = (await import("../../../../server/pages/story_page.ts")).incidentPage(report);
     if (html === undefined) await serve(context, { page, port: port ?? 0, result });
     else if (html === "-") await host.standardOutput.write(page);
     else {

@@ -9,12 +9,12 @@ import { data, optional, program, settings, text } from "../../../../core/config
 import { AbortedError } from "../../../../base/errors.ts";
 import { printable } from "../../bytes_text.ts";
 import { declareCommand } from "../../command.ts";
-import { describeHost, holdLock, placeFields, ttlSetting, waitSetting } from "./held_lock.ts";
+import { describeHost, holdLock, slotFields, ttlSetting, waitSetting } from "./held_lock.ts";
 import { readOptions } from "../../key_value_requests.ts";
-import { onTimeOver } from "../../output/repeated_view.ts";
+import { onTimeout } from "../../output/repeated_view.ts";
 import { onStopSignals } from "../../terminal.ts";
 
-const theElection = settings({
+const electionArgs = settings({
   name: text({ placeholder: "NAME", summary: "The name of the election" }),
 });
 
@@ -38,7 +38,7 @@ export const elect = declareCommand({
     "raft elect observe primary": "print the address of the elected machine",
   },
   arguments: settings({
-    ...theElection.shape,
+    ...electionArgs.shape,
     command: program({ summary: "The command to run while this candidate is elected" }),
   }),
   options: settings({
@@ -69,7 +69,7 @@ export const electObserve = declareCommand({
   description: "Prints the published value of each new election leader on one line, until " +
     "Ctrl-C. With -o json, it also prints a line when the election has no leader.",
   examples: { "raft elect observe primary": "print the address of each new leader" },
-  arguments: theElection,
+  arguments: electionArgs,
   async run(context, { arguments: { name } }) {
     const { keyValue } = await context.cluster();
     const stop = new AbortController();
@@ -80,17 +80,17 @@ export const electObserve = declareCommand({
     const printer = context.items();
     const { clock } = await context.runtime();
     const options = { ...readOptions(context), signal: stop.signal };
-    let forget: (() => void) | null = null;
+    let cancelTimer: (() => void) | null = null;
     try {
       for await (const leader of observeElection(keyValue, name, options)) {
         // Start the timer only after the first response, because an earlier timeout is an error.
-        forget ??= onTimeOver(context, clock, () => stop.abort());
+        cancelTimer ??= onTimeout(context, clock, () => stop.abort());
         if (leader === null && !context.isJson) {
-          context.talk(`election "${name}" has no leader`);
+          context.info(`election "${name}" has no leader`);
           continue;
         }
         printer.add({
-          document: () => ({ name, leader: leader && placeFields(leader) }),
+          document: () => ({ name, leader: leader && slotFields(leader) }),
           line: () => printable(leader!.value),
         });
         await printer.flush();
@@ -99,7 +99,7 @@ export const electObserve = declareCommand({
     } catch (error) {
       if (!(error instanceof AbortedError)) throw error;
     } finally {
-      forget?.();
+      cancelTimer?.();
       releases.forEach((release) => release());
     }
     return { document: { name }, isPrinted: true };

@@ -27,7 +27,7 @@ import type { JsonObject } from "../../format/json.ts";
 import { interruptible } from "../../terminal.ts";
 import { TTL_MS_MAX } from "../../../../base/limits.ts";
 
-export interface WantedLock {
+export interface LockRequest {
   readonly name: string;
   /** The description of the lock in messages, such as `lock "backup"`. */
   readonly what: string;
@@ -70,8 +70,8 @@ export function explainNoLeader(error: unknown): never {
 }
 
 /** Returns the default value that identifies a lock holder. */
-export function describeHost({ machineName, pid }: HostProcess): string {
-  return JSON.stringify({ host: machineName, pid, since: new Date().toISOString() });
+export function describeHost({ hostname, pid }: HostProcess): string {
+  return JSON.stringify({ host: hostname, pid, since: new Date().toISOString() });
 }
 
 /** Parses a value written by {@linkcode describeHost}. Returns null for any other value. */
@@ -84,41 +84,41 @@ function hostOf(value: Uint8Array): { host: string; pid: number; since: string }
   }
 }
 
-export function placeFields({ token, leaseId, key, value }: LockPlace): JsonObject {
+export function slotFields({ token, leaseId, key, value }: LockPlace): JsonObject {
   return { token, leaseId, key, ...hostOf(value) ?? valueFields(value) };
 }
 
 export function holderText(value: Uint8Array): string {
-  const said = hostOf(value);
-  return said === null
+  const owner = hostOf(value);
+  return owner === null
     ? printable(value)
-    : `process ${said.pid} on ${said.host}, since ${said.since}`;
+    : `process ${owner.pid} on ${owner.host}, since ${owner.since}`;
 }
 
-export function placeText({ token, value }: LockPlace): string {
+export function slotText({ token, value }: LockPlace): string {
   const text = holderText(value);
   return text === "" ? `token ${token}` : `${text} (token ${token})`;
 }
 
-function notAcquiredExit({ command }: WantedLock): ExitCode {
+function notAcquiredExit({ command }: LockRequest): ExitCode {
   return command === undefined ? ExitCode.condition : ExitCode.notAcquired;
 }
 
 async function notAcquired(
   store: KeyValueAccess,
-  wanted: WantedLock,
+  request: LockRequest,
 ): Promise<CommandFailure> {
-  const { name, what, waitMs } = wanted;
-  let unread = "";
+  const { name, what, waitMs } = request;
+  let readError = "";
   const [holder, ...others] = await lockPlaces(store, name).catch((error: Error) => {
-    unread = error.message;
+    readError = error.message;
     return [];
   });
   const inTime = waitMs === 0 ? "" : ` within ${formatDuration(waitMs)}`;
   return new CommandFailure(`${what} was not acquired${inTime}`, {
-    exit: notAcquiredExit(wanted),
-    why: holder === undefined ? [unread].filter((text) => text !== "") : [
-      `held by ${placeText(holder)}`,
+    exit: notAcquiredExit(request),
+    why: holder === undefined ? [readError].filter((text) => text !== "") : [
+      `held by ${slotText(holder)}`,
       ...(others.length === 0
         ? []
         : [`${counted(others.length, "other client")} waiting in the queue`]),
@@ -135,9 +135,9 @@ async function notAcquired(
 async function acquire(
   context: CommandContext,
   store: KeyValueAccess,
-  wanted: WantedLock,
+  request: LockRequest,
 ): Promise<HeldLock | null> {
-  const { name, what, ttlMs, value, waitMs } = wanted;
+  const { name, what, ttlMs, value, waitMs } = request;
   const runtime = await context.runtime();
   const stop = new AbortController();
   const isLimited = waitMs > 0 && waitMs < Infinity;
@@ -145,10 +145,10 @@ async function acquire(
     if (waitMs > 0 && context.host.standardError.isTerminal) {
       const [holder] = await lockPlaces(store, name, { signal: stop.signal }).catch((error) => {
         if (!isLimited || stop.signal.aborted) throw error;
-        context.talk(`${error.message}; retrying`);
+        context.info(`${error.message}; retrying`);
         return [];
       });
-      if (holder !== undefined) context.talk(`waiting for ${what}, held by ${placeText(holder)}`);
+      if (holder !== undefined) context.info(`waiting for ${what}, held by ${slotText(holder)}`);
     }
     const timeoutMs = isLimited ? waitMs : context.remainingMs();
     const options = { ttlMs, value, runtime, signal: stop.signal, timeoutMs };
@@ -169,7 +169,7 @@ async function acquire(
     if (timer !== null) runtime.clock.clearTimer(timer);
   }
   if (waitMs === 0 && context.globals.quiet && !context.isJson) return null;
-  throw await notAcquired(store, wanted);
+  throw await notAcquired(store, request);
 }
 
 export function lockVariables(
@@ -190,12 +190,12 @@ export function lockVariables(
  */
 export async function holdLock(
   context: CommandContext,
-  wanted: WantedLock,
+  request: LockRequest,
 ): Promise<CommandResult> {
-  const { name, what, command, variables } = wanted;
+  const { name, what, command, variables } = request;
   const { keyValue } = await context.cluster();
-  const lock = await acquire(context, keyValue, wanted);
-  if (lock === null) return { document: {}, exit: notAcquiredExit(wanted), isPrinted: true };
+  const lock = await acquire(context, keyValue, request);
+  if (lock === null) return { document: {}, exit: notAcquiredExit(request), isPrinted: true };
   const { lease, token, key } = lock;
   const held: Held = { what, lease };
   try {
@@ -207,7 +207,7 @@ export async function holdLock(
     const printer = context.items();
     printer.add({ document: () => document, line: () => String(token) });
     await printer.flush();
-    context.talk(`holding ${what}; press Ctrl-C to release it to the next waiting client`);
+    context.info(`holding ${what}; press Ctrl-C to release it to the next waiting client`);
     await holdLease(context, held);
     return { document, isPrinted: true };
   } finally {

@@ -10,21 +10,21 @@ import { toText } from "../../../../base/runtime/escaped_text.ts";
 import { printable, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../../line/typed_again.ts";
 import {
   describeHost,
   holdLock,
-  placeFields,
-  placeText,
+  slotFields,
+  slotText,
   ttlSetting,
   waitSetting,
 } from "./held_lock.ts";
 import { readOptions } from "../../key_value_requests.ts";
 
 /** The time that the holder gets to release the lock before its lease is revoked. */
-const BREAK_PATIENCE_MS = 5_000;
+const BREAK_GRACE_MS = 5_000;
 
-const theLock = settings({ name: text({ placeholder: "NAME", summary: "The name of the lock" }) });
+const lockArgs = settings({ name: text({ placeholder: "NAME", summary: "The name of the lock" }) });
 
 export const lock = declareCommand({
   name: "lock",
@@ -58,7 +58,7 @@ export const lock = declareCommand({
     "raft lock maintenance": "hold the lock until Ctrl-C",
   },
   arguments: settings({
-    ...theLock.shape,
+    ...lockArgs.shape,
     command: program({ summary: "The command to run while the lock is held" }),
   }),
   options: settings({
@@ -111,19 +111,19 @@ export const lockLs = declareCommand({
     const { keyValue } = await context.cluster();
     const locks: { readonly name: string; readonly places: readonly LockPlace[] }[] = [];
     for (const name of await lockNames(context)) {
-      const places = await lockPlaces(keyValue, name, readOptions(context));
-      if (places.length > 0) locks.push({ name, places });
+      const queue = await lockPlaces(keyValue, name, readOptions(context));
+      if (queue.length > 0) locks.push({ name, places: queue });
     }
     const rows = locks.map(({ name, places: [holder, ...waiting] }) => [
       printable(toBytes(name)),
-      placeText(holder!),
+      slotText(holder!),
       String(waiting.length),
     ]);
     return {
       document: {
         locks: locks.map(({ name, places: [holder, ...waiting] }) => ({
           name,
-          holder: placeFields(holder!),
+          holder: slotFields(holder!),
           waiting: waiting.length,
         })),
       },
@@ -135,7 +135,7 @@ export const lockLs = declareCommand({
 });
 
 /** Returns the holder, then the waiting clients. Throws if the lock is not held. */
-async function readPlaces(
+async function readQueue(
   context: CommandContext,
   name: string,
 ): Promise<readonly [LockPlace, ...LockPlace[]]> {
@@ -157,15 +157,15 @@ export const lockShow = declareCommand({
     "raft lock show backup": "show which machine holds the lock",
     "raft lock show backup --field holder.token": "print the holder's fencing token",
   },
-  arguments: theLock,
+  arguments: lockArgs,
   async run(context, { arguments: { name } }) {
-    const [holder, ...waiting] = await readPlaces(context, name);
+    const [holder, ...waiting] = await readQueue(context, name);
     const lines = [
-      `held by ${placeText(holder)}`,
-      ...waiting.map((one) => `waiting: ${placeText(one)}`),
+      `held by ${slotText(holder)}`,
+      ...waiting.map((one) => `waiting: ${slotText(one)}`),
     ];
     return {
-      document: { name, holder: placeFields(holder), waiting: waiting.map(placeFields) },
+      document: { name, holder: slotFields(holder), waiting: waiting.map(slotFields) },
       text: `${lines.join("\n")}\n`,
     };
   },
@@ -185,27 +185,27 @@ export const lockBreak = declareCommand({
     "raft lock break backup --confirm backup":
       "force the release of the lock backup; --confirm repeats its name",
   },
-  arguments: theLock,
+  arguments: lockArgs,
   options: settings({
     confirm: optional(text({ placeholder: "NAME", summary: "Repeat the lock name to confirm" })),
   }),
   async run(context, { arguments: { name }, options: { confirm } }) {
-    const [holder] = await readPlaces(context, name);
+    const [holder] = await readQueue(context, name);
     if (confirm !== name) {
       const words = ["lock break", toBytes(name), flagWithValue("--confirm", name)];
       throw new CommandFailure(`lock "${name}" was not broken: confirmation is required`, {
         exit: ExitCode.refused,
-        why: [`held by ${placeText(holder)}, which may still be using it`],
-        fix: [`stop the holder, or force the release: ${typedAgain(context, words)}`],
+        why: [`held by ${slotText(holder)}, which may still be using it`],
+        fix: [`stop the holder, or force the release: ${commandHint(context, words)}`],
       });
     }
     const { keyValue } = await context.cluster();
     const { clock } = await context.runtime();
-    const options = { clock, patienceMs: BREAK_PATIENCE_MS, timeoutMs: context.remainingMs() };
+    const options = { clock, graceMs: BREAK_GRACE_MS, timeoutMs: context.remainingMs() };
     const isGivenUp = await breakLock(keyValue, holder, options);
     return {
-      document: { name, broken: placeFields(holder), isGivenUp },
-      text: `broke lock "${name}", which was held by ${placeText(holder)}`,
+      document: { name, broken: slotFields(holder), isGivenUp },
+      text: `broke lock "${name}", which was held by ${slotText(holder)}`,
       notes: isGivenUp
         ? []
         : ["the holder did not respond: its command may keep running for a while"],

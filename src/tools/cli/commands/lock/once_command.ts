@@ -24,11 +24,11 @@ import { AbortedError } from "../../../../base/errors.ts";
 import type { SignalName } from "../../../../base/runtime/process.ts";
 import type { TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
-import { ENDING_SIGNALS } from "../../child/child.ts";
+import { EXIT_SIGNALS } from "../../child/child.ts";
 import { runWithLease } from "../../child/run_with_lease.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { typedAgain } from "../../line/typed_again.ts";
+import { commandHint } from "../../line/typed_again.ts";
 import {
   describeHost,
   explainNoLeader,
@@ -55,7 +55,7 @@ class JobFailure extends Error {
   }
 }
 
-interface WantedRun {
+interface RunRequest {
   readonly name: string;
   readonly command: readonly string[];
   readonly withinMs: number;
@@ -81,7 +81,7 @@ function resultOf(
   }
   const { state } = outcome;
   const by = holderText(toBytes(outcome.by));
-  const reset = typedAgain(context, ["once reset", toBytes(name)]);
+  const reset = commandHint(context, ["once reset", toBytes(name)]);
   if (state === "abandoned") {
     throw new CommandFailure(
       `job "${name}" was interrupted ${RESTARTS_MAX + 1} times and will not be retried`,
@@ -95,7 +95,7 @@ function resultOf(
   }
   const { isOverdue = false } = outcome;
   // The exit code is 0, so --quiet must not hide that the work may be missing.
-  const report = state === "failed" || isOverdue ? context.warn : context.talk;
+  const report = state === "failed" || isOverdue ? context.warn : context.info;
   report(
     `skipped: job "${name}" ${state === "done" ? "was already done" : "already failed"} in ${by}`,
   );
@@ -110,27 +110,27 @@ function resultOf(
   return { document: { name, state, by, isOverdue }, isPrinted: !context.isJson };
 }
 
-async function runIt(context: CommandContext, wanted: WantedRun): Promise<CommandResult> {
+async function runJob(context: CommandContext, request: RunRequest): Promise<CommandResult> {
   const { host } = context;
-  const { name, command, withinMs, ttlMs, retries, waitMs } = wanted;
+  const { name, command, withinMs, ttlMs, retries, waitMs } = request;
   const runtime = await context.runtime();
   const { keyValue } = await context.cluster();
   const stop = new AbortController();
   const timer = waitMs === undefined ? null : runtime.clock.setTimer(() => stop.abort(), waitMs);
   const timers: TimerHandle[] = timer === null ? [] : [timer];
   let stoppedBy: SignalName | null = null;
-  let isAtWork = false;
+  let isRunning = false;
   // Force an exit after a signal, because cleanup could block if the cluster is unreachable.
   const endIfStopped = (withinMs: number): void => {
     if (stoppedBy === null) return;
     const exit = signalExitCode(stoppedBy);
     timers.push(runtime.clock.setTimer(() => host.exitNow(exit), withinMs));
   };
-  const releases = ENDING_SIGNALS.map((signal) =>
+  const releases = EXIT_SIGNALS.map((signal) =>
     host.onSignal(signal, () => {
       const waitMs = stoppedBy === null ? STOP_MS : 0;
       stoppedBy ??= signal;
-      if (!isAtWork) endIfStopped(waitMs);
+      if (!isRunning) endIfStopped(waitMs);
       stop.abort();
     })
   );
@@ -138,19 +138,19 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
     if (timer !== null) runtime.clock.clearTimer(timer);
     if (stoppedBy !== null) throw new JobFailure(signalExitCode(stoppedBy));
     if (attempt > 1) {
-      context.talk(
+      context.info(
         `starting attempt ${attempt} of job "${name}": earlier attempts failed or were interrupted`,
       );
     }
     const environment = { ...lockVariables(lock, "RAFT_LOCK"), RAFT_ONCE_ATTEMPT: String(attempt) };
     const held = { what: `lock "${name}"`, lease: lock.lease };
-    isAtWork = true;
+    isRunning = true;
     const { exit = 0 } = await runWithLease(context, held, { command, environment })
       .catch((error) => {
         stop.abort();
         throw error;
       }).finally(() => {
-        isAtWork = false;
+        isRunning = false;
         endIfStopped(STOP_MS);
       });
     // A killed job counts as interrupted, not as failed, so the next host restarts it.
@@ -173,7 +173,7 @@ async function runIt(context: CommandContext, wanted: WantedRun): Promise<Comman
     if (stoppedBy !== null) return endWith(signalExitCode(stoppedBy));
     throw new CommandFailure(`job "${name}" did not finish within ${formatDuration(waitMs!)}`, {
       exit: ExitCode.notAcquired,
-      fix: [`see where it runs: ${typedAgain(context, ["lock show", toBytes(name)])}`],
+      fix: [`see where it runs: ${commandHint(context, ["lock show", toBytes(name)])}`],
       isRetryable: true,
     });
   } finally {
@@ -241,6 +241,6 @@ export const once = declareCommand({
     if (wait === 0) {
       throw new UsageError('--wait: Cannot use "0" as a duration: expected at least 1ms');
     }
-    return runIt(context, { name, command, withinMs: within, ttlMs: ttl, retries, waitMs: wait });
+    return runJob(context, { name, command, withinMs: within, ttlMs: ttl, retries, waitMs: wait });
   },
 });

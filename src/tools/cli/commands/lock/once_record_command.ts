@@ -19,7 +19,7 @@ import { printable, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { pageOptions } from "../../key_value_requests.ts";
-import { flagWithValue, typedAgain } from "../../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../../line/typed_again.ts";
 import { holderText } from "./held_lock.ts";
 
 type JobSummary = {
@@ -34,7 +34,7 @@ type JobSummary = {
   readonly isWithin: boolean;
 };
 
-const theJob = settings({ name: text({ placeholder: "NAME", summary: "The name of the job" }) });
+const jobArgs = settings({ name: text({ placeholder: "NAME", summary: "The name of the job" }) });
 
 /** Reads a job. The summary is null if the job has no record. */
 async function inspect(
@@ -122,14 +122,14 @@ export const onceShow = declareCommand({
     "raft once show backup": "show whether and where the job ran",
     "raft once show backup --field state": "running, done, failed, interrupted or abandoned",
   },
-  arguments: theJob,
+  arguments: jobArgs,
   async run(context, { arguments: { name } }) {
     const { summary } = await inspect(context, name);
     if (summary === null) {
       throw new CommandFailure(`job "${name}" has no record`, {
         exit: ExitCode.notFound,
         why: ["it has not run, it was reset, or its record has expired"],
-        fix: [`list the jobs: ${typedAgain(context, ["once ls"])}`],
+        fix: [`list the jobs: ${commandHint(context, ["once ls"])}`],
       });
     }
     const { state, by, started, attempts, failures, isWithin } = summary;
@@ -154,7 +154,7 @@ export const onceReset = declareCommand({
     "It does not run the job itself. Exits with code 4 while the job is running. A job without a " +
     "record is not an error.",
   examples: { "raft once reset backup": "allow a new run after you have fixed a failure" },
-  arguments: theJob,
+  arguments: jobArgs,
   async run(context, { arguments: { name } }) {
     const { keyValue } = await context.cluster();
     const { state, summary } = await inspect(context, name);
@@ -163,7 +163,7 @@ export const onceReset = declareCommand({
     }
     const word = toBytes(name);
     if (summary.state === "running") {
-      const stop = typedAgain(context, ["lock break", word, flagWithValue("--confirm", word)]);
+      const stop = commandHint(context, ["lock break", word, flagWithValue("--confirm", word)]);
       throw new CommandFailure(`job "${name}" is running: it was not reset`, {
         exit: ExitCode.condition,
         why: [`it was started by ${summary.by}`],
@@ -174,7 +174,7 @@ export const onceReset = declareCommand({
     if (!await resetJob(keyValue, name, { state, timeoutMs: context.remainingMs() })) {
       throw new CommandFailure(`job "${name}" has just changed: it was not reset`, {
         exit: ExitCode.condition,
-        fix: [`check its state: ${typedAgain(context, ["once show", word])}`],
+        fix: [`check its state: ${commandHint(context, ["once show", word])}`],
         isRetryable: true,
       });
     }

@@ -55,7 +55,7 @@ export interface Decoded {
 
 export interface DecodeOptions {
   /** True to include complete values in the JSON form. The text form always truncates them. */
-  readonly isWhole: boolean;
+  readonly isFull: boolean;
 }
 
 /**
@@ -149,7 +149,7 @@ function sessionCommand(
   return { document: { session, sequence, command: document }, text };
 }
 
-function keyValueCommand(bytes: Uint8Array, { isWhole }: DecodeOptions): Decoded {
+function keyValueCommand(bytes: Uint8Array, { isFull }: DecodeOptions): Decoded {
   const command = decodeKvCommand(bytes);
   const { type } = command;
   switch (command.type) {
@@ -157,11 +157,11 @@ function keyValueCommand(bytes: Uint8Array, { isWhole }: DecodeOptions): Decoded
       const { key, value, condition, lifetime } = command;
       const life = lifetimeText(lifetime);
       const text = `put ${shown(key)} = ${shown(value)}${life}${conditionText(condition)}`;
-      return { document: putFields(command, isWhole), text };
+      return { document: putFields(command, isFull), text };
     }
     case "delete": {
       const { key, condition } = command;
-      const document = { type, ...keyFields(key), ...conditionFields(condition, isWhole) };
+      const document = { type, ...keyFields(key), ...conditionFields(condition, isFull) };
       return { document, text: `del ${shown(key)}${conditionText(condition)}` };
     }
     case "deletePrefix": {
@@ -177,7 +177,7 @@ function keyValueCommand(bytes: Uint8Array, { isWhole }: DecodeOptions): Decoded
       };
     }
     case "transaction": {
-      const showValue = (value: Uint8Array): JsonObject => cutValue(value, isWhole);
+      const showValue = (value: Uint8Array): JsonObject => truncatedValue(value, isFull);
       const document = { type, ...transactionFields(command, showValue) };
       return { document, text: transactionText(command) };
     }
@@ -227,27 +227,27 @@ function numbersText(
   }
 }
 
-function putFields(command: KvPut, isWhole: boolean): JsonObject {
+function putFields(command: KvPut, isFull: boolean): JsonObject {
   const { type, key, value, condition, lifetime } = command;
   return {
     type,
     ...keyFields(key),
-    ...cutValue(value, isWhole),
-    ...conditionFields(condition, isWhole),
+    ...truncatedValue(value, isFull),
+    ...conditionFields(condition, isFull),
     ...(lifetime?.type === "ttl" ? { ttlMs: lifetime.ttlMs } : {}),
     ...(lifetime?.type === "lease" ? { leaseId: lifetime.leaseId } : {}),
   };
 }
 
-function cutValue(value: Uint8Array, isWhole: boolean): JsonObject {
-  if (isWhole || value.length <= SHOWN_BYTES) return valueFields(value);
+function truncatedValue(value: Uint8Array, isFull: boolean): JsonObject {
+  if (isFull || value.length <= SHOWN_BYTES) return valueFields(value);
   return { ...valueFields(startOf(value)), valueBytes: value.length, valueIsCut: true };
 }
 
-function conditionFields(condition: KvCondition, isWhole: boolean): JsonObject {
+function conditionFields(condition: KvCondition, isFull: boolean): JsonObject {
   if (condition.type === "none") return {};
   if (condition.type === "value") {
-    return { condition: { type: "value", ...cutValue(condition.value, isWhole) } };
+    return { condition: { type: "value", ...truncatedValue(condition.value, isFull) } };
   }
   return { condition: { ...condition } };
 }

@@ -44,8 +44,8 @@ export async function requireDirectory(runtime: Runtime, path: string): Promise<
   // `readOwner` throws a suitable error if there is no identity file. A directory that has data can
   // be inspected without that file.
   const hasData = names.includes("log") || names.includes("hard_state");
-  const isNewcomer = names.includes(NEWCOMER_FILE) && !names.includes("identity");
-  if (!hasData || isNewcomer) await readOwner(runtime, path);
+  const isUninitialized = names.includes(NEWCOMER_FILE) && !names.includes("identity");
+  if (!hasData || isUninitialized) await readOwner(runtime, path);
 }
 
 /** Like `requireDirectory`, but also checks the file permissions that a node needs. */
@@ -87,7 +87,7 @@ export function problemText({ segment, offset, index, lastIndex, message }: Prob
 }
 
 /** Unreadable files and files in a newer format may be intact, so they are not labeled "damage". */
-export function problemWord({ kind }: Problem): string {
+export function problemLabel({ kind }: Problem): string {
   if (kind === "newer_format") return "newer";
   return kind === "unreadable" ? "unreadable" : "damage";
 }

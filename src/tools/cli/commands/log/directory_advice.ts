@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { commandWords } from "../../../../base/advice.ts";
+import { cliText } from "../../../../base/advice.ts";
 import { DAMAGED_IDENTITY_FIX } from "../../../../core/storage/storage_advice.ts";
 import { RefusedError } from "../../../../base/errors.ts";
 import type { Problem } from "../../../../core/storage/inspection/problem.ts";
 import type { DirectoryReport } from "../../../../core/storage/inspection/verify_directory.ts";
-import { type Menders, mendersOf } from "../../../../core/storage/repair/survivors.ts";
+import { type RepairPeers, repairPeersOf } from "../../../../core/storage/repair/survivors.ts";
 import { shellPath } from "../../bytes_text.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { fileFailureFor } from "../../errors/file_failure.ts";
@@ -42,7 +42,7 @@ export function obstacleOf(
     problem: identity,
     verdict: "is damaged",
     exit: ExitCode.badData,
-    fix: DAMAGED_IDENTITY_FIX.map(commandWords),
+    fix: DAMAGED_IDENTITY_FIX.map(cliText),
   };
 }
 
@@ -64,7 +64,7 @@ function unreadableObstacle(problem: Problem): Obstacle {
 }
 
 /** Returns the recovery options for a node that the other members cannot repair. */
-function withoutOthers(path: string, { isAlone }: Menders): string[] {
+function noQuorumAdvice(path: string, { isAlone }: RepairPeers): string[] {
   return [
     ...(isAlone ? [] : [
       "if the quorum is lost, recover from another member's data directory: raft recover " +
@@ -85,20 +85,20 @@ function withoutOthers(path: string, { isAlone }: Menders): string[] {
  * `isForced` overrides the check unless the node is the only voter, because the stored member list
  * may be out of date.
  */
-export function rejoinObjection(
+export function rejoinRefusal(
   report: DirectoryReport,
   { path, isForced }: { readonly path: string; readonly isForced: boolean },
 ): RefusedError | null {
-  const menders = mendersOf(report);
-  if (menders === null || menders.areMajority) return null;
-  const { isAlone, numbers } = menders;
+  const peers = repairPeersOf(report);
+  if (peers === null || peers.areMajority) return null;
+  const { isAlone, numbers } = peers;
   if (isForced && !isAlone) return null;
   const reason = isAlone
     ? "the node is the only voter, and may hold the only copy of the data"
     : "according to the member list in this directory, the other nodes have no quorum without it";
   return new RefusedError(`The node in "${path}" cannot rejoin: ${reason}`, [numbers], {
     fix: [
-      ...withoutOthers(path, menders),
+      ...noQuorumAdvice(path, peers),
       ...(isAlone
         ? []
         : ["if you are sure that the other nodes have a quorum without it, add --force"]),
@@ -137,13 +137,13 @@ export function directoryAdvice(report: DirectoryReport, path: string): readonly
     "do not empty the directory or replace it with an older copy: the node would lose votes " +
     "and writes that it has acknowledged",
   ];
-  const menders = mendersOf(report);
-  if (menders !== null && !menders.areMajority) {
+  const peers = repairPeersOf(report);
+  if (peers !== null && !peers.areMajority) {
     return [
       ...keep,
       "according to the member list in this directory, the other nodes have no quorum, so they " +
-      `cannot repair this node: ${menders.numbers}`,
-      ...withoutOthers(path, menders),
+      `cannot repair this node: ${peers.numbers}`,
+      ...noQuorumAdvice(path, peers),
     ];
   }
   return [

@@ -34,7 +34,7 @@ import {
 } from "./data_directory.ts";
 import { configurationFields } from "./command_decoding.ts";
 import { directoryAdvice, obstacleOf } from "./directory_advice.ts";
-import { entryItem, listEntries, wholeEntry } from "./log_entries.ts";
+import { entryItem, fullEntry, listEntries } from "./log_entries.ts";
 import {
   infoFields,
   infoRows,
@@ -42,7 +42,7 @@ import {
   problemLines,
   segmentTable,
   tailText,
-  verdictFields,
+  verifyFields,
 } from "./report_fields.ts";
 import type { Item, ItemPrinter } from "../../format/item_printer.ts";
 import { formatJson, type JsonObject } from "../../format/json.ts";
@@ -130,7 +130,7 @@ export const logCat = declareCommand({
   async run(context, { arguments: { index, directory } }) {
     return await withLog(context, directory, async (view) => {
       for await (const entry of readEntries(view, { from: index, to: index })) {
-        return { document: wholeEntry(entry, false), text: entry.payload.slice() };
+        return { document: fullEntry(entry, false), text: entry.payload.slice() };
       }
       const first = view.segments[0]?.firstIndex ?? 1;
       throw new CommandFailure(`Cannot find entry ${index} in the log of "${directory}"`, {
@@ -176,7 +176,7 @@ export const logVerify = declareCommand({
       isGood ? `${directory} is intact` : `${directory} ${verdict}: ${count}`,
     ];
     return {
-      document: verdictFields(report),
+      document: verifyFields(report),
       text: lines,
       exit: isGood ? ExitCode.ok : ExitCode.badData,
       notes: directoryAdvice(report, directory).map((step) => `fix: ${step}`),
@@ -249,7 +249,7 @@ async function dump(context: CommandContext, directory: string, decode: boolean)
       to: Infinity,
       items,
       directory,
-      entry: (entry) => item(() => ({ type: "entry", ...wholeEntry(entry, decode) })),
+      entry: (entry) => item(() => ({ type: "entry", ...fullEntry(entry, decode) })),
       problem: (problem) => item(() => ({ type: "problem", ...problemFields(problem) })),
     });
     return isGood ? listed : { ...listed, exit: ExitCode.badData };

@@ -18,7 +18,7 @@ import { BROKEN_PIPE_EXIT, ExitCode } from "../../errors/exit_codes.ts";
 import type { Item, ItemPrinter } from "../../format/item_printer.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { type Progress, withProgress } from "../../output/progress_bar.ts";
-import { problemText, problemWord } from "./data_directory.ts";
+import { problemLabel, problemText } from "./data_directory.ts";
 import { decodeEntry } from "./command_decoding.ts";
 
 const KINDS: Readonly<Record<EntryKind, string>> = {
@@ -41,12 +41,12 @@ export function entryItem(entry: StoredEntry, decode: boolean): Item {
   return {
     document: () => ({
       ...entryFields(entry),
-      ...(decode ? decodeEntry(entry, { isWhole: false })?.document : {}),
+      ...(decode ? decodeEntry(entry, { isFull: false })?.document : {}),
     }),
     line: () => {
       const { index, term, kind, timestampMs, payload } = entry;
       const seconds = (timestampMs / 1000).toFixed(3);
-      const text = decode ? decodeEntry(entry, { isWhole: false })?.text ?? "" : "";
+      const text = decode ? decodeEntry(entry, { isFull: false })?.text ?? "" : "";
       return `${String(index).padStart(INDEX_WIDTH)}  term ${term}  ` +
         `${KINDS[kind].padEnd(KIND_WIDTH)}  ${`${payload.length}B`.padStart(BYTES_WIDTH)}  ` +
         `${seconds}s${text === "" ? "" : `  ${text}`}`;
@@ -55,8 +55,8 @@ export function entryItem(entry: StoredEntry, decode: boolean): Item {
 }
 
 /** The payload is base64, unless `decode` is true and its format is known. */
-export function wholeEntry(entry: StoredEntry, decode: boolean): JsonObject {
-  const decoded = decode ? decodeEntry(entry, { isWhole: true }) : null;
+export function fullEntry(entry: StoredEntry, decode: boolean): JsonObject {
+  const decoded = decode ? decodeEntry(entry, { isFull: true }) : null;
   if (decoded !== null) return { ...entryFields(entry), ...decoded.document };
   return { ...entryFields(entry), payload: toBase64(entry.payload) };
 }
@@ -89,7 +89,7 @@ export async function listEntries(
     ? await print(() => {})
     : await withProgress(context, "reading the log", print);
   if (problems > 0) {
-    context.talk(`fix: get repair advice: raft log verify ${shellPath(directory)}`);
+    context.info(`fix: get repair advice: raft log verify ${shellPath(directory)}`);
   }
   const exit = problems > 0 ? ExitCode.badData : items.isAbandoned ? BROKEN_PIPE_EXIT : ExitCode.ok;
   return { document: { ok: problems === 0, problems }, exit, isPrinted: true };
@@ -111,7 +111,7 @@ async function printEntries(
     if (event.type === "segmentEnd") doneBytes += event.segment.fileBytes;
     if (event.type === "problem" && (event.problem.index ?? 0) <= to) {
       problems += 1;
-      context.talk(`${problemWord(event.problem)}: ${problemText(event.problem)}`);
+      context.info(`${problemLabel(event.problem)}: ${problemText(event.problem)}`);
       if (problemItem !== undefined) items.add(problemItem(event.problem));
     }
     if (event.type !== "unit") continue;

@@ -14,7 +14,7 @@ import type { LogTail } from "../../../../core/storage/inspection/log_walk.ts";
 import type { DirectoryReport } from "../../../../core/storage/inspection/verify_directory.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { alignColumns } from "../../format/style.ts";
-import { problemFields, problemText, problemWord } from "./data_directory.ts";
+import { problemFields, problemLabel, problemText } from "./data_directory.ts";
 import { configurationFields, configurationText, machineVersionRows } from "./command_decoding.ts";
 
 function logBytes(
@@ -28,7 +28,7 @@ function logBytes(
 }
 
 /** Returns the JSON output of `raft log verify`. Scripts depend on these field names. */
-export function verdictFields(report: DirectoryReport): JsonObject {
+export function verifyFields(report: DirectoryReport): JsonObject {
   const { log, problems, tornTail, holder, snapshots } = report;
   return {
     ok: problems.length === 0,
@@ -141,7 +141,7 @@ export function segmentTable({ log }: DirectoryReport): string {
 }
 
 export function problemLines({ problems }: DirectoryReport): string[] {
-  return problems.map((problem) => `${problemWord(problem)}: ${problemText(problem)}`);
+  return problems.map((problem) => `${problemLabel(problem)}: ${problemText(problem)}`);
 }
 
 function nodeText({ identity }: DirectoryReport): string {

@@ -12,7 +12,7 @@ import { isOther, nameOf } from "../../../../server/node/cluster/code_warnings.t
 import { versionsOf } from "../../../../core/state_machine/versioned_state_machine.ts";
 import { readOwner } from "../../../../core/storage/inspection/directory_contents.ts";
 import type { CommandContext } from "../../command.ts";
-import { loadUserMachine, notedMachine, type UserMachine } from "../start/user_machine.ts";
+import { loadUserMachine, readMachinePath, type UserMachine } from "../start/user_machine.ts";
 
 /** The path of the old code (null if unknown), and notes on how it was chosen. */
 interface OldFile {
@@ -20,48 +20,48 @@ interface OldFile {
   readonly notes: readonly string[];
 }
 
-interface Named {
+interface Paths {
   readonly file: string;
   readonly old: string | undefined;
   readonly data: string | undefined;
 }
 
-const NAME_IT = "pass the code that the nodes currently run as --old FILE";
+const PASS_OLD = "pass the code that the nodes currently run as --old FILE";
 
 export async function oldFile(
   context: CommandContext,
-  { file, old, data }: Named,
+  { file, old, data }: Paths,
 ): Promise<OldFile> {
   const { files } = context.host;
   const { code } = await loadUserMachine(context, file);
-  const path = old ?? (data === undefined ? null : await notedMachine(context, data));
-  if (path === null) return { path, notes: [`To compare the old and new code, ${NAME_IT}`] };
+  const path = old ?? (data === undefined ? null : await readMachinePath(context, data));
+  if (path === null) return { path, notes: [`To compare the old and new code, ${PASS_OLD}`] };
   if (old !== undefined && files.absolute(old) === files.absolute(file)) {
     throw new UsageError(`Cannot compare ${file} with itself`, {
-      fix: [`${NAME_IT}; to check out that release, run: git worktree add ../released TAG`],
+      fix: [`${PASS_OLD}; to check out that release, run: git worktree add ../released TAG`],
     });
   }
   const started = `The node was started with ${path}`;
   if (old === undefined && await files.read(path).catch(() => null) === null) {
-    return { path: null, notes: [`${started}, which cannot be read here: ${NAME_IT}`] };
+    return { path: null, notes: [`${started}, which cannot be read here: ${PASS_OLD}`] };
   }
   const machine = await loadUserMachine(context, path);
-  const isAlike = !isOther(machine.code, code);
-  if (isAlike && old === undefined) {
-    return { path: null, notes: [`${started}, which now contains the new code: ${NAME_IT}`] };
+  const isSame = !isOther(machine.code, code);
+  if (isSame && old === undefined) {
+    return { path: null, notes: [`${started}, which now contains the new code: ${PASS_OLD}`] };
   }
   const ran = data === undefined ? null : await otherCodeAt(context, data, machine);
   if (ran !== null) {
     return {
       path,
-      notes: [`${path} differs from the code that the node ran (${ran}): ${NAME_IT}`],
+      notes: [`${path} differs from the code that the node ran (${ran}): ${PASS_OLD}`],
     };
   }
   if (old !== undefined) {
-    return { path, notes: isAlike ? [`${old} and ${file} have the same code: ${NAME_IT}`] : [] };
+    return { path, notes: isSame ? [`${old} and ${file} have the same code: ${PASS_OLD}`] : [] };
   }
   const here = files.absolute(path) === path ? "" : ` (resolved to ${files.absolute(path)})`;
-  return { path, notes: [`${started}${here}: if that file has changed since then, ${NAME_IT}`] };
+  return { path, notes: [`${started}${here}: if that file has changed since then, ${PASS_OLD}`] };
 }
 
 /**

@@ -22,20 +22,20 @@ const PASSED: Readonly<Record<RehearsalCheck, string>> = {
 
 const SAME_STATE = "has the same state as the old code";
 
-interface Setting {
+interface Options {
   readonly file: string;
   readonly oldPath: string | null;
   readonly style: Style;
 }
 
-export function reportText(report: RehearsalReport, { file, oldPath, style }: Setting): string {
+export function reportText(report: RehearsalReport, { file, oldPath, style }: Options): string {
   const { faults, warnings, notes, next, checks, commands } = report;
   const passed = checks.filter((check) => !faults.some((fault) => fault.check === check)).map((
     check,
   ) => commands === 0 && check === "same_rules" ? SAME_STATE : PASSED[check]);
   const head: Row[] = [
     ["code", oldPath === null ? `${file} alone` : `${file} against ${oldPath}`],
-    ...triedRows(report),
+    ...testedRows(report),
     ...passed.map((text, at): Row => [at === 0 ? "passed" : "", text]),
   ];
   const blocks = [
@@ -53,7 +53,7 @@ export function reportText(report: RehearsalReport, { file, oldPath, style }: Se
   return [...blocks.map((rows) => labeledLines(rows, style)), verdict].join("\n\n");
 }
 
-function triedRows(report: RehearsalReport): Row[] {
+function testedRows(report: RehearsalReport): Row[] {
   const { origin, snapshotIndex, lastIndex, commands, ticks, logTime, sentBy, next } = report;
   const parts = [
     snapshotIndex > 0 ? [`the snapshot at index ${snapshotIndex}`] : [],
@@ -72,23 +72,23 @@ function triedRows(report: RehearsalReport): Row[] {
     const before = old === null ? "" : `, with the old code ${formatDuration(old)}`;
     if (own !== null) rows.push(["took", formatDuration(own) + before]);
   }
-  const raised = next === null
+  const upgrade = next === null
     ? ""
     : `; after an upgrade to ${next.version}, the result changes for ` +
       `${counted(next.changedAnswers, "command")}`;
-  return [...rows, ["version", `${report.version} is active${raised}`]];
+  return [...rows, ["version", `${report.version} is active${upgrade}`]];
 }
 
 function findingRows(label: string, finding: RehearsalFinding): Row[] {
   const { message, index, version, command, expected, found, stack = [], fix } = finding;
-  const place = command !== undefined
+  const position = command !== undefined
     ? `at entry ${index}`
     : index === 0
     ? "before the first entry"
     : `after entry ${index}`;
   const rows: (readonly [string, string | undefined])[] = [
     [label, message],
-    ["where", `${place}, as version ${version}`],
+    ["where", `${position}, as version ${version}`],
     ["command", command],
     ["expected", expected],
     ["found", found],

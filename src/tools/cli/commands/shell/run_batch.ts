@@ -46,7 +46,7 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
       // The line could not be split, for example because of an unclosed quote.
       const report = reportError(error);
       if (!isJson) {
-        [`error: ${report.message}`, ...report.fix].forEach((text) => context.talk(text));
+        [`error: ${report.message}`, ...report.fix].forEach((text) => context.info(text));
       }
       outcome = { exit: report.exit, document: errorDocument(report) };
     }
@@ -54,7 +54,7 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
     if (outcome.exit === ExitCode.ok) continue;
     exit = outcome.exit;
     if (!isJson) {
-      context.talk(
+      context.info(
         `the error was on line ${lineNumber}${keepsGoing ? "" : "; later lines were not run"}`,
       );
     }

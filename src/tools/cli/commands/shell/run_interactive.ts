@@ -14,19 +14,19 @@ import type { CommandContext } from "../../command.ts";
 import { completeLine, type FindKeys } from "../../line/completion.ts";
 import { isExit, wordsOf } from "./run_batch.ts";
 
-const KEYS_OFFERED_MAX = 50;
+const COMPLETIONS_MAX = 50;
 
-const KEYS_TIMEOUT_MS = 500;
+const LOOKUP_TIMEOUT_MS = 500;
 
 function keyFinder(context: CommandContext): FindKeys {
   return async (prefix) => {
     try {
       const { keyValue } = await context.cluster();
       const { items } = await keyValue.list(prefix, {
-        limit: KEYS_OFFERED_MAX,
+        limit: COMPLETIONS_MAX,
         withValues: false,
         consistency: "stale",
-        timeoutMs: KEYS_TIMEOUT_MS,
+        timeoutMs: LOOKUP_TIMEOUT_MS,
       });
       // Skip keys that are not valid UTF-8, because the user cannot type them.
       return items.map(({ key }) => toText(key)).filter((key) => key !== null);
@@ -57,7 +57,7 @@ export async function runInteractive(
     await context.runLine(words, { print: true, signal: running.signal });
     running = null;
   });
-  greeting.forEach(context.talk);
+  greeting.forEach(context.info);
   let leave = (): void => {};
   const left = new Promise<void>((resolve) => void (leave = resolve));
   const lines: string[] = [];
@@ -78,7 +78,7 @@ export async function runInteractive(
       if (isExit(words)) return true;
       if (words.length > 0) await loop.run(words);
     } catch (error) {
-      context.talk(`error: ${error instanceof Error ? error.message : String(error)}`);
+      context.info(`error: ${error instanceof Error ? error.message : String(error)}`);
     }
     return false;
   };

@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { shellText } from "../../../../base/advice.ts";
+import { shellQuote } from "../../../../base/advice.ts";
 import { CLUSTER_DEFAULT } from "../../../../core/config/start_settings.ts";
 import { formatSize } from "../../../../core/config/units.ts";
 import type { FileSystem } from "../../../../base/runtime/runtime.ts";
-import { isRoots } from "../../../../core/storage/directory/foreign_files.ts";
+import { isRootOwned } from "../../../../core/storage/directory/foreign_files.ts";
 import type { RestoredDirectory } from "../../../../core/storage/repair/restore_directory.ts";
 import { machineVersionOf, type NodeId } from "../../../../base/types.ts";
 import { shellPath } from "../../bytes_text.ts";
@@ -58,12 +58,12 @@ export async function restoredResult(
       "then, on other machines, with empty directories: " +
       `raft start --id N --cluster ${clusterName} --join HOST:PORT --listen HOST:PORT${flag}`,
     ],
-    notes: await isRoots(files, data) ? [rootsDirectoryNote(data)] : [],
+    notes: await isRootOwned(files, data) ? [rootOwnerNote(data)] : [],
   };
 }
 
 /** A data directory belongs to root if root created it outside any other user's directory. */
-export function rootsDirectoryNote(path: string): string {
+export function rootOwnerNote(path: string): string {
   return "the directory belongs to root; if the node runs as another user, first run: chown -R " +
-    `USER: ${shellText(path)}`;
+    `USER: ${shellQuote(path)}`;
 }

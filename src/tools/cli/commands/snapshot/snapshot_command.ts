@@ -20,7 +20,7 @@ import { readBackupEnds, verifyBackup } from "../../../../core/storage/snapshots
 import { SnapshotFault } from "../../../../core/storage/snapshots/snapshot_format.ts";
 import { NewerFormatError } from "../../../../core/storage/storage_errors.ts";
 import { type Configuration, machineVersionOf } from "../../../../base/types.ts";
-import { givenRevisions } from "../../../../server/backup/given_revisions.ts";
+import { issuedRevisions } from "../../../../server/backup/given_revisions.ts";
 import { verifySnapshot } from "../../../../server/backup/verified_state.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
@@ -139,8 +139,8 @@ export const snapshotSave = declareCommand({
         text: [file === named ? line : `${line}, to ${file}`, `sha256 ${checksum}`],
       };
     }
-    context.talk(line);
-    context.talk(`sha256 ${checksum}`);
+    context.info(line);
+    context.info(`sha256 ${checksum}`);
     return { document, isPrinted: true };
   },
 });
@@ -192,9 +192,9 @@ export const snapshotRestore = declareCommand({
             nodeId: id,
             clusterName,
             ...(above === undefined ? {} : { above }),
-            aboveOf: (kept) => givenRevisions(runtime, kept),
+            aboveOf: (kept) => issuedRevisions(runtime, kept),
             // The file is read twice: first to verify it, then to copy it.
-            progressed: (step, { bytes, totalBytes }) =>
+            onProgress: (step, { bytes, totalBytes }) =>
               progress(step === "verify" ? bytes : totalBytes + bytes, 2 * totalBytes),
           });
           const contents = await readContents(runtime, path, directory.totalBytes);
@@ -213,7 +213,7 @@ function warnOfDefaultName(context: CommandContext, file: string): void {
   if (oldName === CLUSTER_DEFAULT) return;
   const named = `warning: the restored cluster has the default name "${CLUSTER_DEFAULT}"`;
   if (oldName === undefined) {
-    context.talk(
+    context.info(
       `${named}. If the old cluster had another name, restore again into an empty directory ` +
         "with --cluster NAME",
     );

@@ -11,7 +11,7 @@ import { BACKUP_EVERY_MS_DEFAULT } from "../../../../base/limits.ts";
 import { shellWord } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../settings/resolve_settings.ts";
-import { bucketOf, openPlace } from "../backup/named_place.ts";
+import { bucketOf, openDestination } from "../backup/named_place.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;
 
@@ -39,7 +39,7 @@ export async function backupOptionsOf(
 ): Promise<BackupOptions | undefined> {
   if (values.backup === undefined) return undefined;
   return {
-    place: await openPlace(context, { named: values.backup, values }),
+    place: await openDestination(context, { named: values.backup, values }),
     everyMs: values.backupEveryMs,
     keep: values.backupKeep ?? null,
     wantsLatest: values.restore !== undefined,

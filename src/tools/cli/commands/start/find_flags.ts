@@ -1,5 +1,5 @@
 /** Validates the discovery flags of `raft start`, and converts them to autopilot options. */
-import type { Finding } from "../../../../server/autopilot/autopilot_options.ts";
+import type { FindOptions } from "../../../../server/autopilot/autopilot_options.ts";
 import {
   discoverBy,
   type DiscoveryOptions,
@@ -16,12 +16,12 @@ import { REPLACE_AFTER_MS_DEFAULT } from "../../../../base/limits.ts";
 type Values = SettingValues<(typeof startSettings)["shape"]>;
 
 /** With a shorter `--replace-after`, a slow election could be mistaken for a failed node. */
-const ELECTION_TIMEOUTS_OF_SILENCE_MIN = 3;
+const REPLACE_AFTER_ELECTIONS_MIN = 3;
 
 export function checkFindFlags(values: Values): void {
   const { find, expect, voters, replaceAfterMs, electionTimeoutMs, learner, witness } = values;
   if (voters === undefined && replaceAfterMs !== REPLACE_AFTER_MS_DEFAULT) {
-    throw refusal(
+    throw cannotUse(
       "--replace-after without --voters",
       "set the target number of voters: --voters 3",
     );
@@ -29,13 +29,13 @@ export function checkFindFlags(values: Values): void {
   if (find === undefined) {
     if (expect === undefined && voters === undefined) return;
     const flag = voters === undefined ? "--expect" : "--voters";
-    throw refusal(
+    throw cannotUse(
       `${flag} without --find`,
       "enable discovery instead of using --id: --find NAME",
     );
   }
   if (values.id !== undefined) {
-    throw refusal(
+    throw cannotUse(
       "--id with --find: the cluster assigns node ids",
       "omit --id; an existing node keeps its id if you pass its data directory: --data " +
         `${values.data ?? `raft-data/${values.id}`}`,
@@ -47,16 +47,16 @@ export function checkFindFlags(values: Values): void {
     ? "--peers"
     : values.join && "--join";
   if (other) {
-    throw refusal(
+    throw cannotUse(
       `${other} with --find`,
       `omit ${other}: --find bootstraps or joins the cluster automatically`,
     );
   }
   if (expect === undefined && voters === undefined && !learner && !witness) {
-    throw refusal("--find without --expect", "set the number of initial members: --expect 3");
+    throw cannotUse("--find without --expect", "set the number of initial members: --expect 3");
   }
   if (expect !== undefined && voters !== undefined && expect > voters) {
-    throw refusal(
+    throw cannotUse(
       `--expect ${expect} with --voters ${voters}: every initial member stays a voter, so ` +
         "--expect cannot exceed --voters",
       `omit --expect: ${voters} nodes then bootstrap the cluster, and the others become spares ` +
@@ -64,19 +64,19 @@ export function checkFindFlags(values: Values): void {
     );
   }
   if (
-    voters !== undefined && replaceAfterMs < ELECTION_TIMEOUTS_OF_SILENCE_MIN * electionTimeoutMs
+    voters !== undefined && replaceAfterMs < REPLACE_AFTER_ELECTIONS_MIN * electionTimeoutMs
   ) {
-    throw refusal(
+    throw cannotUse(
       `--replace-after ${formatDuration(replaceAfterMs)} with --election-timeout ${
         formatDuration(electionTimeoutMs)
       }`,
-      `set --replace-after to at least ${ELECTION_TIMEOUTS_OF_SILENCE_MIN} times ` +
+      `set --replace-after to at least ${REPLACE_AFTER_ELECTIONS_MIN} times ` +
         "--election-timeout",
     );
   }
   const port = values.listen === undefined ? 1 : parseAddress(values.listen).port;
   if (port === 0) {
-    throw refusal(
+    throw cannotUse(
       "port 0 with --find",
       "use a fixed port in --listen, because discovery needs to know it",
     );
@@ -85,10 +85,10 @@ export function checkFindFlags(values: Values): void {
 }
 
 /** The flags must have passed {@link checkFindFlags}. */
-export function findingOf(
+export function findOptionsOf(
   values: Values,
   options: Omit<DiscoveryOptions, "advertise">,
-): Finding {
+): FindOptions {
   const { find, advertise, expect, voters, replaceAfterMs, learner, witness } = values;
   return {
     discovery: discoverBy(find!, { ...options, advertise }),
@@ -99,6 +99,6 @@ export function findingOf(
   };
 }
 
-export function refusal(what: string, fix: string): UsageError {
+export function cannotUse(what: string, fix: string): UsageError {
   return new UsageError(`Cannot use ${what}`, { fix: [fix] });
 }

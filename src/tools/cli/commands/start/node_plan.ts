@@ -17,12 +17,15 @@ import { WITNESS_STORE_BYTES_DEFAULT } from "../../../../base/limits.ts";
 import { deriveClusterId } from "../../../../server/startup/cluster_id.ts";
 import type { NodeOptions } from "../../../../server/node/options/node_options.ts";
 import type { Routes } from "../../../../base/runtime/runtime.ts";
-import { type KnownAs, readKnownAs } from "../../../../core/storage/directory/identity_file.ts";
+import {
+  type OwnMembership,
+  readMembership,
+} from "../../../../core/storage/directory/identity_file.ts";
 import type { Address, NodeId } from "../../../../base/types.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../settings/resolve_settings.ts";
 import { checkBackupFlags } from "./backup_flags.ts";
-import { checkFindFlags, refusal } from "./find_flags.ts";
+import { cannotUse, checkFindFlags } from "./find_flags.ts";
 import { BUILT_IN } from "./user_machine.ts";
 
 export type StartValues = SettingValues<(typeof startSettings)["shape"]>;
@@ -58,7 +61,7 @@ export interface NodePlan {
 const LISTEN_DEFAULT = "127.0.0.1:7238";
 
 /** With `--find`, other hosts must be able to connect, so the default covers all interfaces. */
-const LISTEN_FOUND = "0.0.0.0:7238";
+const LISTEN_FIND = "0.0.0.0:7238";
 
 /** One late heartbeat must not start an election. */
 const HEARTBEATS_IN_ELECTION_TIMEOUT_MIN = 3;
@@ -88,7 +91,7 @@ function formationOf({ bootstrap, peers, join, learner }: StartValues): Formatio
   return bootstrap ? { kind: "bootstrap" } : { kind: "existing" };
 }
 
-function checkWitness(values: StartValues, known: KnownAs | null): void {
+function checkWitness(values: StartValues, known: OwnMembership | null): void {
   const { id, witness, witnessStoreBytes, etcd, stateMachine, learner, bootstrap, peers } = values;
   if (witness && known !== null && !known.isWitness) {
     throw new UsageError(
@@ -105,30 +108,30 @@ function checkWitness(values: StartValues, known: KnownAs | null): void {
   }
   if (!witness && !known?.isWitness) {
     if (witnessStoreBytes === WITNESS_STORE_BYTES_DEFAULT) return;
-    throw refusal(
+    throw cannotUse(
       "--witness-store on a node that is not a witness",
       "omit --witness-store, or add --witness to start a new witness",
     );
   }
   if (etcd !== undefined) {
-    throw refusal(
+    throw cannotUse(
       "--etcd on a witness: a witness stores no keys",
       "use --etcd only on the servers",
     );
   }
   if (stateMachine !== BUILT_IN) {
     const fix = "use --state-machine only on the servers: a witness works with any state machine";
-    throw refusal("--state-machine on a witness: a witness runs no state machine", fix);
+    throw cannotUse("--state-machine on a witness: a witness runs no state machine", fix);
   }
   if (learner) {
     const fix = "for a replica that does not vote, use --learner; for a voter without a copy of " +
       "the data, use --witness";
-    throw refusal("--learner with --witness: a witness must be able to vote", fix);
+    throw cannotUse("--learner with --witness: a witness must be able to vote", fix);
   }
   if (values.find !== undefined) return;
   if (known !== null || (values.join !== undefined && !bootstrap && peers === undefined)) return;
   const what = bootstrap ? "with --bootstrap" : peers ? "with --peers" : "without --join";
-  throw refusal(
+  throw cannotUse(
     `--witness ${what}: a witness can only join an existing cluster`,
     `start the servers first, then: raft start --id ${id} --witness --join HOST:PORT`,
   );
@@ -153,7 +156,7 @@ function advertiseOf(
   { listen, own, known }: {
     readonly listen: Address;
     readonly own: Peer | undefined;
-    readonly known: KnownAs | null;
+    readonly known: OwnMembership | null;
   },
 ): Address {
   const { advertise } = values;
@@ -163,7 +166,7 @@ function advertiseOf(
       { fix: ["omit --advertise, or use the same address in both flags"] },
     );
   }
-  const address = advertise ?? movedTo(values, known) ?? own?.address ?? listen;
+  const address = advertise ?? memberAddress(values, known) ?? own?.address ?? listen;
   if (!isWildcard(address)) return address;
   const { port } = parseAddress(listen);
   throw new UsageError(
@@ -180,14 +183,17 @@ function advertiseOf(
  * bootstrapped, because the node may have moved. The original list is ignored: it may stay in a
  * systemd unit forever, with outdated addresses.
  */
-function listedAnew({ id, peers }: StartValues, known: KnownAs | null): Address | undefined {
+function editedAddress(
+  { id, peers }: StartValues,
+  known: OwnMembership | null,
+): Address | undefined {
   if (known === null || peers === undefined) return undefined;
-  const isFounding = deriveClusterId(known.clusterName, peers) === known.clusterId;
-  return isFounding ? undefined : peers.find((peer) => peer.id === id)?.address;
+  const isOriginal = deriveClusterId(known.clusterName, peers) === known.clusterId;
+  return isOriginal ? undefined : peers.find((peer) => peer.id === id)?.address;
 }
 
 /** Returns the address that an existing member advertises, or null if none is recorded. */
-function movedTo({ listen }: StartValues, known: KnownAs | null): Address | null {
+function memberAddress({ listen }: StartValues, known: OwnMembership | null): Address | null {
   const address = known?.address ?? null;
   if (address === null || listen === undefined || !isWildcard(listen)) {
     return address === null ? null : listen ?? address;
@@ -209,13 +215,13 @@ function checkJoin(endpoints: readonly Address[], advertise: Address): void {
       ],
     });
   }
-  const far = endpoints.find((endpoint) => !isLoopback(endpoint));
-  if (far === undefined || !isLoopback(advertise)) return;
+  const remote = endpoints.find((endpoint) => !isLoopback(endpoint));
+  if (remote === undefined || !isLoopback(advertise)) return;
   throw new UsageError(
     `Cannot join from ${advertise}: other machines cannot reach a loopback address`,
     {
       why: [
-        `the cluster is at ${far}, and its nodes would use the loopback address to connect to ` +
+        `the cluster is at ${remote}, and its nodes would use the loopback address to connect to ` +
         "this node",
       ],
       fix: [
@@ -231,9 +237,9 @@ function checkPorts(listen: Address, { http, etcd }: StartValues): void {
   const taken = [{ flag: "--listen", address: listen }];
   for (const [flag, address] of [["--etcd", etcd], ["--http", http]] as const) {
     if (address === undefined) continue;
-    const other = taken.find((one) => meets(one.address, address));
+    const other = taken.find((one) => conflicts(one.address, address));
     if (other !== undefined) {
-      throw refusal(
+      throw cannotUse(
         `${address} for both ${other.flag} and ${flag}`,
         "use a different port for each flag",
       );
@@ -243,7 +249,7 @@ function checkPorts(listen: Address, { http, etcd }: StartValues): void {
 }
 
 /** True if the two addresses cannot both be bound. Port 0 selects any free port. */
-function meets(one: Address, other: Address): boolean {
+function conflicts(one: Address, other: Address): boolean {
   const { host, port } = parseAddress(one);
   const second = parseAddress(other);
   const isSameHost = host === second.host || covers(one, second.host) || covers(other, host);
@@ -261,14 +267,14 @@ export function dataPathOf({ data, id, find, cluster = CLUSTER_DEFAULT }: StartV
 
 function checkTiming({ heartbeatMs, electionTimeoutMs }: StartValues): void {
   if (electionTimeoutMs >= heartbeatMs * HEARTBEATS_IN_ELECTION_TIMEOUT_MIN) return;
-  throw refusal(
+  throw cannotUse(
     `--election-timeout ${electionTimeoutMs}ms with --heartbeat ${heartbeatMs}ms`,
     `set --election-timeout to at least ${HEARTBEATS_IN_ELECTION_TIMEOUT_MIN} times --heartbeat`,
   );
 }
 
 /** Validates the discovery and backup flags. Returns true for `--id`, and false for `--find`. */
-export function isNamed(values: StartValues): boolean {
+export function hasFixedId(values: StartValues): boolean {
   checkFindFlags(values);
   checkBackupFlags(values);
   if (values.find !== undefined) return false;
@@ -282,13 +288,13 @@ export function isNamed(values: StartValues): boolean {
 }
 
 /** The autopilot supplies the id, the advertised address and the formation later. */
-export function planFound(
+export function planWithFind(
   values: StartValues,
-  known: KnownAs | null,
+  known: OwnMembership | null,
 ): Pick<NodePlan, "dataPath" | "clusterName" | "listen"> {
   checkTiming(values);
   checkWitness(values, known);
-  const listen = values.listen ?? LISTEN_FOUND;
+  const listen = values.listen ?? LISTEN_FIND;
   checkPorts(listen, values);
   if (values.advertise !== undefined && isWildcard(values.advertise)) {
     throw new UsageError(
@@ -300,7 +306,7 @@ export function planFound(
 }
 
 /** Plans a node that has an `--id`. `known` is null if its directory has no cluster yet. */
-export function planNode(values: StartValues, known: KnownAs | null = null): NodePlan {
+export function planNode(values: StartValues, known: OwnMembership | null = null): NodePlan {
   const { id } = values;
   assert(id !== undefined, "a node that is planned has an id");
   checkTiming(values);
@@ -308,9 +314,9 @@ export function planNode(values: StartValues, known: KnownAs | null = null): Nod
   // `--peers`, `--bootstrap` and `--join` apply only to the first start.
   const formation: Formation = known === null ? formationOf(values) : { kind: "existing" };
   // A restored node has no recorded address yet, so it takes its address from `--peers`.
-  const isUnplaced = known === null || (known.address === null && values.restore !== undefined);
-  const own = isUnplaced ? ownEntry(values) : undefined;
-  const listen = values.listen ?? listedAnew(values, known) ?? known?.address ?? own?.address ??
+  const isNew = known === null || (known.address === null && values.restore !== undefined);
+  const own = isNew ? ownEntry(values) : undefined;
+  const listen = values.listen ?? editedAddress(values, known) ?? known?.address ?? own?.address ??
     LISTEN_DEFAULT;
   checkPorts(listen, values);
   const advertise = advertiseOf({ ...values, listen }, { listen, own, known });
@@ -329,7 +335,7 @@ export function planNode(values: StartValues, known: KnownAs | null = null): Nod
 }
 
 /** These flags are omitted from suggested `raft start` commands. */
-const FLAGS_OF_PLACE: ReadonlySet<string> = new Set(
+const IDENTITY_FLAGS: ReadonlySet<string> = new Set(
   ["id", "data", "listen", "advertise", "cluster", "bootstrap", "peers", "join", "restore", "new"],
 );
 
@@ -339,7 +345,7 @@ export function commandLineOf(
   resolved: readonly ResolvedField[],
 ): NonNullable<NodeOptions["commandLine"]> {
   const flags = resolved.flatMap(({ field: { flag }, raw, source }) => {
-    if (source !== "flag" || FLAGS_OF_PLACE.has(flag)) return [];
+    if (source !== "flag" || IDENTITY_FLAGS.has(flag)) return [];
     if (typeof raw === "boolean") return raw ? [`--${flag}`] : [];
     return [`--${flag}`, String(raw)];
   });
@@ -372,7 +378,7 @@ function nameOf({ field, source }: ResolvedField): string {
   return source === "file" ? field.fileKey : `--${field.flag}`;
 }
 
-async function refusalOf(call: () => unknown): Promise<string | null> {
+async function usageErrorOf(call: () => unknown): Promise<string | null> {
   try {
     await call();
     return null;
@@ -386,13 +392,13 @@ async function refusalOf(call: () => unknown): Promise<string | null> {
  * Returns the errors that `raft start` would report: one per invalid value, or else the first
  * conflict between values. Settings that `raft start` does not use are ignored.
  */
-export async function startRefusals(
+export async function startErrors(
   context: Pick<CommandContext, "runtime">,
   resolved: readonly ResolvedField[],
 ): Promise<string[]> {
   const own = resolved.filter(({ field }) => field.key in startSettings.shape);
   const raw: Record<string, unknown> = {};
-  const refusals: string[] = [];
+  const errors: string[] = [];
   for (const one of own) {
     const { field, raw: value } = one;
     if (value === undefined) continue;
@@ -400,15 +406,15 @@ export async function startRefusals(
     const shape = { [field.key]: startSettings.shape[field.key as keyof StartValues] };
     const group = settings(shape);
     const check = (): unknown => checkSettings({ group, raw, nameOf: () => nameOf(one) });
-    const message = await refusalOf(check);
-    if (message !== null) refusals.push(message);
+    const message = await usageErrorOf(check);
+    if (message !== null) errors.push(message);
   }
   // The conflict checks need `--id` or `--find`, which the user may still pass on the command line.
-  if (refusals.length > 0 || (raw["id"] ?? raw["find"]) === undefined) return refusals;
+  if (errors.length > 0 || (raw["id"] ?? raw["find"]) === undefined) return errors;
   const values = checkSettings({ group: startSettings, raw, nameOf: ({ flag }) => `--${flag}` });
-  const known = await readKnownAs(await context.runtime(), dataPathOf(values)).catch(() => null);
-  const message = await refusalOf(() =>
-    isNamed(values) ? planNode(values, known) : planFound(values, known)
+  const known = await readMembership(await context.runtime(), dataPathOf(values)).catch(() => null);
+  const message = await usageErrorOf(() =>
+    hasFixedId(values) ? planNode(values, known) : planWithFind(values, known)
   );
   return message === null ? [] : [message];
 }

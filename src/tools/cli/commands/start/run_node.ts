@@ -1,5 +1,5 @@
 /** Runs one node for `raft start` until it stops, handles signals and reports readiness. */
-import type { Place } from "../../../../server/autopilot/autopilot_options.ts";
+import type { NodeOverrides } from "../../../../server/autopilot/autopilot_options.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
 import { nodeSettings } from "../../../../core/config/start_settings.ts";
 import type { HttpPages } from "../../../../server/pages/http_pages.ts";
@@ -11,29 +11,29 @@ import type { LogtapeLogger } from "../../../../core/observability/logtape_logge
 import { TraceWriter } from "../../../../core/observability/trace_writer.ts";
 import { sleep } from "../../../../base/runtime/next_turn.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
-import { readKnownAs } from "../../../../core/storage/directory/identity_file.ts";
+import { readMembership } from "../../../../core/storage/directory/identity_file.ts";
 import type { NodeId } from "../../../../base/types.ts";
 import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext, GlobalValues } from "../../command.ts";
 import {
   commandLineOf,
   dataPathOf,
-  isNamed,
+  hasFixedId,
   listenOf,
   type NodePlan,
-  planFound,
   planNode,
+  planWithFind,
   type StartValues,
 } from "./node_plan.ts";
 import { onStopSignals } from "../../terminal.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
-import { BUILT_IN, explainMachineFailure, noteMachine, openMachine } from "./user_machine.ts";
+import { BUILT_IN, explainMachineFailure, openMachine, saveMachinePath } from "./user_machine.ts";
 
 /** A graceful shutdown is abandoned this long before `--stop-timeout` expires. */
 const GIVE_UP_AHEAD_MS = 500;
 
 /** The process is forced to exit this long before `--stop-timeout` expires. */
-export const END_AHEAD_MS = 300;
+export const EXIT_AHEAD_MS = 300;
 
 /** A text log is read by a person, so suggested next commands are printed with it. */
 export function isTextLog(context: CommandContext, { logFormat }: StartValues): boolean {
@@ -75,7 +75,7 @@ function nextSteps(
 }
 
 /** Reports readiness to the ready file, the service manager and (with JSON output) stdout. */
-async function announce(
+async function reportReady(
   context: CommandContext,
   { node, values, http }: { node: Raft; values: StartValues; http: HttpPages },
 ): Promise<void> {
@@ -110,7 +110,7 @@ function stopInTime(
   context: CommandContext,
   { node, logger, values }: { node: Raft; logger: LogtapeLogger; values: StartValues },
 ): void {
-  context.host.endWithin(values.stopTimeoutMs - END_AHEAD_MS);
+  context.host.exitWithin(values.stopTimeoutMs - EXIT_AHEAD_MS);
   const timeoutMs = values.stopTimeoutMs - GIVE_UP_AHEAD_MS;
   context.runtime().then(({ clock }) => {
     const timer = clock.setTimer(() => {
@@ -144,11 +144,11 @@ function etcdOptionsOf(values: StartValues): NodeOptions["etcd"] {
 
 async function planStart(
   runtime: Runtime,
-  { values, logger, place }: Pick<NodeRun, "values" | "logger" | "place">,
+  { values, logger, place: overrides }: Pick<NodeRun, "values" | "logger" | "place">,
 ): Promise<NodePlan> {
-  const known = await readKnownAs(runtime, dataPathOf(values));
-  if (!isNamed(values)) {
-    return { ...planFound(values, known), otherAddresses: [], ...place } as NodePlan;
+  const known = await readMembership(runtime, dataPathOf(values));
+  if (!hasFixedId(values)) {
+    return { ...planWithFind(values, known), otherAddresses: [], ...overrides } as NodePlan;
   }
   const plan = planNode(values, known);
   if (known !== null && (values.bootstrap || values.peers || values.join)) {
@@ -158,7 +158,7 @@ async function planStart(
     );
   }
   const listen = await listenOf(plan, { values, routes: runtime.network.routes });
-  return { ...plan, listen, ...place };
+  return { ...plan, listen, ...overrides };
 }
 
 export interface NodeRun {
@@ -169,12 +169,12 @@ export interface NodeRun {
   /** The node stops when this promise resolves. */
   readonly released?: Promise<void> | undefined;
   /** The node options that the autopilot determines, such as the id. */
-  readonly place?: Place;
+  readonly place?: NodeOverrides;
   readonly started?: (node: Raft) => void;
 }
 
 /** Calls `stop` on the first SIGINT or SIGTERM. Returns a function that removes the handlers. */
-export function heedStopSignals(
+export function handleStopSignals(
   context: CommandContext,
   { logger, stop }: { readonly logger: LogtapeLogger; readonly stop: () => void },
 ): () => void {
@@ -197,7 +197,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     : await TraceWriter.open(runtime, values.trace, logger);
   const { stateMachine: path } = values;
   const machine = await openMachine(context, { dataPath: plan.dataPath, path });
-  let [isOver, isLeaving] = [false, false];
+  let [isStopped, isLeaving] = [false, false];
   const node = await Raft.start({
     runtime,
     ...plan,
@@ -216,22 +216,22 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     ...machine,
     ...(trace === null ? {} : { tracer: trace.tracer }),
   });
-  http.shows(node);
+  http.attach(node);
   run.started?.(node);
-  await noteMachine(context, plan.dataPath, path);
+  await saveMachinePath(context, plan.dataPath, path);
   const stop = (): void => {
     isLeaving = values.leaveOnStop;
-    if (!isOver) stopInTime(context, { node, logger, values });
+    if (!isStopped) stopInTime(context, { node, logger, values });
   };
   // With the autopilot, run_piloted.ts handles the stop signals, even between node restarts.
   const releaseSignals = run.place === undefined
-    ? heedStopSignals(context, { logger, stop })
+    ? handleStopSignals(context, { logger, stop })
     : null;
   const releaseReload = host.onSignal("SIGHUP", () => void reloadCertificate(node, logger));
   released?.then(stop);
   try {
     // The node may stop before it becomes ready.
-    await Promise.race([tellWhenReady(context, { ...run, node, plan }), node.stopped]);
+    await Promise.race([reportWhenReady(context, { ...run, node, plan }), node.stopped]);
     const { error } = await node.stopped;
     if (error !== null) throw error;
     return nodeId;
@@ -240,7 +240,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     if (isLeaving && error instanceof RemovedError) return nodeId;
     throw explainMachineFailure(path, error);
   } finally {
-    isOver = true;
+    isStopped = true;
     releaseSignals?.();
     releaseReload();
     await trace?.close();
@@ -260,19 +260,19 @@ async function waitForReplay(context: CommandContext, node: Raft): Promise<void>
   }
 }
 
-function tellWhenReady(
+function reportWhenReady(
   context: CommandContext,
   { node, plan, values, logger, http }: NodeRun & { readonly node: Raft; readonly plan: NodePlan },
 ): Promise<void> {
   const ready = node.ready(values.ready).then(async () => {
     if (values.ready === "leader") await waitForReplay(context, node);
     logger.info("READY", { node: node.nodeId, address: node.address, kind: values.ready });
-    return announce(context, { node, values, http });
+    return reportReady(context, { node, values, http });
   });
   if (isTextLog(context, values)) {
     // Wait for a leader, because the cluster may still reject a node that is listening.
     ready.then(() => node.ready("leader"))
-      .then(() => nextSteps(plan, node, { ...values, ...context.globals }).forEach(context.talk))
+      .then(() => nextSteps(plan, node, { ...values, ...context.globals }).forEach(context.info))
       // The caller handles a failure of `ready`.
       .catch(() => {});
   }

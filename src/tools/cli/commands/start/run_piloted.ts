@@ -7,22 +7,22 @@
 import { withAbsoluteNames } from "../../../../server/autopilot/absolute_names.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
 import { AbortedError } from "../../../../base/errors.ts";
-import { programWordOf } from "../../../../server/node/options/derived_options.ts";
-import { readKnownAs } from "../../../../core/storage/directory/identity_file.ts";
+import { declarationOf } from "../../../../server/node/options/derived_options.ts";
+import { readMembership } from "../../../../core/storage/directory/identity_file.ts";
 import { ANY_ID, type NodeId } from "../../../../base/types.ts";
 import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext } from "../../command.ts";
 import { readTextFile } from "../../settings/resolve_settings.ts";
-import { dataPathOf, isNamed, planFound, planNode } from "./node_plan.ts";
+import { dataPathOf, hasFixedId, planNode, planWithFind } from "./node_plan.ts";
 import { backupOptionsOf, startCommandOf } from "./backup_flags.ts";
 import { loadAutopilot } from "./optional_parts.ts";
 import { withFindAdvice } from "./find_advice.ts";
-import { findingOf } from "./find_flags.ts";
+import { findOptionsOf } from "./find_flags.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 import { openMachine } from "./user_machine.ts";
 import {
-  END_AHEAD_MS,
-  heedStopSignals,
+  EXIT_AHEAD_MS,
+  handleStopSignals,
   type NodeRun,
   nodeSettingsOf,
   runNode,
@@ -36,9 +36,9 @@ export async function runPiloted(context: CommandContext, given: NodeRun): Promi
   const { values, logger, http, runtime } = run;
   const { host } = context;
   const { runAutopilot } = await loadAutopilot();
-  const known = await readKnownAs(runtime, dataPathOf(values)).catch(() => null);
-  const named = isNamed(values) ? planNode(values, known) : null;
-  const plan = named ?? planFound(values, known);
+  const known = await readMembership(runtime, dataPathOf(values)).catch(() => null);
+  const named = hasFixedId(values) ? planNode(values, known) : null;
+  const plan = named ?? planWithFind(values, known);
   // A witness takes no backups, so it needs no credentials for the backup destination.
   const backups = values.witness || known?.isWitness
     ? undefined
@@ -55,8 +55,8 @@ export async function runPiloted(context: CommandContext, given: NodeRun): Promi
   const released = new Promise<void>((resolve) =>
     signal.addEventListener("abort", () => resolve())
   );
-  const releaseSignals = heedStopSignals(context, { logger, stop });
-  void released.then(() => host.endWithin(values.stopTimeoutMs - END_AHEAD_MS));
+  const releaseSignals = handleStopSignals(context, { logger, stop });
+  void released.then(() => host.exitWithin(values.stopTimeoutMs - EXIT_AHEAD_MS));
   run.released?.then(stop);
   let nodeId: NodeId | null = null;
   await runAutopilot({
@@ -73,18 +73,18 @@ export async function runPiloted(context: CommandContext, given: NodeRun): Promi
     tls: tlsFilesOf(context.globals),
     tlsOptional: values.tlsOptional,
     segmentBytes: values.segmentBytes,
-    program: programWordOf({ ...nodeSettingsOf(values), ...machine }),
-    finding: named === null
-      ? findingOf(values, { listen, routes: runtime.network.routes!, readText, absoluteNames })
+    program: declarationOf({ ...nodeSettingsOf(values), ...machine }),
+    find: named === null
+      ? findOptionsOf(values, { listen, routes: runtime.network.routes!, readText, absoluteNames })
       : null,
     waits: (reason, details) => {
-      http.waits(reason && `the node is waiting: ${reason}`, details);
+      http.detach(reason && `the node is waiting: ${reason}`, details);
       void host.notifyServiceManager(`STATUS=${reason ?? "the node is starting"}`);
     },
     run: async (place, started) => {
       nodeId = await runNode(context, { ...run, released, place, started }).finally(() => {
         // Keep reporting the process as alive while the autopilot inspects the data directory.
-        if (!signal.aborted) http.waits("the node has stopped, and may restart automatically");
+        if (!signal.aborted) http.detach("the node has stopped, and may restart automatically");
       });
     },
   }).catch((error) => {

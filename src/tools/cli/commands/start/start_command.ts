@@ -22,14 +22,14 @@ import {
   readVariable,
   resolveSettings,
 } from "../../settings/resolve_settings.ts";
-import { dataPathOf, isNamed, type StartValues } from "./node_plan.ts";
+import { dataPathOf, hasFixedId, type StartValues } from "./node_plan.ts";
 import { styleFor } from "../../format/style.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 import { isTextLog, runNode } from "./run_node.ts";
 import { runPiloted } from "./run_piloted.ts";
 
 /** The time allowed to flush responses and log lines after the node has stopped. */
-const LEFTOVERS_TIMEOUT_MS = 2_000;
+const FLUSH_TIMEOUT_MS = 2_000;
 
 function createLogger(context: CommandContext, values: StartValues): LogtapeLogger {
   const { standardError, environment } = context.host;
@@ -92,7 +92,7 @@ async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): P
   }
 }
 
-async function pageCredentials(
+async function httpCredentials(
   context: CommandContext,
   { http, httpTls }: StartValues,
 ): Promise<Credentials | undefined> {
@@ -109,12 +109,12 @@ async function pageCredentials(
  * With `--stop-with-input`, the parent process controls the node through standard input, and
  * `released` resolves when that input closes.
  */
-async function worldOf(
+async function runtimeOf(
   { host, runtime }: CommandContext,
   { stopWithInput }: StartValues,
 ): Promise<{ readonly runtime: Runtime; readonly released?: Promise<void> }> {
   if (!stopWithInput) return { runtime: await runtime() };
-  const { heedParent } = await import("../demo/parent_line.ts");
+  const { attachParent: heedParent } = await import("../demo/parent_line.ts");
   return heedParent(host.standardInput, await runtime());
 }
 
@@ -169,7 +169,7 @@ export const start = declareCommand({
   hasNoFields: true,
   options: startSettings,
   async run(context, { options: values }) {
-    isNamed(values);
+    hasFixedId(values);
     const logger = createLogger(context, values);
     warnOfDuplicateKeys(logger, context.configurationFile);
     // Check all permissions first, because reading would report only the first inaccessible file.
@@ -179,7 +179,7 @@ export const start = declareCommand({
     const http = await openHttpPages(context.host, {
       listen: values.http,
       tokenPath: values.httpToken,
-      tls: await pageCredentials(context, values),
+      tls: await httpCredentials(context, values),
       insecure: values.insecure,
       network: (await context.runtime()).network,
       clock: (await context.runtime()).clock,
@@ -189,7 +189,7 @@ export const start = declareCommand({
     // unhandled SIGHUP would kill the process.
     const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger));
     try {
-      const run = { values, logger, http, ...await worldOf(context, values) };
+      const run = { values, logger, http, ...await runtimeOf(context, values) };
       const isPiloted = values.selfRepair || values.find !== undefined ||
         values.backup !== undefined;
       const nodeId = await (isPiloted ? runPiloted : runNode)(context, run);
@@ -197,7 +197,7 @@ export const start = declareCommand({
     } finally {
       // Force an exit even if the node stopped by itself, because a supervisor reacts only to an
       // exit.
-      context.host.endWithin(LEFTOVERS_TIMEOUT_MS);
+      context.host.exitWithin(FLUSH_TIMEOUT_MS);
       await http.close();
       release();
     }

@@ -5,7 +5,7 @@
  */
 import { describeValue } from "../../../../base/checks.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { placesOf, StateMachineError } from "../../../../base/errors.ts";
+import { StateMachineError, topFrames } from "../../../../base/errors.ts";
 import { CODE_NAME_LENGTH_MAX } from "../../../../base/limits.ts";
 import { KeyValueStore } from "../../../../core/state_machine/key_value/key_value_store.ts";
 import type { StateMachine } from "../../../../core/state_machine/state_machine.ts";
@@ -26,17 +26,17 @@ export interface UserMachine {
 
 const METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"] as const;
 
-const FORM = "expected `export default class " +
+const EXPORT_FIX = "expected `export default class " +
   "{ apply(command, context) … query(query) … *takeSnapshot() … async restoreSnapshot(chunks) … }`, " +
   "an object with these methods, or a function that returns one";
 
 /** Some runtimes add the source position of a syntax error. */
-interface TextError extends Error {
+interface ImportError extends Error {
   readonly position?: { readonly file: string; readonly line: number; readonly column: number };
 }
 
 function explainImport(path: string, thrown: unknown): UsageError {
-  const error = (thrown instanceof AggregateError ? thrown.errors[0] : thrown) as TextError;
+  const error = (thrown instanceof AggregateError ? thrown.errors[0] : thrown) as ImportError;
   const { position, message = String(thrown), name } = error ?? {};
   const missing = /Cannot find package '([^']+)'/.exec(message)?.[1];
   if (position) {
@@ -48,7 +48,7 @@ function explainImport(path: string, thrown: unknown): UsageError {
   }
   const isFound = name !== "ResolveMessage" && !/^Cannot find (?:module|package)/.test(message);
   return new UsageError(`Cannot load the state machine ${path}: ${message}`, {
-    why: isFound ? placesOf(error) : [],
+    why: isFound ? topFrames(error) : [],
     fix: missing === undefined
       ? []
       : [`install the package in the state machine's directory: npm install ${missing}`],
@@ -70,7 +70,7 @@ function isClass(value: MachineMaker): boolean {
 async function makeMachine(path: string, exported: unknown): Promise<StateMachine> {
   if (exported === undefined) {
     throw new UsageError(`Cannot use ${path} as the state machine: it has no default export`, {
-      fix: [FORM],
+      fix: [EXPORT_FIX],
     });
   }
   let machine: unknown = exported;
@@ -91,7 +91,7 @@ async function makeMachine(path: string, exported: unknown): Promise<StateMachin
       ? `it has no ${missing}() method`
       : `it evaluates to ${describeValue(machine)}`;
     throw new UsageError(`Cannot use the default export of ${path} as a state machine: ${reason}`, {
-      fix: [FORM],
+      fix: [EXPORT_FIX],
     });
   }
   return machine as StateMachine;
@@ -105,7 +105,7 @@ export function explainMachineFailure(path: string, error: unknown): unknown {
   if (!(error instanceof StateMachineError) || path === BUILT_IN) return error;
   return new CommandFailure(`the state machine ${path} failed: ${error.message}`, {
     exit: ExitCode.failed,
-    why: placesOf(error.cause),
+    why: topFrames(error.cause),
     fix: [
       "the entry stays in the log and is replayed at every start: change apply() so that it " +
       "returns a result for this command instead of throwing, then restart the node",
@@ -134,8 +134,8 @@ function refuseKeyValueCommands(machine: StateMachine, path: string): void {
   const refusal = machine.refusal?.bind(machine);
   const reason = `this cluster runs the state machine ${path}, not the key-value store: use ` +
     "raft propose and raft query";
-  machine.refusal = (command, ...told) =>
-    isKeyValueCommand(command) ? reason : refusal?.(command, ...told) ?? null;
+  machine.refusal = (command, ...rest) =>
+    isKeyValueCommand(command) ? reason : refusal?.(command, ...rest) ?? null;
 }
 
 /**
@@ -160,23 +160,23 @@ export function machineMaker(
 /**
  * The file in a data directory that records the `--state-machine` path, exactly as it was typed.
  */
-const NOTE = "state-machine";
+const PATH_FILE = "state-machine";
 
-export async function notedMachine(
+export async function readMachinePath(
   { host }: Pick<CommandContext, "host">,
   dataPath: string,
 ): Promise<string | null> {
-  const note = await host.files.read(`${dataPath}/${NOTE}`).catch(() => null);
+  const note = await host.files.read(`${dataPath}/${PATH_FILE}`).catch(() => null);
   return note && new TextDecoder().decode(note).trim();
 }
 
 /** Records the path, so that a later start without `--state-machine` can be rejected. */
-export async function noteMachine(
+export async function saveMachinePath(
   { host }: Pick<CommandContext, "host">,
   dataPath: string,
   path: string,
 ): Promise<void> {
-  if (path !== BUILT_IN) await host.files.replace(`${dataPath}/${NOTE}`, `${path}\n`);
+  if (path !== BUILT_IN) await host.files.replace(`${dataPath}/${PATH_FILE}`, `${path}\n`);
 }
 
 /** Returns the node options for `--state-machine`. The default key-value store needs none. */
@@ -185,12 +185,12 @@ export async function openMachine(
   { dataPath, path }: { readonly dataPath: string; readonly path: string },
 ): Promise<Partial<UserMachine>> {
   if (path !== BUILT_IN) return await loadUserMachine(context, path);
-  const made = await notedMachine(context, dataPath);
-  if (made === null) return {};
+  const recorded = await readMachinePath(context, dataPath);
+  if (recorded === null) return {};
   throw new UsageError(
     `Cannot run the key-value store on ${dataPath}: its data was written by ` +
-      `the state machine ${made}`,
-    { fix: [`start the node as before: --state-machine ${made}`] },
+      `the state machine ${recorded}`,
+    { fix: [`start the node as before: --state-machine ${recorded}`] },
   );
 }
 

@@ -15,60 +15,60 @@ import {
 } from "./x509_library.ts";
 
 export class Certificate {
-  readonly #read: X509Certificate;
+  readonly #x509: X509Certificate;
 
   constructor(content: ArrayBuffer) {
-    this.#read = new X509Certificate(content);
+    this.#x509 = new X509Certificate(content);
   }
 
   /** The last common name (CN), or an empty string if there is none. */
   get commonName(): string {
-    return this.#read.subjectName.getField("CN").at(-1) ?? "";
+    return this.#x509.subjectName.getField("CN").at(-1) ?? "";
   }
 
   /** `raft tls` stores the cluster name in the organization (O). */
   get organization(): string {
-    return this.#read.subjectName.getField("O").at(-1) ?? "";
+    return this.#x509.subjectName.getField("O").at(-1) ?? "";
   }
 
   /** A client certificate stores its role in the organizational units (OU). */
   get units(): readonly string[] {
-    return this.#read.subjectName.getField("OU");
+    return this.#x509.subjectName.getField("OU");
   }
 
   get subject(): string {
-    return this.#read.subject;
+    return this.#x509.subject;
   }
 
   /** The subject in its original encoding, for use as an issuer name. */
   get subjectName(): Name {
-    return this.#read.subjectName;
+    return this.#x509.subjectName;
   }
 
   get issuer(): string {
-    return this.#read.issuer;
+    return this.#x509.issuer;
   }
 
   get hosts(): readonly string[] {
-    const names = this.#read.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];
+    const names = this.#x509.getExtension(SubjectAlternativeNameExtension)?.names.items ?? [];
     return names.filter(({ type }) => type === "dns" || type === "ip").map(({ value }) => value);
   }
 
   get startsAtMs(): number {
-    return this.#read.notBefore.getTime();
+    return this.#x509.notBefore.getTime();
   }
 
   get expiresAtMs(): number {
-    return this.#read.notAfter.getTime();
+    return this.#x509.notAfter.getTime();
   }
 
   get isAuthority(): boolean {
-    return this.#read.getExtension(BasicConstraintsExtension)?.ca ?? false;
+    return this.#x509.getExtension(BasicConstraintsExtension)?.ca ?? false;
   }
 
   /** The maximum number of intermediate CAs below this CA. */
   get pathLengthMax(): number {
-    return this.#read.getExtension(BasicConstraintsExtension)?.pathLength ?? Infinity;
+    return this.#x509.getExtension(BasicConstraintsExtension)?.pathLength ?? Infinity;
   }
 
   /** The signature is not checked. */
@@ -95,27 +95,27 @@ export class Certificate {
 
   /** The public key in SPKI format. */
   get publicKey(): Uint8Array {
-    return new Uint8Array(this.#read.publicKey.rawData);
+    return new Uint8Array(this.#x509.publicKey.rawData);
   }
 
   get keyAlgorithm(): Algorithm & {
     readonly namedCurve?: string;
     readonly modulusLength?: number;
   } {
-    return this.#read.publicKey.algorithm;
+    return this.#x509.publicKey.algorithm;
   }
 
   /** For example `SHA-256`. Empty if the signature algorithm has no separate hash. */
   get signatureHash(): string {
-    return this.#read.signatureAlgorithm.hash?.name ?? "";
+    return this.#x509.signatureAlgorithm.hash?.name ?? "";
   }
 
   get keyId(): string | null {
-    return this.#read.getExtension(SubjectKeyIdentifierExtension)?.keyId ?? null;
+    return this.#x509.getExtension(SubjectKeyIdentifierExtension)?.keyId ?? null;
   }
 
   get pem(): string {
-    return `${this.#read.toString("pem")}\n`;
+    return `${this.#x509.toString("pem")}\n`;
   }
 
   hasKey(publicKey: Uint8Array): boolean {
@@ -124,17 +124,17 @@ export class Certificate {
 
   /** Validity dates are not checked. */
   async isSignedBy(other: Certificate): Promise<boolean> {
-    const { publicKey } = other.#read;
-    return await this.#read.verify({ publicKey, signatureOnly: true }).catch(() => false);
+    const { publicKey } = other.#x509;
+    return await this.#x509.verify({ publicKey, signatureOnly: true }).catch(() => false);
   }
 
   /**
    * The violations of RFC 5280 for which `openssl verify -x509_strict` rejects this certificate.
    */
   get faults(): readonly string[] {
-    const read = this.#read;
-    const constraints = read.getExtension(BasicConstraintsExtension);
-    const usages = read.getExtension(KeyUsagesExtension);
+    const x509 = this.#x509;
+    const constraints = x509.getExtension(BasicConstraintsExtension);
+    const usages = x509.getExtension(KeyUsagesExtension);
     const rules: readonly (readonly [boolean, string])[] = [
       [
         this.isAuthority && constraints?.critical !== true,
@@ -151,7 +151,7 @@ export class Certificate {
         "its key usage includes keyCertSign, but it is not a CA",
       ],
       [
-        !this.isRoot && read.getExtension(AuthorityKeyIdentifierExtension) === null,
+        !this.isRoot && x509.getExtension(AuthorityKeyIdentifierExtension) === null,
         "it has no authority key identifier",
       ],
     ];
@@ -159,12 +159,12 @@ export class Certificate {
   }
 
   #isFor(purpose: ExtendedKeyUsage): boolean {
-    const usages = this.#read.getExtension(ExtendedKeyUsageExtension)?.usages;
+    const usages = this.#x509.getExtension(ExtendedKeyUsageExtension)?.usages;
     return usages === undefined || usages.includes(purpose);
   }
 
   #mayBeUsedFor(usage: KeyUsageFlags): boolean {
-    const usages = this.#read.getExtension(KeyUsagesExtension)?.usages;
+    const usages = this.#x509.getExtension(KeyUsagesExtension)?.usages;
     return usages === undefined || (usages & usage) !== 0;
   }
 }

@@ -11,11 +11,11 @@ import { servedCertificates } from "../../../../base/runtime/shared/served_certi
 import { type PemContent, readPem } from "../../../../core/transport/pem_file.ts";
 import { Credentials, type TlsFiles } from "../../../../core/transport/credentials.ts";
 import type { CommandContext } from "../../command.ts";
-import { type Check, fine, problem, warning } from "../checks/check.ts";
+import { type Check, ok, problem, warning } from "../checks/check.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { authoritiesFileOf } from "../../tls_flags.ts";
 import { Certificate, parseCertificates } from "./certificate.ts";
-import { judgeAuthorities, judgeCertificate, judgeKey } from "./judge_certificate.ts";
+import { checkAuthorities, checkCertificate, checkKey } from "./judge_certificate.ts";
 
 /** The base names of the certificate and key files, each with its expected holder. */
 const PAIRS = [["node", "node"], ["client", "client"], ["tls", undefined]] as const;
@@ -39,9 +39,9 @@ export class CredentialChecks {
   }
 
   /** Checks the files given by the TLS flags. */
-  async checkNamed({ directory = ".", caFile, certificateFile, keyFile }: TlsFiles): Promise<void> {
+  async checkFlags({ directory = ".", caFile, certificateFile, keyFile }: TlsFiles): Promise<void> {
     if (certificateFile === undefined || keyFile === undefined) {
-      return await this.checkDirectory(directory).catch((error) => this.#keep(directory, error));
+      return await this.checkDirectory(directory).catch((error) => this.#record(directory, error));
     }
     const pair = { certificate: certificateFile, key: keyFile };
     await this.#checkFiles(caFile ?? `${directory}/ca.crt`, [pair]);
@@ -66,14 +66,14 @@ export class CredentialChecks {
     const trusted = await this.#read(ca, "certificate", parseCertificates);
     if (trusted !== null) {
       const options = { name: baseName(ca), nowMs: this.#nowMs };
-      this.found.push(...judgeAuthorities(trusted, options));
+      this.found.push(...checkAuthorities(trusted, options));
     }
     for (const { certificate, key, holder } of pairs) {
       const shown = await this.#read(certificate, "certificate", parseCertificates);
       const name = baseName(certificate);
       if (shown !== null) {
         const options = { name, nowMs: this.#nowMs, holder };
-        this.found.push(...await judgeCertificate(shown, trusted, options));
+        this.found.push(...await checkCertificate(shown, trusted, options));
       }
       await this.#checkKey(key, shown?.slice(0, 1) ?? null, name);
     }
@@ -86,7 +86,7 @@ export class CredentialChecks {
     const content = await this.#context.host.files.read(path);
     try {
       readPrivateKey(readPem(content, { path, wanted: "private key" }));
-      this.found.push(fine(name, "a valid private key"));
+      this.found.push(ok(name, "a valid private key"));
       return await this.#checkMode(path);
     } catch (error) {
       if (!(error instanceof RaftError)) throw error;
@@ -95,8 +95,8 @@ export class CredentialChecks {
     if (shown === null) return;
     this.found.push(
       ...shown[0]!.isAuthority
-        ? judgeAuthorities(shown, { name, nowMs })
-        : await judgeCertificate(shown, null, { name, nowMs }),
+        ? checkAuthorities(shown, { name, nowMs })
+        : await checkCertificate(shown, null, { name, nowMs }),
     );
   }
 
@@ -128,7 +128,7 @@ export class CredentialChecks {
       holder: "node",
       address: joinAddress(address),
     } as const;
-    this.found.push(...await judgeCertificate(shown, trusted, options));
+    this.found.push(...await checkCertificate(shown, trusted, options));
   }
 
   /** Returns null if the client's credentials are unusable, because the file checks report that. */
@@ -143,12 +143,12 @@ export class CredentialChecks {
       const content = await this.#context.host.files.read(path);
       return parse(readPem(content, { path, wanted }));
     } catch (error) {
-      this.#keep(path, error);
+      this.#record(path, error);
       return null;
     }
   }
 
-  #keep(path: string, error: unknown): void {
+  #record(path: string, error: unknown): void {
     if (!(error instanceof Error)) throw error;
     const name = baseName(path);
     const { message } = error;
@@ -171,7 +171,7 @@ export class CredentialChecks {
   async #checkKey(path: string, of: readonly Certificate[] | null, file: string): Promise<void> {
     const key = await this.#read(path, "private key", readPrivateKey);
     if (key === null) return;
-    if (of !== null) this.found.push(judgeKey(key, of, { name: baseName(path), file }));
+    if (of !== null) this.found.push(checkKey(key, of, { name: baseName(path), file }));
     await this.#checkMode(path);
   }
 

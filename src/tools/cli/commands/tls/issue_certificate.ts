@@ -43,7 +43,7 @@ export interface Validity {
   readonly validMs: number;
 }
 
-export interface CertificateOrder extends Subject, Validity {
+export interface CertificateSpec extends Subject, Validity {
   /** The subject alternative names. Empty for a client. */
   readonly hosts: readonly string[];
   readonly isForServers: boolean;
@@ -104,9 +104,9 @@ async function signSelf(
 /** The certificate expires no later than the CA. */
 export async function issueCertificate(
   { certificate, key }: Authority,
-  order: CertificateOrder,
+  spec: CertificateSpec,
 ): Promise<Certificate> {
-  const { hosts, isForServers, publicKey, nowMs, validMs } = order;
+  const { hosts, isForServers, publicKey, nowMs, validMs } = spec;
   const { clientAuth, serverAuth } = ExtendedKeyUsage;
   const names = hosts.map((value) => ({ type: isAddress(value) ? "ip" : "dns", value }) as const);
   const authorityKey = certificate.keyId === null
@@ -114,7 +114,7 @@ export async function issueCertificate(
     : new AuthorityKeyIdentifierExtension(certificate.keyId);
   const made = await X509CertificateGenerator.create({
     ...datesOf(nowMs, Math.min(nowMs + validMs, certificate.expiresAtMs)),
-    subject: subjectOf(order),
+    subject: subjectOf(spec),
     issuer: certificate.subjectName,
     publicKey: asSource(publicKey),
     ...await signing(key, certificate.keyAlgorithm),

@@ -27,7 +27,7 @@ import {
 } from "./issue_certificate.ts";
 
 /** Added to every node certificate, so that the node is reachable from its own host. */
-const OWN_HOSTS = ["localhost", "127.0.0.1", "::1"];
+const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
 export interface IssueOptions extends Validity {
   readonly out: string;
@@ -46,7 +46,7 @@ export interface Holder {
   readonly newKey: boolean;
 }
 
-async function readIfThere(files: UserFiles, path: string): Promise<Uint8Array | null> {
+async function readIfExists(files: UserFiles, path: string): Promise<Uint8Array | null> {
   try {
     return await files.read(path);
   } catch (error) {
@@ -64,13 +64,13 @@ function keyIn(content: Uint8Array, path: string): PrivateKeyForms {
 }
 
 /** Returns the existing certificates with `renew`, and null without it. */
-async function readBefore(
+async function readPrevious(
   files: UserFiles,
   kind: string,
   { out, renew }: IssueOptions,
 ): Promise<Certificate[] | null> {
   const path = `${out}/${kind}.crt`;
-  const content = await readIfThere(files, path);
+  const content = await readIfExists(files, path);
   if (renew && content !== null) return certificatesIn(content, path);
   if (renew) {
     throw new CommandFailure(`Cannot renew the certificate: "${path}" does not exist`, {
@@ -81,10 +81,10 @@ async function readBefore(
       ],
     });
   }
-  const hasKey = await readIfThere(files, `${out}/${kind}.key`) !== null;
+  const hasKey = await readIfExists(files, `${out}/${kind}.key`) !== null;
   if (content === null && !hasKey) return null;
-  const there = content === null ? `${out}/${kind}.key` : path;
-  throw new CommandFailure(`"${there}" already exists: nothing was changed`, {
+  const existing = content === null ? `${out}/${kind}.key` : path;
+  throw new CommandFailure(`"${existing}" already exists: nothing was changed`, {
     exit: ExitCode.refused,
     fix: [
       "to replace it, add --renew; this keeps its key and all settings that you do not pass again",
@@ -99,8 +99,8 @@ async function readAuthority(
   directory: string,
 ): Promise<Authority & { readonly trusted: readonly Certificate[] }> {
   const [certificatePath, keyPath] = [`${directory}/ca.crt`, `${directory}/ca.key`];
-  const content = await readIfThere(files, certificatePath);
-  const keyContent = await readIfThere(files, keyPath);
+  const content = await readIfExists(files, certificatePath);
+  const keyContent = await readIfExists(files, keyPath);
   if (content === null || keyContent === null) {
     throw new CommandFailure(`Cannot find a certificate authority in "${directory}"`, {
       exit: ExitCode.notFound,
@@ -131,7 +131,7 @@ async function newlyTrusted(
   { out, renew }: IssueOptions,
 ): Promise<readonly Certificate[] | null> {
   const path = `${out}/ca.crt`;
-  const content = await readIfThere(files, path);
+  const content = await readIfExists(files, path);
   if (content === null) return wanted;
   const before = certificatesIn(content, path);
   if (wanted.every((one) => before.some(({ pem }) => pem === one.pem))) return null;
@@ -154,7 +154,7 @@ export async function writeAuthority(
   options: IssueOptions,
 ): Promise<CommandResult> {
   const { out } = options;
-  const before = await readBefore(files, "ca", options);
+  const before = await readPrevious(files, "ca", options);
   let trusted: readonly Certificate[];
   if (before === null) {
     const key = await newPrivateKey();
@@ -187,7 +187,7 @@ export async function writeCertificate(
     });
   }
   const trusted = await newlyTrusted(files, authority.trusted, options);
-  const [before] = await readBefore(files, kind, options) ?? [];
+  const [before] = await readPrevious(files, kind, options) ?? [];
   if (before !== undefined && before.commonName !== name) {
     throw new CommandFailure(
       `"${out}/${kind}.crt" was not issued to ${name}: nothing was changed`,
@@ -206,15 +206,15 @@ export async function writeCertificate(
     units: holder.role === undefined ? before?.units ?? [] : [holder.role],
     hosts: kind === "client"
       ? []
-      : [...new Set([...holder.hosts ?? before?.hosts ?? [], ...OWN_HOSTS])],
+      : [...new Set([...holder.hosts ?? before?.hosts ?? [], ...LOCAL_HOSTS])],
     isForServers: kind === "node",
     publicKey: key === null ? before!.publicKey : readPrivateKey(key).publicKey,
   });
-  const between = authority.certificate.isRoot ? [] : [authority.certificate];
+  const intermediates = authority.certificate.isRoot ? [] : [authority.certificate];
   const contents = {
     "ca.crt": trusted === null ? null : pemOf(trusted),
     [`${kind}.key`]: key,
-    [`${kind}.crt`]: pemOf([certificate, ...between]),
+    [`${kind}.crt`]: pemOf([certificate, ...intermediates]),
   };
   await files.makeDirectory(out);
   const written: string[] = [];

@@ -12,13 +12,9 @@ import {
   formatTimeLeft,
   isRenewalDue,
 } from "../../../../core/transport/certificate_expiry.ts";
-import {
-  hostNamedBy,
-  hostObjection,
-  nodeNamedBy,
-} from "../../../../core/transport/node_identity.ts";
+import { hostNamedBy, hostProblem, nodeNamedBy } from "../../../../core/transport/node_identity.ts";
 import type { Address } from "../../../../base/types.ts";
-import { type Check, fine, problem, warning } from "../checks/check.ts";
+import { type Check, ok, problem, warning } from "../checks/check.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import type { Certificate } from "./certificate.ts";
 import { authorityFaults, findChain } from "./certificate_chain.ts";
@@ -29,7 +25,7 @@ const RSA_BITS_MIN = 2048;
 /** The key types that all runtimes support, as formatted by {@linkcode describeKey}. */
 const KEY_KINDS = /^(?:RSA with|ECDSA P-|Ed25519$)/;
 
-export interface JudgeOptions {
+export interface CheckOptions {
   /** The label of the check results, such as `node.crt`. */
   readonly name: string;
   readonly nowMs: number;
@@ -68,9 +64,9 @@ function renewalOf(certificate: Certificate): string {
     "certificate";
 }
 
-function judgeTime(
+function checkTime(
   certificate: Certificate,
-  { name, nowMs }: JudgeOptions,
+  { name, nowMs }: CheckOptions,
   holder: string,
 ): Check {
   const { startsAtMs, expiresAtMs } = certificate;
@@ -87,13 +83,13 @@ function judgeTime(
   }
   const text = `${holder}; ${timeLeft(certificate, nowMs)}`;
   const isDue = isRenewalDue(certificate, { nowMs, isAuthority: certificate.isAuthority });
-  return isDue ? warning(name, text, [renewalOf(certificate)]) : fine(name, text);
+  return isDue ? warning(name, text, [renewalOf(certificate)]) : ok(name, text);
 }
 
-function judgeUse(certificate: Certificate, { name, holder, address }: JudgeOptions): Check[] {
+function checkUsage(certificate: Certificate, { name, holder, address }: CheckOptions): Check[] {
   const { hosts, isForServers, isForClients, isAuthority } = certificate;
   const isNode = holder === "node" || nodeNamedBy(certificate) !== null;
-  const hostFault = address === undefined ? null : hostObjection(certificate, address);
+  const hostFault = address === undefined ? null : hostProblem(certificate, address);
   const kind = describeKey(certificate);
   const { modulusLength = RSA_BITS_MIN } = certificate.keyAlgorithm;
   const purposes = isNode ? "serverAuth and clientAuth" : "clientAuth";
@@ -142,20 +138,20 @@ function judgeUse(certificate: Certificate, { name, holder, address }: JudgeOpti
  * Checks the certificate of a node or client. `shown` holds the leaf and any intermediates. If
  * `trusted` is null, the chain is not checked.
  */
-export async function judgeCertificate(
+export async function checkCertificate(
   shown: readonly Certificate[],
   trusted: readonly Certificate[] | null,
-  options: JudgeOptions,
+  options: CheckOptions,
 ): Promise<Check[]> {
   const own = shown[0]!;
-  const checks = [judgeTime(own, options, describeHolder(own)), ...judgeUse(own, options)];
-  return trusted === null ? checks : [...checks, ...await judgeChain(shown, trusted, options)];
+  const checks = [checkTime(own, options, describeHolder(own)), ...checkUsage(own, options)];
+  return trusted === null ? checks : [...checks, ...await checkChain(shown, trusted, options)];
 }
 
-async function judgeChain(
+async function checkChain(
   shown: readonly Certificate[],
   trusted: readonly Certificate[],
-  options: JudgeOptions,
+  options: CheckOptions,
 ): Promise<Check[]> {
   const name = "chain";
   const chain = await findChain({ shown, trusted });
@@ -174,7 +170,7 @@ async function judgeChain(
   }
   // `checkAuthorities` checks the dates of the trusted CAs.
   const times = certificates.slice(1).filter((one) => !trusted.includes(one))
-    .map((one) => judgeTime(one, { ...options, name }, `authority "${one.commonName}"`))
+    .map((one) => checkTime(one, { ...options, name }, `authority "${one.commonName}"`))
     .filter(({ status }) => status !== "ok");
   const strict = certificates.flatMap((one) =>
     one.faults.map((found) =>
@@ -186,12 +182,12 @@ async function judgeChain(
   );
   if (times.length + strict.length > 0) return [...times, ...strict];
   const authorities = certificates.slice(1).map(({ commonName }) => `"${commonName}"`);
-  return [fine(name, `signed by ${authorities.join(", by ")}, which is trusted`)];
+  return [ok(name, `signed by ${authorities.join(", by ")}, which is trusted`)];
 }
 
-export function judgeAuthorities(trusted: readonly Certificate[], options: JudgeOptions): Check[] {
+export function checkAuthorities(trusted: readonly Certificate[], options: CheckOptions): Check[] {
   return trusted.map((one) => {
-    if (one.isAuthority) return judgeTime(one, options, `authority "${one.commonName}"`);
+    if (one.isAuthority) return checkTime(one, options, `authority "${one.commonName}"`);
     return refusal(
       options.name,
       `"${one.commonName}" is not a certificate authority`,
@@ -200,13 +196,13 @@ export function judgeAuthorities(trusted: readonly Certificate[], options: Judge
   });
 }
 
-export function judgeKey(
+export function checkKey(
   { publicKey }: PrivateKeyForms,
   certificates: readonly Certificate[],
   { name, file }: { readonly name: string; readonly file: string },
 ): Check {
   const own = certificates.find((one) => one.hasKey(publicKey));
-  if (own !== undefined) return fine(name, `the key of ${file}, ${describeKey(own)}`);
+  if (own !== undefined) return ok(name, `the key of ${file}, ${describeKey(own)}`);
   return problem(name, {
     message: `this private key does not match ${file}`,
     fix: ["use the certificate and key that were created together"],

@@ -247,7 +247,7 @@ async function checkTarget(
   target: string | undefined,
 ): Promise<void> {
   const named = tlsFilesOf(context.globals);
-  if (target === undefined && named !== undefined) return await checks.checkNamed(named);
+  if (target === undefined && named !== undefined) return await checks.checkFlags(named);
   const path = target ?? DIRECTORY_DEFAULT;
   try {
     return await checks.checkDirectory(path);

@@ -52,7 +52,7 @@ export function parseTransactionText(text: string): Transaction {
   const parts: Parts = { compare: [], then: [], else: [] };
   const lines = text.split(/\r?\n/);
   const first = lines.find((line) => /^\s*[^\s#]/.test(line)) ?? "";
-  const isOurs = /^\s*(if|then|else)\s/.test(first);
+  const isNative = /^\s*(if|then|else)\s/.test(first);
   // In the etcdctl format, each empty line starts the next section.
   let part = 0;
   for (const [position, line] of lines.entries()) {
@@ -60,7 +60,7 @@ export function parseTransactionText(text: string): Transaction {
       const content = line.trim();
       if (content === "") part += 1;
       else if (content.startsWith("#")) continue;
-      else if (isOurs) addLine(parts, splitWords(line));
+      else if (isNative) addLine(parts, splitWords(line));
       else addEtcdctlLine(parts, part, content);
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;

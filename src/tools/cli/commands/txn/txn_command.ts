@@ -39,44 +39,44 @@ async function readTransaction(context: CommandContext, file: string): Promise<T
     });
   }
   if (isInput && host.standardInput.isTerminal) {
-    context.talk("Type the transaction, then press Ctrl-D; for the syntax, see: raft help txn");
+    context.info("Type the transaction, then press Ctrl-D; for the syntax, see: raft help txn");
   }
-  const pieces = isInput
+  const chunks = isInput
     ? standardInputOf(host, ["pass a file name, or redirect standard input: raft txn < FILE"])
     : host.files.chunks(file);
-  const words = (await readAllLines(pieces)).join("\n");
+  const input = (await readAllLines(chunks)).join("\n");
   // An empty transaction would succeed, and hide a failure of the script that produces the input.
-  if (words.trim() === "") {
+  if (input.trim() === "") {
     const source = isInput ? "standard input" : `"${file}"`;
     throw new UsageError(`Cannot read a transaction: ${source} is empty`, {
       fix: ["see the syntax: raft help txn"],
     });
   }
-  return words.trimStart().startsWith("{")
-    ? parseTransactionJson(words)
-    : parseTransactionText(words);
+  return input.trimStart().startsWith("{")
+    ? parseTransactionJson(input)
+    : parseTransactionText(input);
 }
 
-interface Described {
+interface StepOutput {
   readonly document: JsonObject | null;
   readonly lines: readonly string[];
   /** The lines that contain data, which are printed even with `--quiet`. Default: `lines`. */
   readonly asked?: readonly string[];
 }
 
-function askedLines(described: readonly Described[]): string[] {
+function dataLines(described: readonly StepOutput[]): string[] {
   return described.flatMap(({ lines, asked = lines }) => asked);
 }
 
 function describeSteps(
   steps: readonly TransactionStep[],
   results: readonly unknown[],
-): Described[] {
-  return results.map((result, place) => describeStep(steps[place]!, result));
+): StepOutput[] {
+  return results.map((result, index) => describeStep(steps[index]!, result));
 }
 
 /** The kind of `step` determines the type of `result`. */
-function describeStep(step: TransactionStep, result: unknown): Described {
+function describeStep(step: TransactionStep, result: unknown): StepOutput {
   if ("put" in step) {
     const { created, previous } = result as PutStepResult;
     const was = previous === null ? {} : { previous: entryFields(previous) };
@@ -105,7 +105,7 @@ function describeStep(step: TransactionStep, result: unknown): Described {
   return {
     document: { succeeded, results: inner.map(({ document }) => document) },
     lines: inner.flatMap(({ lines }) => lines),
-    asked: askedLines(inner),
+    asked: dataLines(inner),
   };
 }
 
@@ -164,7 +164,7 @@ export const txn = declareCommand({
     return {
       document: { succeeded, revision, results: described.map(({ document }) => document) },
       text: described.flatMap(({ lines }) => lines).map((line) => `${line}\n`).join(""),
-      askedText: askedLines(described).join("\n"),
+      quietText: dataLines(described).join("\n"),
       notes: succeeded
         ? [`done, revision ${revision}`]
         : ['a condition was false, so the "then" steps were not run'],

@@ -9,7 +9,7 @@ import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
 import { keyFields, printable, valueFields } from "../../bytes_text.ts";
 import { formatJson, type JsonObject } from "../../format/json.ts";
 
-const WORDS = { put: "put", delete: "del", expire: "expire" } as const;
+const OP_NAMES = { put: "put", delete: "del", expire: "expire" } as const;
 
 /** Linux limits each environment variable to 128 KiB, including its name. */
 const VARIABLE_BYTES_MAX = 127 * 1024;
@@ -18,7 +18,7 @@ export function changeDocument(change: KvChange, withPrevious: boolean): JsonObj
   const { op, key, value, revision, createRevision, version, leaseId, previous } = change;
   const before = previous && { ...valueFields(previous.value), revision: previous.revision };
   return {
-    op: WORDS[op],
+    op: OP_NAMES[op],
     ...keyFields(key),
     ...(op === "put" ? valueFields(value) : {}),
     revision,
@@ -31,7 +31,7 @@ export function changeDocument(change: KvChange, withPrevious: boolean): JsonObj
 export function changeLine({ op, key, value, revision, previous }: KvChange): string {
   const now = op === "put" ? `  ${printable(value)}` : "";
   const was = previous === null ? "" : `  (was ${printable(previous.value)})`;
-  return `${revision}  ${WORDS[op].padEnd(6)}  ${printable(key)}${now}${was}`;
+  return `${revision}  ${OP_NAMES[op].padEnd(6)}  ${printable(key)}${now}${was}`;
 }
 
 export function changeInput(change: KvChange, withPrevious: boolean): {
@@ -43,7 +43,7 @@ export function changeInput(change: KvChange, withPrevious: boolean): {
     environment: {
       RAFT_WATCH_KEY: variableOf(key),
       RAFT_WATCH_VALUE: variableOf(value),
-      RAFT_WATCH_OP: WORDS[op],
+      RAFT_WATCH_OP: OP_NAMES[op],
       RAFT_WATCH_REVISION: String(revision),
     },
     input: new TextEncoder().encode(formatJson(changeDocument(change, withPrevious), false)),

@@ -7,13 +7,13 @@ import { type JsonObject, NoSuchFieldError, readField } from "../../format/json.
 import { changeDocument, changeLine } from "./change_fields.ts";
 
 /** Only a handler that runs child processes needs the optional methods. */
-export interface ChangeReaction {
+export interface ChangeHandler {
   /** True if the handler accepts no more changes, so the watch should end. */
   readonly isOver: boolean;
   /** Resolves when the handler is ready for the next change. */
-  take(change: KvChange): Promise<void>;
+  handle(change: KvChange): Promise<void>;
   /** Called if the watch ends early. Stops a child process that would run until the next change. */
-  breakOff?(): void;
+  abort?(): void;
   /** Called after the last change. Resolves after all pending work has finished. */
   end(): Promise<CommandResult>;
   /** Called on a stop signal. The handler must not start any new work. */
@@ -37,7 +37,7 @@ const ALL_FIELDS: JsonObject = {
 };
 
 /** Changes that arrive together are printed in one write. */
-export class ChangePrinter implements ChangeReaction {
+export class ChangePrinter implements ChangeHandler {
   readonly #clock: Clock;
   readonly #withPrevious: boolean;
   readonly #items: ItemPrinter;
@@ -62,7 +62,7 @@ export class ChangePrinter implements ChangeReaction {
     return this.#hadReader && this.#items.isAbandoned;
   }
 
-  async take(change: KvChange): Promise<void> {
+  async handle(change: KvChange): Promise<void> {
     if (this.#failure !== null) throw this.#failure;
     this.#items.add({
       document: () => changeDocument(change, this.#withPrevious),
@@ -90,7 +90,7 @@ export class ChangePrinter implements ChangeReaction {
   }
 }
 
-export class ChangeCollector implements ChangeReaction {
+export class ChangeCollector implements ChangeHandler {
   readonly isOver = false;
   readonly #changes: JsonObject[] = [];
   readonly #withPrevious: boolean;
@@ -99,7 +99,7 @@ export class ChangeCollector implements ChangeReaction {
     this.#withPrevious = withPrevious;
   }
 
-  take(change: KvChange): Promise<void> {
+  handle(change: KvChange): Promise<void> {
     this.#changes.push(changeDocument(change, this.#withPrevious));
     return Promise.resolve();
   }

@@ -10,7 +10,7 @@ import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
 import { startChild } from "../../child/child.ts";
 import type { CommandResult } from "../../command.ts";
 import { changeInput } from "./change_fields.ts";
-import type { ChangeReaction } from "./change_printer.ts";
+import type { ChangeHandler } from "./change_printer.ts";
 
 /**
  * The ways to handle changes that arrive while the command is running:
@@ -41,7 +41,7 @@ export interface ChangeRunnerOptions {
   readonly ended: (exit: number) => void;
 }
 
-export class ChangeRunner implements ChangeReaction {
+export class ChangeRunner implements ChangeHandler {
   readonly #options: ChangeRunnerOptions;
   #next: KvChange | null = null;
   #child: ProcessGroup | null = null;
@@ -59,19 +59,19 @@ export class ChangeRunner implements ChangeReaction {
     return isUnrunnable(this.#exit);
   }
 
-  async take(change: KvChange): Promise<void> {
+  async handle(change: KvChange): Promise<void> {
     const { mode } = this.#options;
     this.#next = change;
-    if (mode === "restart") this.#makeRoom();
+    if (mode === "restart") this.#stopChild();
     this.#work ??= this.#run();
     if (mode === "queue") await this.#work;
   }
 
   /** In `restart` mode, only the next change would otherwise terminate the command. */
-  breakOff(): void {
+  abort(): void {
     if (this.#options.mode !== "restart") return;
     this.#next = null;
-    this.#makeRoom();
+    this.#stopChild();
   }
 
   async end(): Promise<CommandResult> {
@@ -102,7 +102,7 @@ export class ChangeRunner implements ChangeReaction {
     this.#work = null;
   }
 
-  #makeRoom(): void {
+  #stopChild(): void {
     const child = this.#child;
     if (child === null || this.#isStopping) return;
     this.#isStopping = true;

@@ -7,11 +7,11 @@
 import type { KeyValueWatch } from "../../../../client/key_value/key_value_watch.ts";
 import type { Clock } from "../../../../base/runtime/runtime.ts";
 
-export class KeyAlarm {
+export class KeyWaiter {
   readonly #clock: Clock;
   readonly #watch: KeyValueWatch;
-  #isSet = false;
-  #hasRung = false;
+  #isWatching = false;
+  #isNotified = false;
   #wake = (): void => {};
 
   /**
@@ -26,16 +26,16 @@ export class KeyAlarm {
 
   /** Resolves after the key may have changed since the previous call, or after a timeout. */
   async wait({ pauseMs, leftMs }: { pauseMs: number; leftMs: number }): Promise<void> {
-    if (!this.#hasRung) {
+    if (!this.#isNotified) {
       await new Promise<void>((resolve) => {
-        const timer = this.#clock.setTimer(resolve, this.#isSet ? leftMs : pauseMs);
+        const timer = this.#clock.setTimer(resolve, this.#isWatching ? leftMs : pauseMs);
         this.#wake = () => {
           this.#clock.clearTimer(timer);
           resolve();
         };
       });
     }
-    this.#hasRung = false;
+    this.#isNotified = false;
   }
 
   close(): void {
@@ -45,18 +45,18 @@ export class KeyAlarm {
   async #listen(): Promise<void> {
     try {
       await this.#watch.ready();
-      this.#isSet = true;
-      this.#ring();
-      for await (const _ of this.#watch) this.#ring();
+      this.#isWatching = true;
+      this.#notify();
+      for await (const _ of this.#watch) this.#notify();
     } catch {
       // Fall back to polling. For example, an older cluster does not support watches.
     }
-    this.#isSet = false;
-    this.#ring();
+    this.#isWatching = false;
+    this.#notify();
   }
 
-  #ring(): void {
-    this.#hasRung = true;
+  #notify(): void {
+    this.#isNotified = true;
     this.#wake();
   }
 }

@@ -19,15 +19,15 @@ import { sleep } from "../../../../base/runtime/next_turn.ts";
 import { isFarAbove } from "../../../../core/state_machine/key_value/undone_revisions.ts";
 import type { Index, NodeId } from "../../../../base/types.ts";
 import { keyBytes, keyFields, printable, toBytes, valueFields } from "../../bytes_text.ts";
-import { checkHealth, type HealthCheck, leavingTimeForRead } from "../../cluster/cluster_health.ts";
+import { checkHealth, type HealthCheck, reserveReadTime } from "../../cluster/cluster_health.ts";
 import { viewCluster } from "../../cluster/cluster_view.ts";
 import { lastRevision } from "../../cluster/last_revision.ts";
 import { ownStatusOf } from "../../cluster/own_status.ts";
-import { lookTimes } from "../../cluster/survey_times.ts";
+import { pollTimes } from "../../cluster/survey_times.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { readOptions } from "../../key_value_requests.ts";
-import { KeyAlarm } from "./key_alarm.ts";
+import { KeyWaiter } from "./key_alarm.ts";
 
 export const waitLeader = declareCommand({
   name: "wait leader",
@@ -39,7 +39,7 @@ export const waitLeader = declareCommand({
     const cluster = await context.cluster();
     return waitUntil(context, {
       what: "a leader",
-      look: async () => {
+      poll: async () => {
         const { id, address, term } = await cluster.leader({
           timeoutMs: context.remainingMs(),
         });
@@ -69,8 +69,8 @@ export const waitHealthy = declareCommand({
     const voters = wanted === undefined ? "" : ` with ${counted(wanted, "voter")}`;
     return waitUntil(context, {
       what: `a healthy cluster${voters}`,
-      look: async () => {
-        const check = await checkHealth(context, leavingTimeForRead(lookTimes(context)));
+      poll: async () => {
+        const check = await checkHealth(context, reserveReadTime(pollTimes(context)));
         const count = check.view?.voterCount ?? 0;
         if (check.verdict.status !== "healthy") return { missing: verdictText(check) };
         if (wanted !== undefined && count !== wanted) {
@@ -108,8 +108,8 @@ export const waitSafeToStop = declareCommand({
     const node = given ?? (context.host.environment["RAFT_ADVERTISE"] || undefined);
     return waitUntil(context, {
       what: `a quorum without ${node === undefined ? "any one node" : `node ${node}`}`,
-      look: async (): Promise<Look> => {
-        const check = await checkHealth(context, leavingTimeForRead(lookTimes(context)));
+      poll: async (): Promise<Poll> => {
+        const check = await checkHealth(context, reserveReadTime(pollTimes(context)));
         const { verdict, view } = check;
         const id = view?.members.find((member) =>
           member.isMember && (String(member.id) === node || member.address === node)
@@ -139,15 +139,15 @@ export const waitKey = declareCommand({
   arguments: settings({
     key: data({ placeholder: "K[=V]", summary: "The key, and optionally the expected value" }),
   }),
-  async run(context, { arguments: { key: asked } }) {
-    const at = asked.indexOf("=");
-    const key = keyBytes(at < 0 ? asked : asked.slice(0, at));
-    const value = at < 0 ? null : toBytes(asked.slice(at + 1));
+  async run(context, { arguments: { key: given } }) {
+    const at = given.indexOf("=");
+    const key = keyBytes(at < 0 ? given : given.slice(0, at));
+    const value = at < 0 ? null : toBytes(given.slice(at + 1));
     const { keyValue } = await context.cluster();
     return waitUntil(context, {
       what: value === null ? `key "${printable(key)}"` : `${printable(key)}=${printable(value)}`,
       watch: () => keyValue.watch(key, readOptions(context)),
-      look: async () => {
+      poll: async () => {
         const read = await keyValue.get(key, readOptions(context));
         if (!read.found) return { missing: "the key does not exist" };
         if (value !== null && !isSameBytes(value, read.value)) {
@@ -168,13 +168,13 @@ export const waitAbsent = declareCommand({
   description: "Exits with code 4 if --timeout expires first.",
   examples: { "raft wait absent maintenance": "wait until the key is deleted" },
   arguments: settings({ key: data({ placeholder: "K", summary: "The key" }) }),
-  async run(context, { arguments: { key: asked } }) {
-    const key = keyBytes(asked);
+  async run(context, { arguments: { key: given } }) {
+    const key = keyBytes(given);
     const { keyValue } = await context.cluster();
     return waitUntil(context, {
       what: `key "${printable(key)}" to be deleted`,
       watch: () => keyValue.watch(key, readOptions(context)),
-      look: async () => {
+      poll: async () => {
         const read = await keyValue.get(key, readOptions(context));
         if (read.found) return { missing: `the key exists, at revision ${read.revision}` };
         const document = { ...keyFields(key), absent: true, servedBy: read.servedBy };
@@ -198,8 +198,8 @@ export const waitIndex = declareCommand({
     const cluster = await context.cluster();
     return waitUntil(context, {
       what: `entry ${index} to be committed`,
-      look: async () => {
-        const statuses = await cluster.statusOfAll(lookTimes(context));
+      poll: async () => {
+        const statuses = await cluster.statusOfAll(pollTimes(context));
         const { commitIndex } = viewCluster(statuses);
         const revision = isFarAbove(index, commitIndex)
           ? (await lastRevision(context)).revision
@@ -294,11 +294,11 @@ export const waitMember = declareCommand({
     let index: Index | undefined;
     return waitUntil(context, {
       what: `node ${id} ${STATE_TEXTS[state].awaited}`,
-      look: async (): Promise<Look> => {
+      poll: async (): Promise<Poll> => {
         const membership = await cluster.members({ timeoutMs: context.remainingMs() });
-        const lack = missing(membership, id, state) ??
+        const reason = missing(membership, id, state) ??
           await unapplied(context, membership, { id, index: index ??= membership.commitIndex });
-        if (lack !== null) return { missing: lack };
+        if (reason !== null) return { missing: reason };
         const { configurationIndex } = membership;
         const document = { id, state, configurationIndex };
         return { result: { document, text: `node ${id} ${STATE_TEXTS[state].reached}` } };
@@ -310,40 +310,40 @@ export const waitMember = declareCommand({
 const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 500;
 
-type Look = { readonly result: CommandResult } | { readonly missing: string };
+type Poll = { readonly result: CommandResult } | { readonly missing: string };
 
 interface WaitOptions {
   /** Describes the condition in messages, such as `a leader`. */
   readonly what: string;
   /** A `RaftError` other than `DeniedError` counts as "not yet". */
-  readonly look: () => Promise<Look>;
+  readonly poll: () => Promise<Poll>;
   /** Opens a watch whose events trigger the next check. If omitted, the condition is polled. */
   readonly watch?: () => KeyValueWatch;
 }
 
-async function lookOnce(look: () => Promise<Look>): Promise<Look> {
+async function pollOnce(poll: () => Promise<Poll>): Promise<Poll> {
   try {
-    return await look();
+    return await poll();
   } catch (error) {
     if (error instanceof DeniedError) throw error;
-    const mayPass = error instanceof RaftError ||
+    const isTransient = error instanceof RaftError ||
       (error instanceof CommandFailure && error.isRetryable);
-    if (!mayPass) throw error;
+    if (!isTransient) throw error;
     return { missing: error.message };
   }
 }
 
 async function waitUntil(
   context: CommandContext,
-  { what, look, watch }: WaitOptions,
+  { what, poll, watch }: WaitOptions,
 ): Promise<CommandResult> {
   const { clock } = await context.runtime();
-  let alarm: KeyAlarm | null = null;
+  let waiter: KeyWaiter | null = null;
   let pauseMs = PAUSE_MS_MIN;
   let missing = "";
   try {
     for (let isLast = false;;) {
-      const seen = await lookOnce(look);
+      const seen = await pollOnce(poll);
       if ("result" in seen) return seen.result;
       if (context.signal.aborted) throw new CommandFailure("stopped", { exit: ExitCode.condition });
       context.detail(`not yet: ${seen.missing}`);
@@ -351,22 +351,22 @@ async function waitUntil(
       // The last check may fail only for lack of time, so keep the reason from the check before it.
       const leftMs = context.remainingMs() - PAUSE_MS_MIN;
       if ((!isLast && leftMs > 0) || missing === "") missing = seen.missing;
-      if (leftMs <= 0) throw notInTime(context, what, missing);
+      if (leftMs <= 0) throw timeoutError(context, what, missing);
       isLast = leftMs <= pauseMs;
       if (watch === undefined) {
         await sleep(clock, Math.min(pauseMs, leftMs));
       } else {
-        alarm ??= new KeyAlarm(clock, watch());
-        await alarm.wait({ pauseMs: Math.min(pauseMs, leftMs), leftMs });
+        waiter ??= new KeyWaiter(clock, watch());
+        await waiter.wait({ pauseMs: Math.min(pauseMs, leftMs), leftMs });
       }
       pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
     }
   } finally {
-    alarm?.close();
+    waiter?.close();
   }
 }
 
-function notInTime({ globals }: CommandContext, what: string, missing: string): CommandFailure {
+function timeoutError({ globals }: CommandContext, what: string, missing: string): CommandFailure {
   return new CommandFailure(
     `gave up waiting for ${what} after ${formatDuration(globals.timeoutMs)}`,
     {

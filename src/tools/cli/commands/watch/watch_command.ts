@@ -26,9 +26,9 @@ import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT, CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { prefixHint, readOptions } from "../../key_value_requests.ts";
 import { flagWithValue } from "../../line/typed_again.ts";
-import { onTimeOver } from "../../output/repeated_view.ts";
+import { onTimeout } from "../../output/repeated_view.ts";
 import { onStopSignals, signalExitCode } from "../../terminal.ts";
-import { ChangeCollector, ChangePrinter, type ChangeReaction } from "./change_printer.ts";
+import { ChangeCollector, type ChangeHandler, ChangePrinter } from "./change_printer.ts";
 import { ChangeRunner, EXEC_MODES, isUnrunnable } from "./change_runner.ts";
 
 const watchOptions = settings({
@@ -122,24 +122,24 @@ type Ending = "met" | "unwanted" | "ended";
 
 async function follow(
   watch: KeyValueWatch,
-  { count, goal, reaction }: {
+  { count, goal, handler }: {
     readonly count: number | undefined;
     readonly goal: Goal | null;
-    readonly reaction: ChangeReaction;
+    readonly handler: ChangeHandler;
   },
 ): Promise<Ending> {
   let taken = 0;
   let isMet = false;
   for await (const change of watch) {
-    await reaction.take(change);
-    if (reaction.isOver) return "unwanted";
+    await handler.handle(change);
+    if (handler.isOver) return "unwanted";
     taken += 1;
     isMet ||= goal !== null && change.op === "put" && isSameBytes(change.key, goal.key) &&
       isSameBytes(change.value, goal.value);
     // The revision is 0 during the `--initial` values, which must all be delivered.
     if ((isMet && watch.revision > 0) || taken === count) return "met";
   }
-  return reaction.isOver ? "unwanted" : "ended";
+  return handler.isOver ? "unwanted" : "ended";
 }
 
 /** Suggests `--prefix`, because `raft watch flags/` would otherwise wait forever. */
@@ -149,47 +149,47 @@ async function hintAtPrefix(context: CommandContext, key: string): Promise<void>
     words: ["watch", flagWithValue("--prefix", key)],
     isAwaited: true,
   };
-  (await prefixHint(context, asked)).forEach(context.talk);
+  (await prefixHint(context, asked)).forEach(context.info);
 }
 
-const LOOK_MS = 1_000;
+const CHECK_MS = 1_000;
 /** The number of consecutive failed connection checks before a warning. */
-const LOOKS_MAX = 3;
+const CHECKS_MAX = 3;
 
 /** Reports when the watch loses and regains its connection. Returns a function that stops this. */
-function tellCutOff(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
+function reportOutages(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
   let count = 0;
   let hasBegun = false;
   watch.ready().then(() => hasBegun = true, () => {});
-  const look = (): void => {
+  const check = (): void => {
     // A watch that has not started needs no warning, because it fails at the timeout.
-    if (hasBegun) tell();
+    if (hasBegun) report();
     else if (watch.isCutOff) context.waitsFor("a node to accept the watch");
-    timer = clock.setTimer(look, LOOK_MS);
+    timer = clock.setTimer(check, CHECK_MS);
     clock.unref?.(timer);
   };
-  const tell = (): void => {
-    if (count >= LOOKS_MAX && !watch.isCutOff) context.talk("reconnected: the watch has resumed");
+  const report = (): void => {
+    if (count >= CHECKS_MAX && !watch.isCutOff) context.info("reconnected: the watch has resumed");
     count = watch.isCutOff ? count + 1 : 0;
-    if (count === LOOKS_MAX) {
-      context.talk("no reachable node can serve the watch; it will resume when one is available");
+    if (count === CHECKS_MAX) {
+      context.info("no reachable node can serve the watch; it will resume when one is available");
     }
   };
-  let timer = clock.setTimer(look, LOOK_MS);
+  let timer = clock.setTimer(check, CHECK_MS);
   clock.unref?.(timer);
   return () => clock.clearTimer(timer);
 }
 
 /** Closes the watch at `--timeout`. Returns a function that cancels the timer. */
 function limitTime(context: CommandContext, clock: Clock, watch: KeyValueWatch): () => void {
-  let forget: (() => void) | null = () => {};
+  let cancel: (() => void) | null = () => {};
   // Wait until a node accepts the watch, because an earlier timeout must fail the command.
   watch.ready().then(() => {
-    if (forget !== null) forget = onTimeOver(context, clock, () => watch.close());
+    if (cancel !== null) cancel = onTimeout(context, clock, () => watch.close());
   }, () => {});
   return () => {
-    forget?.();
-    forget = null;
+    cancel?.();
+    cancel = null;
   };
 }
 
@@ -208,18 +208,18 @@ function explainCompacted(error: unknown): never {
   });
 }
 
-async function reactionOf(
+async function handlerOf(
   context: CommandContext,
   { command, flags: { previous: withPrevious, execMode: mode = "queue" } }: {
     readonly command: readonly string[] | undefined;
     readonly flags: WatchFlags;
   },
-): Promise<ChangeReaction> {
+): Promise<ChangeHandler> {
   const { host, isInShell, isJson } = context;
   const { clock } = await context.runtime();
   if (command !== undefined) {
     const ended = (exit: number): void => {
-      if (exit !== 0 && !isUnrunnable(exit)) context.talk(`${command[0]} exited with code ${exit}`);
+      if (exit !== 0 && !isUnrunnable(exit)) context.info(`${command[0]} exited with code ${exit}`);
     };
     return new ChangeRunner({ host, clock, command, mode, withPrevious, ended });
   }
@@ -246,13 +246,13 @@ function checkProgram(
   }
 }
 
-function awaitsSomething({ count, until }: WatchFlags): boolean {
+function hasCondition({ count, until }: WatchFlags): boolean {
   return count !== undefined || until !== undefined;
 }
 
 /** Without `--count` or `--until`, the timeout is the normal end of the watch. */
 function checkDone({ globals }: CommandContext, flags: WatchFlags): void {
-  if (!awaitsSomething(flags)) return;
+  if (!hasCondition(flags)) return;
   const { count, until } = flags;
   const what = until ?? (count === 1 ? "a change" : `${count} changes`);
   throw new CommandFailure(
@@ -303,18 +303,18 @@ export const watch = declareCommand({
     checkProgram(context, command, flags);
     const { keyValue } = await context.cluster();
     const { clock } = await context.runtime();
-    const reaction = await reactionOf(context, { command, flags });
+    const handler = await handlerOf(context, { command, flags });
     const watch = openWatch(keyValue, { key, flags, options: readOptions(context) });
     if (key !== undefined && flags.end === undefined) void hintAtPrefix(context, key);
     let stopExit = 0;
     const stop = (signal: SignalName): void => {
       stopExit = signalExitCode(signal);
-      reaction.stop?.();
+      handler.stop?.();
       watch.close();
     };
     const releases = [
-      onStopSignals(context, stop, () => reaction.kill?.()),
-      tellCutOff(context, clock, watch),
+      onStopSignals(context, stop, () => handler.kill?.()),
+      reportOutages(context, clock, watch),
       limitTime(context, clock, watch),
       ...(command === undefined ? [context.host.onReaderGone(() => watch.close())] : []),
     ];
@@ -322,17 +322,17 @@ export const watch = declareCommand({
       const mayHold = goal !== null && !flags.initial;
       const ending = mayHold && await isReached(context, { keyValue, watch, goal })
         ? "met"
-        : await follow(watch, { count: flags.count, goal, reaction });
-      if (ending === "ended") reaction.breakOff?.();
-      const result = await reaction.end();
+        : await follow(watch, { count: flags.count, goal, handler });
+      if (ending === "ended") handler.abort?.();
+      const result = await handler.end();
       if (stopExit !== 0) return { ...result, exit: stopExit };
       if (ending === "ended") checkDone(context, flags);
-      const isCut = ending === "unwanted" && command === undefined && awaitsSomething(flags);
+      const isCut = ending === "unwanted" && command === undefined && hasCondition(flags);
       return isCut ? { ...result, exit: BROKEN_PIPE_EXIT } : result;
     } catch (error) {
       // Otherwise the program would overlap with the one that the next `raft watch` starts.
-      reaction.breakOff?.();
-      await reaction.end();
+      handler.abort?.();
+      await handler.end();
       explainCompacted(error);
     } finally {
       watch.close();

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { EtcdClient } from "../../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
-import { ownLeaseId } from "../../../../../src/server/gateways/etcd/cluster/etcd_leases.ts";
+import { storeLeaseId } from "../../../../../src/server/gateways/etcd/cluster/etcd_leases.ts";
 
 it("knows the lease that a chosen number names now, not the one before", async () => {
   let named = 5;
@@ -15,7 +15,7 @@ it("knows the lease that a chosen number names now, not the one before", async (
       return Promise.resolve();
     },
   } as unknown as EtcdClient;
-  assert.equal(await ownLeaseId(client, 5n), 5);
+  assert.equal(await storeLeaseId(client, 5n), 5);
   assert.equal(reads, 0, "an index needs no look");
-  assert.equal(await ownLeaseId(client, 77n), 9);
+  assert.equal(await storeLeaseId(client, 77n), 9);
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PromisedReply } from "../../../../../src/server/gateways/etcd/protocols/promised_reply.ts";
-import { RANGES_HELD_BYTES_MAX, RANGES_TOGETHER_MAX } from "../../../../../src/base/limits.ts";
+import { RANGES_HELD_BYTES_MAX, RANGES_PARALLEL_MAX } from "../../../../../src/base/limits.ts";
 import { KEY_VALUE_CALLS } from "../../../../../src/server/gateways/etcd/services/key_value_service.ts";
 import type { EtcdClient } from "../../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
 import {
@@ -12,13 +12,13 @@ import {
 import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/protobuf/binary.ts";
 import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
 import { bytes, put } from "../../../../core/state_machine/key_value/watched_replica.ts";
-import { RangeTurns } from "../../../../../src/server/gateways/etcd/key_value/range_turns.ts";
+import { RangeLimiter } from "../../../../../src/server/gateways/etcd/key_value/range_turns.ts";
 import { PLAIN_RANGE } from "../../../../../src/core/wire/messages/kv_messages.ts";
 import { StoreClient } from "../store_client.ts";
 
 const KEYS = 50;
 const VALUE_BYTES = 100_000;
-/** Many more clients than `RANGES_TOGETHER_MAX`. */
+/** Many more clients than `RANGES_PARALLEL_MAX`. */
 const CLIENTS = 16;
 
 /** Clients of one node, and how many values they have while their ranges are not complete. */
@@ -65,7 +65,7 @@ class Readers {
     const wanted = { key: bytes(`a${first}`), rangeEnd: bytes("b"), ...more };
     const request = { ...decodeMessage(RangeRequest, new Uint8Array(0)), ...wanted };
     const call = KEY_VALUE_CALLS.unary!["etcdserverpb.KV/Range"]!;
-    const response: Sendable<RangeResponse> = await new PromisedReply(call).ask(client, request);
+    const response: Sendable<RangeResponse> = await new PromisedReply(call).run(client, request);
     const sent = decodeMessage(RangeResponse, encodeMessage(RangeResponse, response));
     assert.equal(sent.kvs.length, KEYS);
     this.#held.delete(client);
@@ -82,7 +82,7 @@ describe("large ranges", () => {
     while (readers.answered < CLIENTS) await readers.store.clock.settle();
     await all;
     // Each client has a first page, of about a MiB.
-    const mostWanted = CLIENTS * 11 + (RANGES_TOGETHER_MAX + 1) * KEYS;
+    const mostWanted = CLIENTS * 11 + (RANGES_PARALLEL_MAX + 1) * KEYS;
     assert.ok(readers.mostHeld <= mostWanted, `${readers.mostHeld} values, want ${mostWanted}`);
   });
 
@@ -154,7 +154,7 @@ describe("large ranges", () => {
 
   it("are kept no longer than until the next one is read", async () => {
     const { store: { node, clock } } = new Readers();
-    const turns = RangeTurns.at(node);
+    const turns = RangeLimiter.at(node);
     const range = { ...PLAIN_RANGE, keys: { key: bytes("a"), end: bytes("b") } };
     let readCount = 0;
     const read = async (revision: number): Promise<void> => {

@@ -7,7 +7,7 @@ import {
   stream,
 } from "../../../../../src/server/gateways/etcd/etcd_calls.ts";
 import { EtcdError, GRPC_STATUS } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
-import { answerGrpc } from "../../../../../src/server/gateways/etcd/protocols/grpc_calls.ts";
+import { handleGrpc } from "../../../../../src/server/gateways/etcd/protocols/grpc_calls.ts";
 import { KEY_VALUE_CALLS } from "../../../../../src/server/gateways/etcd/services/key_value_service.ts";
 import { Stopping } from "../../../../../src/server/gateways/etcd/stopping.ts";
 import { PutRequest, PutResponse } from "../../../../../src/core/wire/etcd/key_value_messages.ts";
@@ -51,7 +51,7 @@ function begin(
   const stopping = new Stopping();
   const client = new StoreClient();
   const call = new ManualCall(path, headers);
-  const answer = () => answerGrpc(call, { client, calls, stopping });
+  const answer = () => handleGrpc(call, { client, calls, stopping });
   return { call, stopping, answer, client };
 }
 

@@ -11,7 +11,7 @@ import {
   unary,
 } from "../../../../../src/server/gateways/etcd/etcd_calls.ts";
 import { etcdError } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
-import { answerHttp } from "../../../../../src/server/gateways/etcd/protocols/json_gateway.ts";
+import { handleHttp } from "../../../../../src/server/gateways/etcd/protocols/json_gateway.ts";
 import { Stopping } from "../../../../../src/server/gateways/etcd/stopping.ts";
 import {
   PutRequest,
@@ -24,7 +24,7 @@ import { Http1Peer, post } from "../../http/http1_peer.ts";
 
 /** A gateway that puts without a store, and a client of it. */
 class Gateway {
-  readonly peer = new Http1Peer((exchange) => answerHttp(exchange, this.#answering));
+  readonly peer = new Http1Peer((exchange) => handleHttp(exchange, this.#answering));
   readonly stopping = new Stopping();
   /** What the watch has heard. */
   readonly events: string[] = [];

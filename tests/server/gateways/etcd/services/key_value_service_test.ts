@@ -124,7 +124,7 @@ describe("KV", () => {
       compare: [{ target: "MOD", key, modRevision: 0 }],
       success: [{ requestPut: { key } }],
     });
-    const answer = reply.ask(client, decodeMessage(TxnRequest, create));
+    const answer = reply.run(client, decodeMessage(TxnRequest, create));
     // It has to end, or the call would never be counted as over.
     const ended = assert.rejects(answer, EtcdError);
     reply.abort();

@@ -17,7 +17,7 @@ class LeaseWorld {
     const call = LEASE_CALLS.unary![`etcdserverpb.Lease/Lease${name}`]!;
     try {
       const reply = new PromisedReply(call);
-      const { header: _, ...rest } = await reply.ask(this.client, request) as object & {
+      const { header: _, ...rest } = await reply.run(this.client, request) as object & {
         header: unknown;
       };
       return rest;

@@ -34,7 +34,7 @@ class TurnsWorld {
   /** Calls, and notes the answer. */
   call(name: string, path: string, request: object): Wait {
     const stop = new PromisedReply(UNARY[path]!);
-    const answer = stop.ask(this.client, request);
+    const answer = stop.run(this.client, request);
     answer.then((response) => {
       const { key, leader, kv } = response as Record<string, Partial<KeyValue> | undefined>;
       const place = (leader ?? kv)?.key ?? (key as Uint8Array | undefined) ?? bytes("");

@@ -12,7 +12,7 @@ import {
   GRPC_STATUS,
 } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
 import { WATCH_CALLS } from "../../../../../src/server/gateways/etcd/services/watch_service.ts";
-import { MissedRoom } from "../../../../../src/server/gateways/etcd/watches/missed_room.ts";
+import { CatchUpBudget } from "../../../../../src/server/gateways/etcd/watches/missed_room.ts";
 import type {
   Event,
   WatchCreateRequest,
@@ -265,16 +265,16 @@ describe("Watch", () => {
   it("keeps a bounded part of what was missed, until it is read", async () => {
     const world = new WatchStreamWorld();
     const { node } = world.client;
-    const others = new MissedRoom(node);
+    const others = new CatchUpBudget(node);
     const isFree = (): boolean => {
-      const isTaken = others.take(WATCHES_MISSED_BYTES_MAX);
+      const isTaken = others.reserve(WATCHES_MISSED_BYTES_MAX);
       others.free();
       return isTaken;
     };
     const names = ["a1", "a2", "a3", "a4", "a5"];
     await world.write(...names.map((name) => put(name, "x".repeat(60_000))), put("x"));
     const past = { ...A_TO_C, startRevision: 11 };
-    others.take(WATCHES_MISSED_BYTES_MAX);
+    others.reserve(WATCHES_MISSED_BYTES_MAX);
     assert.deepEqual(
       countEvents(await world.create(past)),
       ["0 16:0", ...names.map((_, i) => `0 ${11 + i}:1`)],
@@ -309,7 +309,7 @@ describe("Watch", () => {
         responses.takesMore = false;
         told.push(0);
         responses.send = (_response, events) => {
-          for (const piece of events?.pieces ?? []) {
+          for (const piece of events?.chunks ?? []) {
             waiting.add(piece.buffer);
             told[i]! += piece.length;
           }

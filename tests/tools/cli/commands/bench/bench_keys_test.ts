@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import {
   benchKey,
   commonPrefix,
-  OwnKeys,
+  PreloadedKeys,
   putBenchKey,
 } from "../../../../../src/tools/cli/commands/bench/bench_keys.ts";
 import { FakeCluster } from "../../fake_cluster.ts";
@@ -32,7 +32,7 @@ describe("OwnKeys", () => {
     await keyValue.put("k000000000000007", "old");
     await keyValue.put("other", "old");
     const { signal } = new AbortController();
-    const keys = new OwnKeys({ keyValue, timeoutMs: 1_000, signal });
+    const keys = new PreloadedKeys({ keyValue, timeoutMs: 1_000, signal });
     await keys.write({ count: 300, valueBytes: 8 });
     assert.equal(items.size, 301);
     await keys.remove();
@@ -44,7 +44,7 @@ describe("OwnKeys", () => {
     const stop = new AbortController();
     cluster.onAsk = (count) => count >= 10 && stop.abort();
     const { items, keyValue } = cluster;
-    const keys = new OwnKeys({ keyValue, timeoutMs: 1_000, signal: stop.signal });
+    const keys = new PreloadedKeys({ keyValue, timeoutMs: 1_000, signal: stop.signal });
     await keys.write({ count: 100_000, valueBytes: 8 });
     assert.ok(items.size > 0 && items.size < 1_000, `${items.size} keys`);
     await keys.remove();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Cluster } from "../../../../../src/tools/cli/cluster_client.ts";
-import { DemoError, DemoStory } from "../../../../../src/tools/cli/commands/demo/demo_story.ts";
+import { DemoError, DemoTour } from "../../../../../src/tools/cli/commands/demo/demo_story.ts";
 import type { LocalCluster } from "../../../../../src/tools/cli/commands/demo/local_cluster.ts";
 import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";
 
@@ -21,7 +21,7 @@ describe("DemoStory", () => {
     };
     const nodes = { heal: () => {}, nodes: [], endpoints: [] } as unknown as LocalCluster;
     const leader = () => Promise.reject(new DemoError("none"));
-    const story = new DemoStory({
+    const story = new DemoTour({
       runtime: await detectRuntime(),
       nodes,
       cluster: { leader } as unknown as Cluster,
@@ -30,7 +30,7 @@ describe("DemoStory", () => {
       pauseMs: 1,
       signal,
     });
-    await assert.rejects(story.tell(), DemoError);
+    await assert.rejects(story.run(), DemoError);
     assert.equal(listeners, 0);
   });
 });

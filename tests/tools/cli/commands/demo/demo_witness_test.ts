@@ -1,7 +1,7 @@
 /** A demo with a witness, as far as it takes no processes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { consequences } from "../../../../../src/tools/cli/commands/demo/demo_commands.ts";
+import { quorumNotes } from "../../../../../src/tools/cli/commands/demo/demo_commands.ts";
 import {
   LocalCluster,
   type LocalClusterOptions,
@@ -36,7 +36,7 @@ describe("a demo with a witness", () => {
   for (const [count, side, note] of faults) {
     it(`says what follows where of ${count} nodes ${side.join(", ")} work together`, () => {
       const { nodes, witness } = clusterOf(count);
-      assert.match(consequences({ nodes, witness, largestSide: () => side }).join(), note);
+      assert.match(quorumNotes({ nodes, witness, largestSide: () => side }).join(), note);
     });
   }
 });

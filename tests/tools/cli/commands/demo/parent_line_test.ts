@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { cutWords, heedParent } from "../../../../../src/tools/cli/commands/demo/parent_line.ts";
+import {
+  attachParent,
+  blockCommand,
+} from "../../../../../src/tools/cli/commands/demo/parent_line.ts";
 import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";
 import type { ByteStream, NetworkError } from "../../../../../src/base/runtime/runtime.ts";
 import { FakeInput } from "../../fake_host.ts";
@@ -14,7 +17,7 @@ describe("heedParent", () => {
       end = callback;
       hear = (words) => data!(new TextEncoder().encode(words));
     };
-    const { runtime: { network }, released } = heedParent(input, await detectRuntime());
+    const { runtime: { network }, released } = attachParent(input, await detectRuntime());
     const peer = await network.listen({
       host: "127.0.0.1",
       port: 0,
@@ -26,13 +29,13 @@ describe("heedParent", () => {
 
     const stream = await dial();
     const ended = new Promise((closed) => stream.start({ data: () => {}, closed }));
-    const words = cutWords(["127.0.0.1:1", address]);
+    const words = blockCommand(["127.0.0.1:1", address]);
     hear(`hello\n${words.slice(0, 7)}`);
     hear(words.slice(7));
     await ended;
     await assert.rejects(dial(), ({ code }: NetworkError) => code === "EHOSTUNREACH");
 
-    hear(cutWords([]));
+    hear(blockCommand([]));
     (await dial()).destroy();
     await peer.close();
     end();

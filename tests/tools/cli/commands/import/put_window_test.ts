@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PutWindow } from "../../../../../src/tools/cli/commands/import/put_window.ts";
 import {
-  IMPORT_BYTES_UNDER_WAY_MAX,
-  IMPORT_PUTS_UNDER_WAY_MAX,
+  IMPORT_INFLIGHT_BYTES_MAX,
+  IMPORT_INFLIGHT_PUTS_MAX,
 } from "../../../../../src/base/limits.ts";
 
 /** Lets everything that only waits for promises go on. */
@@ -42,12 +42,12 @@ class HeldPuts {
 describe("PutWindow", () => {
   it("has so many puts under way and no more", async () => {
     const puts = new HeldPuts();
-    for (let line = 1; line <= IMPORT_PUTS_UNDER_WAY_MAX; line += 1) {
+    for (let line = 1; line <= IMPORT_INFLIGHT_PUTS_MAX; line += 1) {
       assert.equal(await puts.add(line), true);
     }
     const next = puts.add(1_000);
     await turn();
-    assert.equal(puts.sent.length, IMPORT_PUTS_UNDER_WAY_MAX);
+    assert.equal(puts.sent.length, IMPORT_INFLIGHT_PUTS_MAX);
     await puts.end(7);
     assert.equal(await next, true);
     assert.equal(puts.sent.at(-1), 1_000);
@@ -56,13 +56,13 @@ describe("PutWindow", () => {
 
   it("has so many bytes under way and no more, but never waits for nobody", async () => {
     const puts = new HeldPuts();
-    assert.equal(await puts.add(1, { bytes: IMPORT_BYTES_UNDER_WAY_MAX + 1 }), true);
+    assert.equal(await puts.add(1, { bytes: IMPORT_INFLIGHT_BYTES_MAX + 1 }), true);
     const next = puts.add(2);
     await turn();
     assert.deepEqual(puts.sent, [1]);
     await puts.end(1);
     assert.equal(await next, true);
-    await puts.add(3, { bytes: IMPORT_BYTES_UNDER_WAY_MAX - 1 });
+    await puts.add(3, { bytes: IMPORT_INFLIGHT_BYTES_MAX - 1 });
     const last = puts.add(4);
     await turn();
     assert.deepEqual(puts.sent, [1, 2, 3]);
@@ -98,7 +98,7 @@ describe("PutWindow", () => {
 
   it("gives up waiting for room where a put fails", async () => {
     const puts = new HeldPuts();
-    await puts.add(1, { bytes: IMPORT_BYTES_UNDER_WAY_MAX });
+    await puts.add(1, { bytes: IMPORT_INFLIGHT_BYTES_MAX });
     const next = puts.add(2);
     await puts.end(1, "fail");
     assert.equal(await next, false);

@@ -16,7 +16,7 @@ function decode(command: KvCommand) {
   const payload = new Uint8Array([...new Uint8Array(15), 1, ...encodeKvCommand(command)]);
   const kind = EntryKind.command;
   const entry = { index: 7, term: 1, timestampMs: 0, kind, payload };
-  const decoded = decodeEntry(entry as Parameters<typeof decodeEntry>[0], { isWhole: true });
+  const decoded = decodeEntry(entry as Parameters<typeof decodeEntry>[0], { isFull: true });
   assert.ok(decoded !== null);
   return { ...decoded, command: decoded.document["command"] as Record<string, unknown> };
 }

@@ -8,17 +8,17 @@ import {
 } from "../../../../../src/tools/cli/commands/start/node_plan.ts";
 import { startSettings } from "../../../../../src/core/config/start_settings.ts";
 import { deriveClusterId } from "../../../../../src/server/startup/cluster_id.ts";
-import type { KnownAs } from "../../../../../src/core/storage/directory/identity_file.ts";
+import type { OwnMembership } from "../../../../../src/core/storage/directory/identity_file.ts";
 import { FakeMachine } from "../../../../server/node/port/fake_machine.ts";
 
-function plan(flags: Record<string, unknown>, known: KnownAs | null = null): NodePlan {
+function plan(flags: Record<string, unknown>, known: OwnMembership | null = null): NodePlan {
   return planNode(
     resolveSettings(startSettings, { flags: { id: "1", ...flags }, environment: {}, file: null }),
     known,
   );
 }
 
-const known: KnownAs = { clusterId: "c", clusterName: "blue", address: "10.0.0.2:7248" };
+const known: OwnMembership = { clusterId: "c", clusterName: "blue", address: "10.0.0.2:7248" };
 const peers = "1=10.0.0.1:7238,2=10.0.0.2:7238";
 
 describe("planNode", () => {

@@ -13,7 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { parseCertificates } from "../../../../../src/tools/cli/commands/tls/certificate.ts";
-import { judgeCertificate } from "../../../../../src/tools/cli/commands/tls/judge_certificate.ts";
+import { checkCertificate } from "../../../../../src/tools/cli/commands/tls/judge_certificate.ts";
 import { systemMachine } from "../../../../../src/base/runtime/shared/system_machine.ts";
 import { SystemUserFiles } from "../../../../../src/base/runtime/shared/system_user_files.ts";
 import { TestAuthority } from "../../../../e2e/kit/certificates.ts";
@@ -250,7 +250,7 @@ describe("raft tls check", () => {
     const shown = parseCertificates(desk.read("tls/node-1/node.crt"));
     const judge = async (address: string): Promise<string> => {
       const options = { name: "node", nowMs: Date.now(), address };
-      return (await judgeCertificate(shown, null, options)).map(({ status }) => status).join();
+      return (await checkCertificate(shown, null, options)).map(({ status }) => status).join();
     };
     assert.equal(await judge("db1.example:7238"), "ok");
     assert.equal(await judge("two.db.example:7238"), "ok");
@@ -284,7 +284,7 @@ describe("raft tls host", () => {
     assert.deepEqual([renewed.name, renewed.files], ["host-node-1", ["node.crt"]]);
     const shown = parseCertificates(desk.read("tls", "host-node-1", "node.crt"));
     const nowMs = shown[0]!.expiresAtMs;
-    const [expired] = await judgeCertificate(shown, null, { name: "node.crt", nowMs });
+    const [expired] = await checkCertificate(shown, null, { name: "node.crt", nowMs });
     assert.match(expired!.fix[0]!, /raft tls host node-1 --renew/);
   });
 });

@@ -23,7 +23,7 @@ class HandHost extends FakeHost {
     const ended = new Promise<number>((resolve) => void (end = resolve));
     this.runs.push({ options, end });
     const signal = (name: SignalName): void => void this.signals.push(name);
-    return { id: "7", ended, isAlive: () => true, outOfReach: () => [], signal };
+    return { id: "7", ended, isAlive: () => true, foreignProcesses: () => [], signal };
   }
 
   /** The keys of the changes that there was a run for. */
@@ -44,7 +44,9 @@ async function run(mode: ExecMode) {
   const command = ["program"];
   const runner = new ChangeRunner({ host, clock, command, mode, withPrevious: false, ended });
   const given = (async () => {
-    for (const line of ["1 put a x", "2 put b x", "3 delete c"]) await runner.take(changeOf(line));
+    for (const line of ["1 put a x", "2 put b x", "3 delete c"]) {
+      await runner.handle(changeOf(line));
+    }
   })();
   await settle();
   assert.deepEqual(host.keys, ["a"]);
@@ -92,7 +94,7 @@ describe("ChangeRunner", () => {
 
   it("leaves no program behind that only the next change would have ended", async () => {
     const { host, runner } = await run("restart");
-    runner.breakOff();
+    runner.abort();
     assert.deepEqual(host.signals, ["SIGTERM", "SIGTERM"]);
     const end = runner.end();
     host.runs[1]!.end(143);
