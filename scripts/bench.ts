@@ -1,31 +1,28 @@
 /**
- * Measures clusters of three processes, or as many as told, on loopback with their data on a real
- * disk: the compiled binary, and beside it whatever else is named, in turn, round after round.
+ * Benchmarks the compiled binary, and optionally other systems, as clusters of processes on
+ * loopback with their data on a real disk. Each round measures the systems in turn.
  *
  * Usage: npm run bench -- [--against NAME,…] [--scenarios NAME,…] [--seconds N] [--warm-up N]
  *   [--nodes N] [--rounds N] [--in-flight N,…] [--clients N] [--size BYTES] [--keys N]
  *   [--entries N] [--kills N] [--rate N] [--heartbeat MS] [--election-timeout MS]
  *   [--older BINARY] [--dir FOLDER] [--output FILE] [--list]
  *
- *   --against    other systems, such as etcd; node, deno and bun are this one from its source
- *   --older      nodes of another binary as well, under the load of this one
- *   --scenarios  what to measure; everything but `many`, which takes long, unless given
- *   --seconds    how long each load is measured; 5 unless given
- *   --warm-up    how many seconds each load runs before it is measured; 3 unless given
- *   --nodes      how many nodes a cluster has; 3 unless given
- *   --rounds     3 unless given; the tables have medians
- *   --dir        where the data goes; tmp/bench unless given
- *   --output     where the document with all figures goes; FOLDER/results.json unless given
- *   --list       tells systems and scenarios, and measures nothing
+ *   --against    other systems, such as etcd; node, deno and bun run this project from source
+ *   --older      also measures nodes of another binary, with the current load generator
+ *   --scenarios  what to measure (default: all except many, watch-one and watch-many)
+ *   --seconds    how long each load is measured (default: 5)
+ *   --warm-up    seconds that each load runs before it is measured (default: 3)
+ *   --nodes      nodes per cluster (default: 3)
+ *   --rounds     number of rounds; the tables show medians (default: 3)
+ *   --dir        folder for the data (default: tmp/bench)
+ *   --output     JSON file for all results (default: FOLDER/results.json)
+ *   --list       lists the systems and scenarios, and exits
  *
- * With E2E_TLS=1 raft and etcd prove who they are, and encrypt, between nodes and for clients.
+ * With E2E_TLS=1, raft and etcd use mutual TLS for peers and clients.
  *
- * The warm-up is the same for every system: a server in JavaScript is compiled by its use, which
- * takes seconds of load, and what was compiled ahead loses nothing by it.
- *
- * One load generator drives all: its loops, keys, values and histogram are those of `raft bench`,
- * and its share of the processor is in the tables, with that of everything else on the machine:
- * where that is not small, processor time and ratios mean something, and rates do not.
+ * Every system gets the same warm-up, because JIT compilation takes seconds of load. All systems
+ * are driven by the load generator of `raft bench`. The tables show its CPU share, and that of all
+ * other processes. If those are high, trust only CPU times and ratios, not throughput.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
@@ -65,7 +62,7 @@ const values = readOptions(import.meta.url, {
   "list": { type: "boolean", default: false },
 });
 
-/** The members of `all` that a flag names. */
+/** Returns the items of `all` that the flag selects. */
 function named<T extends { readonly name: string }>(
   flag: "against" | "scenarios",
   all: readonly T[],
@@ -93,7 +90,6 @@ const settings: BenchSettings = {
 
 const nodes = readWholeNumber(values, "nodes");
 
-/** Why a scenario is not measured of a system; null where it is. */
 function reasonToSkip(system: System, { nodesMin = 1, isFor }: Scenario): string | null {
   if (nodes < nodesMin) return `it takes ${nodesMin} nodes to show it`;
   return isFor?.(system) === false ? `${system.name} cannot do it` : null;
@@ -184,5 +180,5 @@ if (values.list) {
 } else {
   await main();
 }
-// Clients that failed to connect may still wait for something.
+// Clients that failed to connect may keep the event loop alive.
 process.exit(0);

@@ -1,19 +1,18 @@
 /**
- * Measures how cost grows, and draws it: throughput and latency of the compiled binary against the
- * number in flight, the size of values, the size of the cluster, the number of keys, the length of
- * the log, and the distance between nodes.
+ * Measures and plots how the throughput and latency of the compiled binary scale with requests in
+ * flight, value size, cluster size, key count, log length and network delay.
  *
  * Usage: npm run bench:growth -- [--only NAME,…] [--seconds N] [--rounds N] [--dir FOLDER]
  *   [--out FOLDER] [--draw]
  *
- *   --only     which lines to measure anew; the others stay as they are
- *   --seconds  how long each point is measured; 4 unless given
- *   --rounds   how often; 3 unless given, and each point is the median
- *   --dir      where the data goes; tmp/growth unless given
- *   --out      where growth.json and the plots are; docs/reference/plots unless given
- *   --draw     measures nothing, draws what growth.json has
+ *   --only     which parameters to measure again; other results are kept
+ *   --seconds  how long each point is measured (default: 4)
+ *   --rounds   number of rounds; each point is the median (default: 3)
+ *   --dir      folder for the data (default: tmp/growth)
+ *   --out      folder for growth.json and the plots (default: docs/reference/plots)
+ *   --draw     only redraws the plots from growth.json
  *
- * docs/reference/performance.md shows the plots and says why the lines bend.
+ * docs/reference/performance.md shows and explains the plots.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -37,7 +36,7 @@ const values = readOptions(import.meta.url, {
 
 const dataPath = join(values.out, "growth.json");
 
-/** What was measured, by the name of what grows. */
+/** Results by parameter name. */
 type Measured = Record<string, { readonly machine: unknown; readonly points: readonly Point[] }>;
 
 function read(): Measured {
@@ -61,7 +60,7 @@ async function measurePoint(growth: Growth, x: number, durationMs: number): Prom
   }
 }
 
-/** Measures every size in turn, round after round. */
+/** Returns the median over all rounds for each parameter value. */
 async function measure(growth: Growth): Promise<Point[]> {
   const durationMs = 1_000 * readPositive(values, "seconds");
   const rounds: Point[][] = growth.at.map(() => []);

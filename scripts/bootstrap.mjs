@@ -1,12 +1,12 @@
 /**
- * Installs the pinned dependencies when they are missing or differ from package-lock.json, then
- * runs the TypeScript script named in the arguments on Bun. What `npm ci` has installed stays:
- * another install would take it away from under whatever else runs in this folder.
+ * Installs the pinned dependencies if they are missing or differ from package-lock.json, then runs
+ * the given TypeScript script on Bun. An up-to-date install is left alone, because reinstalling
+ * would break other processes that run in this folder.
  *
  * Usage: node scripts/bootstrap.mjs SCRIPT [ARGUMENT…]
  *
- * This is plain JavaScript because it is the first thing that runs in a fresh clone, and Node 20
- * cannot run TypeScript. Everything after it may use the installed tools.
+ * This file is plain JavaScript because it runs first in a fresh clone, and Node 20 cannot run
+ * TypeScript.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
@@ -20,7 +20,6 @@ const tools = join(modules, ".bin");
 const windows = process.platform === "win32";
 const bun = join(tools, windows ? "bun.exe" : "bun");
 
-/** The packages in a lock file; none where there is no such file. */
 function packagesIn(lock) {
   return existsSync(lock) ? JSON.parse(readFileSync(lock, "utf8")).packages : {};
 }
@@ -30,8 +29,8 @@ function isForThisMachine({ os = [process.platform], cpu = [process.arch] }) {
 }
 
 /**
- * Whether npm's own note of what it has installed, its last step, has all that is wanted. Bun does
- * not run where the scripts of the packages have not.
+ * Compares package-lock.json with the hidden lock file that npm writes as its last step. Also runs
+ * Bun, which fails if the packages' install scripts were skipped.
  */
 function isInstalled() {
   const installed = packagesIn(join(modules, ".package-lock.json"));
@@ -47,7 +46,7 @@ function install() {
   console.error("bootstrap: installing the pinned dependencies with npm ci");
   const result = spawnSync(windows ? "npm.cmd" : "npm", ["ci", "--no-fund", "--no-audit"], {
     cwd: root,
-    // npm talks to stderr's place: stdout belongs to the script that runs afterwards.
+    // Redirect npm's output to stderr, because stdout belongs to the script.
     stdio: ["ignore", 2, 2],
     shell: windows,
   });
@@ -57,14 +56,14 @@ function install() {
   }
 }
 
-/** Runs the script and ends as it ends: same exit code, or the same signal's code. */
+/** Runs the script and exits with its exit code, or with 128 plus its signal number. */
 function run(script, scriptArguments) {
   const child = spawn(bun, [join(root, script), ...scriptArguments], {
     cwd: root,
     stdio: "inherit",
     env: { ...process.env, PATH: `${tools}${delimiter}${process.env.PATH ?? ""}` },
   });
-  // A terminal sends its signals to the child as well; a supervisor sends them to us alone.
+  // A terminal also signals the child, but a supervisor signals only this process.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
     process.on(signal, () => {
       if (signal !== "SIGINT" || !process.stdin.isTTY) child.kill(signal);

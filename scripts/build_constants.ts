@@ -3,14 +3,14 @@ import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** The short hash of the checked-out commit, marked when files differ from it. */
+/** The short hash of the checked-out commit, with "-dirty" if files are modified. */
 export function currentCommit(root: string): string {
   const command = ["describe", "--always", "--dirty", "--abbrev=12", "--match=no-tag"];
   const git = spawnSync("git", command, { cwd: root, encoding: "utf8" });
   return git.status === 0 ? git.stdout.trim() : "unknown";
 }
 
-/** The constants that cli.ts may read, as source text; where it runs from source there are none. */
+/** The constants for cli.ts, as source text. They are undefined when it runs from source. */
 export function buildConstants(root: string, commit: string): Record<string, string> {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   return {

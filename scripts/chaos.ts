@@ -1,13 +1,13 @@
 /**
- * Adds and removes members, moves leadership and kills nodes under load; see
+ * Adds and removes members, transfers leadership and kills nodes under load; see
  * tests/e2e/kit/chaos.ts.
  *
  * Usage: bun scripts/chaos.ts [--seconds N] [--transfers N] [--kill-every MILLISECONDS] [--seed S]
  *   [--logs DIR]
  *
- * Prints what happens, and in the end what was counted. The exit code is 0 where every acknowledged
- * write was there, at every node, and clients were told nothing but applied, not applied or
- * unknown. The program is dist/raft; see tests/e2e/kit/run_raft.ts for another one.
+ * Prints each event and then the totals. Exits with code 0 if every node has every acknowledged
+ * write, and every client result was "applied", "not applied" or "unknown". Runs dist/raft; see
+ * tests/e2e/kit/run_raft.ts to use another binary.
  */
 import { runChaos } from "../tests/e2e/kit/chaos.ts";
 import { readOptions, readWholeNumber } from "./command_line.ts";

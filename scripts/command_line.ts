@@ -1,6 +1,6 @@
 /**
- * The command lines of the scripts beside this file. `--help` prints the comment that a script
- * begins with; what is wrong in a command line is told in one line, and the script ends with 2.
+ * Command line parsing for the scripts in this folder. `--help` prints the script's opening
+ * comment. A usage error prints one line and exits with code 2.
  */
 import { readFileSync } from "node:fs";
 import { parse } from "node:path";
@@ -11,30 +11,29 @@ import { parseDuration } from "../src/core/config/units.ts";
 
 type Options = NonNullable<ParseArgsConfig["options"]>;
 type Values<T extends Options> = ReturnType<typeof parseArgs<{ options: T }>>["values"];
-/** Values of options, one of them the one asked for. */
+/** Parsed option values that may include the option `N`. */
 type Given<N extends string> = { readonly [name in N]?: unknown };
 
-/** Ends the script because of its command line: `message` says what is wrong and what is wanted. */
+/** Exits with a usage error. `message` should state the problem and the expected input. */
 export function refuse(message: string): never {
   const line = message.replaceAll("\n", " ");
   console.error(`${parse(process.argv[1] ?? "").name}: ${line} (see --help)`);
   process.exit(2);
 }
 
-/** The text of the comment that a source file begins with. */
 function leadingComment(source: string): string {
   const lines = source.slice(0, source.indexOf("*/")).split("\n").slice(1, -1);
   return lines.map((line) => line.replace(/^ \* ?/, "")).join("\n");
 }
 
-/** Explains the script at `scriptUrl` and ends, where that is asked for. */
+/** Prints the help text and exits if `--help` was given. */
 function explain(scriptUrl: string): void {
   if (!process.argv.includes("--help")) return;
   console.log(leadingComment(readFileSync(fileURLToPath(scriptUrl), "utf8")));
   process.exit(0);
 }
 
-/** What `read` makes of the command line; refuses what it does not take. */
+/** Calls `read` and turns a `parseArgs` error into a usage error. */
 function readOrRefuse<T>(read: () => T): T {
   try {
     return read();
@@ -44,33 +43,31 @@ function readOrRefuse<T>(read: () => T): T {
   }
 }
 
-/** The options given to the script at `scriptUrl`, which is its `import.meta.url`. */
+/** Parses the options. Pass the script's `import.meta.url` as `scriptUrl`. */
 export function readOptions<const T extends Options>(scriptUrl: string, options: T): Values<T> {
   explain(scriptUrl);
   return readOrRefuse(() => parseArgs({ options }).values);
 }
 
-/** The words given to a script that has no options. */
+/** Returns the positional arguments of a script that has no options. */
 export function readWords(scriptUrl: string): readonly string[] {
   explain(scriptUrl);
   return readOrRefuse(() => parseArgs({ allowPositionals: true }).positionals);
 }
 
-/** The number above 0 that is the value of an option. */
 export function readPositive<N extends string>(values: Given<N>, name: N): number {
   const number = Number(values[name]);
   if (number > 0 && Number.isFinite(number)) return number;
   refuse(`--${name}: want a number above 0, not "${values[name]}"`);
 }
 
-/** The whole number, `least` or more, that is the value of an option. */
+/** Parses an option as an integer that is at least `least`. */
 export function readWholeNumber<N extends string>(values: Given<N>, name: N, least = 1): number {
   const number = Number(values[name]);
   if (number >= least && Number.isSafeInteger(number)) return number;
   refuse(`--${name}: want a whole number above ${least - 1}, not "${values[name]}"`);
 }
 
-/** The same where the option may be left out. */
 export function readOptionalNumber<N extends string>(
   values: Given<N>,
   name: N,
@@ -79,7 +76,7 @@ export function readOptionalNumber<N extends string>(
   return values[name] === undefined ? undefined : readWholeNumber(values, name, least);
 }
 
-/** The time that is the value of an option, such as 30s, in milliseconds. */
+/** Parses a duration option, such as 30s, into milliseconds. */
 export function readDuration<N extends string>(values: Given<N>, name: N): number {
   try {
     return parseDuration(String(values[name]));

@@ -17,10 +17,10 @@ import { compileBinary } from "./release/compile_binary.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const binary = join(root, "dist", "raft");
-/** Which commit the binary was built from: a new commit changes what `raft version` must say. */
+/** Records the commit of the last build, because `raft version` must report the current one. */
 const stamp = join(root, "dist", ".raft-commit");
 
-/** Files outside src/ that decide what the binary is. */
+/** Build inputs outside src/. */
 const otherSources = [
   "cli.ts",
   "mod.ts",
@@ -43,7 +43,7 @@ function build(commit: string): boolean {
   const started = new Date();
   mkdirSync(dirname(binary), { recursive: true });
   if (!compileBinary(root, binary)) return false;
-  // A source that was saved during the build is newer than the binary, not older.
+  // Backdate the binary, so that a source saved during the build triggers a rebuild.
   utimesSync(binary, started, started);
   writeFileSync(stamp, commit);
   return true;

@@ -11,12 +11,12 @@ import { fileURLToPath } from "node:url";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
-/** Runs the demo on our terminal and ends as it ends. */
+/** Runs the demo on this terminal and exits with its exit code. */
 function runDemo(demoArguments: readonly string[]): void {
   const demo = spawn(join(root, "dist", "raft"), ["demo", ...demoArguments], { stdio: "inherit" });
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     process.on(signal, () => {
-      // A terminal has sent its Ctrl-C to the demo already; a second one would mean "at once".
+      // The terminal already sent Ctrl-C to the demo. A second one would force an immediate exit.
       if (signal !== "SIGINT" || !process.stdin.isTTY) demo.kill(signal);
     });
   }

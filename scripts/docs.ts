@@ -1,11 +1,10 @@
 /**
- * Writes the documentation of the library as pages: dist/docs/index.html is where to begin.
+ * Generates the library's API documentation. The start page is dist/docs/index.html.
  *
  * Usage: npm run docs
  *
- * `deno doc` makes the pages, and lists names in no order that helps anybody. So each entry point
- * is given to it with a table of its names in its introduction: those first that are needed first,
- * and none that is deprecated or hidden.
+ * `deno doc` does not list names in a useful order, so this script adds a table of names by topic
+ * to each entry point's introduction. The table omits deprecated and hidden names.
  */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -19,7 +18,7 @@ import { findFiles } from "./test_runner/find_files.ts";
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const target = join(root, "dist", "docs");
 
-/** What a name is about, by the file that it comes from: the first that fits. */
+/** Assigns a name to a topic by its source file. The first match wins. */
 const topics: readonly (readonly [topic: string, files: RegExp])[] = [
   ["A node in your program", /^src\/(?:server\/(?:library|node)|core\/driver)\//],
   ["Clients", /^src\/(?:client|core\/wire\/messages)\/(?!key_value|kv_)/],
@@ -34,7 +33,7 @@ const topics: readonly (readonly [topic: string, files: RegExp])[] = [
   ["Checkers and faults", /^src\/tools\/simulator\//],
 ];
 
-/** What a topic begins with. */
+/** These names are listed first in their topic. */
 const essentials: readonly string[] = [
   ...["Raft", "StartOptions", "RaftClient", "RaftClientOptions", "Session", "KeyValueClient"],
   ...["StateMachine", "Log", "HardStateStore", "ObjectStore", "RaftError", "Runtime"],
@@ -48,7 +47,7 @@ const essentials: readonly string[] = [
   ],
 ];
 
-/** The names that an entry point lists, each with the file that it comes from. */
+/** The names that an entry point exports, each with its source file. */
 function exportedNames(entry: string): Name[] {
   const text = readFileSync(join(root, entry), "utf8");
   const own = text.matchAll(/^export (?:interface|function|class|const) (\w+)/gm);
@@ -66,7 +65,6 @@ function exportedNames(entry: string): Name[] {
 
 interface Name {
   readonly name: string;
-  /** The file that it comes from. */
   readonly path: string;
 }
 
@@ -92,7 +90,7 @@ function printTable(names: readonly Name[]): string {
   return ` * | for | look at |\n * | --- | --- |\n${rows.join("")} *\n`;
 }
 
-/** Says in the page of each name what to import it from: for Deno that is always ".". */
+/** Replaces "." in the import examples that Deno generates with the real module name. */
 function nameImports(entries: readonly string[], { name, target }: Page): void {
   const suites = entries.filter((entry) => entry.endsWith("_contract.ts"));
   const paths = new Map(
@@ -111,7 +109,7 @@ function nameImports(entries: readonly string[], { name, target }: Page): void {
   }
 }
 
-/** Makes the pages of some entry points as one; returns whether they came without a warning. */
+/** Documents the entry points as one module. Returns false on an error or warning. */
 function writePages(entries: readonly string[], page: Page): boolean {
   const folder = mkdtempSync(join(tmpdir(), "raft-docs-"));
   const [introduction = ""] = readFileSync(join(root, entries[0]!), "utf8").split("*/");
@@ -121,7 +119,7 @@ function writePages(entries: readonly string[], page: Page): boolean {
   const more = page.more === undefined ? "" : ` * ${page.more}\n *\n`;
   const text = `${opening}${more}${table}${examples.join("")}*/\n${exported.join("")}`;
   writeFileSync(join(folder, "mod.ts"), text);
-  // What a library does is of no interest here.
+  // Stub out the dependencies, which need no documentation.
   const imports = { "capnp-ts": "data:text/javascript,", "sorted-btree": "data:text/javascript," };
   writeFileSync(join(folder, "deno.json"), JSON.stringify({ imports }));
   const words = ["doc", "--html", "--no-npm", `--name=${page.name}`, `--output=${page.target}`];
@@ -136,13 +134,13 @@ function writePages(entries: readonly string[], page: Page): boolean {
 interface Page {
   readonly name: string;
   readonly target: string;
-  /** Stands below the introduction. */
+  /** Extra text to show below the introduction. */
   readonly more?: string;
 }
 
 readOptions(import.meta.url, {});
 rmSync(target, { recursive: true, force: true });
-// Deno makes only the last folder of a path.
+// Deno does not create parent folders.
 mkdirSync(dirname(target), { recursive: true });
 const suites = findFiles(root, "src/tools/testing").filter((path) =>
   /\/[a-z]\w+_contract\.ts$/.test(path)

@@ -3,8 +3,8 @@
  *
  * Usage: bun scripts/enumerate_crashes.ts [--operation WORD] [--crashes N]
  *
- * `--operation` takes those whose name has the word; `--crashes` is how many crashes in a row are
- * tried (3): with a large number, until no state of the disk appears that was not seen before.
+ * `--operation` selects the operations whose name contains WORD. `--crashes` limits the number of
+ * consecutive crashes (default: 3). The search stops earlier if it finds no new disk state.
  */
 import process from "node:process";
 import { exploreCrashes } from "../tests/kit/crash_points.ts";

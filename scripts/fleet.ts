@@ -1,17 +1,17 @@
 /**
- * Runs five machines with the very same command line, and types nothing else: they found a cluster,
- * are replaced one by one by empty ones, one has its directory overwritten with rubbish, and the
- * leader is gone for good. A client writes all the time.
+ * Tests unattended operation of five machines that all run the same command. They bootstrap a
+ * cluster and are replaced one by one with empty machines. Then one data directory is corrupted,
+ * and the leader is destroyed. A client writes throughout.
  *
  * Usage: bun scripts/fleet.ts [--replace-after 5s] [--logs]
  *
- * It needs Linux, root, unshare, nsenter and ip. Each machine is a network namespace at a bridge,
- * and all of that is in namespaces of this run, which have no way out and end with it. A name in
- * an /etc/hosts of their own leads to the machines that there are.
+ * Needs Linux, root, unshare, nsenter and ip. Each machine is a network namespace on a bridge. The
+ * run has its own namespaces, without outside access, and a private /etc/hosts that resolves one
+ * name to all current machines.
  *
- * The exit code is 0 where the cluster was healthy behind each step, and has every acknowledged
- * write. With --logs, and where it fails, the logs of the machines are printed. The program is
- * dist/raft; see tests/e2e/kit/run_raft.ts for another one.
+ * Exits with code 0 if the cluster is healthy after each step and has every acknowledged write.
+ * Prints the machines' logs on failure or with --logs. Runs dist/raft; see
+ * tests/e2e/kit/run_raft.ts to use another binary.
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -30,13 +30,13 @@ const NAME = "raft.fleet.test";
 const MACHINES = 5;
 const VOTERS = 3;
 
-/** For documentation (RFC 5737): it leads nowhere, also outside. */
+/** Reserved for documentation (RFC 5737), so it is not routed anywhere. */
 const SUBNET = "192.0.2";
 
-/** Memory that is mounted for this run alone; `ip netns` keeps its names there, too. */
+/** A private tmpfs is mounted here. `ip netns` also stores its names in it. */
 const FOLDER = "/run";
 
-/** Set for the process that is in the namespaces. */
+/** This environment variable is set for the process inside the namespaces. */
 const INSIDE = "FLEET_INSIDE";
 
 const values = readOptions(import.meta.url, {
@@ -58,7 +58,7 @@ function say(line: string): void {
   console.log(`${(performance.now() / 1000).toFixed(1).padStart(6)}s  ${line}`);
 }
 
-/** A machine, with a network and a disk of its own. */
+/** A simulated machine with its own network namespace and folder. */
 class Machine {
   readonly name: string;
   readonly host: string;
@@ -95,7 +95,7 @@ class Machine {
     });
   }
 
-  /** Ends its node, and overwrites each file of it. */
+  /** Kills the node and overwrites all its files with random bytes. */
   async spoil(): Promise<void> {
     await this.#process?.kill();
     for (const name of readdirSync(this.folder, { recursive: true })) {
@@ -104,7 +104,7 @@ class Machine {
     }
   }
 
-  /** The cable goes first: nobody hears of its end. */
+  /** Removes the network link first, so that peers do not see the connections close. */
   async destroy(): Promise<void> {
     run(`ip link delete dev ${this.name}`);
     await this.#process?.kill();
@@ -113,7 +113,7 @@ class Machine {
   }
 }
 
-/** The machines that there are, and the name that leads to them. */
+/** The current machines and the host name that resolves to them. */
 class Fleet {
   readonly machines = new Set<Machine>();
   #count = 0;
@@ -128,7 +128,7 @@ class Fleet {
     run("ip link set dev fleet up");
   }
 
-  /** Starts an empty machine, at a new address unless given one. */
+  /** Starts an empty machine, by default at a new address. */
   add(host = `${SUBNET}.${11 + this.#count}`): Machine {
     const machine = new Machine(++this.#count, host);
     this.machines.add(machine);
@@ -153,7 +153,7 @@ class Fleet {
   }
 }
 
-/** Waits until the members are the machines that there are, and `raft health` is content. */
+/** Waits until the members match the current machines and the cluster is healthy. */
 async function awaitHealth(fleet: Fleet, client: RaftClient, gone: number): Promise<void> {
   const look = async (): Promise<string | null> => {
     await elapse(250);
@@ -182,7 +182,7 @@ async function play(fleet: Fleet): Promise<void> {
     const { members } = await client.members();
     const { id, voter } = members.find(({ address }) => address === old.address)!;
     await fleet.remove(old);
-    // Every second one inherits the address.
+    // Every second replacement reuses the old address.
     const { name, host } = fleet.add(at % 2 === 0 ? undefined : old.host);
     say(`${old.name} (${voter ? "voter" : "spare"} ${id}) is replaced by ${name} at ${host}`);
     await awaitHealth(fleet, client, id);
@@ -217,7 +217,7 @@ function printLogs(): void {
   }
 }
 
-// Only the first process of a namespace of its own mounts anything. All others end with it.
+// Mount only as PID 1 of a new namespace. All other processes in it exit with PID 1.
 if (process.pid !== 1 || process.env[INSIDE] === undefined) {
   if (process.platform !== "linux" || process.getuid?.() !== 0) refuse("want root on Linux");
   const apart = ["--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"];
@@ -228,7 +228,7 @@ if (process.pid !== 1 || process.env[INSIDE] === undefined) {
   if (error !== undefined) refuse(`want unshare, of util-linux: ${error.message}`);
   process.exit(status ?? 1);
 }
-// The first process has no default for them.
+// PID 1 has no default signal handlers.
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 const fleet = new Fleet();
 const failure = await play(fleet).then(() => null, (error: Error) => error);

@@ -1,12 +1,11 @@
 /**
- * Feeds every decoder of ours with inputs that are nearly right, for as long as told: see
- * tests/fuzz/fuzzer.ts.
+ * Fuzzes all decoders with nearly valid inputs; see tests/fuzz/fuzzer.ts.
  *
  *     npm run fuzz -- [--for 1m] [--target NAME,…] [--seed N] [--input NUMBER] [--list]
  *
- * The targets take turns, and all inputs follow from the seed: 1 unless given. What a decoder does
- * not bear is made small and printed as a line for tests/fuzz/found_inputs.ts, which keeps it as a
- * test; the run goes on with the other targets, and ends with 1. `--input` tries one input again.
+ * Targets run round-robin. The seed (default: 1) determines all inputs. A failing input is
+ * minimized and printed as a line to add to tests/fuzz/found_inputs.ts. The other targets continue,
+ * and the script exits with code 1. `--input` replays one input.
  *
  * @module
  */
@@ -23,10 +22,10 @@ import {
   refuse,
 } from "./command_line.ts";
 
-/** How long a target has its turn, in milliseconds. */
+/** The time slice of each target. */
 const TURN_MS = 500;
 
-/** So many inputs between two looks at the clock. */
+/** The number of inputs between two checks of the clock. */
 const INPUTS_AT_ONCE = 20;
 
 const values = readOptions(import.meta.url, {
@@ -37,11 +36,10 @@ const values = readOptions(import.meta.url, {
   list: { type: "boolean", default: false },
 });
 
-/** A target under way. */
 interface Turns {
   readonly fuzzer: Fuzzer;
   count: number;
-  /** The most processor time that some inputs in a row took, and the first of them. */
+  /** The CPU time of the slowest batch. `slowest` is the number of its first input. */
   slowestMs: number;
   slowest: number;
   fault: Fault | null;
@@ -54,7 +52,7 @@ function fuzzedTargets(): readonly (typeof targets)[number][] {
   return targets.filter(({ name }) => names?.includes(name) ?? true);
 }
 
-/** Prints what was found, and how to keep it. */
+/** Prints a failure, with the command to replay it and the line for its regression test. */
 function tell({ target, seed, number, input, error }: Fault): void {
   console.log(`\n${target}: input ${number} of seed ${seed}, ${input.length} bytes when small`);
   console.log(error.stack ?? String(error));

@@ -1,13 +1,13 @@
 /**
- * Records incidents on real processes under a light load, two of each kind, and runs each again.
+ * Records two incidents of each kind on real processes under light load, and replays each one.
  *
  * Usage: bun scripts/incidents.ts --out DIR [--only KIND] [--at-once N]
  *
- * The kinds: killed-leader, partition, stopped-disk, full-disk, clock-jump. Beside each
- * KIND-N.incident are KIND-N.faults, which says what was done to which node and when, and the logs
- * of the nodes. Disks need root; a clock jump needs libfaketime, and moves the time of day of one
- * process alone. What cannot be done here is left out, and said. The exit code is 0 where every
- * replay is as it was recorded. The program is dist/raft; see tests/e2e/kit/run_raft.ts.
+ * The kinds are killed-leader, partition, stopped-disk, full-disk and clock-jump. Each run writes
+ * KIND-N.incident, the node logs, and KIND-N.faults with a timeline of the injected faults. Disk
+ * faults need root. A clock jump needs libfaketime and affects only one process. Kinds that cannot
+ * run are reported as skipped. Exits with code 0 if every replay matches its recording. Runs
+ * dist/raft; see tests/e2e/kit/run_raft.ts to use another binary.
  */
 import { spawnSync } from "node:child_process";
 import {
@@ -30,27 +30,26 @@ import { needsTool } from "../tests/kit/tools.ts";
 import { endOnSignal } from "./bench/end_on_signal.ts";
 import { readOptions, readWholeNumber, refuse } from "./command_line.ts";
 
-/** How long all is well before and behind a fault, and how long that lasts, in milliseconds. */
+/** How long the cluster runs normally before and after the fault. */
 const CALM_MS = 3_000;
 const FAULT_MS = 5_000;
 
-/** One recording. */
 interface Scene {
   readonly cluster: TestCluster;
-  /** The node that something happens to. */
+  /** The node that gets the fault. */
   readonly node: TestNode;
-  /** Whether this is the second of its kind. */
+  /** True for the second recording of this kind. */
   readonly isSecond: boolean;
   /** Writes a line of the fault log. */
   readonly note: (text: string) => void;
-  /** What is to be undone in the end, in this order, once no node runs. */
+  /** Cleanup steps. They run in order after all nodes have stopped. */
   readonly undo: (() => void)[];
 }
 
 interface Kind {
-  /** Why it cannot be done here, or false. */
+  /** The reason why this kind cannot run on this machine, or false. */
   readonly skip: string | false;
-  /** Called before the nodes start; returns what does the fault, and ends it. */
+  /** Called before the nodes start. Returns a function that injects and then ends the fault. */
   readonly prepare: (scene: Scene) => () => Promise<void>;
 }
 
@@ -58,7 +57,7 @@ const faketime = ["/usr/lib", "/usr/local/lib"].filter((path) => existsSync(path
   .flatMap((path) => [path, ...readdirSync(path).map((name) => join(path, name))])
   .map((path) => join(path, "faketime", "libfaketimeMT.so.1")).find((path) => existsSync(path));
 
-/** The file systems that are frozen: who writes to one cannot even be killed. */
+/** Frozen file systems. They must be thawed on exit, because their writers cannot be killed. */
 const frozen = new Set<string>();
 
 function freeze(path: string, isFrozen: boolean): void {
@@ -100,7 +99,7 @@ const kinds: Readonly<Record<string, Kind>> = {
     skip: mountSkip || needsTool("fsfreeze"),
     prepare(scene) {
       const { cluster, node, note } = scene;
-      // Its disk is a file on another one. While that is frozen writes return, and syncs do not.
+      // The disk image is on a second file system. Freezing that blocks syncs, but not writes.
       const below = join(cluster.folder, "below");
       mount(scene, below, 64);
       symlinkSync(join(below, "image"), `${node.dataPath}.image`);
@@ -154,7 +153,7 @@ const kinds: Readonly<Record<string, Kind>> = {
   },
 };
 
-/** Records one, and runs it again; whether that was as recorded. */
+/** Records and replays one incident. Returns true if the replay matches. */
 async function record(kind: string, number: number): Promise<boolean> {
   const stem = join(out, `${kind}-${number}`);
   const flags = ["--election-timeout", "1s", "--segment-bytes", "1MiB"];
@@ -167,7 +166,7 @@ async function record(kind: string, number: number): Promise<boolean> {
   try {
     const strike = kinds[kind]!.prepare(scene);
     await cluster.start();
-    // The second one is of a follower.
+    // The second recording targets a follower, except for killed-leader.
     const leader = isSecond && kind !== "killed-leader" ? cluster.others(node)[0]! : node;
     await cluster.lead(leader);
     note(`node ${leader.id} leads, by a transfer if another one did; two clients begin to write`);

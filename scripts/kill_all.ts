@@ -1,12 +1,10 @@
 /**
- * Kills all nodes of a cluster at once, again and again, under full load; see
- * tests/e2e/kit/kill_all.ts.
+ * Repeatedly kills all nodes of a cluster at once under full load; see tests/e2e/kit/kill_all.ts.
  *
  * Usage: bun scripts/kill_all.ts [--rounds N] [--writes N] [--acknowledged-max N] [--seed S]
  *
- * Prints what happens, and in the end what was counted. The exit code is 0 where every acknowledged
- * write was there after every kill. The program is dist/raft; see tests/e2e/kit/run_raft.ts for
- * another one.
+ * Prints each event and then the totals. Exits with code 0 if every acknowledged write survives
+ * every kill. Runs dist/raft; see tests/e2e/kit/run_raft.ts to use another binary.
  */
 import { runKillAll } from "../tests/e2e/kit/kill_all.ts";
 import { readOptions, readWholeNumber } from "./command_line.ts";

@@ -1,7 +1,7 @@
 /**
- * Takes the picture of the README: the live page of a real `raft demo`, just after its leader was
- * killed and some writes went on without it. It needs chromium and pngquant. The letters are
- * those of the system: Roboto in the picture that is checked in.
+ * Takes the README screenshot: the live page of `raft demo` after a leader kill and a few more
+ * writes. Needs chromium and pngquant. The page uses the system font, which was Roboto for the
+ * checked-in picture.
  *
  * Usage: npm run build && bun scripts/live_picture.ts [--port 7238] [--file docs/live.png]
  */
@@ -14,7 +14,7 @@ import { startRaft } from "../tests/e2e/kit/run_raft.ts";
 import { findTool } from "../tests/kit/tools.ts";
 import { readOptions, refuse } from "./command_line.ts";
 
-/** About as wide as a README is shown, with more points for screens that have them. */
+/** About the width of a rendered README, at double resolution for high-density screens. */
 const SCREEN = { viewport: { width: 1040, height: 900 }, deviceScaleFactor: 2 };
 const WRITES = ["put color green", "put size large", "incr visits"];
 
@@ -36,13 +36,13 @@ try {
   const { page } = await openLink(browser, link!, SCREEN);
   await page.getByRole("heading", { name: "Healthy: node" }).waitFor();
   demo.write(["kill leader", ...WRITES, ""].join("\n"));
-  // The new leader has added an entry of its own.
+  // The extra entry is the new leader's no-op.
   await page.getByText(`${WRITES.length + 1} behind`).first().waitFor();
   await page.getByText(/^restart \d$/).waitFor();
   await page.waitForFunction("document.querySelectorAll('.flight').length > 4");
   const { y, height } = (await page.getByRole("region", { name: "To do" }).boundingBox())!;
   const clip = { x: 0, y: 0, width: SCREEN.viewport.width, height: y + height + 12 };
-  // With a palette it has a third of the bytes.
+  // pngquant reduces the file to a third of its size.
   const input = await page.screenshot({ clip });
   const picture = execFileSync("pngquant", ["--nofs", "--strip", "--speed", "1", "-"], { input });
   writeFileSync(file, picture);

@@ -1,15 +1,16 @@
 /**
- * Runs three nodes that take backups under a light load, kills the leader again and again, and
- * shows at the end that each period has one backup, and that each restores to exactly one revision.
+ * Runs three nodes with scheduled backups under light load and repeatedly kills the leader. Then
+ * checks that each period has one backup, and that each backup restores to a single revision.
  *
  * Usage: bun scripts/measure_backups.ts [--binary BIN] [--for 1h] [--every 1m] [--kill-every 5m]
  *          [--port 24300] [--keep-files]
  *
- * A writer sets eight keys to its count, in one transaction. A restored backup has to have all of
- * them with one value and one revision: those that the writer was told, and no older ones than it
- * had been told when the backup began. Every other kill comes just when a backup is being written.
- * The nodes listen on loopback, at --port and the three behind it. Ends with 1 where something is
- * wrong, and leaves its files then.
+ * A writer sets eight keys to a counter in one transaction. In a restored backup, all keys must
+ * have the same value and revision. These must match what the writer received, and be no older than
+ * the last write acknowledged before the backup began. Every second kill happens during a backup.
+ *
+ * The nodes use --port and the next three ports on loopback. On failure, the script keeps its files
+ * and exits with code 1.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -45,21 +46,21 @@ const place = join(folder, "backups");
 const addressOf = (id: number): string => `127.0.0.1:${port + id - 1}`;
 const runtime = await detectRuntime();
 
-/** A backup, as `raft backup ls` tells it. */
+/** One backup in the output of `raft backup ls`. */
 interface Listed {
   readonly file: string;
   readonly time: string;
   readonly verified: boolean;
 }
 
-/** What the writer was told, by its count. */
+/** Acknowledged writes, by counter value. */
 const written = new Map<number, { readonly revision: number; readonly atMs: number }>();
 
 function raft(...words: string[]): string {
   return execFileSync(binary, words, { encoding: "utf8", stdio: "pipe", maxBuffer: 2 ** 28 });
 }
 
-/** It ends with this process, whose pipe it reads. */
+/** The node exits with this process, because its stdin closes. */
 function startNode(name: string, flags: readonly string[]): ChildProcess {
   const log = openSync(join(folder, `${name}.log`), "a");
   const words = ["start", "--data", join(folder, name), "--stop-with-input", ...flags];
@@ -80,7 +81,7 @@ async function kill(child: ChildProcess): Promise<void> {
   if (child.kill("SIGKILL")) await once(child, "exit");
 }
 
-/** Writes until then; returns how many writes failed, and how long the slowest took. */
+/** Writes until `endMs`. Returns the number of failed writes and the highest latency in ms. */
 async function write(store: KeyValueClient, endMs: number): Promise<[number, number]> {
   let [failedCount, slowestMs] = [0, 0];
   for (let count = written.size + 1; Date.now() < endMs; count += 1) {
@@ -98,14 +99,14 @@ async function writeCount(store: KeyValueClient, count: number): Promise<void> {
   written.set(count, { revision, atMs: Date.now() });
 }
 
-/** Resolves when a file at the place changes, or else after a period. */
+/** Resolves when a file in the backup folder changes, or after one period. */
 async function backupBegins(): Promise<void> {
   const watcher = watch(place);
   await once(watcher, "change", { signal: AbortSignal.timeout(everyMs) }).catch(() => {});
   watcher.close();
 }
 
-/** Kills whoever leads, and starts it again; returns how often. */
+/** Periodically kills and restarts the leader. Returns the number of kills. */
 async function killLeaders(client: RaftClient, endMs: number): Promise<number> {
   let count = 0;
   for (let atMs = Date.now() + killEveryMs; atMs < endMs; atMs += killEveryMs) {
@@ -121,7 +122,7 @@ async function killLeaders(client: RaftClient, endMs: number): Promise<number> {
   return count;
 }
 
-/** Restores a backup and starts its node; what is wrong with it, or null. */
+/** Restores a backup and checks its content. Returns an error message, or null. */
 async function faultOf({ file, time }: Listed): Promise<string | null> {
   const data = join(folder, "restored");
   raft("snapshot", "restore", join(place, file), "--data", data, "--id", "1");
@@ -148,7 +149,7 @@ async function faultOf({ file, time }: Listed): Promise<string | null> {
   }
 }
 
-/** Says what the place has; returns what is wrong. */
+/** Checks all backups, prints a summary and returns the errors. */
 async function judge(startMs: number, endMs: number): Promise<string[]> {
   const listed: Listed[] = JSON.parse(raft("backup", "ls", place, "-o", "json")).backups;
   const backups = listed.filter(({ verified }) => verified);

@@ -1,18 +1,18 @@
 /**
- * Measures puts a second of one, two and four clusters that share the ports of three processes, as
- * examples/groups.ts runs them. The load is the same for all: so many puts under way in total, from
- * one more process, to every cluster alike. Leaders are spread over the processes.
+ * Measures the put throughput of one, two and four clusters that share three processes, as in
+ * examples/groups.ts. The total number of puts in flight is fixed and split evenly between the
+ * clusters. Leaders are spread over the processes.
  *
  * Usage: bun scripts/measure_groups.ts [--groups 1,2,4] [--rounds 3] [--for SECONDS]
  *        [--in-flight 64] [--value-bytes 128] [--folder DIR] [--runtime bun|node]
  *        [--idle] [--checkouts DIR,DIR]
  *
- * With --idle there is no load and, unless told, a hundred groups: it measures disk, memory and
- * processor of a process at rest, and how long all take to be ready, new and after a kill (Linux
- * only). --checkouts runs the example of each of these in turn, in place of this one's.
+ * --idle (Linux only) runs 100 groups by default, without load. It measures disk, memory and CPU
+ * per process, and the time to start and restart. --checkouts runs the example from each given
+ * checkout instead of this one.
  *
- * It takes 2 minutes a checkout, and prints a line for each measurement and the medians in the end.
- * All share the processors of one machine: what several machines give is not measured here.
+ * A run takes 2 minutes per checkout and prints each measurement, then the medians. All processes
+ * share one machine, so the results do not show scaling over several machines.
  */
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -66,7 +66,7 @@ for (const checkout of checkouts) {
 }
 const runtime = await detectRuntime();
 
-/** Has each cluster led by another process, as far as there are some. */
+/** Assigns the clusters' leaders to the processes round-robin. */
 async function spreadLeaders(endpoints: readonly string[], names: readonly string[]) {
   await Promise.all(names.map(async (clusterName, position) => {
     const timeoutMs = START_TIMEOUT_MS;
@@ -77,7 +77,7 @@ async function spreadLeaders(endpoints: readonly string[], names: readonly strin
   }));
 }
 
-/** The puts a second of all clusters together. */
+/** Returns the total puts per second of all clusters. */
 async function measure(endpoints: readonly string[], names: readonly string[]): Promise<number> {
   const rates = await Promise.all(names.map(async (clusterName, position) => {
     const target = new BenchTarget(runtime, {
@@ -107,7 +107,7 @@ async function measure(endpoints: readonly string[], names: readonly string[]): 
   return Math.round(rates.reduce((sum, rate) => sum + rate, 0));
 }
 
-/** Starts the processes of a checkout with so many clusters, and measures them. */
+/** Starts and measures `groupCount` clusters from one checkout. */
 async function run(checkout: string, groupCount: number): Promise<Record<string, number>> {
   const folder = mkdtempSync(join(values.folder, "raft-groups-"));
   const example = [...launcher, join(checkout, EXAMPLE)];

@@ -1,12 +1,11 @@
 /**
- * Measures how fast whole clusters are simulated, with all faults, clients and checks, in CPU time,
- * and samples which part of the system the time goes to.
+ * Measures and profiles the CPU time of cluster simulations with all faults, clients and checks.
  *
  * Usage: bun scripts/measure_simulator.ts [--seeds COUNT] [--seconds VIRTUAL]
  *
- * CPU time is that of all threads: compiler and garbage collector included. The compiler is paid
- * for by the first seeds, so a quarter of the seeds runs unmeasured first. A second pass with the
- * profiler gives the parts; what the engine does is counted for the code that called it.
+ * CPU time covers all threads, including the JIT compiler and garbage collector. A quarter of the
+ * seeds run first as a warm-up. A final profiled pass splits the time by component. Time inside the
+ * engine is attributed to the calling code.
  */
 import { Session } from "node:inspector";
 import process from "node:process";
@@ -14,7 +13,7 @@ import { detectMicrotaskDrain } from "../src/base/runtime/detect.ts";
 import { simulate } from "../src/tools/simulator/simulation.ts";
 import { readOptions, readPositive, readWholeNumber } from "./command_line.ts";
 
-/** The parts by the paths of their files; the first that matches counts. */
+/** Assigns a file to a component by its path. The first match wins. */
 const parts: readonly (readonly [name: string, path: RegExp])[] = [
   [
     "simulator: scheduler",
@@ -71,14 +70,13 @@ async function run(first: number, count: number) {
   return sum;
 }
 
-/** One function of a profile. */
 interface ProfileNode {
   readonly id: number;
   readonly callFrame: { readonly functionName: string; readonly url: string };
   readonly children?: readonly number[];
 }
 
-/** Runs a quarter of the seeds under the profiler; the share of each part, largest first. */
+/** Profiles a quarter of the seeds. Returns each component's share, largest first. */
 async function sample(): Promise<[string, number][]> {
   const session = new Session();
   session.connect();
@@ -105,7 +103,7 @@ async function sample(): Promise<[string, number][]> {
     .sort((one, other) => other[1] - one[1]);
 }
 
-/** The part of each function: that of its file, or of its caller where no part matches. */
+/** Maps each function to the component of its file, or to its caller's if none matches. */
 function partsOf(nodes: readonly ProfileNode[]): Map<number, string> {
   const parents = new Map(nodes.flatMap(({ id, children }) => children?.map((c) => [c, id]) ?? []));
   const byId = new Map(nodes.map((node) => [node.id, node]));

@@ -1,20 +1,21 @@
 /**
- * Measures what nodes (three) need of small machines, as processes on loopback; on Linux, as root.
+ * Measures the memory and disk needs of nodes on small machines. The nodes (default: 3) run as
+ * processes on loopback. Needs Linux and root.
  *
  * Usage: bun scripts/measure_small.ts [--binary BIN] [--only PART,…] [--for DURATION]
  *                                     [--memory MIB] [--rate N] [--nodes N]
  *
- *   memory  each node in a control group (version 1) of --memory (192), with a copy of the program
- *           that counts too: 100,000 keys of 200 bytes, then --rate (1000) puts a second --for a
- *           time (1m); in the end one is killed, a follower if there is any, and starts again
- *   behind  the same with a full history; a follower misses so much that it needs the leader's
- *           snapshot, first frozen, then killed, and is to catch up within that time
- *   disk    each node on a disk of its own, ext4 on a loop device: the bytes and syncs that reach
- *           the busiest one at 10 and at 100 puts a second, each --for that time, and in a day
- *   etcd    the same of the etcd in the path, if there is one
+ *   memory  limits each node, including its executable, to --memory (192) with cgroup v1; writes
+ *           100,000 keys of 200 bytes, then --rate (1000) puts per second for --for (1m); then
+ *           kills and restarts one node, a follower if there is one
+ *   behind  uses the same limit with a full history; a follower is frozen, and later killed, until
+ *           it needs the leader's snapshot, and must then catch up within --for
+ *   disk    gives each node its own ext4 loop device; counts bytes and syncs on the busiest one
+ *           at 10 and 100 puts per second, and extrapolates them to a day
+ *   etcd    repeats the disk measurement with the etcd in PATH, if there is one
  *
- * It fails where a put fails, the kernel kills a node, another leader is elected, or a follower
- * stays behind. The nodes are dist/raft unless given, the load always.
+ * The script fails on a failed put, an OOM kill, an election, or a follower that does not catch up.
+ * --binary (dist/raft) applies to the nodes. The load always comes from dist/raft.
  */
 import { Buffer } from "node:buffer";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -51,15 +52,15 @@ import { readDuration, readOptions, readWholeNumber, refuse } from "./command_li
 const DAY_SECONDS = 86_400;
 const WAIT_MS = 600_000;
 const LOOK_MS = 250;
-/** Into so many parts the time is cut, to show whether memory grows. */
+/** The run is split into this many intervals to show whether memory grows. */
 const ROWS = 12;
 const MANY_KEYS = { keys: 100_000, valueBytes: 200 };
 const FEW_KEYS = { keys: 10_000, valueBytes: 128 };
-/** What one of those puts takes in the log. */
+/** The log bytes of one `FEW_KEYS` put. */
 const RECORD_BYTES = 224;
-/** So many fill the history, and bring the files of the log to their full size. */
+/** Enough puts to fill the history and grow the log segments to full size. */
 const AGEING_PUTS = 110_000;
-/** The file system writes what was left within five seconds. */
+/** The file system flushes remaining data within five seconds. */
 const SETTLE_MS = 6_000;
 
 const values = readOptions(import.meta.url, {
@@ -76,13 +77,13 @@ const mebibytes = readWholeNumber(values, "memory");
 const rate = readWholeNumber(values, "rate");
 const nodeCount = readWholeNumber(values, "nodes");
 
-/** Prints what should be zero, and has the script fail where it is not. */
+/** Prints counts that should be zero, and fails the script if any is not. */
 function sayFaults(name: string, ...counts: readonly number[]): void {
   say(name, ...counts);
   if (counts.some((count) => count !== 0)) process.exitCode = 1;
 }
 
-/** Runs `body` with a cluster of which no node runs yet, and a client for its status. */
+/** Runs `body` with a cluster that is not started yet, and a client for it. */
 async function withCluster(
   system: System,
   body: (cluster: Cluster, client: RaftClient) => Promise<void>,
@@ -106,7 +107,7 @@ async function withCluster(
   }
 }
 
-/** Runs puts to their end, also where some fail. */
+/** Runs a put load to completion, even if some puts fail. */
 async function put(
   cluster: Cluster,
   plan: Pick<LoadPlan, "keys" | "valueBytes"> & Partial<LoadPlan>,
@@ -131,7 +132,7 @@ async function put(
   return JSON.parse(Buffer.concat(stdout).toString());
 }
 
-/** Resolves to the most memory that each node has had of its own by the end of something. */
+/** Returns each node's peak RssAnon in MiB until `during` settles. */
 async function mostOwn(cluster: Cluster, during: Promise<unknown>): Promise<number[]> {
   const most = cluster.nodes.map(() => 0);
   let isOver = false;
@@ -145,7 +146,7 @@ async function mostOwn(cluster: Cluster, during: Promise<unknown>): Promise<numb
   return most;
 }
 
-/** Kills a follower or the only node, and resolves when it has applied again what there was. */
+/** Restarts a follower, or the only node, and waits until it has caught up. */
 async function restartOne(cluster: Cluster): Promise<void> {
   const leader = await cluster.leader();
   const position = Math.max(0, cluster.nodes.findIndex((node) => node !== leader));
@@ -158,18 +159,18 @@ async function restartOne(cluster: Cluster): Promise<void> {
   await eventually({ what: "a restart", withinMs: WAIT_MS, look });
 }
 
-/** The groups of the nodes, and the system whose nodes enter them. */
+/** Creates one cgroup per node, and a system that starts each node in its cgroup. */
 function confined(part: string): { groups: MemoryGroup[]; system: System } {
   const groups = Array.from({ length: nodeCount }, (_, at) => {
     const id = at + 1;
-    // Pages of a file count for the group that reads them first.
+    // Use an uncached copy, because file pages are charged to the cgroup that reads them first.
     const copy = join(folder, `raft${id}`);
     execFileSync("install", [binary, copy]);
     execFileSync("sync", [copy]);
     execFileSync("dd", [`if=${copy}`, "iflag=nocache", "count=0", "status=none"]);
     return new MemoryGroup(`raft-small-${process.pid}-${part}-${id}`, mebibytes);
   });
-  // The words are `start --id ID …`.
+  // The arguments are `start --id ID …`, so $3 is the node id.
   const cases = groups.map(({ entrancePath }, at) => `${at + 1}) echo $$ > "${entrancePath}";;`);
   const enter = `set -e; case $3 in ${cases.join(" ")} esac; exec "$0/raft$3" "$@"`;
   return { groups, system: raftSystem("raft", ["sh", "-c", enter, folder]) };
@@ -208,7 +209,7 @@ async function memory(): Promise<void> {
   });
 }
 
-/** Resolves to the seconds until a node has what the leader has; null where it takes too long. */
+/** Returns the seconds until a node has caught up with the leader, or null on timeout. */
 async function catchUp(cluster: Cluster, node: ClusterNode): Promise<number | null> {
   const startMs = performance.now();
   const leader = await cluster.leader();
@@ -258,17 +259,15 @@ async function behind(): Promise<void> {
   });
 }
 
-/** What has reached a disk. */
 type Wear = SmallDisk["counters"];
 
-/** Where disks are mounted. */
 const mounted: string[] = [];
 
 function unmountAll(): void {
   for (const path of mounted.splice(0)) spawnSync("umount", ["--lazy", path]);
 }
 
-/** Resolves to what has reached each disk during something, or a moment later. */
+/** Returns the bytes and flushes on each disk while `during` runs and shortly after. */
 async function wearOf(
   disks: readonly SmallDisk[],
   during: () => Promise<unknown>,
@@ -282,14 +281,14 @@ async function wearOf(
   }));
 }
 
-/** The names in a folder of a data directory, ascending. */
+/** Lists a subfolder of the data directory in ascending order. */
 function namesIn({ dataPath }: ClusterNode, name: string): string[] {
   return readdirSync(join(dataPath, name)).sort((one, other) => one.localeCompare(other));
 }
 
 /**
- * The bytes of each put that a short run does not see: its share of a snapshot, and the zeros that
- * a file of the log has first. Their syncs are fewer than one for a thousand puts.
+ * Estimates the bytes per put that a short run misses: snapshots, and the zeros that pre-fill log
+ * segments. Their syncs are ignored, because there are fewer than one per thousand puts.
  */
 async function rareBytes(node: ClusterNode, client: RaftClient): Promise<number> {
   await client.triggerSnapshot({ endpoint: node.address });
@@ -320,7 +319,7 @@ async function disk(system: System): Promise<void> {
       const before = segments();
       let load!: LoadDocument;
       const wears = await wearOf(disks, async () => {
-        // Puts that share a sync after the machine has stood still would look cheaper.
+        // Send one put at a time. After a stall, batched puts would share a sync and look cheaper.
         load = await put(cluster, {
           ...FEW_KEYS,
           clients: 1,
@@ -329,7 +328,7 @@ async function disk(system: System): Promise<void> {
           durationMs: forMs,
         });
       });
-      // Zeros that fell into this time are not to count twice.
+      // Subtract the zeros of new segments, because `rare` already includes them.
       const zeros = segments().map((names, at) =>
         SEGMENT_BYTES_DEFAULT * names.filter((name) => !before[at]!.includes(name)).length
       );

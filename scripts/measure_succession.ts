@@ -1,13 +1,13 @@
 /**
- * Kills the leader of three nodes again and again, and says where the time goes until another one
- * is seen on the live page, in chromium. After a change of the pages, build first.
+ * Repeatedly kills the leader of three nodes and times each stage until the live page shows the new
+ * leader in chromium. Rebuild first if the pages have changed.
  *
  * Usage: npm run build && bun scripts/measure_succession.ts [--kills N]
  *
- * Each figure is in milliseconds since the kill: when another node notices it, when one is elected,
- * when the page is told so, and when it shows it. On two cores with nothing else to do that is
- * some 5, 35, 70 and 75. Beside other work each step waits for its turn: as root, `chrt -r 5 bun …`
- * has it go first. The program is dist/raft; see tests/e2e/kit/run_raft.ts for another one.
+ * The columns are milliseconds from the kill until a follower notices it, a leader is elected, the
+ * page receives that, and the page shows it. Typical values on two idle cores are 5, 35, 70 and 75.
+ * On a busy machine, run as root with `chrt -r 5 bun …` to avoid scheduling delays. Runs dist/raft;
+ * see tests/e2e/kit/run_raft.ts to use another binary.
  */
 import type { Page } from "playwright-core";
 import type { RaftClient } from "../mod.ts";
@@ -19,14 +19,14 @@ import { TestCluster } from "../tests/e2e/kit/test_cluster.ts";
 import type { TestNode } from "../tests/e2e/kit/test_node.ts";
 import { readOptions, readWholeNumber } from "./command_line.ts";
 
-/** How long the cluster is left alone before a kill, in milliseconds. */
+/** How long to wait before each kill. */
 const SETTLED_MS = 2_000;
 
 const stations = ["noticed", "elected", "told", "shown"] as const;
 type Station = typeof stations[number];
 type Times = Readonly<Record<Station, number>>;
 
-/** In the page: when an answer tells of another leader than this one, and when it is drawn. */
+/** Browser code that records when a response first names a new leader, and when that is drawn. */
 const nextLeader = (former: number): string =>
   `new Promise((resolve) => {
   let told = null;
@@ -49,7 +49,7 @@ const nextLeader = (former: number): string =>
   observer.observe(document.body, { subtree: true, childList: true, characterData: true });
 })`;
 
-/** When these nodes noted an event first since then, as the time of day. */
+/** The wall-clock time of the first matching event on these nodes since `sinceMs`. */
 async function firstEvent(
   client: RaftClient,
   { nodes, sinceMs, pattern }: {
@@ -71,7 +71,7 @@ async function killLeader(cluster: TestCluster, client: RaftClient, page: Page):
   const leader = await cluster.leader();
   await page.getByRole("heading", { level: 1, name: /Healthy: node/ }).waitFor();
   const next = page.evaluate<Pick<Times, "told" | "shown">>(nextLeader(leader.id));
-  // Whoever has just started owes its promise to a leader of before, and votes for nobody yet.
+  // A restarted node refuses to vote at first, because a previous leader may still hold a lease.
   await elapse(SETTLED_MS);
   const killedMs = Date.now();
   leader.signal("SIGKILL");

@@ -1,16 +1,15 @@
 /**
- * Measures what those who look at the live page cost a cluster: processor time of three nodes, at
- * rest and for each put under full load, with viewers and without, in turn. A viewer asks as the
- * page does, by the same code, and sees everything.
+ * Measures how much CPU the viewers of the live page cost three nodes, when idle and per put under
+ * full load. Runs with and without viewers alternate. Viewers use the page's own polling code and
+ * have full access.
  *
  * Usage: npm run build && bun scripts/measure_viewers.ts [--viewers 3] [--pairs 10]
  *        [--for SECONDS] [--rate OPS] [--spread]
  *
- * With --rate the load is so many puts a second instead of as many as there can be: processor time
- * a put varies less then, for both have their puts in batches of the same size. With --spread each
- * viewer looks through a node of its own, which shares no answers with the others. It takes 8
- * minutes; --pairs 0 measures a cluster at rest alone. The program is dist/raft; see
- * tests/e2e/kit/run_raft.ts for another one.
+ * --rate fixes the puts per second, which keeps batch sizes equal and reduces noise. --spread
+ * connects each viewer to a different node, so that viewers share no responses. --pairs 0 measures
+ * only the idle cluster. A run takes 8 minutes. Runs dist/raft; see tests/e2e/kit/run_raft.ts to
+ * use another binary.
  */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -38,27 +37,26 @@ const durationMs = 1_000 * readPositive(values, "for");
 const rate = readOptionalNumber(values, "rate");
 
 const TOKEN = "a-token-of-many-characters";
-/** The program is compiled by its use, and what is asked for a few times a second takes longer. */
+/** JIT warm-up. The viewers' code runs only a few times per second, so it needs longer. */
 const WARM_UP_MS = 8_000;
 const VIEWERS_WARM_UP_MS = 30_000;
-/** After the last question the members are asked for 5 s, and note what they do for 5 s more. */
+/** After the last request, members are polled for 5 s and record their activity for 5 s more. */
 const FORGOTTEN_MS = 11_000;
-/** Who looks first waits for all members. */
+/** The first viewer has to wait for all members to respond. */
 const BEGUN_MS = 1_000;
 const REST_ROUNDS = 3;
 
-/** Those who look, while there are some. */
 class Viewers {
   readonly #pages: readonly string[];
   #end: AbortController | null = null;
-  /** How many answers they had. */
+  /** The number of responses received. */
   answers = 0;
 
   constructor(pages: readonly string[]) {
     this.#pages = pages;
   }
 
-  /** Has them look, or leave; resolves once the cluster does what belongs to it. */
+  /** Starts or stops the viewers, and waits until the cluster has adjusted. */
   async look(isWanted: boolean): Promise<void> {
     if (isWanted === (this.#end !== null)) return;
     this.#end?.abort();
@@ -80,7 +78,7 @@ class Viewers {
   }
 }
 
-/** What the nodes did in a while. */
+/** The work of all nodes in an interval. */
 interface Work {
   readonly seconds: number;
   readonly processorMs: number;
@@ -94,7 +92,7 @@ const ports = await findFreePorts(cluster.nodes.length);
 const pages = ports.map((port) => `http://127.0.0.1:${port}`);
 const viewers = new Viewers(pages);
 
-/** What the nodes have done until now. */
+/** Returns the cumulative counters. */
 async function workUntilNow(): Promise<Work> {
   const { store } = client;
   const { revision } = await store.history({ consistency: "stale" });
@@ -106,7 +104,6 @@ async function workUntilNow(): Promise<Work> {
   };
 }
 
-/** What they do with viewers or without. */
 async function measure(isWatched: boolean): Promise<Work> {
   await viewers.look(isWatched);
   const before = await workUntilNow();
@@ -119,7 +116,7 @@ async function measure(isWatched: boolean): Promise<Work> {
   };
 }
 
-/** Both, in turn; every other time those with viewers come first. */
+/** Measures with and without viewers. The order alternates between pairs. */
 async function measurePair(
   number: number,
 ): Promise<{ readonly without: Work; readonly with: Work }> {

@@ -1,19 +1,19 @@
 /**
- * Measures two servers and a witness, as processes on loopback; on Linux.
+ * Measures two servers and a witness that run as processes on loopback. Needs Linux.
  *
  * Usage: bun scripts/measure_witness.ts [--binary BIN] [--only PART,…] [--for DURATION] [--runs N]
  *                                       [--round-trips MS,…]
  *
- *   failures  a node is destroyed under puts at full speed: the longest that a put waits, beside
- *             three servers; the median of --runs (1), for each of --round-trips to node 3 (1,30)
- *   rest      what the witness writes, holds and sends at 100 puts a second, --for a time (10s)
- *   called    the same while a server is away; its memory at full speed, and afterwards
- *   election  what a change of the leader, and a base alone, cost its disk
- *   full      a server is away for longer than the witness has room
+ *   failures  longest put latency when a node is destroyed under full load, compared with three
+ *             servers; the median of --runs (1) for each of --round-trips to node 3 (1,30)
+ *   rest      disk, memory and traffic of an idle witness at 100 puts per second, for --for (10s)
+ *   called    the same while a server is down, plus memory during and after full load
+ *   election  the witness's disk writes for a leader change, and for a new log base alone
+ *   full      a server stays down until the witness's storage is full
  *
- * It fails where a put fails, or one that was acknowledged is lost. As root the witness gets a disk
- * of its own, ext4 on a loop device, whose counters have the journal too; else there is only what
- * the process has written. Clients are never far away. The program is dist/raft unless given.
+ * The script fails if a put fails or an acknowledged write is lost. As root, the witness gets its
+ * own ext4 loop device, whose counters include the journal. Otherwise only the process's writes are
+ * counted. Client traffic is never delayed. The default binary is dist/raft.
  */
 import { statSync } from "node:fs";
 import { resolve } from "node:path";
@@ -31,13 +31,13 @@ import { readDuration, readOptions, readWholeNumber, refuse } from "./command_li
 const DAY_MS = 86_400_000;
 const WITNESS = ["--witness"];
 const STEADY = ["--rate", "100"];
-/** So many keys that hardly a write hides the loss of an earlier one. */
+/** Use many keys, so that an overwrite rarely hides a lost write. */
 const FULL_SPEED = ["--keys", "100000000"];
 /** How long a load runs before and after a failure. */
 const AROUND_MS = 400;
-/** A call lasts an election timeout at least, so none is missed. */
+/** The witness stays active for at least an election timeout, so polling misses no activation. */
 const LOOK_MS = 250;
-/** How long it is given to return its memory. */
+/** Time for the witness to release its memory. */
 const RELEASE_MS = 15_000;
 
 const values = readOptions(import.meta.url, {
@@ -54,7 +54,7 @@ const roundTrips = values["round-trips"].split(",")
   .map((one) => readWholeNumber({ "round-trips": one }, "round-trips", 0));
 const ports = await findFreePorts(2 * roundTrips.length * TRIO_PORTS);
 
-/** Resolves when a put is acknowledged, and a while after. */
+/** Waits for the next acknowledged put, and then for `AROUND_MS`. */
 async function writesGoOn({ acknowledgedPath }: Trio): Promise<void> {
   const size = (): number => statSync(acknowledgedPath, { throwIfNoEntry: false })?.size ?? 0;
   const before = size();
@@ -70,7 +70,7 @@ const failureCases: Readonly<Record<string, (trio: Trio) => Promise<void>>> = {
     const [leader, other] = trio.nodes;
     await trio.kill(other);
     await writesGoOn(trio);
-    // It hears who leads, and has no time to get what it lacks.
+    // The delay lets the server learn who the leader is, but not catch up.
     trio.serverDelayMs = 100;
     await trio.startNode(other);
     const look = async () =>
@@ -91,17 +91,17 @@ async function failures(): Promise<void> {
     const waits = kinds.map((): number[] => []);
     let verified = 0;
     for (let run = 0; run < runs; run += 1) {
-      // They settle at the same time, and are idle until it is their turn.
+      // Start the clusters in parallel. Each stays idle until it is measured.
       const trios = await Promise.all(
         kinds.map((kind, at) => Trio.start({ ...kind, ports: ports.slice(at * TRIO_PORTS) })),
       );
-      // Whoever has just started votes for nobody.
+      // A node that has just started does not grant votes yet.
       await elapse(1_000);
       for (const [at, trio] of trios.entries()) {
         const stop = trio.load([...FULL_SPEED, "--warm-up", `${AROUND_MS / 2}ms`]);
         await writesGoOn(trio);
         await fail(trio);
-        // Answers that were on their way do not count.
+        // Ignore responses that were already in flight.
         await elapse(50);
         await writesGoOn(trio);
         waits[at]!.push((await stop()).maxMicros / 1000);
@@ -133,7 +133,7 @@ async function withWitness(
   }
 }
 
-/** What the witness has cost during something. */
+/** The witness's resource usage in an interval. */
 interface Cost {
   readonly ms: number;
   readonly processBytes: number;
@@ -144,7 +144,7 @@ interface Cost {
   readonly mostMebibytes: number;
 }
 
-/** Looks at the witness from outside alone: to be asked would cost it memory and traffic. */
+/** Does not query the witness itself, because requests would add to its memory and traffic. */
 async function costOf(trio: Trio, during: () => Promise<unknown>): Promise<Cost> {
   const { pid } = trio.nodes[2].process;
   const count = () => ({
@@ -188,7 +188,7 @@ async function steadily(trio: Trio, title: string): Promise<void> {
 }
 
 async function rest(trio: Trio): Promise<void> {
-  // The file system writes what the start has left within five seconds.
+  // The file system flushes the writes from startup within five seconds.
   await elapse(6_000);
   await steadily(trio, "at rest");
 }
@@ -217,7 +217,7 @@ async function election(trio: Trio): Promise<void> {
     });
     say(name, processBytes / 1024, diskBytes / 1024, flushes);
   };
-  // Its log files have grown, as after any call that lasted.
+  // First grow the witness's log files, as a long active period would.
   await trio.kill(other);
   const stopFilling = trio.load(["--size", "16KiB", "--keys", "100"]);
   const look = async () =>
@@ -225,7 +225,7 @@ async function election(trio: Trio): Promise<void> {
     null;
   await eventually({ what: "the witness to store 32 MiB", look });
   await stopFilling();
-  // Behind large writes a log only reserves its files; behind small ones it writes them whole.
+  // The log only reserves its files after large writes, but pre-fills them after small ones.
   const stopSmall = trio.load(STEADY);
   await writesGoOn(trio);
   await stopSmall();

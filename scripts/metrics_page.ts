@@ -9,7 +9,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { alarms, metricCatalogue } from "../src/core/observability/metric_catalogue.ts";
 
-/** A table that `deno fmt` leaves as narrow as it is. */
+/** Matches a table between the markers that stop `deno fmt` from padding it. */
 const table = /(?<=<!-- deno-fmt-ignore-start -->\n\n)[^]*?(?=\n\n<!-- deno-fmt-ignore-end -->)/g;
 
 const page = new URL("../docs/reference/metrics.md", import.meta.url);
@@ -18,7 +18,7 @@ function printTable(head: readonly string[], rows: readonly (readonly string[])[
   return [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
 }
 
-/** The page as it stands, and as it should. */
+/** Returns the current and the expected text of the page. */
 export function readMetricsPage(): { readonly found: string; readonly wanted: string } {
   const tables = [
     printTable(["Alarm", "Problem"], alarms.map(({ name, help }) => [`\`${name}\``, help])),

@@ -89,7 +89,6 @@ function summary(results: readonly SeedResult[]): string {
   return `caught in ${caught.length} of ${results.length} seeds, first ${caught[0]!.seed}: ${what}`;
 }
 
-/** The rows of the table, under its head. */
 function tableOf(found: readonly (readonly [Mutation, readonly SeedResult[]])[]): string {
   const rows = found.map(([{ name, trap, fault, simulator }, results]) => {
     const caught = results.filter((result) => result.fault !== null);
@@ -110,11 +109,11 @@ function tableOf(found: readonly (readonly [Mutation, readonly SeedResult[]])[])
   return [...head, ...rows].join("\n");
 }
 
-/** The property that a failure names: `Seed 2 failed: Vote rule: node 2, …`. */
+/** Extracts the name of the violated property from a message like `Seed 2 failed: Vote rule: …`. */
 function finderOf(result: SeedResult | undefined): string {
   if (result === undefined) return "";
   const text = result.fault!.replace(/^Seed \d+(?: failed)?: /, "");
-  // The checker of bare cores asserts as well, and names its property.
+  // The checker of bare cores also uses assertions, and their messages name the property.
   const ofCores = /^Seed .*Assertion failed: ([a-z][a-z -]{3,40}):/.exec(text)?.[1];
   if (ofCores !== undefined) return `${ofCores[0]!.toUpperCase()}${ofCores.slice(1)}`;
   if (text.includes("Assertion failed")) return "an assertion of the node";
@@ -122,7 +121,7 @@ function finderOf(result: SeedResult | undefined): string {
   return property ?? "an error of the node";
 }
 
-/** How to print the table again. */
+/** The commit and the command that reproduce the table. */
 function origin(): string {
   const commit = spawnSync("git", ["rev-parse", "--short", "HEAD"], {
     cwd: root,
@@ -132,7 +131,7 @@ function origin(): string {
   return `Commit ${commit.stdout.trim()}: \`bun scripts/mutate.ts ${words}\``;
 }
 
-// Before the run: the commit that is tried, whatever is committed meanwhile.
+// Read the commit before the run, because HEAD may change while the mutations run.
 const tried = origin();
 const mutations = values.only === undefined
   ? catalogue

@@ -1,22 +1,23 @@
 /**
- * Builds what the npm package carries in place of the sources: dist/package, with JavaScript and
- * declarations of what package.json exports, and the command line for Node.
+ * Builds dist/package, which the npm package ships instead of the sources. It contains JavaScript
+ * and declarations for the exports of package.json, and the CLI for Node.
  *
  * Usage: npm pack
  *
- * npm runs this before it packs, and takes dist/package away afterwards: a checkout uses its
- * sources. entry/ chooses: the package.json there, which is not packed, leads to them. So nothing
- * is rewritten while npm packs, and what an interrupted `npm pack` leaves behind is never imported.
+ * npm runs this script before packing and removes dist/package afterwards. A checkout imports the
+ * sources through entry/package.json, which is not packed. Packing therefore rewrites no file, and
+ * the leftovers of an interrupted `npm pack` are never imported.
  *
- * The library is there twice, as ES modules and as CommonJS, and a process must get one of them, or
- * `instanceof` fails. So `import` and `require` both lead to "#built/" of package.json, where the
- * conditions ask who loads, not how. Whoever can require ES modules gets those: Node from 20.19 and
- * 22.12 on, bundlers, Bun and Deno. Older Node and Jest get CommonJS. They are known by
- * "node-addons", for bundlers say "node" too, and cannot put CommonJS into a bundle of ES modules.
+ * The library is built as ES modules and as CommonJS. A process must load only one of the two, or
+ * `instanceof` fails. Both `import` and `require` therefore resolve to "#built/" in package.json,
+ * whose conditions depend only on the loader. Loaders that can require ES modules get ES modules:
+ * Node from 20.19 and 22.12, bundlers, Bun and Deno. Older Node and Jest get CommonJS through the
+ * "node-addons" condition. "node" would also match bundlers, which cannot put CommonJS into an ES
+ * module bundle.
  *
- * The libraries are built in, so the package depends on no other. Of capnp-ts it could not use an
- * installed one: it loads tslib, which writes 31 names into the globals of whoever imports it, and
- * `debug`, which asks for Node's modules in a way that bundled ES modules do not know.
+ * Dependencies are bundled, so the package has none. An installed capnp-ts would not work: it loads
+ * tslib, which defines 31 globals, and `debug`, which loads Node's modules in a way that fails in
+ * bundled ES modules.
  */
 import { build, type BuildOptions, type Metafile, type Plugin } from "esbuild";
 import { spawnSync } from "node:child_process";
@@ -32,7 +33,7 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const target = join(root, "dist", "package");
 const commonJs = join(target, "commonjs");
 
-/** What package.json exports, by the names that it has there. */
+/** The entry points that package.json exports. */
 const library = {
   mod: join(root, "mod.ts"),
   testing: join(root, "src/tools/testing/mod.ts"),
@@ -44,15 +45,15 @@ const library = {
 };
 
 /**
- * What clients are made of. As entries of their own they come into files without the rest of the
- * library, which bundlers leave out where nobody uses it.
+ * Separate entry points put the clients into their own chunks, so that a bundler can drop the rest
+ * of the library.
  */
 const clients = {
   "library/raft_client": join(root, "src/client/raft_client.ts"),
   "library/key_value_client": join(root, "src/client/key_value/key_value_client.ts"),
 };
 
-/** Puts a logger that says nothing in the place of `debug`. */
+/** Replaces the `debug` package with a no-op logger. */
 const withoutDebug: Plugin = {
   name: "without_debug",
   setup(steps) {
@@ -70,9 +71,9 @@ const common = {
   target: "node20.15",
   metafile: true,
   alias: {
-    // Without remote calls, which nobody makes.
+    // This leaves out the RPC code, which is unused.
     "capnp-ts": "capnp-ts/src/serialization/index.js",
-    // The form that keeps to itself.
+    // This build of tslib defines no globals.
     tslib: "tslib/tslib.es6.mjs",
   },
   plugins: [withoutDebug],
@@ -80,7 +81,7 @@ const common = {
 
 const esModules = { ...common, outdir: target, splitting: true, format: "esm" } as const;
 
-/** Builds the JavaScript; returns the files that it was made of. */
+/** Builds the JavaScript and returns the paths of its input files. */
 async function buildScripts(): Promise<string[]> {
   const parts = await Promise.all([
     build({
@@ -94,7 +95,7 @@ async function buildScripts(): Promise<string[]> {
       chunkNames: "cli/[name]-[hash]",
       minify: true,
       define: buildConstants(root, currentCommit(root)),
-      // Some libraries of the command line ask for Node's modules as CommonJS does.
+      // Some dependencies of the CLI load Node's modules with `require`.
       banner: {
         js: 'import { createRequire } from "node:module";' +
           "const require = createRequire(import.meta.url);",
@@ -106,10 +107,10 @@ async function buildScripts(): Promise<string[]> {
 }
 
 /**
- * Builds the library as CommonJS. esbuild splits none, so all entries share one file, whose modules
- * run when they are first asked for.
+ * esbuild cannot split CommonJS, so all entry points share one file. Each module in that file runs
+ * when it is first required.
  *
- * @param modules What was built as ES modules, which tells the names of each entry.
+ * @param modules The metafile of the ES module build, which lists the exports of each entry point.
  */
 async function buildCommonJs(modules: Metafile): Promise<void> {
   const loaders = Object.entries(library).map(([name, path]) =>
@@ -122,13 +123,13 @@ async function buildCommonJs(modules: Metafile): Promise<void> {
     format: "cjs",
     // Jest has no `import()` without a flag.
     supported: { "dynamic-import": false },
-    // Names stay, for stack traces; and lines short, as Node prints the one that throws.
+    // Keep names for stack traces. Keep lines short, because Node prints the line that throws.
     minify: true,
     keepNames: true,
     lineLimit: 500,
   });
   for (const name of Object.keys(library)) {
-    // One by one: Node reads from the text which names an `import` may ask for.
+    // Assign each export separately, because Node finds named imports by scanning the source text.
     const lines = modules.outputs[`dist/package/${name}.js`]!.exports
       .map((symbol) => `exports.${symbol} = entry.${symbol};\n`);
     const head = `const entry = require("./library.cjs").${name}();\n`;
@@ -137,10 +138,8 @@ async function buildCommonJs(modules: Metafile): Promise<void> {
 }
 
 /**
- * Writes a declaration for each file that the library imports. The native compiler does that in a
- * fraction of the time that the bundler would take.
- *
- * @param folder The output folder.
+ * Writes a declaration file into `folder` for each module of the library. The native compiler does
+ * this much faster than the bundler.
  */
 function writeDeclarations(folder: string): void {
   const project = join(folder, "tsconfig.json");
@@ -153,15 +152,15 @@ function writeDeclarations(folder: string): void {
   mkdirSync(folder, { recursive: true });
   writeFileSync(project, JSON.stringify(config));
   const emit = ["--noEmit", "false", "--declaration", "--emitDeclarationOnly", "--outDir", folder];
-  // The gate checks the types; here they are only printed.
+  // The test suite checks the types, so this step only emits them.
   const words = [join(root, "node_modules/typescript-native/bin/tsc"), "-p", project, "--noCheck"];
   const { status, stdout } = spawnSync("node", [...words, ...emit], { encoding: "utf8" });
   if (status !== 0) throw new Error(`Cannot write the declarations: ${stdout}`);
 }
 
 /**
- * Builds the declarations, with what others of them need, and nothing of other packages. They are
- * those of CommonJS, which ES modules can hand on, but not the other way round.
+ * Bundles the declarations, which must not depend on other packages. They are written for CommonJS,
+ * because ES modules can re-export CommonJS but not the reverse.
  */
 async function buildDeclarations(): Promise<void> {
   const folder = join(target, "single");
@@ -175,13 +174,13 @@ async function buildDeclarations(): Promise<void> {
       dts({ tsconfig: join(root, "tsconfig.json"), compilerOptions: { noCheck: true } }),
     ],
     onwarn(warning) {
-      // What comes from another package would be missing where this one is installed.
+      // Types from another package would be missing where this package is installed.
       if (warning.code === "UNRESOLVED_IMPORT") throw new Error(warning.message);
     },
   });
   await bundle.write({
     dir: commonJs,
-    // Programs for ES2022 have no `Symbol.asyncDispose` by themselves.
+    // Projects that target ES2022 have no type for `Symbol.asyncDispose`.
     banner: `/// <reference lib="esnext.disposable" />`,
     entryFileNames: "[name].d.cts",
     chunkFileNames: ({ name }) => `library/${name.replace(/\.d$/, "")}.d.cts`,
@@ -192,7 +191,7 @@ async function buildDeclarations(): Promise<void> {
   rmSync(folder, { recursive: true });
 }
 
-/** The licences of the libraries that are built in. */
+/** Writes the licences of the bundled dependencies. */
 function writeLicenses(files: readonly string[]): void {
   const folders = files.flatMap((file) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file) ?? []);
   const texts = [...new Set(folders)].map((folder) => {

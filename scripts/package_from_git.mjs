@@ -1,8 +1,7 @@
 /**
- * Builds the package where npm installs it from a git repository: it has cloned the repository,
- * installed the development tools there, and packs the clone next. npm runs this after every other
- * install in this folder as well, where there is nothing to do. It is no `prepare` script, for
- * which npm would ask everybody who installs the package for permission.
+ * Builds the package when npm installs it from a git repository, just before npm packs the clone.
+ * npm also runs this script after every other install in this folder, and then it does nothing. It
+ * is not a `prepare` script, because npm would ask every user for permission to run that.
  */
 import { spawnSync } from "node:child_process";
 import process from "node:process";

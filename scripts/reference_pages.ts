@@ -10,7 +10,6 @@ import { fileURLToPath } from "node:url";
 import { cliPage } from "./reference/cli_page.ts";
 import { configurationPage } from "./reference/configuration_page.ts";
 
-/** The folder of the pages. */
 export const REFERENCE_FOLDER = new URL("../docs/reference/", import.meta.url);
 
 /** `deno fmt` skips the pages, because it would pad every table row to the longest one. */

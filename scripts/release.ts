@@ -1,15 +1,14 @@
 /**
- * Makes everything that a release has, and SHA256SUMS of it. The same commit gives the same bytes.
+ * Builds all release files and their SHA256SUMS. The same commit always produces the same bytes.
  *
  * Usage: npm run release -- [--only KIND,…] [--out DIR] [--draft] [--check]
  *
- * --only   some kinds of files: a machine such as linux-x64, debian, npm, install, learn; an
- *          unknown one is answered with the list
- * --out    where to, dist/release unless named; what an earlier release left there is replaced
- * --draft  for a try: also where the version is not ready to be released
- * --check  makes it all again from a clone of the commit, in other surroundings, and compares
+ * --only   kinds of files to build: a platform such as linux-x64, debian, npm, install or learn
+ * --out    output folder, dist/release by default; an earlier release there is replaced
+ * --draft  build even if the version is not ready for release
+ * --check  build again from a clone of the commit, in a different environment, and compare
  *
- * Made on Linux, with git, GNU tar, gzip, zip and dpkg-deb. Nothing is published.
+ * Requires Linux with git, GNU tar, gzip, zip and dpkg-deb. The script publishes nothing.
  */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -44,7 +43,6 @@ const makers: Readonly<Record<string, Maker>> = {
   ),
   debian: makeDebianPackages,
   npm: (made) => copyFileSync(made.npmPackage(), join(made.folder, basename(made.npmPackage()))),
-  // What installs the other files: a script, and the recipe of a container image.
   install: ({ folder }) => {
     for (const name of ["install.sh", "Containerfile"]) {
       writeFileSync(join(folder, name), readFileSync(join(root, "scripts/release", name)));
@@ -53,7 +51,7 @@ const makers: Readonly<Record<string, Maker>> = {
   learn: async ({ folder }) => writeFileSync(join(folder, "learn.html"), await bundlePage("learn")),
 };
 
-/** Programs that a machine may lack, by the kind that they make. */
+/** Programs that may not be installed, by the kind of file that needs them. */
 const tools: Readonly<Record<string, string>> = { "windows-x64": "zip", debian: "dpkg-deb" };
 
 function readKinds(only: string | undefined): string[] {
@@ -69,7 +67,7 @@ function readKinds(only: string | undefined): string[] {
   return [...new Set(kinds)];
 }
 
-/** One line a file, as `sha256sum --check` reads it. */
+/** The checksums in the format of `sha256sum --check`. */
 function sumsOf(folder: string): string {
   return readdirSync(folder).sort((a, b) => (a < b ? -1 : 1)).map((name) => {
     const sum = createHash("sha256").update(readFileSync(join(folder, name))).digest("hex");
@@ -77,7 +75,7 @@ function sumsOf(folder: string): string {
   }).join("");
 }
 
-/** Makes the files aside, so that a folder has a whole release or the one before. */
+/** Builds in a temporary folder, so that `out` never holds a partial release. */
 async function make(kinds: readonly string[], out: string): Promise<void> {
   const commit = currentCommit(root);
   mkdirSync(dirname(out), { recursive: true });
@@ -102,8 +100,8 @@ async function make(kinds: readonly string[], out: string): Promise<void> {
 }
 
 /**
- * Makes the same again, as somebody else would. Returns which files differ and where the second
- * ones are, for they stay then.
+ * Rebuilds the release from a fresh clone and returns the files that differ. If any differ, the
+ * second build is kept, and each returned line includes its path.
  */
 function differences(kinds: readonly string[], out: string): string[] {
   const run = (command: readonly string[], cwd: string): void => {
@@ -112,7 +110,7 @@ function differences(kinds: readonly string[], out: string): string[] {
     const { status } = spawnSync(program, words, { cwd, env, stdio: ["ignore", 2, 2] });
     if (status !== 0) throw new Error(`Cannot run ${command.join(" ")}`);
   };
-  // Only on the same disk can the clone have node_modules at no cost.
+  // The clone hard-links node_modules, so it must be on the same file system.
   mkdirSync(join(root, "dist"), { recursive: true });
   const place = mkdtempSync(join(root, "dist/check."));
   const [clone, again] = [join(place, "raft"), join(place, "again")];
@@ -144,11 +142,11 @@ const out = resolve(values.out);
 if (existsSync(out) && !existsSync(join(out, SUMS))) {
   refuse(`--out: want a new folder or one with a release, not "${values.out}"`);
 }
-// Ctrl-C ends the program that runs here, too, and what was made so far is removed first.
+// Ctrl-C also stops the running child process. This handler lets the cleanup run before the exit.
 process.once("SIGINT", () => process.exit(130));
-// What is made gets the same modes for everybody; what is copied would keep those of the checkout.
+// Give generated files the same modes for every user. Copied files would keep the checkout's modes.
 process.umask(0o022);
-// The pages in the sources may be older than what they are made of; then the commit is not whole.
+// If the committed pages are stale, rebuilding them changes the checkout and fails the check below.
 const bundled = spawnSync(process.execPath, ["scripts/bundle_pages.ts"], {
   cwd: root,
   stdio: ["ignore", 2, 2],
@@ -157,7 +155,7 @@ if (bundled.status !== 0) {
   console.error("release: Cannot bundle the pages");
   process.exit(1);
 }
-// What is compared is made of the commit alone.
+// --check compares with a clone, so even a draft must not have uncommitted changes.
 const reasons = values.draft ? (values.check ? whyChanged(root) : []) : whyUnready(root);
 if (reasons.length > 0) {
   if (!values.draft) reasons.push("With --draft it is made for a try");

@@ -1,15 +1,14 @@
 /**
- * Long runs of the simulator: as `raft simulate`, and besides on several processes and with a file
- * that adds up what was run, by whichever commit.
+ * Like `raft simulate`, but for long runs: it can use several processes, and can collect the
+ * results of many runs and commits in one file.
  *
  * Usage: bun scripts/simulate.ts [--seed FIRST] [--seeds COUNT] [--for DURATION] [--nodes N]
  *          [--clients N] [--kinds KIND,…] [--faults LIST] [--jobs N] [--resume FILE]
  *          [--trace FILE] [--witness] [--deployments [--hasty]] [--disasters] [--health]
  *
- * With `--resume` each seed appends a line of JSON to FILE, and without `--seed` the first is the
- * one behind the largest in FILE. The summary is that of the whole file. Ctrl-C ends the run; the
- * seeds that were done are in the file. `--trace` writes the transitions of one seed, as
- * docs/internals/traces.md describes them.
+ * `--resume` appends a JSON line to FILE after each seed, so Ctrl-C loses no finished seed. Without
+ * `--seed`, the run continues after the largest seed in FILE. The summary covers the whole file.
+ * `--trace` writes the transitions of one seed; see docs/internals/traces.md.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
@@ -43,18 +42,16 @@ import {
   refuse,
 } from "./command_line.ts";
 
-/** What a line of the file holds: a result, and what made it. */
+/** One line of the `--resume` file. */
 interface SeedRecord extends SeedResult {
   readonly version: string;
   readonly commit: string;
   readonly durationMs: number;
-  /** Milliseconds of processor time. */
   readonly cpuMs: number;
   /** With `--health`: what the seed checked. */
   readonly coverage?: Readonly<Record<string, number>>;
 }
 
-/** The outcome of one seed of any simulation. */
 interface Outcome extends Pick<SeedRecord, "coverage"> {
   readonly result: SeedResult;
   readonly lines: readonly string[];
@@ -82,7 +79,7 @@ const values = readOptions(import.meta.url, {
   jobs: { type: "string", default: "1" },
   resume: { type: "string" },
   trace: { type: "string" },
-  /** Of a process that another one has started: every how many seeds, and print records. */
+  /** Internal, for child processes: run every Nth seed, and print the records as JSON. */
   stride: { type: "string" },
 });
 
@@ -100,7 +97,7 @@ const program = { version: packageVersion(), commit: commitOf() };
 if (stride === undefined) await runAsParent();
 else for await (const run of runHere(stride)) process.stdout.write(`${JSON.stringify(run)}\n`);
 
-/** The file for the transitions of the one seed; null where none is named. */
+/** Returns null without `--trace`. */
 async function openTrace(): Promise<TraceWriter | null> {
   if (values.trace === undefined) return null;
   if (count !== 1) refuse(`--trace: want one seed, not ${count}`);
@@ -130,7 +127,7 @@ async function* runHere(step: number): AsyncGenerator<{ record: SeedRecord; text
   for (let seed = first; seed < first + count; seed += step) yield await runOne(seed);
 }
 
-/** Several processes, each with its share of the seeds. */
+/** Divides the seeds among child processes. */
 async function* runJobs(): AsyncGenerator<{ record: SeedRecord; text: string }> {
   const waiting: { record: SeedRecord; text: string }[] = [];
   let wake: () => void = () => {};
@@ -166,7 +163,6 @@ function sharedWords(): string[] {
   return [...words, ...toggles.map((name) => `--${name}`)];
 }
 
-/** What the runs of all seeds have in common. */
 function sharedOptions(): Omit<SimulationOptions, "seed"> {
   const { faults } = values;
   if (values.hasty && !values.deployments) refuse("--hasty: want --deployments with it");

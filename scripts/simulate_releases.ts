@@ -1,10 +1,10 @@
 /**
- * Long runs of clusters that go through the releases of tests/tools/simulator/release_trials.ts under
- * faults, with how often each thing happened on the way. Ends with 1 if a seed fails.
+ * Simulates clusters that upgrade through the releases of tests/tools/simulator/release_trials.ts
+ * under faults, and prints event counts. Exits with code 1 if a seed fails.
  *
  *     bun scripts/simulate_releases.ts [--seed 1] [--seeds 1000]
  *
- * A process that simulates becomes slower with its age, so a long run is done sooner in parts.
+ * The process slows down over time, so split a long run into several shorter ones.
  *
  * @module
  */

@@ -1,19 +1,17 @@
 /**
- * Upgrades a cluster of an older raft node by node, goes back, and upgrades it for good, under
- * writes of both clients; for releases.
+ * Release check: performs a rolling upgrade from an older binary, rolls back, and upgrades again,
+ * while the old and the new client both write.
  *
  * Usage: bun scripts/upgrade.ts --older BINARY [--witness]
  *
- *   --witness  upgrades once, and then has a witness take the place of the third node
+ *   --witness  upgrades once, and then replaces the third node with a witness
  *
- * All the time programs of the older raft stay open, as far as it has them: a load, a lease that is
- * kept, a lock, a watch, and etcdctl. Nodes are stopped without being drained, so that requests
- * meet changes of the leader.
+ * Old clients run throughout, where the old version supports them: a write load, a lease, a lock, a
+ * watch and etcdctl. Nodes stop without draining, so that requests see leader changes.
  *
- * Prints each step. The exit code is 0 where no request has failed, every acknowledged write was
- * kept, the data had the older format for as long as a node held it, and the older raft is refused
- * afterwards, with words that name the way out, while its clients go on. The newer program is
- * dist/raft; see tests/e2e/kit/run_raft.ts for another one.
+ * Exits with code 0 if no request failed, no acknowledged write was lost, --hold-format kept the
+ * old format, and old nodes are rejected after the upgrade while old clients still work. The new
+ * binary is dist/raft; see tests/e2e/kit/run_raft.ts to use another one.
  */
 import assert from "node:assert/strict";
 import { resolve } from "node:path";
@@ -41,18 +39,18 @@ const { older: binary, witness: hasWitness } = readOptions(import.meta.url, {
 assert(binary !== undefined, "--older is missing: the path of an older raft");
 const older = [resolve(binary)];
 
-/** Writes made at the same time by the client at hand. */
+/** Concurrent writes of the new client. */
 const WRITES = 8;
-/** What the keys begin with that the older client writes at each step, and watches. */
+/** Prefix of the keys that the older client watches, and writes at each step. */
 const USES = "open/use/";
-/** Writes a second of the older client. */
+/** Writes per second of the older client. */
 const OLDER_RATE = 100;
 
 const cluster = await TestCluster.create();
 const endpoints = ["--endpoints", cluster.endpoints.join(",")];
 const acknowledged = `${cluster.folder}/acknowledged.txt`;
 
-/** A command of the older client that has to succeed, however busy the machine is. */
+/** Runs a command of the older client, with a long timeout, and asserts that it succeeds. */
 async function runOlder(words: readonly string[]): Promise<Answer> {
   const patient = [...words, ...endpoints, "--timeout", "60s"];
   const answer = await runRaft(patient, { command: older });
@@ -66,7 +64,7 @@ async function olderHas(command: string, flag = ""): Promise<boolean> {
   return exit === 0 && stdout.includes(flag);
 }
 
-/** The older client writes until it is told to stop; no write may fail. */
+/** Starts a write load with the older client. Returns a function that stops it. */
 function startOlderLoad(): () => Promise<void> {
   let isStopping = false;
   const load = (async () => {
@@ -75,7 +73,7 @@ function startOlderLoad(): () => Promise<void> {
       await runOlder([...words, "--acknowledged", acknowledged]);
     }
   })();
-  // It is awaited at the end; until then a failure is not unhandled.
+  // Prevent an unhandled rejection. The caller awaits the promise at the end.
   load.catch(() => {});
   return () => {
     isStopping = true;
@@ -83,7 +81,7 @@ function startOlderLoad(): () => Promise<void> {
   };
 }
 
-/** What of the older raft stays open all the time. */
+/** The clients of the older version that keep running during the upgrade. */
 class OpenPrograms {
   readonly #lease: string;
   readonly #etcd: readonly string[];
@@ -121,7 +119,7 @@ class OpenPrograms {
     return programs;
   }
 
-  /** Uses each once. */
+  /** Exercises each client once. */
   async use(): Promise<void> {
     const [key, value] = [`${USES}${this.#uses}`, String(this.#uses)];
     await runOlder(["put", key, value]);
@@ -135,7 +133,7 @@ class OpenPrograms {
     this.#uses += 1;
   }
 
-  /** Ends them, and looks at what they have said. */
+  /** Checks that no client exited and that each watch saw every write, then stops the clients. */
   async close(): Promise<void> {
     const programs = [...this.#locks, ...this.#watches];
     for (const program of programs) {
@@ -160,7 +158,7 @@ function textOf({ output: { stdout, stderr } }: OwnProcess): string {
 
 type FlagsOf = (node: TestNode) => readonly string[];
 
-/** Starts one node after the other with another program. */
+/** Restarts the nodes one at a time with another binary. */
 async function move(
   programs: OpenPrograms,
   command: readonly string[],
@@ -184,7 +182,7 @@ async function formatIs(format: number): Promise<void> {
   console.log(`the data have format ${format}`);
 }
 
-/** The older program on the data of a node that was upgraded. */
+/** Asserts that the older binary can neither open upgraded data nor join the cluster. */
 async function assertRefused(node: TestNode): Promise<void> {
   await node.stop();
   const words = ["start", "--id", String(node.id), "--data", node.dataPath];
@@ -201,7 +199,9 @@ async function assertRefused(node: TestNode): Promise<void> {
   console.log(joined.stderr.trim().split("\n").slice(-2).join("\n"));
 }
 
-/** Upgrades all; a witness that comes too early waits, and then takes the place of the last. */
+/**
+ * Starts a witness before the last node is upgraded. It must wait, and later replaces that node.
+ */
 async function upgradeToWitness(programs: OpenPrograms, flagsOf: FlagsOf): Promise<void> {
   const [staying, last] = [cluster.nodes.slice(0, -1), cluster.nodes.at(-1)!];
   console.log(`upgrading all but node ${last.id}`);

@@ -1,13 +1,13 @@
 /**
- * Makes the data directory that is kept as a fixture of the formats on disk: that of the first node
- * of three, simulated from one seed, with all that a directory can hold.
+ * Generates the fixtures for the newest on-disk format from a seeded three-node simulation. Never
+ * regenerate the fixtures of a released format.
  *
  * Usage: bun scripts/write_format_fixture.ts --write
  *
- * A fixture stays as it is once its format was released: this is for the newest format. It writes
- * tests/testdata/formats/vN/data, and what a program finds in it, as expected.json beside it; and
- * the same of a witness that stands in for a server, as witness and witness.json, and of a
- * directory that has no id yet, as newcomer and newcomer.json.
+ * Writes three data directories into tests/testdata/formats/vN, each with its expected contents:
+ * - data and expected.json: a server that has every kind of stored data
+ * - witness and witness.json: an active witness
+ * - newcomer and newcomer.json: an uninitialized node
  */
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -38,10 +38,10 @@ import {
 } from "../tests/core/storage/format_fixture.ts";
 import { readOptions } from "./command_line.ts";
 
-/** The longest run, in milliseconds of the simulation. */
+/** Limit on simulated time. */
 const RUN_MS_MAX = 600_000;
 
-/** Some of everything, with a snapshot in the middle. */
+/** Writes every kind of data, with a snapshot in the middle. */
 async function work(client: RaftClient, cluster: SimulatedCluster): Promise<void> {
   const store = new KeyValueClient(client);
   for (let i = 1; i <= 8; i += 1) await store.put(`key ${i}`, `value ${i}`);
@@ -52,7 +52,7 @@ async function work(client: RaftClient, cluster: SimulatedCluster): Promise<void
   const inSession = new KeyValueClient(session);
   await inSession.put("in a session", "once");
   for (let i = 0; i < 6; i += 1) await store.put("large", new Uint8Array(6_000).fill(48 + i));
-  // By the program of the leader: nobody else in this cluster could take the rules back.
+  // Use the leader's own client, because no other client could remove the access rules again.
   const operator = cluster.leader!.running!.raft.client;
   const tell = async (command: KvCommand): Promise<KvResult> =>
     decodeKvResult((await operator.propose(encodeKvCommand(command))).result);
@@ -65,7 +65,7 @@ async function work(client: RaftClient, cluster: SimulatedCluster): Promise<void
     rules: [rule],
     revision: 0,
   }) as KvAccessResult;
-  // A spare, and an id that is remembered: in the log, and in the snapshot.
+  // Put a spare and the id of a removed member into both the log and the snapshot.
   const spare = { action: "addSpare", id: 4, address: "spare:7238" } as const;
   await operator.changeMembership([spare, { ...spare, id: 7, address: "gone:7238" }]);
   await operator.changeMembership([{ action: "remove", id: 7 }]);
@@ -79,7 +79,7 @@ async function work(client: RaftClient, cluster: SimulatedCluster): Promise<void
   await store.delete("key 5");
 }
 
-/** Some writes while the witness rests, and some that it stores for a server that is gone. */
+/** Writes while the witness is idle, then crashes a server so that the witness stores writes. */
 async function workWithoutServer(client: RaftClient, cluster: SimulatedCluster): Promise<void> {
   const store = new KeyValueClient(client);
   const { watch } = cluster.nodes.at(-1)!;
@@ -91,7 +91,7 @@ async function workWithoutServer(client: RaftClient, cluster: SimulatedCluster):
   for (let i = 5; i <= 8; i += 1) await store.put(`key ${i}`, "on one server and the witness");
 }
 
-/** The files of a data directory as a cluster has left them: a server's, or the witness's. */
+/** Runs the cluster and returns the files of the first server or of the witness. */
 async function makeFiles({ witness }: { witness: boolean }): Promise<Map<string, Uint8Array>> {
   const world = new SimulatedWorld({ seed: "format fixture", drain });
   const cluster = new SimulatedCluster({
@@ -113,12 +113,12 @@ async function makeFiles({ witness }: { witness: boolean }): Promise<Map<string,
   worked.then(() => isDone = true, () => isDone = true);
   await world.scheduler.run({ untilMs: RUN_MS_MAX, until: () => isDone });
   await worked;
-  // What was written a moment ago reaches the first node, and is synced there.
+  // Give the last writes time to reach the first node and be synced.
   await world.scheduler.run({ untilMs: world.scheduler.nowMs + 2_000 });
   return filesOf(cluster.nodes.at(witness ? -1 : 0)!);
 }
 
-/** Those of a founder that has written the others down, and has met their cluster since. */
+/** The files of an initial member that has recorded its peers and later seen their cluster. */
 async function makeNewcomerFiles(): Promise<Map<string, Uint8Array>> {
   const disk = new CrashDisk();
   const { files, random } = disk.boot("newcomer");
@@ -151,7 +151,6 @@ function filesOf({ machine: { disk }, dataPath }: SimulatedNode): Map<string, Ui
   return files;
 }
 
-/** Waits, in the time of the simulation, until there is a leader. */
 async function runUntilFormed(
   cluster: SimulatedCluster,
   { clock }: Pick<Runtime, "clock">,
@@ -161,7 +160,6 @@ async function runUntilFormed(
   }
 }
 
-/** What is found in these files. */
 async function describeFiles(
   files: ReadonlyMap<string, Uint8Array>,
   describe: typeof describeDirectory,

@@ -1,6 +1,6 @@
 /**
- * A cluster of some system as the benchmark sees it: processes on loopback, each with a directory
- * of its own, that can be killed and started again.
+ * The benchmark's interface to a cluster of any system. Nodes are processes on loopback, each with
+ * its own directory, and can be killed and restarted.
  *
  * @module
  */
@@ -15,23 +15,21 @@ import type { KeyValueConnection } from "./own_load.ts";
 
 const START_LIMIT_MS = 300_000;
 
-/** How nodes are to run. */
 export interface ClusterOptions {
-  /** Where the data goes; the folder is the cluster's own. */
+  /** The data folder. The cluster deletes it when it is created and when it is disposed. */
   readonly folder: string;
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
-  /** Whether logs are compacted; where not, the log holds everything that was ever written. */
+  /** If false, the log keeps every entry. */
   readonly compaction: boolean;
-  /** 3 unless told. */
+  /** The default is 3. */
   readonly nodeCount?: number;
-  /** How late messages between nodes arrive; raft alone can do other than at once. */
+  /** One-way delay between nodes. Only this project's clusters support it. */
   readonly delayMs?: number;
 }
 
 const NODES_DEFAULT = 3;
 
-/** How many nodes a cluster is to have. */
 export function nodeCountOf({ nodeCount = NODES_DEFAULT }: ClusterOptions): number {
   return nodeCount;
 }
@@ -40,48 +38,46 @@ export function nodeCountOf({ nodeCount = NODES_DEFAULT }: ClusterOptions): numb
 export interface System {
   /** As in `--against`. */
   readonly name: string;
-  /** Whether every node answers linearizable gets. */
+  /** True if every node serves linearizable gets. */
   readonly readsAtFollowers?: boolean;
-  /** Whether its clients can watch keys. */
   readonly hasWatches?: boolean;
-  /** Whether it is this program, whatever runs it: its nodes answer stale gets. */
+  /** True for this project on any runtime. Its nodes serve stale gets. */
   readonly isOwn?: boolean;
-  /** How it is called in the results of a measurement; by its name unless given. */
+  /** The system's label in the results of a measurement. The default is its name. */
   labelOf?(measurement: string): string;
-  /** What is measured, with its version. */
+  /** Describes the system, including its version. */
   describe(): string;
-  /** Why it cannot be measured here; null where it can. */
+  /** Returns the reason why the system cannot run on this machine, or null. */
   missing(): string | null;
-  /** Makes a cluster of which no node runs. */
+  /** Creates a cluster without starting its nodes. */
   create(options: ClusterOptions): Promise<Cluster>;
 }
 
-/** One node. */
 export interface ClusterNode {
-  /** Where its clients connect. */
+  /** The address for clients. */
   readonly address: string;
   readonly pid: number;
   readonly isRunning: boolean;
   readonly dataPath: string;
 }
 
-/** Writes one by one, whoever leads. */
+/** Sends one write at a time and follows leader changes. */
 export interface Prober {
-  /** Tries to write once; true when the write was acknowledged. */
+  /** Tries one write. Resolves to true if it was acknowledged. */
   put(): Promise<boolean>;
   close(): void;
 }
 
-/** Watches keys of one node over one connection, as cheaply as can be. */
+/** Watches keys on one node over one connection, with minimal CPU use. */
 export interface WatchConnection {
-  /** Begins a watch of each of these keys; resolves when all have begun. */
+  /** Starts one watch per key. Resolves when all are established. */
   watch(keys: readonly Uint8Array[]): Promise<void>;
-  /** Called when some were told of changes: how many, a change once for each watch. */
+  /** Receives the number of delivered events. A change counts once per watch. */
   told: (count: number) => void;
   close(): void;
 }
 
-/** A node and the process of its last start; null where it was killed or never started. */
+/** `process` is null if the node was killed or never started. */
 class Node implements ClusterNode {
   readonly address: string;
   readonly dataPath: string;
@@ -101,12 +97,11 @@ class Node implements ClusterNode {
   }
 }
 
-/** What the systems share. */
 export abstract class Cluster {
   readonly options: ClusterOptions;
   readonly #nodes: readonly Node[];
 
-  /** Creates it; the addresses are those for clients. */
+  /** `addresses` are the addresses for clients. */
   constructor(options: ClusterOptions, addresses: readonly string[]) {
     this.options = options;
     rmSync(options.folder, { recursive: true, force: true });
@@ -119,39 +114,36 @@ export abstract class Cluster {
   /** The command that runs node number `position`, counted from 0. */
   protected abstract nodeCommand(position: number): readonly string[];
 
-  /** The command that puts this load on the cluster; it prints a document like `raft bench`. */
+  /** The command that runs a load. It prints the same JSON as `raft bench`. */
   abstract loadCommand(plan: LoadPlan): readonly string[];
 
-  /** Whether a node says that it leads; false where it does not answer. */
+  /** Resolves to false if the node is unreachable. */
   abstract isLeader(node: ClusterNode): Promise<boolean>;
 
-  /** How far a node has applied; null where it does not answer. */
+  /** Resolves to null if the node is unreachable. */
   abstract appliedIndex(node: ClusterNode): Promise<number | null>;
 
   /** A writer for measurements of failover. */
   abstract prober(): Promise<Prober>;
 
-  /** Connects somebody who watches. */
   watcher(_node: ClusterNode): Promise<WatchConnection> {
     return Promise.reject(new Error("This system has no watches"));
   }
 
-  /** Connects somebody who writes single keys beside them. */
+  /** Connects a client that writes the watched keys. */
   writer(_node: ClusterNode): Promise<KeyValueConnection> {
     return Promise.reject(new Error("This system has no such client"));
   }
 
-  /** Every node. */
   get nodes(): readonly ClusterNode[] {
     return this.#nodes;
   }
 
-  /** The environment of the nodes. */
   protected environment(): Readonly<Record<string, string | undefined>> {
     return process.env;
   }
 
-  /** Starts one node and does not wait. */
+  /** Starts one node without waiting until it is ready. */
   spawn(position: number): void {
     const node = this.#nodes[position]!;
     assert(!node.isRunning, `node ${position + 1} runs already`);
@@ -163,7 +155,7 @@ export abstract class Cluster {
     });
   }
 
-  /** Starts every node that does not run, and waits until one leads. */
+  /** Starts all stopped nodes and waits for a leader. */
   async start(): Promise<ClusterNode> {
     this.#nodes.forEach((node, position) => {
       if (!node.isRunning) this.spawn(position);
@@ -171,7 +163,7 @@ export abstract class Cluster {
     return await this.leader();
   }
 
-  /** The node that leads, as soon as one does. */
+  /** Waits for a leader and returns it. */
   leader(): Promise<ClusterNode> {
     return eventually({
       what: "a leader",
@@ -187,19 +179,18 @@ export abstract class Cluster {
     });
   }
 
-  /** Kills one node as a crash would. */
   async kill(position: number): Promise<void> {
     const node = this.#nodes[position]!;
     await node.process?.kill();
     node.process = null;
   }
 
-  /** Stops one node as if its machine had died: nothing refuses, and nothing answers. */
+  /** Simulates a dead machine: the node neither refuses connections nor responds. */
   freeze(position: number): void {
     this.#nodes[position]!.process?.signal("SIGSTOP");
   }
 
-  /** Ends every process and removes the folder. */
+  /** Kills every process and removes the folder. */
   async dispose(): Promise<void> {
     await Promise.all(this.#nodes.map((_, position) => this.kill(position)));
     rmSync(this.options.folder, { recursive: true, force: true });

@@ -1,5 +1,5 @@
 /**
- * A network that is slow: what a node sends to another arrives later, in order.
+ * A proxy that delays messages between nodes and preserves their order.
  *
  * @module
  */
@@ -7,10 +7,10 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { FrameDecoder } from "../../src/core/wire/format/frame.ts";
 import { decodeHelloFrame } from "../../src/core/wire/messages/hello_codec.ts";
 
-/** How late the words of the node with this id arrive, in milliseconds. */
+/** The delay in milliseconds for data from the node with this id. */
 type Delay = (dialerId: number) => number;
 
-/** Passes on what a dialer says, and that it has ended, later where it is a node. */
+/** Forwards a connection. If the dialer is a node, its data and the close are delayed. */
 function forwardLate(dialer: Socket, node: Socket, delay: Delay): void {
   const decoder = new FrameDecoder();
   // The node id from the handshake: 0 for a client, null until the first frame is complete.
@@ -34,15 +34,13 @@ function forwardLate(dialer: Socket, node: Socket, delay: Delay): void {
 }
 
 /**
- * Listens on `port` and passes connections on to `target`. Only what a node that dials says is
- * late: each node says what it has to say on the connection that it dialed, so every message from
- * node to node is late once, and clients are not.
+ * Forwards connections from `port` to `target`. Only data from a dialing node is delayed. Nodes
+ * send only on connections that they dialed, so each peer message is delayed exactly once.
  */
 export class DelayProxy {
   readonly #sockets = new Set<Socket>();
   readonly #server: Server = createServer({ noDelay: true });
 
-  /** Starts to listen on loopback. */
   static start(
     { port, target, delayMs }: {
       readonly port: number;
@@ -70,12 +68,11 @@ export class DelayProxy {
     socket.on("close", () => this.#sockets.delete(socket));
   }
 
-  /** Listens no more, as a process that is gone; its connections end with those of that process. */
+  /** Stops listening, like a dead process. Open connections close when the target exits. */
   refuse(): void {
     this.#server.close();
   }
 
-  /** Ends every connection and listens no more. */
   close(): void {
     this.#server.close();
     for (const socket of this.#sockets) socket.destroy();

@@ -1,9 +1,9 @@
 import process from "node:process";
 
-/** Ends this program where somebody ends it, so that the processes that it started end with it. */
+/** Turns termination signals into a normal exit, so that exit handlers stop child processes. */
 export function endOnSignal(): void {
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
-    // More than one may come: a terminal tells npm and this program, and npm tells it again.
+    // The signal can arrive twice: once from the terminal and once forwarded by npm.
     process.on(signal, () => process.exit(1));
   }
 }

@@ -1,14 +1,13 @@
 /** Figures of one measurement, by name. */
 export type Figures = Readonly<Record<string, number>>;
 
-/** What a figure is called in the table. */
 export interface FigureMeaning {
   readonly title: string;
-  /** Whether a larger one is better; null where it is neither. */
+  /** Null if neither higher nor lower is better. */
   readonly isMoreBetter: boolean | null;
 }
 
-/** The figures of the table, in its order; the document has more. */
+/** The table's columns, in order. The JSON output has more figures. */
 export const figureMeanings: Readonly<Record<string, FigureMeaning>> = {
   opsPerSecond: { title: "ops/s", isMoreBetter: true },
   mebibytesPerSecond: { title: "MiB/s", isMoreBetter: true },
@@ -42,7 +41,6 @@ export const figureMeanings: Readonly<Record<string, FigureMeaning>> = {
   mostMiB: { title: "MiB", isMoreBetter: false },
 };
 
-/** The middle one, or the mean of the two in the middle. */
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
   const middle = sorted.length >> 1;
@@ -50,7 +48,6 @@ export function median(values: readonly number[]): number {
   return (sorted[middle - 1]! + sorted[middle]!) / 2;
 }
 
-/** The median of each figure. */
 export function mediansOf(rounds: readonly Figures[]): Figures {
   const names = Object.keys(rounds[0]!);
   return Object.fromEntries(

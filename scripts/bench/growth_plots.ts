@@ -1,19 +1,18 @@
 /**
- * The plots that are drawn of the measurements of growth.
+ * Plots for the scaling benchmark (bench_growth.ts).
  *
  * @module
  */
 import type { Point } from "./growths.ts";
 import { type Axis, drawPlot, type Scale } from "./plot.ts";
 
-/** A plot of one growth. */
 interface GrowthPlot {
   readonly file: string;
   readonly growth: string;
   readonly title: string;
 
   readonly y: Axis;
-  /** The figures to draw, and what their lines are called. */
+  /** Maps each plotted figure to its legend label. */
   readonly lines: Readonly<Record<string, string>>;
 }
 
@@ -21,7 +20,6 @@ function axis(title: string, scale: Scale): Axis {
   return { title, scale };
 }
 
-/** The x axis of each growth. */
 const xAxes: Readonly<Record<string, Axis>> = {
   "in_flight": axis("in flight", "log"),
   "value_size": axis("bytes of a value", "log"),
@@ -121,13 +119,13 @@ const growthPlots: readonly GrowthPlot[] = [
   },
 ];
 
-/** The plots of everything that was measured: the name of each file, and what is in it. */
+/** Returns the file name and SVG of every plot that has data. */
 export function plotsOf(points: Readonly<Record<string, readonly Point[]>>): [string, string][] {
   return growthPlots.filter(({ growth }) => points[growth] !== undefined).map((plot) => {
     const measured = points[plot.growth]!;
     const series = Object.entries(plot.lines).map(([figure, name]) => ({
       name,
-      // Only a line on paper: log_length has its entries counted, where others have x itself.
+      // log_length is plotted against the actual entry count, which exceeds the nominal x.
       points: measured.map((point) => ({ x: point["entries"] ?? point["x"]!, y: point[figure]! })),
     }));
     return [plot.file, drawPlot({ ...plot, x: xAxes[plot.growth]!, series })];

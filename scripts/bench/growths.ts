@@ -1,5 +1,5 @@
 /**
- * The quantities that grow, and the measurements taken at each of their sizes.
+ * The parameters that the scaling benchmark varies, and the measurements at each value.
  *
  * @module
  */
@@ -10,13 +10,13 @@ import { secondsUntilApplied } from "./node_events.ts";
 import { memoryMebibytes } from "./processes.ts";
 import { fill, load as loadLeader } from "./scenario.ts";
 
-/** Figures at one size; `x` is the size. */
+/** The figures for one parameter value, `x`. */
 export type Point = Figures;
 
-/** Something that grows. */
+/** A parameter to vary, such as the value size. */
 export interface Growth {
   readonly name: string;
-  /** Its sizes. */
+  /** The values to measure. */
   readonly at: readonly number[];
   /** The cluster options for the point `x`, if they differ from the defaults. */
   optionsAt?(x: number): Partial<ClusterOptions>;
@@ -27,7 +27,6 @@ export interface Growth {
 const SETTINGS = { clients: 8, valueBytes: 128, keys: 10_000, warmUpMs: WARM_UP_MS_DEFAULT };
 const MIB = 1024 * 1024;
 
-/** Puts a load on the leader. */
 async function load(
   cluster: Cluster,
   plan: Partial<LoadPlan> & Pick<LoadPlan, "operation" | "inFlight" | "durationMs">,
@@ -58,7 +57,7 @@ const valueSize: Growth = {
   name: "value_size",
   at: [16, 128, 1_024, 8_192, 65_536, MIB],
   measure: async (cluster, x, durationMs) => {
-    // As many bytes under way for large values as for small ones, within reason.
+    // Aim for 8 MiB in flight, with between 8 and 256 requests.
     const underWay = Math.max(8, Math.min(256, Math.floor((8 * MIB) / x)));
     const plan = { operation: "put", inFlight: underWay, valueBytes: x, keys: 64 } as const;
     const { opsPerSecond, p50Ms, p99Ms } = await load(cluster, { ...plan, durationMs });
@@ -87,7 +86,7 @@ const keys: Growth = {
   name: "keys",
   at: [1_000, 10_000, 100_000, 1_000_000],
   measure: async (cluster, x, durationMs) => {
-    // Reads write each key once before.
+    // The get load first writes every key once.
     const plan = { keys: x, inFlight: 256, durationMs };
     const get = await load(cluster, { operation: "get", ...plan });
     const memory = Math.max(...cluster.nodes.map(({ pid }) => memoryMebibytes(pid).now));
@@ -143,7 +142,6 @@ const distance: Growth = {
   },
 };
 
-/** Everything that grows. */
 export const growths: readonly Growth[] = [
   ...[inFlight, valueSize, clusterSize, keys, logLength, distance],
 ];

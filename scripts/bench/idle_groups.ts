@@ -1,6 +1,6 @@
 /**
- * The price of groups that do nothing, in the three processes of examples/groups.ts: disk, memory,
- * processor at rest, and the time to start, new and again.
+ * Measures the cost of idle Raft groups in the three processes of examples/groups.ts: disk, memory,
+ * CPU, and the time to start and to restart.
  *
  * @module
  */
@@ -10,22 +10,21 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
 import { memoryMebibytes, processorSeconds } from "./processes.ts";
 
-/** What elections and compilers leave to do is over after that. */
+/** Time for elections and JIT compilation to finish. */
 const SETTLE_MS = 20_000;
 const LOOK_MS = 50;
 const READY_MS_MAX = 300_000;
 const BLOCK_BYTES = 512;
 
-/** What is measured. */
 interface IdleGroupsOptions {
-  /** Starts the processes, which keep their output, and their data in `folder`. */
+  /** Starts the processes. They must capture their output and store their data in `folder`. */
   readonly start: () => readonly OwnProcess[];
   readonly folder: string;
   readonly groupCount: number;
   readonly restMs: number;
 }
 
-/** Figures by their names; each but the seconds until all are ready is the mean of a process. */
+/** Each figure is the mean per process, except the seconds until all processes are ready. */
 export async function measureIdleGroups(
   options: IdleGroupsOptions,
 ): Promise<Record<string, number>> {
@@ -75,7 +74,7 @@ function readyCount({ output, isRunning }: OwnProcess): number {
   return Buffer.concat(output.stdout).toString().split(" is ready").length - 1;
 }
 
-/** What `du` says. */
+/** Allocated bytes, as `du` counts them. */
 function diskBytes(folder: string): number {
   return readdirSync(folder, { recursive: true, encoding: "utf8" })
     .reduce((sum, name) => sum + statSync(join(folder, name)).blocks * BLOCK_BYTES, 0);

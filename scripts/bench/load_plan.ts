@@ -1,30 +1,27 @@
-/**
- * The plan of a load, with its default warm-up before it is measured: a server in JavaScript, and
- * the load generator, are compiled by their use, which takes seconds of load.
- */
+/** JIT compilation of the server and the load generator takes seconds of load. */
 export const WARM_UP_MS_DEFAULT = 3_000;
 
-/** A load on a cluster: what `raft bench` calls its flags. */
+/** The parameters of a load. Most correspond to flags of `raft bench`. */
 export interface LoadPlan {
   readonly operation: "put" | "get";
-  /** The node that is asked: the leader. */
+  /** The address of the leader. */
   readonly endpoint: string;
-  /** How many connections. */
+  /** The number of connections. */
   readonly clients: number;
   readonly inFlight: number;
   readonly valueBytes: number;
-  /** How many different keys. */
+  /** The number of distinct keys. */
   readonly keys: number;
   readonly warmUpMs: number;
   readonly durationMs: number;
-  /** Ends it earlier; null for the whole time. */
+  /** Stop after this many operations. If null, run for the full duration. */
   readonly count: number | null;
-  /** Operations a second of an open loop; null for a closed one. */
+  /** Operations per second for an open loop; null for a closed loop. */
   readonly rate: number | null;
-  /** Gets find what is there; the keys are not written first. */
+  /** If true, the keys are not written before a get load. */
   readonly skipPreload: boolean;
-  /** The nodes that the connections are bound to, in turn, instead of `endpoint`. */
+  /** If set, connections go round-robin to these nodes instead of `endpoint`. */
   readonly boundTo?: readonly string[];
-  /** Puts write each key once, one after the other, instead of keys at random. */
+  /** If true, puts write the keys in sequence instead of at random. */
   readonly eachKeyOnce?: boolean;
 }

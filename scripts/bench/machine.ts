@@ -2,7 +2,7 @@ import { arch, cpus, loadavg, platform, release, totalmem } from "node:os";
 
 const GIB = 1024 ** 3;
 
-/** On what something was measured, and when: figures without it mean nothing. */
+/** The hardware, system load and time to record with benchmark results. */
 export function describeMachine(): Readonly<Record<string, unknown>> {
   return {
     at: new Date().toISOString(),

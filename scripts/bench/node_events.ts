@@ -1,5 +1,5 @@
 /**
- * The nodes of a cluster by their role, and the wait until one has applied a given index.
+ * Helpers to find nodes by role, restart a follower and wait for an applied index.
  *
  * @module
  */
@@ -13,14 +13,14 @@ export function positionOf(cluster: Cluster, address: string): number {
   return cluster.nodes.findIndex((node) => node.address === address);
 }
 
-/** A node by what it is, so that rounds with another leader compare. */
+/** Identifies a node by role, so that rounds with different leaders are comparable. */
 export interface NodeRole {
   /** `leader`, `follower 1`, … */
   readonly role: string;
   readonly position: number;
 }
 
-/** Every node by what it is while the one at `leader` leads: that one first. */
+/** Lists all nodes with their roles, leader first. */
 export function rolesOf({ nodes }: Cluster, leader: number): NodeRole[] {
   return nodes.map((_, distance) => ({
     role: distance === 0 ? "leader" : `follower ${distance}`,
@@ -28,13 +28,12 @@ export function rolesOf({ nodes }: Cluster, leader: number): NodeRole[] {
   }));
 }
 
-/** The position of some node that does not lead; of the only one where there are no more. */
+/** The position of any follower, or of the only node in a single-node cluster. */
 export async function followerOf(cluster: Cluster): Promise<number> {
   const leader = positionOf(cluster, (await cluster.leader()).address);
   return (leader + 1) % cluster.nodes.length;
 }
 
-/** Resolves when a node has applied so much; with how long that took in seconds. */
 export async function secondsUntilApplied(
   cluster: Cluster,
   { position, index }: { readonly position: number; readonly index: number },

@@ -1,6 +1,6 @@
 /**
- * Load on other systems by the load generator of `raft bench`: the same loops, keys, values and
- * histogram, and the same document in the end. And on this one, for what `raft bench` has no flags.
+ * Runs the load generator of `raft bench` with any client, with the same loops, keys, values,
+ * histogram and output. Used for other systems, and for loads that `raft bench` has no flags for.
  *
  * @module
  */
@@ -15,21 +15,17 @@ import { detectRuntime } from "../../src/base/runtime/detect.ts";
 import type { Clock } from "../../src/base/runtime/runtime.ts";
 import type { LoadPlan } from "./load_plan.ts";
 
-/** Hears of the answer. */
 export interface KeyValueAnswer {
   readonly succeeded: () => void;
   readonly failed: (error: Error) => void;
 }
 
-/** One connection to one node of a system. */
 export interface KeyValueConnection {
-  /** Resolves when the connection stands. */
   connected(): Promise<void>;
-  /** Writes a key; durable on a majority when it is answered. */
+  /** On success, the write is durable on a majority. */
   put(key: Uint8Array, value: Uint8Array, answer: KeyValueAnswer): void;
-  /** Reads a key that was written, linearizably; a value has `valueBytes`. */
+  /** Reads an existing key linearizably. `valueBytes` is the expected size of its value. */
   get(key: Uint8Array, valueBytes: number, answer: KeyValueAnswer): void;
-  /** Ends the connection. */
   close(): void;
 }
 
@@ -53,7 +49,7 @@ async function preload(clock: Clock, keys: number, put: Operation): Promise<void
   if (report.firstError !== null) throw report.firstError;
 }
 
-/** Draws the number of the key of each operation. */
+/** Returns a function that picks the key number for each operation. */
 function keysOf({ keys, eachKeyOnce = false }: LoadPlan): () => number {
   if (eachKeyOnce) {
     let next = 0;
@@ -63,12 +59,7 @@ function keysOf({ keys, eachKeyOnce = false }: LoadPlan): () => number {
   return () => picker.next();
 }
 
-/**
- * Runs a load to its end and prints its document.
- *
- * @param plan What to do.
- * @param connect Opens a connection to a node.
- */
+/** Runs a load to completion and prints the results as JSON. */
 export async function runLoad(
   plan: LoadPlan,
   connect: (address: string) => KeyValueConnection,

@@ -1,33 +1,30 @@
 /**
- * A probe for pauses, which asks nodes in short intervals for something that needs no disk and no
- * other node: the time that an answer takes is the time that the node was busy with other work.
+ * Measures event loop pauses. The probe frequently sends each node a request that needs neither
+ * disk nor peers, so the latency shows how long the node was busy with other work.
  *
  * @module
  */
 import { Histogram } from "../../src/tools/cli/commands/bench/histogram.ts";
 import type { Clock } from "../../src/base/runtime/runtime.ts";
 
-/** A node that is asked. */
 export interface ProbedNode {
-  /** Asks it once; resolves with the answer. */
+  /** Sends one request and waits for the response. */
   ask(): Promise<void>;
-  /** Milliseconds that it has waited for a processor since it was started. */
+  /** The total time that the node has waited for a CPU since it started. */
   waitedMs(): number;
 }
 
-/** What to ask, and for how long. */
 export interface PauseProbeOptions {
   readonly clock: Clock;
   readonly nodes: readonly ProbedNode[];
   readonly intervalMs: number;
-  /** How long answers do not count: programs are compiled by their use. */
+  /** Responses in this period are ignored, because JIT compilation slows them down. */
   readonly warmUpMs: number;
   readonly durationMs: number;
-  /** Answers that take longer than that are counted. */
+  /** The latency threshold for `longCount`. */
   readonly longMs: number;
 }
 
-/** Latencies. */
 export interface PauseFigures {
   readonly answers: number;
   readonly p50Ms: number;
@@ -37,20 +34,17 @@ export interface PauseFigures {
   readonly longCount: number;
 }
 
-/** Those of a node. */
 export interface NodePauseFigures extends PauseFigures {
-  /** The longest but for what the node waited for a processor meanwhile: its own doing. */
+  /** The maximum latency after subtracting the time that the node waited for a CPU. */
   readonly ownMostMs: number;
 }
 
-/** What came of it. */
 export interface PauseReport {
   readonly nodes: readonly NodePauseFigures[];
-  /** How late the probe itself was to ask, for it had no processor: answers waited as long. */
+  /** How late the probe sent requests for lack of CPU. Latencies include a similar error. */
   readonly probe: PauseFigures;
 }
 
-/** Latencies of one node. */
 class Latencies {
   readonly #histogram = new Histogram();
   readonly #longMs: number;
@@ -79,10 +73,10 @@ class Latencies {
 }
 
 /**
- * Probes until the time is over and every answer is there; a question without an answer rejects.
+ * Probes for the given duration, then waits for all responses. Rejects if a request fails.
  *
- * A node is asked in every interval, whether it has answered the last time or not, so that a pause
- * counts for every interval that it lasts.
+ * A request is sent in every interval, even if the previous one is still pending. A long pause
+ * therefore counts once per interval, which avoids coordinated omission.
  */
 export async function probePauses(options: PauseProbeOptions): Promise<PauseReport> {
   const { clock, nodes, intervalMs, warmUpMs, durationMs, longMs } = options;

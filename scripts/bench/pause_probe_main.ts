@@ -13,7 +13,6 @@ import { BoundClient } from "./against/bound_client.ts";
 import { type PauseProbeOptions, probePauses } from "./pause_probe.ts";
 import { processorWaitMs } from "./processes.ts";
 
-/** What is JSON in the argument. */
 export interface PauseProbePlan extends Omit<PauseProbeOptions, "clock" | "nodes"> {
   readonly nodes: readonly { readonly address: string; readonly pid: number }[];
 }

@@ -1,25 +1,21 @@
 /**
- * Line plots as SVG: small, without anything from outside, legible on light and dark pages.
+ * Draws line plots as small, self-contained SVG that is legible on light and dark pages.
  *
  * @module
  */
 
-/** How values are placed along an axis. */
 export type Scale = "linear" | "log";
 
-/** An axis. */
 export interface Axis {
   readonly title: string;
   readonly scale: Scale;
 }
 
-/** One line. */
 export interface Series {
   readonly name: string;
   readonly points: readonly { readonly x: number; readonly y: number }[];
 }
 
-/** A plot. */
 export interface Plot {
   readonly title: string;
   readonly x: Axis;
@@ -36,10 +32,10 @@ const BOTTOM = 48;
 const LINEAR_TICKS = 5;
 const POINT_RADIUS = 3;
 const LEGEND_STEP = 190;
-/** Colours that people with any kind of colour vision tell apart. */
+/** A palette that is safe for colour-blind readers. */
 const COLOURS = ["#0072b2", "#d55e00", "#009e73", "#cc79a7"];
 
-/** Where the values of one axis go. */
+/** Maps the values of one axis to pixel coordinates. */
 interface Placement {
   readonly ticks: readonly number[];
   readonly place: (value: number) => number;
@@ -77,7 +73,7 @@ function escaped(text: string): string {
   return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
 }
 
-/** 1200 as `1.2k`. */
+/** Formats 1200 as `1.2k`. */
 function short(value: number): string {
   if (value >= 1e6) return `${Number((value / 1e6).toPrecision(3))}M`;
   if (value >= 1e3) return `${Number((value / 1e3).toPrecision(3))}k`;
@@ -142,7 +138,6 @@ function drawSeries(
   ];
 }
 
-/** Draws a plot. */
 export function drawPlot(plot: Plot): string {
   const points = plot.series.flatMap((series) => series.points);
   const x = placement(plot.x, points.map((point) => point.x), [LEFT, WIDTH - RIGHT]);

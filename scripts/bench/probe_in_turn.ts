@@ -2,16 +2,11 @@ import { elapse } from "../../tests/e2e/kit/eventually.ts";
 import type { ClusterNode, Prober } from "./cluster.ts";
 import type { KeyValueConnection } from "./own_load.ts";
 
-/** How long one node may take; it is asked again until somebody acknowledges the write. */
+/** Timeout for one attempt on one node. The caller retries until a write is acknowledged. */
 const ATTEMPT_MS = 30;
 const PAUSE_MS = 2;
 
-/**
- * A writer that asks the nodes in turn, for clients that do not look for the leader themselves.
- *
- * @param nodes The nodes.
- * @param connect Opens a connection to one of them.
- */
+/** A writer that tries the nodes round-robin, for clients that cannot find the leader. */
 export function probeInTurn(
   nodes: readonly ClusterNode[],
   connect: (address: string) => KeyValueConnection,
@@ -33,7 +28,7 @@ export function probeInTurn(
       elapse(ATTEMPT_MS).then(() => null),
     ]);
     if (done === true) return true;
-    // A connection that failed dials again; one that is slow is left in peace.
+    // Reconnect after a failure, but keep a connection that only timed out.
     if (done === false) {
       connection.close();
       connections[position] = null;

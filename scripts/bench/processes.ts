@@ -1,15 +1,15 @@
 /**
- * The resource usage of processes, as /proc tells it; so the benchmark measures on Linux only.
+ * Reads the resource usage of processes from /proc. The benchmark therefore needs Linux.
  *
  * @module
  */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 
-/** Where the time in user and in kernel mode stand among the fields after the process's name. */
+/** Positions of utime and stime in /proc/PID/stat, counted after the process name. */
 const USER_FIELD = 11;
 const KERNEL_FIELD = 12;
-/** What /proc counts in, on every Linux of today. */
+/** USER_HZ, which is 100 on all current Linux systems. */
 const TICKS_A_SECOND = 100;
 const KIB_A_MIB = 1024;
 /** What IPv4 and TCP with timestamps add to a packet. */
@@ -19,12 +19,12 @@ function read(path: string): string | null {
   try {
     return readFileSync(path, "utf8");
   } catch {
-    // It has ended.
+    // The process has exited.
     return null;
   }
 }
 
-/** Seconds of processor time that a process has used in all its threads; null where it is gone. */
+/** CPU seconds used by all threads of a process; null if it has exited. */
 export function processorSeconds(pid: number): number | null {
   const stat = read(`/proc/${pid}/stat`);
   if (stat === null) return null;
@@ -32,16 +32,13 @@ export function processorSeconds(pid: number): number | null {
   return (Number(fields[USER_FIELD]) + Number(fields[KERNEL_FIELD])) / TICKS_A_SECOND;
 }
 
-/**
- * Milliseconds that the first thread of a process could have run and had no processor, for others
- * had all; 0 where it is gone.
- */
+/** The time that the main thread was runnable but waited for a CPU; 0 if it has exited. */
 export function processorWaitMs(pid: number): number {
   const [, waitedNanoseconds] = (read(`/proc/${pid}/schedstat`) ?? "0 0 0").split(" ");
   return Number(waitedNanoseconds) / 1_000_000;
 }
 
-/** Mebibytes of memory that a process holds, and the most that it has held. */
+/** The current and peak resident memory of a process. */
 export function memoryMebibytes(pid: number): { readonly now: number; readonly most: number } {
   const status = read(`/proc/${pid}/status`) ?? "";
   const field = (name: string): number =>
@@ -49,17 +46,17 @@ export function memoryMebibytes(pid: number): { readonly now: number; readonly m
   return { now: field("VmRSS"), most: field("VmHWM") };
 }
 
-/** Mebibytes of memory that are a process's own (RssAnon): no pages of its program. */
+/** Anonymous resident memory (RssAnon), which excludes pages of the executable. */
 export function ownMebibytes(pid: number): number {
   return Number(/^RssAnon:\s+(\d+)/m.exec(read(`/proc/${pid}/status`) ?? "")?.[1]) / KIB_A_MIB;
 }
 
-/** Bytes that a process has given to disks, in whole pages. */
+/** Bytes that a process has written to storage, counted in whole pages. */
 export function writtenBytes(pid: number): number {
   return Number(/^write_bytes: (\d+)/m.exec(read(`/proc/${pid}/io`) ?? "")?.[1]);
 }
 
-/** Bytes of IP that the open connections of a process have carried, both ways; needs `ss`. */
+/** IP bytes sent and received on the open connections of a process. Needs `ss`. */
 export function trafficBytes(pid: number): number {
   const sockets = execFileSync("ss", ["-tinpOH", "src", "127.0.0.1"], { encoding: "utf8" })
     .split("\n").filter((line) => line.includes(`pid=${pid},`)).join(" ");
@@ -69,7 +66,7 @@ export function trafficBytes(pid: number): number {
     PACKET_HEADER_BYTES * sum(/ segs_(?:in|out):(\d+)/g);
 }
 
-/** Seconds that all processors of the machine were busy, whoever used them. */
+/** The total busy time of all CPUs of the machine. */
 export function machineBusySeconds(): number {
   const line = (read("/proc/stat") ?? "").split("\n", 1)[0]!;
   const [user, nice, system, , , interrupts, softInterrupts] = line.split(/\s+/).slice(1);

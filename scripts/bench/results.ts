@@ -13,17 +13,14 @@ export interface Result {
   readonly name: string;
   readonly system: string;
   readonly rounds: readonly Figures[];
-  /** The median of each figure. */
   readonly medians: Figures;
-  /** For each figure, what the first system has as a multiple of this one; not of the first. */
+  /** The first system's figures divided by this system's. Absent for the first system. */
   readonly ratios?: Figures;
 }
 
-/** Collects measurements. */
 export class Results {
   readonly #results = new Map<string, Omit<Result, "medians">>();
 
-  /** Takes what one round has measured. */
   add(
     { scenario, system }: { readonly scenario: string; readonly system: string },
     measurements: readonly Measurement[],
@@ -35,7 +32,7 @@ export class Results {
     }
   }
 
-  /** Every measurement of every system; those of one measurement stand together. */
+  /** Returns all results, grouped by measurement. */
   list(): Result[] {
     const results = [...this.#results.values()].map((result): Result => ({
       ...result,
@@ -66,7 +63,7 @@ function shown(value: number | undefined): string {
   return value.toLocaleString("en", { maximumFractionDigits: digits });
 }
 
-/** A table for each scenario: medians, and the first system as a multiple of each other one. */
+/** Formats one table per scenario, with medians and the first system's ratio to each other. */
 export function tablesOf(results: readonly Result[]): string {
   const scenarios = [...new Set(results.map(({ scenario }) => scenario))];
   return scenarios.map((scenario) => {

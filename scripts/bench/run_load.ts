@@ -11,25 +11,24 @@ import { checkWarmUp } from "./warm_up.ts";
 const SAMPLE_PAUSE_MS = 100;
 const OPERATIONS_A_FIGURE = 100_000;
 
-/** What a load came to, and what it cost. */
+/** The results of a load, with its CPU and memory cost. */
 export interface LoadResult extends LoadDocument {
-  /** Processor seconds of all nodes together for 100,000 operations. */
+  /** CPU seconds of all nodes together, per 100,000 operations. */
   readonly serverSecondsPer100k: number;
-  /** Processor seconds of the load generator for 100,000 operations. */
+  /** CPU seconds of the load generator per 100,000 operations. */
   readonly clientSecondsPer100k: number;
-  /** The part of one processor that the load generator used. */
+  /** Each share is CPU use as a fraction of one core. */
   readonly clientShare: number;
-  /** The part of one processor that each node used, in the order of the cluster. */
+  /** In the order of `cluster.nodes`. */
   readonly nodeShares: readonly number[];
-  /** The part of one processor that the busiest node used. */
   readonly busiestShare: number;
-  /** The part of one processor that everything else on the machine used: trust ratios alone. */
+  /** CPU use of all other processes. If it is high, only ratios are reliable. */
   readonly othersShare: number;
-  /** The most memory that a node has held until the end, in MiB. */
+  /** The highest peak resident memory of any node. */
   readonly mostMebibytes: number;
 }
 
-/** Processor seconds at one moment. */
+/** Cumulative CPU seconds at one moment. */
 interface Sample {
   readonly atMs: number;
   readonly client: number;
@@ -37,7 +36,7 @@ interface Sample {
   readonly machine: number;
 }
 
-/** Looks at what the load generator and the nodes have used; null where one of them is gone. */
+/** Returns null if the load generator or a node exits while it is sampled. */
 function take(cluster: Cluster, clientPid: number): Sample | null {
   const client = processorSeconds(clientPid);
   const nodes = cluster.nodes.map(({ pid, isRunning }) => isRunning ? processorSeconds(pid) : 0);
@@ -50,7 +49,7 @@ function take(cluster: Cluster, clientPid: number): Sample | null {
   };
 }
 
-/** Samples from the start of the measured time to the last moment at which the client runs. */
+/** Returns the first sample after the warm-up and the last one before the client exits. */
 async function sample(
   cluster: Cluster,
   { client, warmUpMs }: { readonly client: OwnProcess; readonly warmUpMs: number },
@@ -81,7 +80,6 @@ function round(value: number): number {
   return Math.round(value * 1000) / 1000;
 }
 
-/** Puts a load on a cluster; resolves with what it came to. */
 export async function runLoad(cluster: Cluster, plan: LoadPlan): Promise<LoadResult> {
   const command = cluster.loadCommand(plan);
   const client = new OwnProcess({ command, environment: cleanEnvironment() });

@@ -1,4 +1,3 @@
-/** Prints a row of a table. */
 export function say(name: string, ...cells: readonly (string | number)[]): void {
   const text = (cell: string | number): string =>
     typeof cell === "string"

@@ -3,53 +3,51 @@ import type { Figures } from "./figures.ts";
 import type { LoadPlan } from "./load_plan.ts";
 import { type LoadResult, runLoad } from "./run_load.ts";
 
-/** What the measurements are told by flags. */
+/** Settings from the command line. */
 export interface BenchSettings {
   readonly warmUpMs: number;
   readonly durationMs: number;
   readonly inFlight: readonly number[];
   readonly clients: number;
   readonly valueBytes: number;
-  /** How many different keys; each scenario has its own number where this is null. */
+  /** The number of distinct keys. If null, each scenario uses its own default. */
   readonly keys: number | null;
-  /** How many entries there are before a restart, and at catch-up. */
+  /** The number of log entries to write before a restart or catch-up. */
   readonly entries: number;
-  /** How often a leader is killed. */
+  /** How many times the leader is killed. */
   readonly kills: number;
-  /** Operations a second of the open loop; half of the peak of each system unless given. */
+  /** Operations per second of the open loop. If null, half of each system's peak. */
   readonly rate: number | null;
 }
 
-/** One measurement. */
 export interface Measurement {
   /** What was measured: `put, 64 in flight`. */
   readonly name: string;
   readonly figures: Figures;
 }
 
-/** Something to measure on a cluster. */
 export interface Scenario {
   /** As in `--scenarios`. */
   readonly name: string;
   readonly summary: string;
   /** False if the nodes must keep their whole log. The default is true. */
   readonly compaction?: boolean;
-  /** Fewer nodes do not show it; 1 unless given. */
+  /** The smallest cluster that the scenario needs. The default is 1. */
   readonly nodesMin?: number;
-  /** Whether it takes so long that it is measured only where it is named. */
+  /** If true, the scenario is slow and runs only if `--scenarios` names it. */
   readonly isOnRequest?: boolean;
-  /** Which systems can do it; all unless given. */
+  /** Selects the systems that support the scenario. The default is all. */
   isFor?(system: System): boolean;
-  /** Measures on a fresh cluster of which every node runs. */
+  /** Receives a new cluster with all nodes running. */
   measure(cluster: Cluster, settings: BenchSettings): Promise<Measurement[]>;
 }
 
-/** Something to count that needs no cluster and comes out the same each time. */
+/** A deterministic calculation that needs no cluster. */
 export interface CountScenario {
   /** As in `--scenarios`. */
   readonly name: string;
   readonly summary: string;
-  /** What each of the things to compare comes to, by its name; the first is this project. */
+  /** Returns measurements by the name of each alternative. The first is this project. */
   count(): Readonly<Record<string, readonly Measurement[]>>;
 }
 
@@ -61,13 +59,7 @@ type LoadSettings = Pick<
 
 const KEYS_DEFAULT = 10_000;
 
-/**
- * Puts a load on the leader.
- *
- * @param cluster The cluster; nodes that do not run are left in peace.
- * @param settings What the plan does not say.
- * @param plan What differs from the settings.
- */
+/** Runs a load against the leader. Stopped nodes stay stopped. */
 export async function load(
   cluster: Cluster,
   settings: LoadSettings,
@@ -91,7 +83,7 @@ export async function load(
 
 const FILL_IN_FLIGHT = 1_000;
 const FILL_MS_MAX = 3_600_000;
-/** The load generator says when it measures only after a time before that. */
+/** The load generator reports the start of measuring only if the warm-up is not zero. */
 const FILL_WARM_UP_MS = 1;
 
 const filling = {
@@ -101,7 +93,7 @@ const filling = {
   durationMs: FILL_MS_MAX,
 } as const;
 
-/** Writes as many entries as the settings say. */
+/** Writes `settings.entries` entries. */
 export function fill(
   cluster: Cluster,
   settings: LoadSettings & Pick<BenchSettings, "entries">,
@@ -109,7 +101,7 @@ export function fill(
   return load(cluster, settings, { ...filling, count: settings.entries });
 }
 
-/** Writes each of so many keys once. */
+/** Writes each key once. */
 export async function fillKeys(
   cluster: Cluster,
   settings: BenchSettings,
@@ -121,7 +113,7 @@ export async function fillKeys(
   throw new Error(`${result.errors} of ${keys} keys could not be written: ${result.firstError}`);
 }
 
-/** The figures of a load that a closed or an open loop has in common. */
+/** The figures that closed and open loops have in common. */
 export function loadFigures(result: LoadResult): Figures {
   return {
     opsPerSecond: result.opsPerSecond,

@@ -7,13 +7,13 @@ import { pauses } from "./scenarios/pause_scenario.ts";
 import { watchMany, watchOne } from "./scenarios/watch_scenarios.ts";
 import { wire } from "./scenarios/wire_scenario.ts";
 
-/** Everything that can be measured or counted, in the order of a run. */
+/** All scenarios, in the order they run. */
 export const scenarios: readonly (Scenario | CountScenario)[] = [
   ...[wire, puts, gets, followers, large, openLoop, connections],
   ...[failover, death, restart, catchUp, memory, pauses, many, idle, watchOne, watchMany],
 ];
 
-/** Whether a scenario is measured where none is named. */
+/** True if the scenario runs when `--scenarios` is not given. */
 export function isUsual(scenario: Scenario | CountScenario): boolean {
   return "count" in scenario || scenario.isOnRequest !== true;
 }

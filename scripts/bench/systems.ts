@@ -8,7 +8,7 @@ import { repositoryRoot, toolsPath } from "./repository.ts";
 
 const cli = join(repositoryRoot, "cli.ts");
 
-/** Everything that can be measured; the first is what the others are compared with. */
+/** The first system is the baseline for ratios. */
 export const systems: readonly System[] = [
   raftSystem("raft"),
   raftSystem("node", ["node", "--import", "tsx", cli]),

@@ -1,6 +1,6 @@
 /**
- * Two servers and a third node, a witness or a server, as processes with the timing that people
- * get. Node 1 leads.
+ * Runs two servers and a third node (a witness or a server) as processes with production timeouts.
+ * Node 1 is the leader.
  *
  * @module
  */
@@ -21,17 +21,16 @@ import { DelayProxy } from "./delay_proxy.ts";
 const WAIT_MS = 60_000;
 const DISK_MEBIBYTES = 2048;
 
-/** Where a node listens, and where its proxy does. */
+/** One port for each node and one for each proxy. */
 export const TRIO_PORTS = 6;
 
-/** How the three run. */
 export interface TrioOptions {
   readonly binary: string;
-  /** TRIO_PORTS of them. */
+  /** At least `TRIO_PORTS` ports. */
   readonly ports: readonly number[];
-  /** What makes node 3 a witness; nothing for a server. */
+  /** Flags that make node 3 a witness; empty for a server. */
   readonly thirdFlags: readonly string[];
-  /** Between node 3 and the others; unless given there are no proxies. */
+  /** Round trip between node 3 and the others. If undefined, no proxies are used. */
   readonly roundTripMs?: number;
   /** Whether node 3 gets a file system of its own, if one can be mounted. */
   readonly hasOwnDisk?: boolean;
@@ -40,11 +39,11 @@ export interface TrioOptions {
 export class Trio {
   readonly nodes: readonly [TestNode, TestNode, TestNode];
   readonly client: RaftClient;
-  /** That of node 3. */
+  /** The disk of node 3, if one is mounted. */
   readonly disk: SmallDisk | null = null;
-  /** Where its loads note what was acknowledged. */
+  /** The file in which loads record acknowledged writes. */
   readonly acknowledgedPath: string;
-  /** How late node 2 hears node 1, where there are proxies. */
+  /** The delay from node 1 to node 2. It applies only with proxies. */
   serverDelayMs = 0;
   readonly #options: TrioOptions;
   readonly #folder = mkdtempSync(join(tmpdir(), "raft-trio-"));
@@ -81,7 +80,7 @@ export class Trio {
     else this.disk = disk;
   }
 
-  /** Starts the three, and waits until all have a vote and a witness rests. */
+  /** Starts the nodes and waits until all are voters and any witness is idle. */
   static async start(options: TrioOptions): Promise<Trio> {
     const endpoints = options.ports.slice(0, 2).map((port) => `127.0.0.1:${port}`);
     const trio = new Trio(options, new RaftClient(await detectRuntime(), { endpoints }));
@@ -96,11 +95,10 @@ export class Trio {
     }
   }
 
-  /** Starts a node, and its proxy. */
   async startNode(node: TestNode): Promise<void> {
     const { ports, roundTripMs } = this.#options;
     if (roundTripMs !== undefined) {
-      // Timers know whole milliseconds.
+      // Timers have a resolution of one millisecond.
       const delayMs = (dialerId: number): number => {
         if (node.id === 3) return Math.ceil(roundTripMs / 2);
         if (dialerId === 3) return Math.floor(roundTripMs / 2);
@@ -112,13 +110,11 @@ export class Trio {
     await node.start();
   }
 
-  /** Kills a node as a crash would. */
   async kill(node: TestNode): Promise<void> {
     this.#proxies.get(node)?.refuse();
     await node.kill();
   }
 
-  /** Kills a node, and deletes its data. */
   async destroy(node: TestNode): Promise<void> {
     await this.kill(node);
     rmSync(node.dataPath, { recursive: true });
@@ -129,14 +125,14 @@ export class Trio {
     return await this.client.status({ endpoint: (await this.client.leader()).address });
   }
 
-  /** Waits until the leader counts so many voters. */
+  /** Waits until the leader reports `count` voters. */
   async hasVoters(count: number): Promise<void> {
     const look = async () =>
       (await this.status()).members.filter(({ voter }) => voter).length === count || null;
     await eventually({ what: `${count} voters`, withinMs: WAIT_MS, look });
   }
 
-  /** Waits until all have a vote, and a witness rests and stores nothing. */
+  /** Waits until all nodes are voters and any witness is idle and stores no entries. */
   async settled(): Promise<void> {
     await this.hasVoters(3);
     const look = async () => {
@@ -146,7 +142,7 @@ export class Trio {
     await eventually({ what: "the witness to rest", withinMs: WAIT_MS, look });
   }
 
-  /** Starts `raft bench put`; what it returns ends it, and fails if a put has. */
+  /** Starts `raft bench put`. The returned function stops it and throws if any put failed. */
   load(flags: readonly string[]): () => Promise<Json> {
     const words = ["bench", "put", "--for", "24h", ...flags];
     const load = this.#run([...words, "--acknowledged", this.acknowledgedPath]);
@@ -157,13 +153,12 @@ export class Trio {
     };
   }
 
-  /** Fails unless every acknowledged write is there; resolves to the number of their keys. */
+  /** Throws if an acknowledged write is missing. Returns the number of keys checked. */
   async verify(): Promise<number> {
     const words = ["bench", "get", "--in-flight", "1000", "--verify", this.acknowledgedPath];
     return documentOf(await answerOf(this.#run(words), words)).keys;
   }
 
-  /** Ends every process and removes the folder. */
   async dispose(): Promise<void> {
     this.client.close();
     await Promise.all(this.nodes.filter((node) => node.isRunning).map((node) => node.kill()));
@@ -172,7 +167,7 @@ export class Trio {
     this.#remove();
   }
 
-  /** Also where the program is interrupted, and the nodes have not quite ended. */
+  /** Also runs on exit, when nodes may still be running, so the unmount is lazy. */
   readonly #remove = (): void => {
     if (this.disk !== null) spawnSync("umount", ["--lazy", this.nodes[2].dataPath]);
     rmSync(this.#folder, { recursive: true, force: true });

@@ -1,10 +1,9 @@
 /**
- * The check of the warm-up: it fails where a load generator began to measure before its warm-up was
- * over, for then what it measured includes the time in which programs are compiled by their use.
+ * Throws if the load generator began to measure before its warm-up ended, because the results would
+ * then include JIT compilation.
  *
- * @param warmUpMs How long the load was to run before.
  * @param startedMs When the load generator was started.
- * @param measuringMs When it said that it measures.
+ * @param measuringMs When it reported that it began to measure.
  */
 export function checkWarmUp(
   { warmUpMs, startedMs, measuringMs }: {

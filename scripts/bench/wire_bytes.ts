@@ -1,9 +1,8 @@
 /**
- * The bytes that a replicated put takes on the wire, counted from the codecs, and what the same
- * messages would take as lines of JSON.
+ * Counts the wire bytes of a replicated put with the real codecs, and as JSON lines for comparison.
  *
- * Counted are the request of the client and its answer, the AppendEntries to each follower and its
- * answer; not what happens with puts or without (heartbeats), nor what TCP and IP add.
+ * The count includes the client request, the AppendEntries to each follower, and their responses.
+ * It excludes heartbeats and TCP/IP headers.
  *
  * @module
  */
@@ -26,19 +25,18 @@ const VALUE_BYTES = 128;
 const LETTER_V = 118;
 const FOLLOWERS = 2;
 const TERM = 3;
-/** In the middle of a log: JSON takes a byte for each digit. */
+/** A realistic index matters, because JSON uses one byte per digit. */
 const PREVIOUS_INDEX = 1_000_000;
 const TIMESTAMP_MS = 1_700_000_000_000;
 const COMMAND_ID_BYTES = 16;
 
-/** Bytes for each put of a batch. */
 export interface WireBytes {
   readonly clientBytesPerPut: number;
   readonly peerBytesPerPut: number;
   readonly bytesPerPut: number;
 }
 
-/** How JSON says bytes: in letters that stand for any bytes, or as the text that they are. */
+/** How byte strings are encoded in JSON. */
 export type BytesInJson = "base64" | "text";
 
 const key = benchKey(1);
@@ -103,7 +101,6 @@ function perPut(batch: number, client: number, peer: number): WireBytes {
   };
 }
 
-/** What this project's codecs make of a batch of puts. */
 export function countWireBytes(batch: number): WireBytes {
   const client = new ByteBuilder();
   for (const requestId of numbersOf(batch)) {
@@ -119,7 +116,7 @@ export function countWireBytes(batch: number): WireBytes {
   return perPut(batch, client.length, peer);
 }
 
-/** What the same would be as JSON, a message a line; checksums are left out. */
+/** Counts the same messages as JSON lines, without checksums. */
 export function countJsonBytes(batch: number, form: BytesInJson): WireBytes {
   const said = (bytes: Uint8Array): string =>
     form === "text" ? new TextDecoder().decode(bytes) : btoa(String.fromCharCode(...bytes));

@@ -1,6 +1,6 @@
 /**
- * The API server of Kubernetes with the controllers that make pods, all on loopback. There is no
- * kubelet, so pods stay pending. The programs are those in PATH.
+ * Runs kube-apiserver and kube-controller-manager from PATH, on loopback. There is no kubelet, so
+ * pods stay pending.
  *
  * @module
  */
@@ -13,25 +13,23 @@ import { eventually } from "../../tests/e2e/kit/eventually.ts";
 import { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
 import { answerOf } from "../../tests/e2e/kit/run_raft.ts";
 
-/** It is written into a service for pods; nobody connects to it (RFC 5737). */
+/** A documentation address (RFC 5737). It is stored in a Service, and nothing connects to it. */
 const ADVERTISED = "192.0.2.1";
 const READY_MS_MAX = 120_000;
-/** By itself it compacts each 5 minutes, which is longer than all that is done with it here. */
+/** The default interval of 5 minutes is too long for a short run to include a compaction. */
 const COMPACTION = "--etcd-compaction-interval=5s";
 const CONTROLLERS = [
   ...["deployment", "replicaset", "serviceaccount"].map((name) => `${name}-controller`),
   "garbage-collector-controller",
 ];
 
-/** What to start it with. */
 export interface ControlPlaneOptions {
-  /** Where its files go. */
   readonly folder: string;
-  /** Where etcd's API is served: HOST:PORT. */
+  /** Addresses of etcd's API, as HOST:PORT. */
   readonly endpoints: readonly string[];
-  /** Free ports, one for each of the two. */
+  /** Two free ports: for the API server and for the controller manager. */
   readonly ports: readonly number[];
-  /** More flags of the controller manager. */
+  /** Extra flags for the controller manager. */
   readonly controllerFlags?: readonly string[];
 }
 
@@ -39,14 +37,14 @@ export class ControlPlane {
   readonly #options: ControlPlaneOptions;
   readonly #started: OwnProcess[] = [];
   #server: OwnProcess | null = null;
-  /** The flags of the API server, but for where etcd is. */
+  /** All API server flags except `--etcd-servers`. */
   #serverFlags: readonly string[] = [];
 
   constructor(options: ControlPlaneOptions) {
     this.#options = options;
   }
 
-  /** Starts both; resolves when the API server is ready. */
+  /** Starts both programs. Resolves when the API server is ready. */
   async start(): Promise<void> {
     const { endpoints, ports: [port, controllersPort] } = this.#options;
     const token = randomUUID();
@@ -84,7 +82,7 @@ export class ControlPlane {
     ]);
   }
 
-  /** Starts the API server on these servers of etcd's API; resolves when it is ready. */
+  /** Starts the API server on these etcd endpoints and waits until it is ready. */
   async startServer(endpoints: readonly string[]): Promise<void> {
     const server = this.#server = this.#start("kube-apiserver", [
       `--etcd-servers=${endpoints.map((endpoint) => `http://${endpoint}`).join(",")}`,
@@ -101,7 +99,6 @@ export class ControlPlane {
     });
   }
 
-  /** Ends the API server alone. */
   async stopServer(): Promise<void> {
     await this.#server?.kill();
   }
@@ -114,7 +111,7 @@ export class ControlPlane {
     });
   }
 
-  /** What `kubectl` prints; throws where it fails. */
+  /** Runs `kubectl` and returns its stdout. Throws if it fails. */
   async tell(...words: readonly string[]): Promise<string> {
     const answer = await answerOf(this.run(...words), words);
     assert.equal(answer.exit, 0, `kubectl ${words.join(" ")}: ${answer.stderr}`);
@@ -127,7 +124,6 @@ export class ControlPlane {
     return lines.filter((line) => /^[EF]\d/.test(line));
   }
 
-  /** Ends both. */
   async stop(): Promise<void> {
     await Promise.all(this.#started.map((started) => started.kill()));
   }

@@ -1,6 +1,6 @@
 /**
- * Tests of etcd's that compare revisions with the numbers that etcd gives: by one for each that
- * changed something. Here they are indexes of the log, so these tests are shown them counted anew.
+ * These etcd tests expect the revision to grow by exactly one per change. Our revisions are log
+ * indexes, so the harness renumbers them for these tests.
  */
 export const countedTests: ReadonlySet<string> = new Set([
   "TestKVDelete",

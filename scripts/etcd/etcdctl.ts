@@ -1,10 +1,10 @@
 /**
- * What etcdctl prints of etcd and of a node of this project, command by command, where it differs.
+ * Runs the same etcdctl commands against etcd and against our node, and prints the differences.
  *
  * Usage: npx bun scripts/etcd/etcdctl.ts
  *
- * Needs Debian's packages etcd-server and etcd-client. Ids, times, sizes and revisions are made
- * alike. The exit code is 0 where there is no difference.
+ * Needs the Debian packages etcd-server and etcd-client. Ids, times, sizes and revisions are
+ * normalized. Exits with code 0 if there is no difference.
  */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,8 +18,8 @@ import { endOnSignal } from "../bench/end_on_signal.ts";
 import { readOptions } from "../command_line.ts";
 
 /**
- * A command a line, and behind `<` its input, whose lines are parted by `/`. LEASE is the one that
- * was granted last, FIRST the revision of the first command that told one.
+ * One command per line. Text after `<` is its stdin, with `/` for a newline. LEASE is replaced with
+ * the latest granted lease, and FIRST with the first revision that a command printed.
  */
 const COMMANDS = `
 put a 1 -w json
@@ -92,7 +92,7 @@ function alike(text: string): string {
     .replace(/^\{"level".*\n/gm, "");
 }
 
-/** Runs all commands one after the other; their outputs. */
+/** Runs all commands in order and returns their normalized output. */
 async function outputsOf(endpoint: string): Promise<string[]> {
   let lease = "0";
   let first = "1";

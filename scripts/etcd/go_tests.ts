@@ -1,17 +1,16 @@
 /**
- * etcd's own tests of clients, from Debian's package golang-etcd-server-dev, against nodes of this
- * project: each test gets new ones.
+ * Runs etcd's own client tests, from the Debian package golang-etcd-server-dev, against our nodes.
+ * Each test gets a new cluster.
  *
  * Usage: npx bun scripts/etcd/go_tests.ts [--only PATTERN] [--nodes N] [--together N] [--port N]
  *
- *   --only      the tests whose name this regular expression finds; all that need only a client
- *               unless given
- *   --nodes     how many nodes a test gets; 3 unless given, as many as TestMemberList wants
- *   --together  how many tests run at a time; 1 unless given
- *   --port      the first of the ports on loopback that the nodes take; 20000 unless given
+ *   --only      regular expression for test names (default: all that need only a client)
+ *   --nodes     nodes per test (default: 3, which TestMemberList expects)
+ *   --together  number of tests to run in parallel (default: 1)
+ *   --port      first loopback port for the nodes (default: 20000)
  *
- * Prints what each test said that did not pass. The exit code is 0 where all did. Many of them wait
- * for a second or a few, which is too little for a busy machine.
+ * Prints the output of failed tests, and exits with code 0 if all pass. Many tests have timeouts of
+ * a few seconds, which are too short on a busy machine.
  */
 import { execFileSync } from "node:child_process";
 import {
@@ -37,7 +36,7 @@ const SOURCES = join(GOPATH, "src", "go.etcd.io", "etcd");
 const PACKAGES = ["integration", "clientv3/integration"];
 const PORTS_A_TEST = 100;
 
-/** What a test does that needs members of etcd, or users and roles. */
+/** Matches test code that needs real etcd members, or users and roles. */
 const BEYOND_CLIENTS = new RegExp(
   [
     /\.Stop\(t\)|(?<!clus)\.Terminate\(t\)|\.Restart\(/,
@@ -63,7 +62,7 @@ interface GoTest {
   readonly program: string;
 }
 
-/** The tests of a package whose source needs only a client, as do the functions that it calls. */
+/** Lists the tests of a package that need only a client, including in the helpers they call. */
 function testsOf(name: string): string[] {
   const path = join(SOURCES, name);
   return readdirSync(path).filter((file) => file.endsWith("_test.go")).flatMap((file) => {
@@ -88,7 +87,7 @@ function testsOf(name: string): string[] {
   });
 }
 
-/** Builds a package's tests, whose clusters of etcd have nodes of ours in their place. */
+/** Builds a package's tests, patched to connect to our nodes instead of etcd members. */
 function build(name: string): string {
   const read = (file: string): string => readFileSync(join(SOURCES, "integration", file), "utf8");
   const changed = {
@@ -116,9 +115,9 @@ function build(name: string): string {
   return program;
 }
 
-/** Runs a test; resolves with null where it passed, or else with what it said. */
+/** Resolves to null if the test passes, or to its output if it fails. */
 async function run({ name, program }: GoTest, port: number): Promise<string | null> {
-  // The sockets of etcd's members are files where the test runs, and certificates lie beside.
+  // etcd creates Unix sockets in the working directory and finds certificates by relative path.
   const place = join(folder, name, "clientv3", "integration");
   mkdirSync(place, { recursive: true });
   const certificates = join(SOURCES, "integration", "fixtures");

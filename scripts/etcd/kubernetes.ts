@@ -1,15 +1,15 @@
 /**
- * Kubernetes on three nodes: its API server keeps its objects there, and its controllers make the
- * pods of a deployment. The node that leads the three is killed while objects are written.
+ * Runs Kubernetes with three of our nodes as its store. The script creates and scales a deployment,
+ * and then kills the Raft leader while it writes objects.
  *
  * Usage: npx bun scripts/etcd/kubernetes.ts [--programs FOLDER] [--endpoints HOST:PORT,…]
  *
- *   --programs   where kube-apiserver, kube-controller-manager and kubectl are, if not in PATH
- *   --endpoints  servers that run already, such as etcd's to compare with; none of them is killed
+ *   --programs   folder of kube-apiserver, kube-controller-manager and kubectl, if not in PATH
+ *   --endpoints  use running servers instead, such as etcd for comparison; none is killed
  *
- * The programs are those of Kubernetes 1.34, as conda-forge's packages kubernetes-server and
- * kubernetes-client have them. Everything is on loopback, in a folder that is removed in the end.
- * The exit code is 0 where no object was lost, and every one was told to a watch.
+ * Needs Kubernetes 1.34, as in the conda-forge packages kubernetes-server and kubernetes-client.
+ * Everything runs on loopback, in a temporary folder. Exits with code 0 if no object was lost and
+ * the watch reported every object.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -43,18 +43,18 @@ function say(line: string): void {
   console.log(`${((performance.now() - startMs) / 1000).toFixed(1).padStart(6)} s  ${line}`);
 }
 
-/** The objects that a running `kubectl` has named so far. */
+/** The object names that a running `kubectl` has printed so far. */
 function namesOf({ output }: OwnProcess): ReadonlySet<string> {
   return readNames(new TextDecoder().decode(Buffer.concat(output.stdout)));
 }
 
-/** Resolves when a running `kubectl` has named more objects than this. */
+/** Waits until a running `kubectl` has printed more than `count` names. */
 async function passes(command: OwnProcess, count: number): Promise<void> {
   const look = () => namesOf(command).size > count || null;
   await eventually({ what: `kubectl to name more than ${count} objects`, look });
 }
 
-/** A deployment gets its pods, which go with it. */
+/** Checks that pods follow a deployment as it is created, scaled and deleted. */
 async function deploy(kubernetes: ControlPlane): Promise<void> {
   await kubernetes.tell("create", "deployment", "web", "--image=web", `--replicas=${PODS}`);
   const hasPods = async (count: number): Promise<void> => {
@@ -72,7 +72,7 @@ async function deploy(kubernetes: ControlPlane): Promise<void> {
   await hasPods(0);
 }
 
-/** Writes objects under a watch, and kills the node that leads meanwhile. */
+/** Writes objects under a watch, and kills the leader during the writes. */
 async function write(kubernetes: ControlPlane, nodes: readonly EtcdNode[]): Promise<void> {
   const items = Array.from({ length: OBJECTS }, (_, index) => ({
     apiVersion: "v1",
@@ -96,7 +96,7 @@ async function write(kubernetes: ControlPlane, nodes: readonly EtcdNode[]): Prom
     const killed = await killLeader(nodes);
     say(`the node at ${killed}, which led the other two, was killed`);
     const killedMs = performance.now();
-    // One answer may have been on its way.
+    // Wait for two more objects, because one response may already have been in flight.
     await passes(writer, namesOf(writer).size + 1);
     say(`writes went on after ${Math.round(performance.now() - killedMs)} ms`);
   }

@@ -1,14 +1,14 @@
 /**
- * A move of Kubernetes whose controllers go on running: from an etcd to a node by `raft import`,
- * then to a cluster that is restored from a backup, with the API server started anew and without.
+ * Migrates Kubernetes while its controllers keep running: first from etcd to our node with `raft
+ * import`, then twice to a restored backup, with and without an API server restart.
  *
  * Usage: npx bun scripts/etcd/kubernetes_move.ts [--programs FOLDER] [--ports PORT,…]
  *
- *   --programs   where etcd and the programs of kubernetes.ts are, if not in PATH
- *   --ports      six free ones, if not any
+ *   --programs   folder of etcd and the programs that kubernetes.ts needs, if not in PATH
+ *   --ports      six free ports (default: chosen automatically)
  *
- * The exit code is 0 where a new deployment had its pods within 10 s each time. A run takes six
- * minutes.
+ * Exits with code 0 if a new deployment gets its pods within 10 s after each migration. A run takes
+ * six minutes.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -28,9 +28,9 @@ import { readNames } from "./written_objects.ts";
 
 const PODS = 3;
 const PODS_MS_MAX = 10_000;
-/** So many revisions are given out that no move gets past them by its own writes. */
+/** Enough revisions that the new store cannot overtake the old one just by its own writes. */
 const WRITES = 2_000;
-/** Controllers wait twice as long after each watch that fails, until none has for two minutes. */
+/** Controllers double their backoff after each failed watch, and reset it after two minutes. */
 const CALM_MS = 125_000;
 
 const options = { programs: { type: "string" }, ports: { type: "string" } } as const;
@@ -45,7 +45,7 @@ const kubernetes = new ControlPlane({
   folder,
   endpoints: [old],
   ports: ports.slice(4),
-  // It would end when it cannot renew its lease, which is a write as well.
+  // Otherwise the controller manager exits when it cannot write to renew its lease.
   controllerFlags: ["--leader-elect=false"],
 });
 
@@ -66,7 +66,7 @@ async function raft(...words: readonly string[]): Promise<void> {
   assertExit(await runRaft([...words, "--endpoints", own]), 0);
 }
 
-/** Lets revisions pass, and has the controllers hear of a later one. */
+/** Advances the revision, then deploys so that the controllers see the new revision. */
 async function goOn(endpoint: string, name: string): Promise<void> {
   const write = async (): Promise<void> => {
     const request = { method: "POST", body: '{"key":"eA==","value":"eA=="}' };
@@ -87,7 +87,7 @@ async function deploy(name: string, withinMs = PODS_MS_MAX): Promise<void> {
   console.log(`${name}: ${PODS} pods after ${tookMs} ms`);
 }
 
-/** Takes a backup, goes on, and puts a cluster of that backup in the place of the node. */
+/** Takes a backup, writes more, and then replaces the node with one restored from the backup. */
 async function restore(
   node: OwnProcess,
   name: string,

@@ -1,10 +1,9 @@
 /**
- * Runs a cluster for clients of etcd until it is interrupted: a node for each port on which those
- * clients are to be served.
+ * Runs a cluster until it is interrupted. Each PORT gets one node, which serves etcd's API on it.
  *
  * Usage: npx bun scripts/etcd/nodes.ts FOLDER PORT…
  *
- * The nodes keep their data and their logs in FOLDER. The program is dist/raft.
+ * The nodes run dist/raft and store their data and logs in FOLDER.
  */
 import process from "node:process";
 import { readWords, refuse } from "../command_line.ts";

@@ -1,15 +1,15 @@
 /**
- * Patroni with two PostgreSQL servers on three nodes: a leader and its replica, a switchover, and a
- * takeover after the leader was killed. The node that leads the three is killed meanwhile.
+ * Runs Patroni with a PostgreSQL primary and replica on three of our nodes. The script kills the
+ * Raft leader, performs a switchover, and then kills the primary to force a failover.
  *
  * Usage: npx bun scripts/etcd/patroni.ts [--endpoints HOST:PORT,… | --witness]
  *
- *   --endpoints  servers that run already, such as etcd's to compare with; none of them is killed
- *   --witness    two machines, each with a node, Patroni and PostgreSQL, and a witness: the witness
- *                is killed and comes back, then the machine of the primary is killed
+ *   --endpoints  use running servers instead, such as etcd for comparison; none is killed
+ *   --witness    simulate a witness and two machines, each with a node, Patroni and PostgreSQL;
+ *                kill and restart the witness, then kill the primary's machine
  *
- * Needs Debian's packages patroni, python3-etcd and postgresql. Everything is on loopback, in a
- * folder that is removed in the end. The exit code is 0 where no row was lost.
+ * Needs the Debian packages patroni, python3-etcd and postgresql. Everything runs on loopback, in a
+ * temporary folder. Exits with code 0 if no row was lost.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -36,7 +36,7 @@ import { killLeader, startEtcdNodes } from "../../tests/e2e/kit/etcd_nodes.ts";
 const TAKEOVER_MS_MAX = 120_000;
 const PROGRAMS = "/usr/lib/postgresql/15/bin";
 
-/** How long the key of the primary outlives it, in seconds. */
+/** The TTL of Patroni's leader key. */
 const TTL_SECONDS = 30;
 
 const { endpoints: given, witness: hasWitness } = readOptions(import.meta.url, {
@@ -110,7 +110,7 @@ class Database {
         parameters: { unix_socket_directories: folder, shared_buffers: "16MB", fsync: "off" },
       },
     };
-    // What is JSON is YAML as well.
+    // Patroni reads YAML, and JSON is valid YAML.
     writeFileSync(this.settingsPath, JSON.stringify(settings));
     this.#patroni = new OwnProcess({
       command: [...prefix, "patroni", this.settingsPath],
@@ -145,9 +145,9 @@ class Database {
     return execFileSync("psql", words, { encoding: "utf8" }).trim();
   }
 
-  /** Resolves when it has this many rows. */
+  /** Waits until the table has exactly `rows` rows. */
   async has(rows: number): Promise<void> {
-    // A replica may not know of the table yet.
+    // The table may not exist on a replica yet.
     const count = "select count(*) from pg_tables where tablename = 't'";
     const look = (): true | null =>
       this.sql(count) === "1" && this.sql("select count(*) from t") === String(rows) || null;
@@ -164,13 +164,13 @@ class Database {
     rmSync(path);
   }
 
-  /** Stops both in good order. */
+  /** Stops Patroni and PostgreSQL gracefully. */
   async stop(): Promise<void> {
     this.#patroni?.signal("SIGTERM");
     await this.#patroni?.ended;
   }
 
-  /** The errors in its log; none where it was never started. */
+  /** The error lines in Patroni's log; empty if it was never started. */
   get errors(): readonly string[] {
     if (this.#patroni === null) return [];
     const lines = readFileSync(`${this.#folder}.log`, "utf8").split("\n");
@@ -250,7 +250,7 @@ async function onTwoMachines(): Promise<void> {
     await withDatabases(hosts, async (first, second) => {
       await witness.kill();
       say("the witness was killed");
-      // A primary that could not keep its key would step down in this time, and refuse a row.
+      // Write for longer than the TTL. A primary that could not renew its key would step down.
       const rows = 1000 + TTL_SECONDS + 2;
       for (let row = 1001; row <= rows; row += 1) {
         first.sql(`insert into t values (${row})`);
@@ -262,7 +262,7 @@ async function onTwoMachines(): Promise<void> {
       await witness.startAgain();
       await isHealthy();
       await cluster.lead(one);
-      // Whoever has just started votes for nobody.
+      // A node that has just started does not grant votes yet.
       await elapse(2000);
 
       first.kill();

@@ -1,6 +1,6 @@
 /**
- * Asks an etcd 3.4 that is empty what it answers to the requests in tests/testdata/etcd/keys.txt,
- * and writes the answers there: tests expect the same of a node.
+ * Sends the requests in tests/testdata/etcd/keys.txt to an empty etcd 3.4 and records the responses
+ * in that file. Tests expect the same responses from our nodes.
  *
  * Usage: bun scripts/etcd/record_keys.ts HOST:PORT
  */

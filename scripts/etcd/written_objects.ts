@@ -1,30 +1,29 @@
 /**
- * Objects that `kubectl` wrote while a node was killed: which of them the cluster has acknowledged,
- * and whether it kept its word.
+ * Checks that no object was lost that `kubectl` wrote while a node was killed.
  *
  * @module
  */
 
-/** Names of the same kind of objects, as different commands told them. */
+/** Object names, as reported by different `kubectl` commands. */
 export interface WrittenObjects {
-  /** Those that `kubectl create` reported as created. */
+  /** Reported as created by `kubectl create`. */
   readonly acknowledged: ReadonlySet<string>;
-  /** Those of a list afterwards. */
+  /** Returned by a list after the writes. */
   readonly listed: ReadonlySet<string>;
-  /** Those of a watch that began before the first was written. */
+  /** Reported by a watch that started before the first write. */
   readonly watched: ReadonlySet<string>;
 }
 
 /** The objects in the output of `kubectl`, such as `configmap/a` in "configmap/a created". */
 export function readNames(output: string): ReadonlySet<string> {
-  // The last line may still be on its way.
+  // The last line may be incomplete.
   const lines = output.split("\n").slice(0, -1);
   return new Set(lines.flatMap((line) => /^[a-z.]+\/\S+/.exec(line)?.[0] ?? []));
 }
 
 /**
- * What is wrong, in sentences. An object that is there without having been acknowledged is nothing
- * to complain of: its answer was lost with the node that had it.
+ * Returns one message per violation. An object that exists but was not acknowledged is allowed,
+ * because its response may have been lost with the killed node.
  */
 export function complaintsOf({ acknowledged, listed, watched }: WrittenObjects): string[] {
   const lost = [...acknowledged].filter((name) => !listed.has(name));

@@ -1,5 +1,5 @@
 /**
- * Wrong changes to what nodes do by themselves: founding, giving ids, replacing and repairing.
+ * Mutations of the autopilot: bootstrap, id assignment, replacement and repair.
  *
  * @module
  */
@@ -70,7 +70,7 @@ const mutations: readonly Mutation[] = [
   },
 ];
 
-/** They are tried in rolling deployments, unless they say otherwise. */
+/** These mutations run in the deployment simulation, unless they name another simulator. */
 export const autopilotMutations: readonly Mutation[] = mutations.map((mutation) => ({
   simulator: "deployments",
   ...mutation,

@@ -1,5 +1,6 @@
 /**
- * Every mutation. The product carries no switch for them: each is made in a copy of the source.
+ * The list of all mutations. Each is applied to a copy of the source, so the product needs no
+ * switches for them.
  *
  * @module
  */

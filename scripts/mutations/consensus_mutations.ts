@@ -1,11 +1,10 @@
 /**
- * Wrong changes of the core.
+ * Mutations of the consensus core.
  *
  * @module
  */
 import type { Mutation } from "./mutation.ts";
 
-/** Votes and terms. */
 const elections: readonly Mutation[] = [
   {
     name: "two_votes_in_a_term",
@@ -63,7 +62,6 @@ const elections: readonly Mutation[] = [
   },
 ];
 
-/** Replication and commitment. */
 const replication: readonly Mutation[] = [
   {
     name: "commit_old_term_by_counting",
@@ -146,7 +144,6 @@ const replication: readonly Mutation[] = [
   },
 ];
 
-/** Promises that leases rest on. */
 const leases: readonly Mutation[] = [
   {
     name: "lease_survives_timeout_now",
@@ -207,7 +204,6 @@ const reads: readonly Mutation[] = [
   },
 ];
 
-/** Reads of a leader that is new. */
 const newLeaderReads: readonly Mutation[] = [
   {
     name: "read_before_commit_in_term",
@@ -302,7 +298,6 @@ const configurations: readonly Mutation[] = [
   },
 ];
 
-/** All of them. */
 export const consensusMutations: readonly Mutation[] = [
   ...elections,
   ...replication,

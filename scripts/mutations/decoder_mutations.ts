@@ -1,12 +1,11 @@
 /**
- * Decoders that trust what arrives: what the inputs of tests/fuzz must find, as many as the gate
- * tries.
+ * Mutations that make a decoder trust its input. The fuzzer in tests/fuzz must catch them with the
+ * number of inputs that the test suite uses.
  *
  * @module
  */
 import type { Mutation } from "./mutation.ts";
 
-/** All of them. */
 export const decoderMutations: readonly Mutation[] = [
   {
     name: "integer_beyond_range",

@@ -136,7 +136,6 @@ const mutations: readonly Mutation[] = [
   },
 ];
 
-/** They are tried in the disaster simulation. */
 export const disasterMutations: readonly Mutation[] = mutations.map((mutation) => ({
   simulator: "disasters",
   ...mutation,

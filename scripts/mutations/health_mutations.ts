@@ -54,7 +54,6 @@ const mutations: readonly Mutation[] = [
   },
 ];
 
-/** They are tried in the health simulation. */
 export const healthMutations: readonly Mutation[] = mutations.map((mutation) => ({
   simulator: "health",
   ...mutation,

@@ -1,5 +1,5 @@
 /**
- * A copy of the source with one mutation in it, and runs of the simulator in that copy.
+ * Applies one mutation to a copy of the source, and runs a simulator in that copy.
  *
  * @module
  */
@@ -10,26 +10,23 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { mutate, type Mutation, partsOf, type Simulator } from "./mutation.ts";
 
-/** Seeds in a row. */
 export interface SeedRange {
   readonly first: number;
   readonly count: number;
 }
 
-/** What is tried. */
 export interface MutantRun {
   readonly seeds: Readonly<Record<Simulator, SeedRange>>;
-  /** Virtual seconds of each seed of whole clusters. */
+  /** Simulated duration of each seed of the cluster simulation. */
   readonly seconds: number;
-  /** How many inputs each decoder gets of a seed. */
+  /** Inputs per decoder and seed. */
   readonly inputs: number;
-  /** How long one seed may take, in real milliseconds; what hangs was caught. */
+  /** Real time limit for one seed. A timeout counts as catching the mutation. */
   readonly timeoutMs: number;
-  /** Ends with the first seed that finds it. */
   readonly stopsAtFirst: boolean;
 }
 
-/** What one seed said; `fault` is null where it found nothing. */
+/** `fault` is null if the seed found no violation. */
 export interface SeedResult {
   readonly seed: number;
   readonly fault: string | null;
@@ -37,7 +34,7 @@ export interface SeedResult {
 
 const COPIED = ["src", "scripts/mutations", "tests", "package.json", "tsconfig.json"];
 
-/** Runs seeds against a copy of `root` with the mutation; null is the source as it is. */
+/** Runs seeds against a mutated copy of `root`. If `mutation` is null, the copy is unchanged. */
 export async function runMutant(
   root: string,
   mutation: Mutation | null,
@@ -57,7 +54,7 @@ export async function runMutant(
   }
 }
 
-/** The words of run_seeds.ts. */
+/** The command-line arguments for run_seeds.ts. */
 function wordsOf(mutation: Mutation | null, run: MutantRun): string[] {
   const { simulator = "clusters", kinds = [], cores = {}, witness = false } = mutation ?? {};
   const words: Record<Simulator, () => readonly unknown[]> = {

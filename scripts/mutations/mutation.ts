@@ -1,5 +1,5 @@
 /**
- * A known way to get Raft wrong, as one change to our own code: what the simulator must find.
+ * A mutation is a deliberate bug in the source, which a simulator must catch.
  *
  * @module
  */
@@ -7,9 +7,8 @@ import type { FaultKind } from "../../src/tools/simulator/faults/fault_table.ts"
 import type { CorePlanOverrides } from "../../tests/kit/core_plan.ts";
 
 /**
- * Whole nodes on simulated machines, the same as they go through releases of a state machine or
- * through deployments, bare cores whose messages arrive in any order, or the inputs that tests/fuzz
- * gives each decoder.
+ * "cores" runs bare consensus cores and delivers their messages in any order. "decoders" runs the
+ * fuzzer in tests/fuzz. The others run complete nodes on simulated machines.
  */
 export type Simulator =
   | "clusters"
@@ -21,35 +20,33 @@ export type Simulator =
   | "cores"
   | "decoders";
 
-/** One wrong change. */
 export interface Mutation {
   /** In snake_case, unique. */
   readonly name: string;
-  /** What is wrong, in a sentence. */
+  /** A one-sentence description of the bug. */
   readonly fault: string;
-  /** The number of the trap in docs/internals/test-coverage.md, where it is one. */
+  /** The number of the matching trap in docs/internals/test-coverage.md, if any. */
   readonly trap?: number;
-  /** The file, from the root. */
+  /** Path relative to the repository root. */
   readonly file: string;
-  /** The kinds of faults that it is tried under; what the seeds draw unless given. */
+  /** The kinds of faults to inject. By default, each seed chooses them. */
   readonly kinds?: readonly FaultKind[];
-  /** Which simulator it is tried under; that of whole clusters unless given. */
+  /** The default is "clusters". */
   readonly simulator?: Simulator;
-  /** Whether whole clusters have a witness; none has unless given. */
+  /** Whether simulated clusters have a witness. The default is false. */
   readonly witness?: boolean;
-  /** What bare cores are tried with; what the seeds draw unless given. */
+  /** Settings for bare cores. By default, each seed chooses them. */
   readonly cores?: CorePlanOverrides;
   /** Multiplies the number of seeds, for a fault that only few seeds expose. The default is 1. */
   readonly seedFactor?: number;
-  /** A text that the file holds exactly once. */
+  /** The text to replace. It must occur exactly once in the file. */
   readonly find: string;
-  /** What stands there instead. */
   readonly replace: string;
-  /** What is changed with it: an assertion that would only say the same line again, for one. */
+  /** Further edits, for example to remove an assertion that only repeats the mutated line. */
   readonly also?: readonly Pick<Mutation, "file" | "find" | "replace">[];
 }
 
-/** The changes of a mutation, each to one text. */
+/** Splits a mutation into its single replacements. */
 export function partsOf(mutation: Mutation): Mutation[] {
   return [mutation, ...(mutation.also ?? []).map((part) => ({ ...mutation, ...part }))];
 }

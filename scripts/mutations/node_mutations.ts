@@ -1,11 +1,10 @@
 /**
- * Wrong changes around the core: storage, driver, state machine, client.
+ * Mutations outside the consensus core: storage, driver, state machine and client.
  *
  * @module
  */
 import type { Mutation } from "./mutation.ts";
 
-/** What must be durable, and is not. */
 const storage: readonly Mutation[] = [
   {
     name: "log_sync_skipped",
@@ -56,7 +55,6 @@ const storage: readonly Mutation[] = [
   },
 ];
 
-/** What must not pass for whole. */
 const damage: readonly Mutation[] = [
   {
     name: "damage_taken_for_torn",
@@ -69,7 +67,6 @@ const damage: readonly Mutation[] = [
   },
 ];
 
-/** What the driver must not do. */
 const driver: readonly Mutation[] = [
   {
     name: "entries_sent_after_deposition",
@@ -123,7 +120,7 @@ const driver: readonly Mutation[] = [
   },
 ];
 
-/** Exactly once. */
+/** Mutations that break exactly-once execution. */
 const commands: readonly Mutation[] = [
   {
     name: "no_deduplication",
@@ -160,7 +157,6 @@ const commands: readonly Mutation[] = [
   },
 ];
 
-/** What a snapshot must carry, and what it must not skip. */
 const snapshots: readonly Mutation[] = [
   {
     name: "snapshot_without_answers",
@@ -181,7 +177,6 @@ const snapshots: readonly Mutation[] = [
   },
 ];
 
-/** Time that is replicated. */
 const time: readonly Mutation[] = [
   {
     name: "log_time_not_followed",
@@ -193,7 +188,7 @@ const time: readonly Mutation[] = [
   },
 ];
 
-/** What makes the states of nodes differ, though their logs are equal. */
+/** Mutations that make the states of nodes diverge although their logs are equal. */
 const states: readonly Mutation[] = [
   {
     name: "expiry_by_the_local_clock",
@@ -212,7 +207,6 @@ const states: readonly Mutation[] = [
   },
 ];
 
-/** What a transaction is. */
 const transactions: readonly Mutation[] = [
   {
     name: "one_compare_is_enough",
@@ -241,7 +235,6 @@ const transactions: readonly Mutation[] = [
   },
 ];
 
-/** All of them. */
 export const nodeMutations: readonly Mutation[] = [
   ...storage,
   ...damage,

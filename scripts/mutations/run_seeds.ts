@@ -1,6 +1,5 @@
 /**
- * The program that a mutant is tried with: it runs seeds of the simulator that lies beside this
- * file's copy, and prints a JSON object a seed.
+ * Runs simulator seeds inside a mutated copy of the source, and prints one JSON object per seed.
  *
  *     bun run_seeds.ts clusters FIRST COUNT SECONDS HAS_WITNESS [KIND…]
  *     bun run_seeds.ts releases FIRST COUNT [KIND…]
@@ -8,8 +7,7 @@
  *     bun run_seeds.ts cores FIRST COUNT [JSON]
  *     bun run_seeds.ts decoders FIRST COUNT INPUTS
  *
- * With kinds of faults, seeds have those in place of what they draw; with JSON, bare cores have its
- * settings.
+ * KIND overrides the kinds of faults that a seed chooses. JSON overrides settings of bare cores.
  *
  * @module
  */
@@ -26,12 +24,12 @@ import { fuzz } from "../../tests/fuzz/fuzzer.ts";
 import { trialOf } from "../../tests/tools/simulator/release_trials.ts";
 import type { Simulator } from "./mutation.ts";
 
-/** More than a run has. */
+/** Larger than the number of faults in any run. */
 const FAULTS_MAX = 1_000;
 
 const [simulator, first, count, ...rest] = process.argv.slice(2);
 
-/** Runs a seed of each simulator; throws what it finds. */
+/** For each simulator, creates a function that runs one seed and throws on a violation. */
 const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = {
   clusters: async () => {
     const drain = await detectMicrotaskDrain();
@@ -44,7 +42,7 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
   },
   releases: () => {
     const only = rest.length === 0 ? {} : { kinds: rest as FaultKind[] };
-    // With its faults named a run that fails is not made smaller.
+    // Listing the faults explicitly stops the simulator from shrinking a failed run.
     const faults = Array.from({ length: FAULTS_MAX }, (_, at) => at + 1);
     return Promise.resolve(async (seed) => {
       await simulateStateMachine({ ...trialOf(seed), ...only, faults });
@@ -67,7 +65,7 @@ const runs: Record<Simulator, () => Promise<(seed: number) => Promise<void>>> = 
     };
   },
   decoders: async () => {
-    // Loaded for them alone, as it is much.
+    // The fuzz targets are large, so only this simulator loads them.
     const { targets } = await import("../../tests/fuzz/targets.ts");
     return async (seed) => {
       for (const target of targets) await fuzz(target, seed, Number(rest[0]));

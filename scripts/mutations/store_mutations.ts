@@ -1,12 +1,10 @@
 /**
- * Wrong changes of what the key-value store offers besides single keys: watches, older revisions,
- * a quota and locks.
+ * Mutations of the key-value store: watches, reads of older revisions, the quota and locks.
  *
  * @module
  */
 import type { Mutation } from "./mutation.ts";
 
-/** All of them. */
 export const storeMutations: readonly Mutation[] = [
   {
     name: "watch_goes_on_too_late",

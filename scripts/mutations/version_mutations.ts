@@ -1,5 +1,5 @@
 /**
- * Wrong changes to how a cluster goes from one release of its state machine to the next.
+ * Mutations of the upgrade from one state machine version to the next.
  *
  * @module
  */
@@ -79,7 +79,6 @@ const mutations: readonly Mutation[] = [
   },
 ];
 
-/** All of them, tried in clusters that change releases. */
 export const versionMutations: readonly Mutation[] = mutations.map((mutation) => ({
   ...mutation,
   simulator: "releases",

@@ -1,19 +1,19 @@
 /**
- * Wrong changes of the core's rules for a witness (src/core/consensus/witness.ts), tried on bare cores.
- * Assertions of the core that would notice one first go with it: a checker has to find each.
+ * Mutations of the witness rules in src/core/consensus/witness.ts, run on bare cores. They also
+ * remove any assertion of the core that would fail first, because a checker must catch each bug.
  *
  * @module
  */
 import type { Mutation } from "./mutation.ts";
 
-/** The invariant that the base of a witness rises only to an entry that it lacked. */
+/** Disables the invariant that a witness advances its base only to an entry that it lacked. */
 const withoutBaseInvariant = {
   file: "src/core/consensus/invariants.ts",
   find: "baseIndex === lastIndex && !wasHeld,",
   replace: "lastIndex >= 0 || !wasHeld,",
 };
 
-/** Rules 1, 2 and 5: what it stores. */
+/** Rules 1, 2 and 5: what the witness stores. */
 const storing: readonly Mutation[] = [
   {
     name: "witness_early",
@@ -81,7 +81,7 @@ const storing: readonly Mutation[] = [
   },
 ];
 
-/** Rules 3 and 4: what it counts for, and when it is asked to. */
+/** Rules 3 and 4: when the witness counts toward a quorum, and when the leader activates it. */
 const counting: readonly Mutation[] = [
   {
     name: "witness_counted",
@@ -196,7 +196,6 @@ const changing: readonly Mutation[] = [
   },
 ];
 
-/** All of them. */
 export const witnessMutations: readonly Mutation[] = [
   ...storing,
   ...counting,

@@ -1,5 +1,5 @@
 /**
- * Wrong changes to the witness that whole nodes show, with their storage and their clocks.
+ * Witness mutations that are visible only on complete nodes, which have storage and clocks.
  *
  * @module
  */
@@ -47,7 +47,6 @@ const mutations: readonly Mutation[] = [
   },
 ];
 
-/** They are tried in whole clusters that have a witness. */
 export const witnessNodeMutations: readonly Mutation[] = mutations.map((mutation) => ({
   ...mutation,
   witness: true,

@@ -1,7 +1,6 @@
 /**
- * The bundler that makes one file of a page of src/tools/browser: markup, style and program. The page
- * asks nobody for anything but what its own server tells, which its content security policy has the
- * browser enforce.
+ * Bundles a page of src/tools/browser into one HTML file with its styles and script. The content
+ * security policy lets the page connect only to its own server.
  *
  * @module
  */
@@ -12,20 +11,18 @@ import { fileURLToPath } from "node:url";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
-/** The pages that ship, by the name of their folder in src/tools/browser, with their titles. */
+/** The titles of the shipped pages, by folder name in src/tools/browser. */
 export const pages = {
   live: "Raft: the cluster",
   learn: "Raft: learn",
   incident: "Raft: an incident",
 } as const;
 
-/** With the one that shows the drawings in every state, for tests and for whoever changes them. */
+/** The `samples` page shows the drawings in every state, for tests and development. */
 const titles = { ...pages, samples: "Raft: drawings" } as const;
 
-/** The name of a page. */
 export type PageName = keyof typeof titles;
 
-/** The page as one text. */
 export async function bundlePage(name: PageName): Promise<string> {
   const { outputFiles } = await build({
     absWorkingDir: root,
@@ -34,10 +31,10 @@ export async function bundlePage(name: PageName): Promise<string> {
     write: false,
     bundle: true,
     minify: true,
-    // A comment in the bundle would name the folder that it was made in.
+    // A comment in the bundle would contain the path of the build folder.
     legalComments: "none",
-    // A web server may name another encoding than the page does, and is believed: the digests
-    // below would not fit then, and nothing would run.
+    // A web server can override the page's encoding. Non-ASCII text would then no longer match the
+    // digests below, and the browser would not run the script.
     charset: "ascii",
     format: "iife",
     platform: "browser",

@@ -48,7 +48,6 @@ function commandBlocks(command: Command): string[] {
   ];
 }
 
-/** The blocks of the page, in order. */
 export async function cliPage(): Promise<string[]> {
   const headings = [...new Set(catalogue.map(({ heading }) => heading))];
   const chapters = await Promise.all(headings.map(async (heading) => ({

@@ -104,7 +104,6 @@ function isListed({ key }: SettingField): boolean {
   return key !== "config";
 }
 
-/** The blocks of the page, in order. */
 export async function configurationPage(): Promise<string[]> {
   const start = await catalogue.find(({ name }) => name === "start")!.load();
   const sections = flagSections(start).filter(({ fields }) => fields.some(isListed));

@@ -23,7 +23,6 @@ const WORD_PARTS = /^([("]*)(.*?)([)".,;:?]*)$/;
 /** A flag, a path, or a word with a character that Markdown would interpret. */
 const CODE_WORD = /^[-+#/]|[*_<>|~[\]$&\\{=]|:\/\//;
 
-/** The anchor that links to a heading. */
 export function anchorOf(heading: string): string {
   return `#${heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-")}`;
 }
@@ -42,7 +41,6 @@ export function inline(text: string, page = ""): string {
   });
 }
 
-/** Wraps a paragraph of Markdown. */
 export function paragraph(markdown: string): string {
   // A link stays on one line, and a number must not start a line, where it would begin a list.
   const kept = markdown.replace(
@@ -52,7 +50,6 @@ export function paragraph(markdown: string): string {
   return wrapText(kept, { width: LINE_WIDTH, indent: 0 }).replaceAll(KEPT_SPACE, " ");
 }
 
-/** A fenced code block. */
 export function codeBlock(language: string, text: string): string {
   return `\`\`\`${language}\n${text}\n\`\`\``;
 }

@@ -1,4 +1,4 @@
-/** The archives of a release, one for each kind of machine. */
+/** Builds the release archives, one for each platform. */
 import {
   chmodSync,
   copyFileSync,
@@ -11,7 +11,7 @@ import { basename, join } from "node:path";
 import { packFolder } from "./pack_folder.ts";
 import type { Release, Target } from "./release.ts";
 
-/** Packs files for Windows, whose users have no tar at hand. */
+/** Windows gets a zip archive, because its users may not have tar. */
 function zipFiles(release: Release, folder: string, files: readonly string[]): void {
   const name = basename(folder);
   for (const file of files) {
@@ -22,7 +22,7 @@ function zipFiles(release: Release, folder: string, files: readonly string[]): v
   release.run(["zip", "-q", "-X", "-D", archive, ...paths], { cwd: join(folder, "..") });
 }
 
-/** Makes the archive for one kind of machine: the executable, and the terms of its use. */
+/** The archive contains the executable and the licences. */
 export function makeArchive(release: Release, target: Target): void {
   const folder = join(release.scratch, `raft-${release.version}-${target}`);
   mkdirSync(folder);

@@ -1,32 +1,30 @@
-/** The compilation of the command line to an executable that needs nothing else. */
+/** Compiles the CLI to a standalone executable. */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, renameSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import process from "node:process";
 import { buildConstants, currentCommit } from "../build_constants.ts";
 
-/** What becomes of the sources in an executable. */
 export const BINARY_FORM = ["--compile", "--minify", "--bytecode", "--format=esm", "--sourcemap"];
 
-/** For which machine, where that is not this one. */
 export interface ForeignMachine {
-  /** The name that Bun has for it, such as "bun-linux-arm64". */
+  /** Bun's name for the platform, such as "bun-linux-arm64". */
   readonly name: string;
-  /** Bun's own executable for it. */
+  /** Path of the Bun executable for that platform. */
   readonly runtime: string;
 }
 
 /**
- * Builds beside the old executable and renames, so that a running one keeps its file and nobody
- * sees half of one. The same sources give the same bytes, in whatever folder they lie.
+ * Builds in a temporary folder and then renames, so that a running executable is unaffected and
+ * `file` is never incomplete. The output does not depend on the location of the sources.
  *
  * @param root The repository.
- * @param file The executable to write; its folder exists.
- * @param foreign The machine that it is for, unless it is this one.
- * @returns Whether it is there; if not, the compiler has said why.
+ * @param file The executable to write. Its folder must exist.
+ * @param foreign The target platform, if it differs from the host.
+ * @returns False if the build failed. The compiler has then printed the reason.
  */
 export function compileBinary(root: string, file: string, foreign?: ForeignMachine): boolean {
-  // The compiler leaves source maps beside the binary, which has them inside as well.
+  // The compiler also writes source maps next to the binary. They are embedded, so discard them.
   const folder = `${file}.${process.pid}`;
   mkdirSync(folder, { recursive: true });
   const fresh = join(folder, basename(file));
@@ -34,17 +32,17 @@ export function compileBinary(root: string, file: string, foreign?: ForeignMachi
     .map(([name, value]) => `--define=${name}=${value}`);
   const command = [
     ...["build", "cli.ts", ...BINARY_FORM],
-    // A command loads only its own part of the program, and starts a quarter sooner.
+    // Each command loads only its own code, which cuts the start time by a quarter.
     "--splitting",
-    // A function is compiled after ten times as many runs as usual, until the process says that it
-    // lasts: `restoreJitThresholds`.
+    // Raise the JIT thresholds tenfold. A long-running process restores them with
+    // `endReluctanceToCompile`.
     "--compile-jit-policy=10",
     // Without these two the binary would run code from the folder that it is started in.
     ...["--no-compile-autoload-dotenv", "--no-compile-autoload-bunfig"],
-    // A state machine of the user's own finds the packages by it that it imports.
+    // A user's state machine needs this to resolve the packages that it imports.
     "--compile-autoload-package-json",
-    // With any argument of its own Bun starts where the working directory was deleted. This one
-    // changes nothing: a binary installs no packages.
+    // Bun can start in a deleted working directory only if it has a runtime argument. This argument
+    // has no other effect, because a binary installs no packages.
     "--compile-exec-argv=--no-install",
     ...defines,
     ...(foreign

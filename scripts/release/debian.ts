@@ -1,12 +1,11 @@
-/** The Debian packages: the executable, with what a machine needs to run a node as a service. */
+/** Builds the Debian packages: the executable, and the files to run a node as a service. */
 import { chmodSync, copyFileSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Release, Target } from "./release.ts";
 
-/** What Debian calls the machines that it has packages for. */
 const architectures = { "linux-x64": "amd64", "linux-arm64": "arm64" } as const;
 
-/** The unit of systemd, which people without the package copy from the same page. */
+/** Reads the systemd unit from the install guide, so that both always match. */
 export function serviceUnit(root: string): string {
   const guide = readFileSync(join(root, "docs/guides/install.md"), "utf8");
   const unit = /^```ini\n([^]*?)^```$/m.exec(guide);
@@ -14,7 +13,7 @@ export function serviceUnit(root: string): string {
   return unit[1];
 }
 
-/** The version as Debian orders them: a `~` comes before the end, so 1.0.0~rc.1 before 1.0.0. */
+/** Debian sorts `~` first, so 1.0.0~rc.1 comes before 1.0.0. */
 function debianVersion({ version }: Release): string {
   return version.replace("-", "~");
 }
@@ -41,10 +40,10 @@ Description: replicated, strongly consistent key-value store
 `;
 }
 
-/** The files of a package by path, but for the executable. */
+/** The files of a package by path, except the executable. */
 function filesOf(release: Release, maintainer: string): Record<string, string | Uint8Array> {
   const read = (path: string): string => readFileSync(join(release.root, path), "utf8");
-  // What a command prints is the same on every machine; this one runs the first kind.
+  // The output is the same on every platform, so use the binary that the build host can run.
   const print = (...words: string[]): string =>
     release.run([release.binary("linux-x64"), ...words]);
   const date = new Date(release.epochSeconds * 1000).toUTCString().replace("GMT", "+0000");
@@ -76,7 +75,7 @@ function filesOf(release: Release, maintainer: string): Record<string, string | 
 function makePackage(release: Release, target: keyof typeof architectures & Target): void {
   const architecture = architectures[target];
   const folder = join(release.scratch, `debian-${architecture}`);
-  // Who made the commit answers for what is made of it.
+  // The author of the commit is listed as the maintainer.
   const maintainer = release.run(["git", "log", "--no-show-signature", "-1", "--format=%an <%ae>"])
     .trim();
   const write = (path: string, text: string | Uint8Array): void => {
@@ -101,11 +100,10 @@ function makePackage(release: Release, target: keyof typeof architectures & Targ
   chmodSync(join(folder, "usr/bin/raft"), 0o755);
   const [kibibytes = ""] = release.run(["du", "-sk", "--apparent-size", folder]).split("\t");
   write("DEBIAN/control", controlFile(release, { architecture, maintainer, kibibytes }));
-  // It takes the commit's time for all that is newer. xz would save a quarter, and take minutes.
+  // dpkg-deb clamps file times to the commit time. xz would save a quarter, but takes minutes.
   release.run(["dpkg-deb", "--root-owner-group", "-Zgzip", "--build", folder, release.folder]);
 }
 
-/** Makes the packages for all machines that Debian and we have in common. */
 export function makeDebianPackages(release: Release): void {
   makePackage(release, "linux-x64");
   makePackage(release, "linux-arm64");

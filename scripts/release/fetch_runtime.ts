@@ -1,6 +1,6 @@
 /**
- * The download of Bun's own executables for other machines, which the compiler puts the program
- * into. They are packages of npm, which keeps them in its cache.
+ * Downloads the Bun executables that the compiler needs for other platforms. They are npm packages,
+ * so npm caches them.
  */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -8,10 +8,9 @@ import { join } from "node:path";
 import { runTool } from "./run_tool.ts";
 
 /**
- * Gets one, and refuses what package-lock.json does not vouch for.
+ * Downloads one runtime into `folder` and verifies its hash against package-lock.json in `root`.
  *
- * @param name Its package in the scope of Bun's makers, such as "bun-linux-x64".
- * @param place The repository, and the folder to put it into.
+ * @param name The package name in the `@oven` scope, such as "bun-linux-x64".
  * @returns The path of the executable.
  */
 export function fetchRuntime(

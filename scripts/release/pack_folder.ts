@@ -2,8 +2,8 @@ import { basename, dirname } from "node:path";
 import { runTool } from "./run_tool.ts";
 
 /**
- * Packs a folder, with its name, into an archive whose bytes depend on nothing but what is in it:
- * names are in order, everything belongs to root and is as old as the commit.
+ * Packs a folder into a reproducible archive. The entries are sorted by name, belong to root, and
+ * have the commit time.
  */
 export function packFolder(
   folder: string,

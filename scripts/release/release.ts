@@ -1,4 +1,4 @@
-/** The description of a release, as the makers of its files are given it. */
+/** The shared state of a release build. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { compileBinary } from "./compile_binary.ts";
@@ -7,7 +7,7 @@ import { packFolder } from "./pack_folder.ts";
 import { runTool } from "./run_tool.ts";
 import { signForMacos } from "./sign_for_macos.ts";
 
-/** The machines that a release has executables for, with the names that Bun's packages have. */
+/** The supported platforms, with the names of their Bun packages. */
 export const targets = {
   "linux-x64": "bun-linux-x64",
   "linux-arm64": "bun-linux-aarch64",
@@ -18,23 +18,22 @@ export const targets = {
   "windows-x64": "bun-windows-x64",
 } as const;
 
-/** The name of a machine, as the names of its files have it. */
 export type Target = keyof typeof targets;
 
 /** Writes files of one kind into the folder of the release. */
 export type Maker = (release: Release) => void | Promise<void>;
 
-/** A release that is being made. What is made for several of its files is made once. */
+/** A release being built. It caches the artifacts that several release files need. */
 export class Release {
   /** The repository. */
   readonly root: string;
-  /** Whatever lies here in the end is released, and summed. */
+  /** Every file in this folder is released and listed in SHA256SUMS. */
   readonly folder: string;
-  /** For whatever is needed on the way; it is removed afterwards. */
+  /** A temporary folder, which is removed after the build. */
   readonly scratch: string;
   /** The version, such as "0.1.0". */
   readonly version: string;
-  /** When the commit was made: the one time that a file of the release may name. */
+  /** The commit time. It is the only timestamp that a release file may contain. */
   readonly epochSeconds: number;
   readonly #binaries = new Map<Target, string>();
   #package: string | undefined;
@@ -49,16 +48,12 @@ export class Release {
     );
   }
 
-  /**
-   * Runs a program to its end, in surroundings that are the same on every machine.
-   *
-   * @returns What it printed.
-   */
+  /** Runs a program in a reproducible environment and returns its standard output. */
   run(command: readonly string[], options: { readonly cwd?: string } = {}): string {
     return runTool(command, { cwd: this.root, epochSeconds: this.epochSeconds, ...options });
   }
 
-  /** The path of the executable for a machine. */
+  /** Builds the executable for a platform on first use, and returns its path. */
   binary(target: Target): string {
     const known = this.#binaries.get(target);
     if (known !== undefined) return known;
@@ -75,13 +70,12 @@ export class Release {
     return file;
   }
 
-  /** The path of the npm package. */
   npmPackage(): string {
     if (this.#package === undefined) {
-      // What npm prints of the scripts that it runs comes before the name.
+      // The file name is on the last line, after the output of the lifecycle scripts.
       const printed = this.run(["npm", "pack", "--silent", "--pack-destination", this.scratch]);
       this.#package = join(this.scratch, printed.trimEnd().split("\n").at(-1) ?? "");
-      // npm keeps the modes that the files have in this checkout.
+      // Repack the archive, because npm keeps the file modes of this checkout.
       this.run(["tar", "-xzf", this.#package, "--directory", this.scratch]);
       const { epochSeconds } = this;
       packFolder(join(this.scratch, "package"), { archive: this.#package, epochSeconds });
@@ -89,7 +83,7 @@ export class Release {
     return this.#package;
   }
 
-  /** The licences of everything that an executable has inside. */
+  /** The licences of everything that is bundled in an executable. */
   licenses(): string {
     const { version } = JSON.parse(
       readFileSync(join(this.root, "node_modules/bun/package.json"), "utf8"),

@@ -1,18 +1,13 @@
 import { spawnSync } from "node:child_process";
 import process from "node:process";
 
-/** Where to run a program, and for which commit. */
 export interface ToolPlace {
   readonly cwd: string;
-  /** The time that a program may write into a file: when the commit was made. */
+  /** The commit time, passed to the program as SOURCE_DATE_EPOCH. */
   readonly epochSeconds?: number;
 }
 
-/**
- * Runs a program to its end, in surroundings that are the same on every machine.
- *
- * @returns What it printed.
- */
+/** Runs a program in a reproducible environment and returns its standard output. */
 export function runTool(command: readonly string[], place: ToolPlace): string {
   const [program = "", ...words] = command;
   const { status, stdout, stderr, error } = spawnSync(program, words, {

@@ -1,8 +1,7 @@
 /**
- * The signature of an executable for macOS with no certificate ("ad hoc"), as linkers do: a hash of
- * each page, which the system compares with what it loads. Bun signs what it compiles for arm64
- * alone. For x64 it leaves the signature of its own executable, which no longer fits, and macOS may
- * end such a program at its start.
+ * Creates an ad hoc (certificate-free) macOS signature, which holds a hash of each page. Bun signs
+ * only its arm64 output. On x64 it leaves the stale signature of its own executable, and macOS may
+ * kill such a program at startup.
  */
 import { createHash } from "node:crypto";
 
@@ -11,11 +10,13 @@ const HASH_BYTES = 32;
 const loadCommands = { segment: 0x19, signature: 0x1d };
 const magic = { signature: 0xfade0cc0, directory: 0xfade0c02 };
 const DIRECTORY_VERSION = 0x20400;
-/** Made by a linker, without a certificate. */
+/** The flags "ad hoc" and "linker-signed". */
 const DIRECTORY_FLAGS = 0x20002;
 const DIRECTORY_BYTES = 88;
 
-/** The directory of the pages before the signature, in the one blob that a signature needs. */
+/**
+ * Builds the signature. Its only blob is the code directory, with the hash of each page of `code`.
+ */
 function signatureOf(code: Buffer, name: string, textBytes: bigint): Buffer {
   const pages = Math.ceil(code.length / PAGE_BYTES);
   const hashesAt = DIRECTORY_BYTES + name.length + 1;
@@ -24,10 +25,10 @@ function signatureOf(code: Buffer, name: string, textBytes: bigint): Buffer {
     ...[magic.directory, directory.length, DIRECTORY_VERSION, DIRECTORY_FLAGS, hashesAt],
     ...[DIRECTORY_BYTES, 0, pages, code.length],
   ].forEach((value, i) => directory.writeUInt32BE(value, 4 * i));
-  // The size of a hash, SHA-256, no platform, and the page as a power of two.
+  // Hash size, hash type (SHA-256), platform (none), and log2 of the page size.
   directory.set([HASH_BYTES, 2, 0, Math.log2(PAGE_BYTES)], 36);
   directory.writeBigUInt64BE(textBytes, 72);
-  // This is a main program.
+  // Marks the file as a main executable.
   directory.writeBigUInt64BE(1n, 80);
   directory.write(name, DIRECTORY_BYTES);
   for (let page = 0; page < pages; page++) {
@@ -41,10 +42,10 @@ function signatureOf(code: Buffer, name: string, textBytes: bigint): Buffer {
 }
 
 /**
- * Returns the executable with a signature in the place of the one that it has.
+ * Returns the executable with its signature replaced.
  *
- * @param file A Mach-O file of 64 bits whose last part is its signature.
- * @param name Whom the signature names.
+ * @param file A 64-bit Mach-O file that ends with its signature.
+ * @param name The identifier in the signature.
  */
 export function signForMacos(file: Buffer, name: string): Buffer {
   const found = new Map<string, number>();
@@ -63,7 +64,7 @@ export function signForMacos(file: Buffer, name: string): Buffer {
   const code = Buffer.from(file.subarray(0, codeBytes));
   const pages = Math.ceil(codeBytes / PAGE_BYTES);
   const bytes = 20 + DIRECTORY_BYTES + name.length + 1 + pages * HASH_BYTES;
-  // These are hashed too, so they come first.
+  // The hashes cover these size fields, so update them first.
   code.writeUInt32LE(bytes, command + 12);
   const linkBytes = BigInt(codeBytes + bytes) - code.readBigUInt64LE(link + 40);
   code.writeBigUInt64LE(linkBytes, link + 48);

@@ -1,4 +1,4 @@
-/** The reasons that keep the files of a repository from being released. */
+/** Checks whether the repository is ready for a release. */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +9,7 @@ function git(root: string, ...words: readonly string[]): string[] {
   return stdout.split("\n").filter((line) => line !== "");
 }
 
-/** Why the files are not those of the commit, with the way out; nothing where they are. */
+/** Returns a message if there are uncommitted changes. */
 export function whyChanged(root: string): string[] {
   const changed = git(root, "status", "--porcelain").map((line) => line.slice(3));
   if (changed.length === 0) return [];
@@ -18,10 +18,8 @@ export function whyChanged(root: string): string[] {
 }
 
 /**
- * A released version names one commit for good, and its users can read what is new in it.
- *
- * @param root The repository.
- * @returns Each reason with its way out; none where the version may be released.
+ * Returns the problems that block a release, each with its fix. A version must identify exactly one
+ * commit, and must have a changelog entry.
  */
 export function whyUnready(root: string): string[] {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));

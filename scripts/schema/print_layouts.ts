@@ -1,5 +1,5 @@
 /**
- * The printer of the tables of src/core/wire/format/message_check.ts for a parsed schema.
+ * Generates the layout tables for src/core/wire/format/message_check.ts from a parsed schema.
  *
  * @module
  */
@@ -7,7 +7,7 @@ import type { CodeGeneratorRequest, SchemaField, SchemaNode, SchemaType } from "
 
 const NO_DISCRIMINANT = 65535;
 
-/** Prints one exported constant a struct, each behind the structs that it refers to. */
+/** Prints one exported constant per struct, after the structs that it refers to. */
 export function printLayouts(request: CodeGeneratorRequest): string {
   return new LayoutPrinter(request).print();
 }
@@ -16,7 +16,7 @@ class LayoutPrinter {
   readonly #nodes = new Map<string, SchemaNode>();
   /** The constants printed so far, by the name of the constant. */
   readonly #printed = new Map<string, string>();
-  /** The structs being printed: one that refers to itself has no bounded depth. */
+  /** The structs being printed. This detects recursive structs, whose depth is unbounded. */
   readonly #open = new Set<string>();
 
   constructor(request: CodeGeneratorRequest) {
@@ -26,7 +26,7 @@ class LayoutPrinter {
   }
 
   print(): string {
-    // By name, because another version of the tool may list them in another order.
+    // Sort by name, because the order can differ between versions of `capnp`.
     const structs = [...this.#nodes.values()]
       .filter((node) => node.isStruct() && !node.getStruct().getIsGroup())
       .sort((one, other) => constantName(one) < constantName(other) ? -1 : 1);
@@ -35,7 +35,7 @@ class LayoutPrinter {
     return `${imports}\n${[...this.#printed.values()].join("\n")}`;
   }
 
-  /** Prints the struct unless that is done, and returns the name of its constant. */
+  /** Prints the struct once, and returns the name of its constant. */
   #struct(node: SchemaNode): string {
     const name = constantName(node);
     if (this.#printed.has(name)) return name;
@@ -125,7 +125,6 @@ class LayoutPrinter {
   }
 }
 
-/** `client.capnp:ErrorAnswer` becomes `clientErrorAnswer`. */
 function constantName(node: SchemaNode): string {
   return node.getDisplayName().replace(/^.*?(\w+)\.capnp:(.*)$/, "$1$2Layout").replaceAll(".", "");
 }

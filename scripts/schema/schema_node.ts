@@ -1,17 +1,15 @@
 /**
- * The part of Cap'n Proto's own schema (capnp/schema.capnp) that the generator reads, as capnp-ts
- * hands it out: that package has no types for it which fit ours.
+ * Types for the part of capnp/schema.capnp that the generator reads. capnp-ts has no compatible
+ * types for it.
  *
  * @module
  */
 
-/** A list as capnp-ts gives it. */
 export interface CapnpList<Element> {
   toArray(): Element[];
   getLength(): number;
 }
 
-/** A parsed schema. */
 export interface CodeGeneratorRequest {
   getNodes(): CapnpList<SchemaNode>;
 }
@@ -27,7 +25,6 @@ export interface SchemaNode {
   getStruct(): SchemaStruct;
 }
 
-/** What a struct or a group consists of. */
 export interface SchemaStruct {
   getIsGroup(): boolean;
   getDataWordCount(): number;
@@ -38,7 +35,6 @@ export interface SchemaStruct {
   getFields(): CapnpList<SchemaField>;
 }
 
-/** A field. */
 export interface SchemaField {
   getName(): string;
   /** 65535 outside of a union. */
@@ -48,7 +44,6 @@ export interface SchemaField {
   getSlot(): { getOffset(): number; getType(): SchemaType; getHadExplicitDefault(): boolean };
 }
 
-/** The type of a field. */
 export interface SchemaType {
   isVoid(): boolean;
   isBool(): boolean;

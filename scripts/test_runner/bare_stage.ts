@@ -1,6 +1,6 @@
 /**
- * The tests that need programs which not every machine has, with a PATH that lacks these: each is
- * skipped by name and none fails. A build server has the programs, so this is how it knows.
+ * Runs the tests that need optional programs with a PATH that lacks those programs. The tests must
+ * be skipped, not fail. CI has all the programs, so no other stage checks this.
  *
  * @module
  */
@@ -16,16 +16,16 @@ import { importsOfTests, readBelow } from "./test_imports.ts";
 
 const TOOLS = "busybox|capnp|chromium|google-chrome|openssl|shellcheck|strace|zsh";
 
-/** Their programs, such as `chromium` and `chromium-browser`. */
+/** Matches by prefix, so `chromium-browser` is hidden too. */
 const hidden = new RegExp(`^(?:${TOOLS})`);
 
-/** A test that names one of them may run it without asking whether it is there. */
+/** A test that mentions a tool might run it without checking that it is installed. */
 const namesTool = new RegExp(`["'\`](?:${TOOLS})[ "'\`]`);
 
-/** What finds a program, for every test that asks. */
+/** The helper that tests use to look up a program. */
 const finder = "tests/kit/tools.ts";
 
-/** Fills a folder with links to all programs of a PATH, but for the hidden ones. */
+/** Fills `folder` with links to all programs in `path`, except the hidden ones. */
 export function linkOtherPrograms(path: string, folder: string): void {
   mkdirSync(folder);
   const linked = new Set<string>();
@@ -38,7 +38,7 @@ export function linkOtherPrograms(path: string, folder: string): void {
   }
 }
 
-/** The tests that look for a program or name one, by their helpers too. */
+/** The tests that look up or mention a tool, directly or through their helpers. */
 function findConcerned(root: string): string[] {
   const read = readBelow(root);
   const importsOf = importsOfTests(read);

@@ -9,11 +9,7 @@ function readTraces(file: string): Map<string, string> {
   return new Map(rows.map((row) => row.trim().split(/\s+/) as [string, string]));
 }
 
-/**
- * Checks that a seed that several runtimes simulated left the same trace on each of them.
- *
- * @param scratch The folder with the files that the simulator tests wrote.
- */
+/** Checks that each seed produced the same trace hash on every runtime that ran it. */
 export function compareTraces(scratch: string): StageResult {
   const files = runtimes
     .map((runtime) => ({ runtime, file: join(scratch, `simulator_${runtime}.traces`) }))

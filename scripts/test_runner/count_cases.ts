@@ -1,9 +1,9 @@
 import type { Skip, StageResult, TestCase } from "./stage.ts";
 
-/** Joins the names of suites and test; no name in this repository holds it by accident. */
+/** Joins suite and test names. No name in this repository contains it. */
 const separator = " > ";
 
-/** Every path that has another below it, and those of them with a failure below. */
+/** Returns the paths of all suites, and of the suites that contain a failure. */
 function findParents(cases: readonly TestCase[]): { all: Set<string>; failed: Set<string> } {
   const all = new Set<string>();
   const failed = new Set<string>();
@@ -18,11 +18,8 @@ function findParents(cases: readonly TestCase[]): { all: Set<string>; failed: Se
 }
 
 /**
- * Drops suites, which Deno and Node report like tests and Bun does not, so that the same file
- * counts the same everywhere. A suite that failed on its own, in a hook, stays: nothing else
- * tells of it.
- *
- * @param cases What a runner reported.
+ * Drops suites, which Deno and Node report as tests but Bun does not, so that the counts match. A
+ * suite that failed in a hook is kept, because no test reports that failure.
  */
 function leafCases(cases: readonly TestCase[]): TestCase[] {
   const parents = findParents(cases);
@@ -33,12 +30,6 @@ function leafCases(cases: readonly TestCase[]): TestCase[] {
   });
 }
 
-/**
- * Sums up what a runner reported.
- *
- * @param reported All cases, suites included.
- * @param output What the runner printed.
- */
 export function countCases(reported: readonly TestCase[], output: string): StageResult {
   const cases = leafCases(reported);
   const skips: Skip[] = cases

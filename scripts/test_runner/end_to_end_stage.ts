@@ -1,7 +1,6 @@
 /**
- * The end-to-end tests: each file in a process of its own, and the folders between them in one, for
- * their files share a cluster. They wait most of their time: for processes, elections and answers.
- * The unit tests beside them use what they leave of the processor.
+ * Runs each end-to-end test file in its own process. The files of a subfolder share a cluster, and
+ * therefore one process. These tests mostly wait, so unit tests can run at the same time.
  *
  * @module
  */
@@ -22,10 +21,9 @@ import {
 const folder = "tests/e2e";
 const SMOKE_TEST = `${folder}/smoke_test.ts`;
 
-/** How many processes run at a time. */
 const AT_ONCE = 4;
 
-/** Those that take longest, longest first: started last they would end alone. */
+/** The slowest groups, longest first. They start first so that they do not delay the end. */
 const slowest = [
   ...[
     "guides",
@@ -40,10 +38,8 @@ const slowest = [
   ...["package", "cli_demo", "full_disk", "mixed_runtimes", "failover"],
 ];
 
-/** Where the npm package is installed for these tests. */
 const packageFolder = ({ scratch }: StageContext): string => join(scratch, "package");
 
-/** Makes and installs the npm package. */
 export const packageStage: Stage = {
   name: "package",
   summary: "The npm package can be packed and installed",
@@ -54,7 +50,7 @@ export const packageStage: Stage = {
   }],
 };
 
-/** What one process runs, by the name of the file or the folder; the slowest come first. */
+/** Groups the files by process, slowest first. A group is named after its file or folder. */
 function groupFiles(files: readonly string[]): [name: string, files: string[]][] {
   const groups = new Map<string, string[]>();
   for (const file of files) {
@@ -65,17 +61,11 @@ function groupFiles(files: readonly string[]): [name: string, files: string[]][]
   return [...groups].sort(([one], [other]) => placeOf(one) - placeOf(other));
 }
 
-/** The end-to-end tests, without the smoke test. */
 export function findEndToEnd(root: string): string[] {
   return findFiles(root, folder).filter((file) => file.endsWith("_test.ts") && file !== SMOKE_TEST);
 }
 
-/**
- * Runs end-to-end test files, several groups at a time.
- *
- * @param stage The name of the stage.
- * @param run The files, and variables for them.
- */
+/** Runs end-to-end test files, several groups at a time. */
 export async function runEndToEnd(
   context: StageContext,
   stage: string,
@@ -91,7 +81,7 @@ export async function runEndToEnd(
   const work = async (): Promise<void> => {
     for (const [i, [group, own]] of waiting) {
       const variables = {
-        // Two gates at the same time differ as well.
+        // The pid keeps concurrent runs of the test suite on different ports.
         TEST_PORT_BLOCK: String(process.pid + i),
         INSTALLED_PACKAGE: packageFolder(context),
         ...env,

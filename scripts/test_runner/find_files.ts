@@ -1,14 +1,11 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 
-/** Folders that hold nothing of ours. */
 const foreignFolders = new Set(["node_modules", "dist", "coverage", "tmp", ".git"]);
 
 /**
- * Every file under a folder, in name order, as paths relative to the root with "/" between.
- *
- * @param root The root of the repository.
- * @param folder A folder below it, or "" for all of it. Need not exist.
+ * Lists the files under `folder` in name order, as paths relative to `root` with "/" separators. ""
+ * means the whole repository. A missing folder gives an empty list.
  */
 export function findFiles(root: string, folder: string): string[] {
   let entries;

@@ -2,12 +2,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type CommandResult, runCommand } from "./run_command.ts";
 
-/**
- * Packs the npm package and installs it in a folder, as its users do.
- *
- * @param root The repository.
- * @param folder Where to, outside the repository; created where it does not exist.
- */
+/** Packs the npm package and installs it in `folder`, which must be outside the repository. */
 export async function installPackage(root: string, folder: string): Promise<CommandResult> {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   mkdirSync(folder, { recursive: true });

@@ -1,6 +1,6 @@
 import type { TestCase } from "./stage.ts";
 
-/** A start, end or empty tag of the report; text between tags is only needed for humans. */
+/** Matches a start, end or empty tag. The text between tags is not needed. */
 const tagPattern = /<(\/?)(testsuites|testsuite|testcase|failure|error|skipped)\b([^>]*?)(\/?)>/g;
 const attributePattern = /([\w-]+)="([^"]*)"/g;
 
@@ -22,7 +22,7 @@ function readAttributes(text: string): Map<string, string> {
   return attributes;
 }
 
-/** Notes what an inner tag says about the test case around it. */
+/** Sets the outcome of the open test case from one of its child tags. */
 function applyVerdict(open: TestCase, tag: string, attributes: Map<string, string>): void {
   if (tag === "failure" || tag === "error") {
     open.outcome = "failed";
@@ -37,14 +37,11 @@ function applyVerdict(open: TestCase, tag: string, attributes: Map<string, strin
 }
 
 /**
- * Reads the JUnit files of `bun test` and `deno test`.
+ * Parses the JUnit reports of `bun test` and `deno test`. The result includes suites, which Deno
+ * reports as tests.
  *
- * Bun nests a `testsuite` for the file and one for every `describe`. Deno nests nothing and joins
- * the names of suites and steps with " > ", which is split here, so that both give the same paths.
- * Both escape ">" inside attributes, so a tag ends at the first one.
- *
- * @param xml The whole report.
- * @returns Every test case, the suites that Deno reports as tests included.
+ * Bun nests a `testsuite` for the file and for each `describe`. Deno joins the names with " > "
+ * instead, so they are split here. Both escape ">" in attributes, so the first ">" ends a tag.
  */
 export function parseJunit(xml: string): TestCase[] {
   const cases: TestCase[] = [];

@@ -1,19 +1,18 @@
 import type { TestCase } from "./stage.ts";
 
-/** What the name of the test in front of a file's tests begins with; then comes the file. */
+/** Name prefix of the marker test that precedes the tests of each file. The path follows it. */
 export const FILE_MARK = "file: ";
 
-/** One line of the report: a test or suite that ended, children before their parents. */
+/** One finished test or suite. Children are reported before their parents. */
 interface ReportLine {
   ok: boolean;
   name: string;
   nesting: number;
   skip?: string;
-  /** The message of what failed it. */
   error?: string;
 }
 
-/** A line that waits for the suite around it, which is reported after its children. */
+/** A line whose `path` grows as its enclosing suites are reported. */
 interface Pending extends ReportLine {
   file: string;
   path: string[];
@@ -28,11 +27,7 @@ function toCase(line: Pending): TestCase {
   return { file, path, outcome: "failed", reason: line.error ?? "" };
 }
 
-/**
- * Reads what node_reporter.mjs wrote of the tests that run_together.ts ran.
- *
- * @param text All lines of the report.
- */
+/** Parses the output of node_reporter.mjs for a run of run_together.ts. */
 export function parseNodeReport(text: string): TestCase[] {
   const lines: Pending[] = [];
   let file = "";
@@ -44,7 +39,7 @@ export function parseNodeReport(text: string): TestCase[] {
     }
     for (let i = lines.length - 1; i >= 0; i--) {
       const child = lines[i];
-      // Everything deeper that came since the last line of this depth belongs to this one.
+      // The deeper lines directly before this line are its descendants.
       if (child === undefined || child.nesting <= line.nesting) break;
       child.path.unshift(line.name);
     }

@@ -1,9 +1,8 @@
 /**
- * A reporter for Node: one JSON line for every test and suite that ended. The lines of Node's own
- * reporters cannot be told apart from what a test prints.
+ * A Node test reporter that writes one JSON line per finished test or suite, for node_report.ts.
+ * The output of Node's own reporters cannot be distinguished from the output of tests.
  *
  * This is plain JavaScript because Node loads reporters before `--import` takes effect.
- * node_report.ts reads what it writes.
  */
 
 function reasonOf({ skip, todo }) {
@@ -13,7 +12,6 @@ function reasonOf({ skip, todo }) {
   return todo ? "todo" : undefined;
 }
 
-/** Turns the events of the test runner into lines. */
 // deno-lint-ignore explicit-module-boundary-types
 export default async function* report(source) {
   for await (const { type, data } of source) {

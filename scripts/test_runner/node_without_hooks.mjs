@@ -1,14 +1,11 @@
 /**
- * A preload that spares Node's test runner the hooks that it sets on every promise, which made a
- * third of the processor time of the unit tests. It has them to know which test an error that
- * nobody caught belongs to; without them the error is printed without the test's name, and fails
- * the run.
+ * Disables the promise hooks of Node's test runner, which cost a third of the CPU time of the unit
+ * tests. Without them, an uncaught error still fails the run, but does not name its test.
  *
- * The runner also learns from them which suite is being described. That needs no hook on promises:
- * suites and tests are resources of a class, whose constructor tells of them here.
+ * The runner also uses the hooks to track the current suite. Suites and tests extend
+ * `AsyncResource`, so the constructor below reports them instead.
  *
- * This is plain JavaScript, and imported before `node:test` is, because the runner takes both names
- * from the module when it is loaded.
+ * This is plain JavaScript and must load before `node:test`, which reads both names on import.
  */
 import asyncHooks from "node:async_hooks";
 
@@ -16,7 +13,7 @@ const { AsyncResource, createHook, executionAsyncId } = asyncHooks;
 let noteResource = () => {};
 
 asyncHooks.createHook = ({ init }) => {
-  // The runner's hook is the first; those of others are none of our business.
+  // Only the first hook belongs to the runner. Later hooks must work normally.
   asyncHooks.createHook = createHook;
   noteResource = init;
   return createHook({});

@@ -1,34 +1,31 @@
 import { spawn } from "node:child_process";
 import process from "node:process";
 
-/** How a command ended and what it printed. */
 export interface CommandResult {
-  /** Null when a signal ended it. */
+  /** Null if the command was killed or could not start. */
   code: number | null;
-  /** Standard output and standard error in the order in which they came. */
+  /** Standard output and standard error, interleaved in arrival order. */
   output: string;
   /** A phrase such as "exit 1", "SIGKILL" or "no end after 600 s". */
   ending: string;
 }
 
-/** What to run and where. */
 export interface CommandOptions {
   cwd: string;
   env?: Readonly<Record<string, string>>;
-  /** The command is killed after this time, so that a hang is a failure and not a wait. */
+  /** The command is killed after this time, so that a hang becomes a failure. */
   timeoutMs?: number;
 }
 
-/** Well above any stage's time on a busy machine; a stage that needs it has hung. */
+/** Much longer than any stage takes, even on a busy machine. */
 const commandTimeoutMsDefault = 30 * 60 * 1000;
 
-/** The processes of this gate that are still alive, to be ended with it. */
+/** The pids of running commands, which are killed if the test suite is interrupted. */
 const running = new Set<number>();
 
 /**
- * The environment of the children: ours, without variables that the `raft` binary would obey, so
- * that a developer's own cluster settings do not change what the tests see. The variables that select
- * seeds are removed too, because the caller sets them.
+ * Removes the `RAFT_*` variables, so that a developer's cluster settings do not affect the tests.
+ * Also removes the variables that select seeds, because the caller sets them.
  */
 function childEnvironment(extra: Readonly<Record<string, string>> = {}): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(([name]) =>
@@ -37,26 +34,22 @@ function childEnvironment(extra: Readonly<Record<string, string>> = {}): NodeJS.
   return { ...Object.fromEntries(inherited), ...extra };
 }
 
-/** Kills a command and what it started: each command leads its own process group. */
+/** Kills a command and its children. Each command has its own process group. */
 function killGroup(pid: number): void {
   try {
     process.kill(-pid, "SIGKILL");
   } catch {
-    // The group has ended by itself in the meantime.
+    // The group has already exited.
   }
 }
 
-/** Kills every command that is still running; for when the gate itself is interrupted. */
 export function killRunningCommands(): void {
   for (const pid of running) killGroup(pid);
 }
 
 /**
- * Runs a command to its end and collects what it prints. Never throws: a command that cannot be
- * started has ended with a code of null and says why.
- *
- * @param command The program and its arguments.
- * @param options Where and how long.
+ * Runs a command and collects its output. If the command cannot start, this function does not
+ * throw: `code` is null and `ending` has the reason.
  */
 export function runCommand(
   command: readonly string[],

@@ -11,28 +11,21 @@ import type { Stage, StageContext, StageResult, TestCase } from "./stage.ts";
 /** The runtimes that every test file must pass on. */
 export const runtimes = ["bun", "deno", "node"] as const;
 
-/** One of the runtimes. */
 export type RuntimeName = (typeof runtimes)[number];
 
 /** Bun's default is 5 s, and Node and Deno have no timeout. */
 const testTimeoutMs = 600_000;
 
-/** What to run, and on what. */
 export interface TestRun {
   runtime: RuntimeName;
   /** Paths relative to the repository. */
   files: readonly string[];
-  /** Names the report files; unique among the stages. */
+  /** Used to name the report file, so it must be unique across stages. */
   name: string;
   env?: Readonly<Record<string, string>>;
 }
 
-/**
- * The command of a runtime. Type checking is a stage of its own.
- *
- * @param run What to run.
- * @param report The file that the runner writes its report to.
- */
+/** The command that runs the tests and writes the file `report`. Another stage checks the types. */
 function testCommand(run: TestRun, report: string): string[] {
   switch (run.runtime) {
     case "bun":
@@ -57,15 +50,15 @@ function testCommand(run: TestRun, report: string): string[] {
   }
 }
 
-/** Whether Deno's output has a test after the mark of a file, other than the next file's mark. */
+/** Whether Deno's output shows a test between the marker of `file` and the next marker. */
 function denoRanTestOf(file: string, output: string): boolean {
   const [, after = ""] = output.split(`${FILE_MARK}${file} ... `);
   const [own = ""] = after.split(FILE_MARK);
-  // What follows the name of the mark is its own verdict.
+  // Skip the first line, which holds the result of the marker itself.
   return /^.+ \.\.\. (ok|FAILED|ignored)/m.test(own.slice(own.indexOf("\n") + 1));
 }
 
-/** The file whose mark stands before a test in Deno's output: its report names that of `it`. */
+/** Finds a test's file from the preceding marker. Deno's report only names the caller of `it`. */
 function denoFileOf({ file, path }: TestCase, output: string): string {
   const at = output.indexOf(`\n${path[0]} ...`, output.indexOf(FILE_MARK));
   const from = at < 0 ? -1 : output.lastIndexOf(`\n${FILE_MARK}`, at);
@@ -73,13 +66,9 @@ function denoFileOf({ file, path }: TestCase, output: string): string {
 }
 
 /**
- * The files that the report does not mention: their tests were lost with the process, or there are
- * none, or an early `process.exit(0)` ended it. The report of Deno names the file that registered a
- * test, which may be a contract suite; its output names the other file.
- *
- * @param run What was run.
- * @param cases What the runner reported.
- * @param output What the runner printed.
+ * Returns the files without a reported test, for example after a crash or an early
+ * `process.exit(0)`. Deno's report names the file that registered a test, which may be a contract
+ * suite, so for Deno the output is checked too.
  */
 function unreportedFiles(
   run: Pick<TestRun, "runtime" | "files">,
@@ -108,10 +97,10 @@ function findSkipReasons(output: string): Map<string, string> {
   return new Map([...missing].map(([name, tools]) => [name, `needs ${[...tools].join(" and ")}`]));
 }
 
-/** The last words of a runner: they may say why it ended. */
+/** How many final lines of output to quote when a runner crashes. */
 const LAST_LINES = 5;
 
-/** What makes the run a failure although no test says so, as failed tests of that name. */
+/** Creates failed test cases for problems that no test reported, such as a crash of the runner. */
 function findCrashes(run: TestRun, ended: CommandResult, cases: readonly TestCase[]): TestCase[] {
   const output = stripVTControlCharacters(ended.output);
   const lastWords = output.trimEnd().split("\n").slice(-LAST_LINES).join("\n");

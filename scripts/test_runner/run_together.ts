@@ -1,13 +1,11 @@
 /**
- * A runner of test files in one process of Node or Deno, as Bun does: a process or a worker each,
- * which is their way, would spend a third of its time on starting and on compiling the same
- * modules.
+ * Runs test files in one Node or Deno process, as Bun does. By default both start a process or
+ * worker per file, and spend a third of the time on startup and on recompiling the same modules.
  *
  * Usage: node --import tsx scripts/test_runner/run_together.ts FILE…
  *        deno test -A scripts/test_runner/run_together.ts -- FILE…
  *
- * In front of each file's tests comes one whose name is {@linkcode FILE_MARK} and the file, so that
- * the report tells which file a test is of.
+ * A marker test ({@linkcode FILE_MARK}) precedes each file, so the report can map tests to files.
  */
 import { resolve } from "node:path";
 import process from "node:process";

@@ -1,12 +1,11 @@
 /**
- * The generated code must be what the schema says; it takes the `capnp` tool to tell.
+ * Checks that the generated code matches the schema. The check needs the `capnp` tool.
  *
  * @module
  */
 import { runCommand } from "./run_command.ts";
 import { oneFailed, onePassed, oneSkipped, type Stage, type StageResult } from "./stage.ts";
 
-/** Compares, with these variables besides those of the gate. */
 export async function checkSchema(
   cwd: string,
   env: Readonly<Record<string, string>> = {},
@@ -17,7 +16,6 @@ export async function checkSchema(
   return ended.code === 0 ? onePassed() : oneFailed(`${ended.output}\nschema: ${ended.ending}`);
 }
 
-/** The stage of it. */
 export const schemaStage: Stage = {
   name: "schema",
   summary: "The generated code matches schema/*.capnp",

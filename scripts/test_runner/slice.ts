@@ -11,18 +11,13 @@ export interface Coverage {
   readonly number: number;
 }
 
-/** What git answers in a folder; null where it is none of git's, or there is no git. */
+/** Returns the output of git, or null if git is missing or fails. */
 function askGit(root: string, ...words: string[]): string | null {
   const { status, stdout } = spawnSync("git", words, { cwd: root, encoding: "utf8" });
   return status === 0 ? stdout.trim() : null;
 }
 
-/**
- * The slice of the commit that is checked out: the number of commits so far. A clone without its
- * history has the time of the commit.
- *
- * @param root The repository.
- */
+/** The slice number of HEAD: the commit count, or the commit time in a shallow clone. */
 export function sliceOfCommit(root: string): number {
   const isShallow = askGit(root, "rev-parse", "--is-shallow-repository") === "true";
   const words = isShallow ? ["log", "-1", "--format=%ct"] : ["rev-list", "--count", "HEAD"];

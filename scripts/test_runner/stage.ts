@@ -10,17 +10,16 @@ export const tiers = ["quick", "extended", "all"] as const;
 
 export type Tier = (typeof tiers)[number];
 
-/** How one test ended. */
 export type Outcome = "passed" | "failed" | "skipped";
 
 /** One test as a runner reported it. */
 export interface TestCase {
-  /** The file it is in, relative to the repository where the runner tells. */
+  /** Relative to the repository root, if the runner reports the file. */
   file: string;
-  /** The names of its suites and its own, from the outside in. */
+  /** The names of the enclosing suites, outermost first, and then the test's name. */
   path: readonly string[];
   outcome: Outcome;
-  /** Why it was skipped or how it failed, where the runner tells. */
+  /** The skip reason or failure message, if the runner reports one. */
   reason?: string;
 }
 
@@ -30,18 +29,16 @@ export interface Skip {
   reason: string;
 }
 
-/** What a stage did. */
 export interface StageResult {
   passed: number;
   failed: number;
   skips: readonly Skip[];
   /** Everything the stage printed, shown in full when something failed. */
   output: string;
-  /** The single tests, for stages that run tests. */
+  /** The individual tests, for stages that run tests. */
   cases?: readonly TestCase[];
 }
 
-/** The input of every stage. */
 export interface StageContext {
   /** The root of the repository. */
   root: string;
@@ -62,41 +59,28 @@ export interface Stage {
   summary: string;
   /** The first tier that runs the stage. */
   tier: Tier;
-  /** The stages that must have ended before, whether they passed or not. */
+  /** The stages that must finish first, whether they pass or fail. */
   after?: readonly string[];
   /** At least one part. The parts can run at the same time. */
   parts(context: StageContext): readonly Part[];
 }
 
-/**
- * A stage that counts as one passed test.
- *
- * @param output What it printed.
- */
+/** The result of a stage that counts as one passed test. */
 export function onePassed(output = ""): StageResult {
   return { passed: 1, failed: 0, skips: [], output };
 }
 
-/**
- * A stage that counts as one failed test.
- *
- * @param output What went wrong, in full.
- */
+/** The result of a stage that counts as one failed test. */
 export function oneFailed(output: string): StageResult {
   return { passed: 0, failed: 1, skips: [], output };
 }
 
-/**
- * A stage that could not run here.
- *
- * @param name The name it is listed under.
- * @param reason Why it could not run.
- */
+/** The result of a stage that cannot run on this machine. */
 export function oneSkipped(name: string, reason: string): StageResult {
   return { passed: 0, failed: 0, skips: [{ name, reason }], output: "" };
 }
 
-/** What parts of a stage did, as one: what failed is printed first. */
+/** Combines the results of a stage's parts. The output of failed parts comes first. */
 export function mergeResults(parts: readonly StageResult[]): StageResult {
   const printed = [
     ...parts.filter(({ failed }) => failed > 0),

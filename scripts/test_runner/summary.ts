@@ -6,15 +6,15 @@
 import { describeSkips, listSkips } from "./skip_summary.ts";
 import type { Stage, StageResult } from "./stage.ts";
 
-/** The most characters of a failure's message that go beside its name. */
+/** How many characters of a failure message are shown next to the test's name. */
 const failureLengthMax = 600;
 
 /** Bun prints a line for each passed test. Thousands of them would hide the failures. */
 const PASSED_TEST_LINES = /^\(pass\) .*\n/gm;
 
 /**
- * The failed tests of a stage by name, each with the head of its message: in front of the output
- * and at the end of everything, as logs get cut at either side.
+ * Lists the failed tests with the start of each message. The list is printed both before the output
+ * and at the end of the run, because logs can be truncated at either end.
  */
 function describeFailures(stage: string, { cases = [] }: StageResult): string[] {
   return cases.filter(({ outcome }) => outcome === "failed").map(({ file, path, reason = "" }) => {
@@ -23,7 +23,7 @@ function describeFailures(stage: string, { cases = [] }: StageResult): string[] 
   });
 }
 
-/** What to look for where a stage failed. */
+/** Lists the failed tests, or shows the end of the output if no individual test failed. */
 function describeFailedStage(stage: string, result: StageResult): string[] {
   if (result.failed === 0) return [];
   const failures = describeFailures(stage, result);
@@ -31,13 +31,7 @@ function describeFailedStage(stage: string, result: StageResult): string[] {
   return [`failed ${stage}: ${result.output.trim().slice(-failureLengthMax)}`];
 }
 
-/**
- * The line of a stage that ended, and if something failed what failed and everything it printed.
- *
- * @param stage The stage.
- * @param result What it did.
- * @param seconds How long it took.
- */
+/** The status line of a finished stage. If it failed, its failures and output follow. */
 export function describeStage(stage: Stage, result: StageResult, seconds: number): string {
   const { skips } = result;
   const counts = [
@@ -66,11 +60,7 @@ function labelledLines(results: ReadonlyMap<string, StageResult>, label: string)
   return [...new Set(lines)];
 }
 
-/**
- * The last lines of a run: the sizes of what was built, the skips, the failures and the totals.
- *
- * @param results All results by stage name.
- */
+/** The last lines of a run: build sizes, skips, failures and totals. */
 export function describeTotals(
   results: ReadonlyMap<string, StageResult>,
   { isVerbose = false }: { readonly isVerbose?: boolean } = {},

@@ -1,8 +1,3 @@
-/**
- * The imports of test files, those of their helpers included.
- *
- * @module
- */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { readImports } from "../tidy/imports.ts";
@@ -11,17 +6,15 @@ import { parseSource } from "../tidy/source_file.ts";
 /** Returns the text of a file of the repository. */
 export type ReadText = (path: string) => string;
 
-/** Reads below a root. */
 export function readBelow(root: string): ReadText {
   return (path) => readFileSync(join(root, path), "utf8");
 }
 
 /**
- * Returns what tells the imports of a test file: its own and those of every helper below tests/,
- * but for types.
+ * Returns a function that lists the imports of a test file, including those of its helpers in
+ * tests/. Type-only imports are left out.
  *
- * @param read Reads a file.
- * @param without A helper that does not count, nor does what it imports.
+ * @param without A helper to ignore, together with its imports.
  */
 export function importsOfTests(
   read: ReadText,
@@ -38,7 +31,7 @@ export function importsOfTests(
   };
   return (file) => {
     const imports = new Set(importsOf(file));
-    // What is added on the way is visited too.
+    // The loop also visits elements that are added during the iteration.
     for (const path of imports) {
       if (path.startsWith("tests/")) { for (const target of importsOf(path)) imports.add(target); }
     }

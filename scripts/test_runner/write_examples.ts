@@ -1,29 +1,24 @@
 /**
- * The examples of the documentation, for one program. `deno test --doc` gives each of them a
- * worker, which loads the whole library again: that took most of the time.
+ * Extracts the documentation examples so that one process can run them all. `deno test --doc` is
+ * slow, because it loads the whole library again in a worker for each example.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { findFiles } from "./find_files.ts";
 
-/** A block of code in a page or, with a star in front of each line, in a comment. */
+/** Matches a code block in Markdown or in a doc comment. */
 const block = /^( *(?:\* )?)```(?:ts|js|typescript|javascript)\n([^]*?)^\1```$/gm;
 
-/** The name of a file beside the one that the example is in. */
+/** Matches a relative import path. */
 const neighbour = /(?<=\bfrom |\bimport\()"(\.\.?\/[^"]+)"/g;
 
-/** A piece of code that the documentation shows. */
 export interface Example {
-  /** The line in which it begins. */
+  /** The number of the first line of code. */
   readonly line: number;
   readonly code: string;
 }
 
-/**
- * The examples in a page or in the comments of a source, but for those marked with `ignore`.
- *
- * @param text The file.
- */
+/** Finds the examples in a Markdown or source file, except those marked `ignore`. */
 export function findExamples(text: string): Example[] {
   return [...text.matchAll(block)].map(({ index, 1: margin = "", 2: lines = "" }) => ({
     line: text.slice(0, index).split("\n").length + 1,
@@ -31,23 +26,18 @@ export function findExamples(text: string): Example[] {
   }));
 }
 
-/** An example that was written, in the list of all. */
+/** An entry of examples.json. */
 export interface ListedExample {
-  /** Its place: the file and the line. */
+  /** The source location, as FILE:LINE. */
   readonly name: string;
-  /** Its path in the folder. */
   readonly file: string;
   readonly usesWorld: boolean;
 }
 
-/** The code without texts and remarks, where a `raft` is none. */
+/** Removes strings and comments, in which `raft` is not a variable. */
 const withoutTexts = (code: string): string => code.replaceAll(/"[^"\n]*"|\/\/.*/g, "");
 
-/**
- * Whether an example uses what the world of the examples has without making it.
- *
- * @param code The example.
- */
+/** Whether an example uses the global `raft`, `client` or `store` without declaring it. */
 export function usesWorld(code: string): boolean {
   const bare = withoutTexts(code);
   return ["raft", "client", "store"].some((name) =>
@@ -56,7 +46,7 @@ export function usesWorld(code: string): boolean {
   );
 }
 
-/** What the compiler needs to check the examples, beside what it is told for all files. */
+/** The tsconfig.json for type-checking the examples. */
 function compilerSettings(root: string): object {
   const testing = join(root, "src/tools/testing");
   return {
@@ -74,13 +64,7 @@ function compilerSettings(root: string): object {
   };
 }
 
-/**
- * Writes each example to a file that its place names; their list, for the program that runs them;
- * and a `tsconfig.json` to check them.
- *
- * @param root The repository.
- * @param folder Where to.
- */
+/** Writes one file per example into `folder`, plus examples.json and tsconfig.json. */
 export function writeExamples(root: string, folder: string): void {
   const sources = ["docs", "src"].flatMap((path) => findFiles(root, path))
     .filter((path) => /\.(?:md|tsx?)$/.test(path));

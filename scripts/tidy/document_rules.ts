@@ -1,30 +1,28 @@
 import { posix } from "node:path";
 import type { Problem, SourceFile } from "./source_file.ts";
 
-/** A source file or a page by its name, as in `wire/format/frame.ts`. */
+/** Matches a file name in backticks, such as `wire/format/frame.ts`. */
 const quotedFile = /`([a-z][\w.-]*(?:\/[\w.-]+)*\.(?:ts|mjs|md|capnp))`/g;
 
 /** A file that the reader of a guide creates. */
 const createdFile = /<!-- test: (?:file|run .* >) (\S+)/g;
 
-/** What starts in a folder of the root, in commands too, and is no part of an address. */
+/** Paths that start with one of these folders are checked, also in commands but not in URLs. */
 const rootFolders = "src|tests|examples|scripts|docs|schema|entry|ops";
 const pathFromRoot = new RegExp(
   `(?<![\\w./-])(?:\\./)?((?:${rootFolders})/(?:[\\w./*…-]*[\\w*…-])?)`,
   "g",
 );
 
-/** What is left away of a pattern such as `tests/paper_*_test.ts`: its folder must be there. */
+/** The wildcard part of a pattern such as `tests/paper_*_test.ts`. Only its folder is checked. */
 const patternEnd = /[^/]*[*…].*/;
 
-/** Where a link leads, but for those to other places. */
+/** Matches the file and anchor of a Markdown link, except for external URLs. */
 const linkTarget = /\]\((?!\w+:)([^)\s#]*)(?:#([^)\s]*))?\)/g;
 
-/** A line of a comment, and the source files that it names. */
 const commentLine = /^\s*(?:\/\*\*|\*|\/\/) (.*)/;
 const namedFile = /(?<![\w./*-])([a-z]\w*(?:\/\w+)*\.ts)\b/g;
 
-/** An index of the files and folders of the repository. */
 export interface PathIndex {
   /** Paths from the root. */
   readonly full: ReadonlySet<string>;
@@ -50,7 +48,6 @@ function isThere(path: string, paths: PathIndex): boolean {
   return paths.partial.has(path.replace(/\/$/, ""));
 }
 
-/** The names by which the headings of a page are linked to. */
 function anchorsOf(page: string): Set<string> {
   return new Set(
     Array.from(
@@ -66,12 +63,10 @@ function missing(path: string, line: number, name: string): Problem {
 }
 
 /**
- * Documents name only what is there: files, folders, and the headings that they link to. A path may
- * leave out the folders that it starts in, such as `src/`.
+ * Checks that the files, folders and headings that a document refers to exist. A path may omit its
+ * leading folders, such as `src/`.
  *
- * @param path The document.
  * @param pages The text of every document, by path.
- * @param paths The files and folders of the repository.
  */
 export function checkDocumentPaths(
   path: string,
@@ -96,17 +91,12 @@ export function checkDocumentPaths(
   });
 }
 
-/**
- * Comments name only source files that are there.
- *
- * @param source The file to check.
- * @param paths The files and folders of the repository.
- */
+/** Checks that the source files mentioned in comments exist. */
 export function checkCommentPaths(source: SourceFile, paths: PathIndex): Problem[] {
   return source.text.split("\n").flatMap((line, i) => {
     if (!line.includes(".ts")) return [];
     const comment = commentLine.exec(line)?.[1];
-    // An example imports what its reader has.
+    // An example may import files that exist only in the reader's project.
     if (comment === undefined || /\bfrom "/.test(comment)) return [];
     return [...comment.matchAll(namedFile)].map(([, name = ""]) => name)
       .filter((name) => !isThere(name, paths)).map((name) => missing(source.path, i + 1, name));

@@ -17,7 +17,7 @@ function declaredNames({ tree }: SourceFile, statement: ts.Statement): string[] 
   return [name?.getText(tree) ?? "default"];
 }
 
-/** What a file takes of others, as `path#name`; `path#*` where it may be anything. */
+/** The names that a file imports, as `path#name`, or as `path#*` if it can use any export. */
 function takenNames(source: SourceFile): string[] {
   const taken = readImports(source).filter(({ dynamic }) => dynamic).map(({ target }) => target);
   const names = taken.map((target) => `${target}#*`);
@@ -40,14 +40,12 @@ function takenNames(source: SourceFile): string[] {
 }
 
 /**
- * What a file exports somebody imports, so that whoever changes the rest knows that nobody minds.
- * Types may be exported for the sake of a signature alone.
- *
- * @param sources All files.
+ * Reports exported values that no file imports. Types are exempt, because a signature may need
+ * them.
  */
 export function checkUnusedExports(sources: readonly SourceFile[]): Problem[] {
   const taken = new Set(["mod.ts#*", ...sources.flatMap(takenNames)]);
-  // An example is a whole program, which others may copy.
+  // Examples are exempt, because they are standalone programs for users to copy.
   const closed = sources.filter(({ path }) =>
     !taken.has(`${path}#*`) && !path.startsWith("examples/")
   );

@@ -8,14 +8,13 @@ export interface Import {
   target: string;
   /** Whether the target is a file of this repository. */
   local: boolean;
-  /** Whether only types cross, so that nothing is loaded. */
+  /** Whether only types are imported, so that no module is loaded. */
   typeOnly: boolean;
-  /** Whether it is loaded only where the program comes by: `await import("…")`. */
+  /** True for `await import("…")`. */
   dynamic: boolean;
   node: ts.Node;
 }
 
-/** Whether an import or export declaration moves types only. */
 function isTypeOnly(node: ts.ImportDeclaration | ts.ExportDeclaration): boolean {
   if (ts.isExportDeclaration(node)) {
     if (node.isTypeOnly) return true;

@@ -3,8 +3,8 @@ import { type Import, readImports } from "./imports.ts";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
 /**
- * The parts of the system and the parts that each may import besides itself. ARCHITECTURE.md
- * explains the order; a new arrow is a decision and belongs there too.
+ * `layers` lists the other layers that each layer may import. ARCHITECTURE.md explains the order;
+ * update it when you add a dependency.
  */
 const below = (...parts: readonly string[][]): readonly string[] => parts.flat();
 const floor = ["base", "collections", "runtime", "consensus"];
@@ -32,7 +32,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   observability: below(floor, ["wire"]),
   config: floor,
   "black_box": floor,
-  // Makes one story of the black boxes of all nodes.
+  // Merges the flight recorder files of all nodes into one timeline.
   incident: below(floor, ["black_box"]),
   // Decides how a node starts, as a pure function.
   startup: below(floor, ["wire", "config"]),
@@ -40,26 +40,26 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   client: below(floor, ["wire", "state_machine", "transport", "observability", "config"], [
     "detection",
   ]),
-  // A node is a client of its leader where it hands requests on.
+  // A node uses the client to forward requests to its leader.
   node: below(floor, parts, ["driver", "client", "detection", "black_box", "startup"]),
-  // Runs one node after the other, and does between them what a person would.
+  // Restarts the node, and automates an operator's tasks between the runs.
   autopilot: below(running, ["backup"]),
-  // Writes snapshots to a place and brings them back; a node is handed what it needs of that.
+  // Writes and restores backups. A node gets the parts that it needs by injection.
   backup: below(floor, parts, ["node"]),
   gateways: running,
   pages: below(running, ["gateways"]),
-  // Hands a node the gateways that a program asks for.
+  // Passes the gateways that an application requests to its node.
   library: below(running, ["gateways"]),
   simulator: below(running, ["autopilot", "backup", "gateways", "library"]),
-  // Reads what a cluster has done, as its tools and its clients do.
+  // Observes a cluster from outside, like a client.
   rehearsal: below(floor, parts, ["client", "detection"]),
   testing: below(floor, parts, ["simulator", "rehearsal"], recorded),
   adapters: ["base", "runtime"],
-  // Finds the runtime at hand, where a program hands none in.
+  // Detects the current runtime if the application passes none.
   detection: ["base", "runtime", "adapters"],
-  // Pages for browsers: they share words with the nodes that they show, and the core to learn from.
+  // Browser pages share types with the nodes. The tutorial page also runs the consensus core.
   browser: ["base", "consensus", "wire", "simulator", "incident"],
-  // `raft simulate` ships the simulator, so the command line alone reaches into it.
+  // `raft simulate` needs the simulator.
   cli: below(running, ["autopilot", "backup", "gateways", "pages", "library"], [
     "simulator",
     "rehearsal",
@@ -69,7 +69,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   entry: below(running, ["library", "adapters", "cli"]),
 };
 
-/** Packages that one file or folder hides from the rest. */
+/** Each of these packages may be imported by only one file or folder. */
 const packageHomes: readonly { name: string; home: string }[] = [
   { name: "zod", home: "src/core/config/settings.ts" },
   { name: "commander", home: "src/tools/cli/line/parser.ts" },
@@ -83,18 +83,14 @@ const packageHomes: readonly { name: string; home: string }[] = [
 ];
 
 const baseFiles = /^src\/base\/[^/]+$/;
-/** What is the same everywhere lies directly in src/base/runtime, and in a folder what is not. */
+/** The subfolders of src/base/runtime hold the runtime-specific code. */
 const adapterFiles = /^src\/base\/runtime\/[^/]+\//;
 
-/** Contract suites register tests, so that whoever implements an interface can run them. */
+/** Contract suites register tests for users to run, so they may import Node's test modules. */
 const contractFiles = /^src\/tools\/testing\/(?:_\w+|\w+_contract)\.ts$/;
 const testBuiltins = new Set(["node:test", "node:assert/strict"]);
 
-/**
- * The part that a file belongs to, or undefined for what never ships.
- *
- * @param path A path relative to the root.
- */
+/** Returns the layer of a path relative to the root, or undefined if the file is not shipped. */
 function layerOf(path: string): string | undefined {
   if (path === "cli.ts" || path === "mod.ts") return "entry";
   if (!path.startsWith("src/")) return undefined;
@@ -137,10 +133,8 @@ function checkPackage(path: string, imported: Import): string | undefined {
 }
 
 /**
- * Imports point down: a part imports only the parts below it, only the runtime folder imports
- * built-ins, and a library with a home is imported nowhere else.
- *
- * @param source The file to check.
+ * Checks that a file imports only lower layers, that only src/base/runtime imports built-in
+ * modules, and that the restrictions in `packageHomes` hold.
  */
 export function checkLayers(source: SourceFile): Problem[] {
   const { path } = source;
@@ -170,7 +164,7 @@ export function checkRuntimeGlobals(source: SourceFile): Problem[] {
   });
 }
 
-/** The names that a statement imports or exports, as the other side knows them. */
+/** The names that a statement imports or re-exports, before any `as` renaming. */
 function listedNames(statement: ts.Statement): string[] {
   const clause = ts.isImportDeclaration(statement)
     ? statement.importClause?.namedBindings
@@ -181,20 +175,16 @@ function listedNames(statement: ts.Statement): string[] {
   return clause.elements.map(({ name, propertyName }) => (propertyName ?? name).text);
 }
 
-/**
- * Recipes are made of what every program can use, so that they show that it is enough.
- *
- * @param sources All files.
- */
+/** Recipes may use only the public API, which proves that the API is sufficient. */
 export function checkRecipes(sources: readonly SourceFile[]): Problem[] {
   const statements = sources.find(({ path }) => path === "mod.ts")?.tree.statements ?? [];
   const isPublic = new Set(statements.flatMap((statement) => listedNames(statement)));
   return sources.filter(({ path }) => path.startsWith("src/client/recipes/")).flatMap((source) =>
     source.tree.statements.flatMap((statement) => {
       if (!ts.isImportDeclaration(statement)) return [];
-      // Recipes may be made of each other.
+      // Recipes may import each other.
       if ((statement.moduleSpecifier as ts.StringLiteral).text.startsWith("./")) return [];
-      // To check its arguments gives a recipe no power that a program lacks.
+      // Argument checks give a recipe no capability that an application lacks.
       if (/\/(checks|known_options)\.ts"$/.test(statement.moduleSpecifier.getText(source.tree))) {
         return [];
       }
@@ -240,11 +230,7 @@ function findCycles(edges: readonly Edge[]): Problem[] {
   return problems;
 }
 
-/**
- * No file imports itself by way of others, types included.
- *
- * @param sources All files.
- */
+/** Reports import cycles between files, including type-only imports. */
 export function checkCycles(sources: readonly SourceFile[]): Problem[] {
   return findCycles(sources.flatMap(importEdges));
 }
@@ -257,11 +243,7 @@ function siblingOf(path: string, other: string): string {
   return names.slice(0, depth + 1).join("/");
 }
 
-/**
- * The subfolders and files of a folder in `src` do not import each other in a cycle.
- *
- * @param sources All files.
- */
+/** Reports import cycles among the subfolders and files of each folder in `src`. */
 export function checkFolderCycles(sources: readonly SourceFile[]): Problem[] {
   const edges = sources.filter(({ path }) => path.startsWith("src/")).flatMap(importEdges);
   return findCycles(edges.map((edge) => ({

@@ -4,7 +4,7 @@ import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 /** The folders whose code must be deterministic. */
 const pureFolders = ["src/core/consensus/", "src/core/state_machine/"];
 
-/** Parts of the language that are not functions of their arguments. */
+/** Built-ins that are not deterministic. */
 const impureProperties = new Set(["Date.now", "Math.random"]);
 
 function isNamed(node: ts.Node, name: string): boolean {

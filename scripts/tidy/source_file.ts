@@ -12,7 +12,6 @@ export interface Nodes {
   readonly strings: ts.LiteralLikeNode[];
 }
 
-/** A parsed TypeScript file of this repository. */
 export interface SourceFile {
   /** Relative to the root, with "/" as the separator. */
   readonly path: string;
@@ -22,7 +21,6 @@ export interface SourceFile {
   readonly nodes: Nodes;
 }
 
-/** A violation of a rule. */
 export interface Problem {
   path: string;
   /** Counted from 1. */
@@ -64,12 +62,7 @@ function collectNodes(tree: ts.SourceFile): Nodes {
   return nodes;
 }
 
-/**
- * Parses a file that need not exist on disk.
- *
- * @param path Its path relative to the root, which decides which rules apply.
- * @param text Its contents.
- */
+/** Parses `text`. The `path` decides which rules apply, and need not exist on disk. */
 export function parseSource(path: string, text: string): SourceFile {
   const tree = ts.createSourceFile(path, text, {
     languageVersion: ts.ScriptTarget.ESNext,
@@ -78,12 +71,7 @@ export function parseSource(path: string, text: string): SourceFile {
   return { path, text, tree, nodes: collectNodes(tree) };
 }
 
-/**
- * Parses the TypeScript files among `files`, except generated code.
- *
- * @param root The root of the repository.
- * @param files Paths relative to the root.
- */
+/** Parses the TypeScript files among `files`, except generated code. */
 export function loadSources(root: string, files: readonly string[]): SourceFile[] {
   return files
     .filter((path) => /\.tsx?$/.test(path) && !generatedFolders.test(path))

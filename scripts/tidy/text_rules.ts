@@ -2,14 +2,13 @@ import ts from "typescript";
 import { readImports } from "./imports.ts";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
-/** Places that exist on one machine only. */
+/** Absolute paths that exist only on one developer's machine. */
 const machinePath = new RegExp(
   `(?:^|[\\s"'\`(=])(/(?:${["home", "root", "Users", "work"].join("|")})/[\\w.-]+)`,
 );
 
 const registryHost = /https?:\/\/registry\.[\w.-]+/;
 
-/** Checks a file line by line. */
 function checkLines(
   path: string,
   text: string,
@@ -21,12 +20,7 @@ function checkLines(
   });
 }
 
-/**
- * No file names a place on somebody's machine, or the host of a package registry.
- *
- * @param path The file.
- * @param text Its contents; any text file will do.
- */
+/** Forbids machine-specific paths and package registry hosts in any text file. */
 export function checkMachinePaths(path: string, text: string): Problem[] {
   if (!machinePath.test(text) && !registryHost.test(text)) return [];
   return checkLines(path, text, (line) => {
@@ -35,7 +29,7 @@ export function checkMachinePaths(path: string, text: string): Problem[] {
   });
 }
 
-/** Parts that are the command line, show its commands to people, or run other programs. */
+/** Exempt code: it implements the CLI, shows commands to users, or runs other programs. */
 const speaksInCommands =
   /^src\/\w+\/(?:advice|backup|browser|config|cli|simulator|testing|runtime|observability)\b|^(?!src\/)/;
 
@@ -46,10 +40,8 @@ const adviceFile = /_advice\.ts$/;
 const commandWords = /(?:^|[\s"'`(])--[a-z]|\braft (?:start|member|log|recover|status|wait)\b/;
 
 /**
- * What a program that uses the library may read names no flag: where a flag or a command helps, the
- * sentence belongs in an advice file, which has the words for both.
- *
- * @param source The file to check.
+ * Library messages must not mention CLI flags or commands. Such a message belongs in an advice
+ * file, which has one variant for the CLI and one for the library.
  */
 export function checkCommandWords(source: SourceFile): Problem[] {
   if (speaksInCommands.test(source.path) || adviceFile.test(source.path)) return [];
@@ -58,11 +50,7 @@ export function checkCommandWords(source: SourceFile): Problem[] {
   );
 }
 
-/**
- * No sort without a comparator, because the default one sorts numbers as text.
- *
- * @param source The file to check.
- */
+/** Forbids sorting without a comparator, because the default one sorts numbers as text. */
 export function checkBareSort(source: SourceFile): Problem[] {
   return source.nodes.calls.flatMap((node) => {
     if (node.arguments.length > 0 || !ts.isPropertyAccessExpression(node.expression)) return [];
@@ -73,11 +61,7 @@ export function checkBareSort(source: SourceFile): Problem[] {
   });
 }
 
-/**
- * Properties have the seed of the slice, or a gate that failed could not be repeated.
- *
- * @param source The file to check.
- */
+/** Property tests must use the seed of the slice, so that a failed run can be repeated. */
 export function checkSeededProperties(source: SourceFile): Problem[] {
   if (source.path === "tests/kit/fast_check.ts") return [];
   const message = "Import fc from tests/kit/fast_check.ts, which gives it a seed";

@@ -29,7 +29,7 @@ class CraftCluster extends FramedCluster {
   }
 }
 
-/** Canonical C-raft of Debian's package libraft-dev, with its libuv backend. */
+/** Canonical's C-raft with its libuv backend, from the Debian package libraft-dev. */
 export const craftSystem: System = {
   name: "craft",
   describe: () => {

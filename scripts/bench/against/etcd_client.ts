@@ -10,30 +10,26 @@ const PUT_PATH = "/etcdserverpb.KV/Put";
 const RANGE_PATH = "/etcdserverpb.KV/Range";
 const FIELD_1_BYTES = 0x0a;
 const FIELD_2_BYTES = 0x12;
-/** A varint takes at most so many bytes for lengths below 2^35. */
+/** Enough for lengths below 2^35. */
 const VARINT_BYTES_MAX = 5;
 
-/** One connection to one node. */
 export class EtcdClient implements KeyValueConnection {
   readonly #connection: GrpcConnection;
 
-  /** Dials. */
   constructor(address: string) {
     this.#connection = new GrpcConnection(address);
   }
 
-  /** Resolves when the connection stands. */
   connected(): Promise<void> {
     return this.#connection.connected();
   }
 
-  /** Writes a key. */
   put(key: Uint8Array, value: Uint8Array, { succeeded, failed }: KeyValueAnswer): void {
     const message = encodePut(key, value);
     this.#connection.call({ path: PUT_PATH, message }, { answered: succeeded, failed });
   }
 
-  /** Reads a key; an answer without a value is shorter than one. */
+  /** The response is not decoded. If it is shorter than a value, the key was not found. */
   get(key: Uint8Array, valueBytes: number, { succeeded, failed }: KeyValueAnswer): void {
     this.#connection.call({ path: RANGE_PATH, message: encodeRange(key) }, {
       answered: (answer) => {
@@ -44,7 +40,6 @@ export class EtcdClient implements KeyValueConnection {
     });
   }
 
-  /** Ends the connection. */
   close(): void {
     this.#connection.close();
   }
@@ -57,13 +52,13 @@ function encodePut(key: Uint8Array, value: Uint8Array): Uint8Array {
   return message.subarray(0, writeBytes(message, afterKey, { tag: FIELD_2_BYTES, bytes: value }));
 }
 
-/** RangeRequest: the key is field 1; linearizable unless told. */
+/** RangeRequest: the key is field 1. Reads are linearizable by default. */
 export function encodeRange(key: Uint8Array): Uint8Array {
   const message = new Uint8Array(1 + VARINT_BYTES_MAX + key.length);
   return message.subarray(0, writeBytes(message, 0, { tag: FIELD_1_BYTES, bytes: key }));
 }
 
-/** Writes a field; returns where the next begins. */
+/** Writes a length-delimited protobuf field and returns the offset after it. */
 function writeBytes(
   message: Uint8Array,
   start: number,

@@ -1,6 +1,6 @@
 /**
- * The load generators for servers that speak etcd's API: by a client that costs little, so that the
- * servers are what is measured, and by etcd's own.
+ * Load generators for etcd's API: a lightweight client that leaves the CPU to the servers, and
+ * etcd's official Go client.
  *
  * @module
  */
@@ -8,18 +8,16 @@ import type { LoadPlan } from "../load_plan.ts";
 import { loadProgram } from "../repository.ts";
 import { GoProgram } from "./go_program.ts";
 
-/** The load generator on etcd's own client. */
 export const clientv3Program = new GoProgram({
   name: "clientv3",
   packages: "golang-go golang-etcd-server-dev",
 });
 
-/** The command that puts a load on a server by it. */
 export function clientv3Command(plan: LoadPlan): readonly string[] {
   return [clientv3Program.path, JSON.stringify(plan)];
 }
 
-/** The command that does so by the light client. */
+/** The command that runs a load with the lightweight client. */
 export function etcdLoadCommand(plan: LoadPlan): readonly string[] {
   return [...loadProgram, "etcd", JSON.stringify(plan)];
 }

@@ -20,23 +20,22 @@ import { EtcdWatcher } from "./etcd_watcher.ts";
 
 const STATUS_TIMEOUT_MS = 500;
 const QUOTA_BYTES = 8 * 1024 ** 3;
-/** As often as never. */
 const SNAPSHOT_COUNT_NEVER = 1_000_000_000;
 
 const certificates = tlsOption.tls?.directory;
 const SCHEME = certificates === undefined ? "http" : "https";
 
-/** What the gateway says of a node; numbers of 64 bits are text in its JSON. */
+/** A status response of etcd's JSON gateway, which encodes 64-bit numbers as strings. */
 interface EtcdStatus {
   readonly header: { readonly "member_id": string };
   readonly leader?: string;
   readonly raftAppliedIndex?: string;
 }
 
-/** A cluster of etcd, all its settings but those named here as they are by default. */
+/** An etcd cluster. Settings that are not passed here keep their defaults. */
 class EtcdCluster extends Cluster {
   readonly #peerPorts: readonly number[];
-  /** Where each node tells its status without encryption. */
+  /** Plain HTTP ports for status requests, even if clients use TLS. */
   readonly #statusPorts: readonly number[];
 
   constructor(options: ClusterOptions, ports: readonly number[]) {
@@ -97,7 +96,7 @@ class EtcdCluster extends Cluster {
       });
       return await response.json() as EtcdStatus;
     } catch {
-      // It does not run, or has no leader.
+      // The node is down or has no leader.
       return null;
     }
   }
@@ -127,14 +126,13 @@ function tlsFlags(directory: string): string[] {
   ]);
 }
 
-/** A cluster that is driven by etcd's own client. */
 class EtcdByClientv3 extends EtcdCluster {
   override loadCommand(plan: LoadPlan): readonly string[] {
     return clientv3Command(plan);
   }
 }
 
-/** Debian's package etcd-server, or any other etcd in the path. */
+/** The etcd in PATH, for example from the Debian package etcd-server. */
 export const etcdSystem: System = {
   name: "etcd",
   describe: () => {
@@ -151,7 +149,7 @@ export const etcdSystem: System = {
     new EtcdCluster(options, await findFreePorts(3 * nodeCountOf(options))),
 };
 
-/** The same under the load of etcd's own client, in Go, in place of ours. */
+/** etcd under load from its official Go client. */
 export const etcdByClientv3System: System = {
   name: "etcd-clientv3",
   describe: () => `${etcdSystem.describe()}, driven by etcd's client for Go`,

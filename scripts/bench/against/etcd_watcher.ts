@@ -3,15 +3,15 @@ import { encodeRange } from "./etcd_client.ts";
 import { GrpcConnection } from "./grpc_connection.ts";
 
 const WATCH_PATH = "/etcdserverpb.Watch/Watch";
-/** WatchRequest: what is to be created is field 1, and in it the key. */
+/** Tag of WatchRequest.create_request (field 1). The key is field 1 of that message. */
 const CREATE_REQUEST = 0x0a;
-/** WatchResponse: `created` and `events`, each by its field and kind. */
+/** Tags of WatchResponse.created and WatchResponse.events. */
 const CREATED = 0x18;
 const EVENTS = 0x5a;
-/** The kind of a field that is a number; all others here have a length. */
+/** A protobuf wire type. All other fields here are length-delimited. */
 const VARINT = 0;
 
-/** Watches of etcd, all in one stream, as its own client has them. */
+/** Multiplexes all watches over one stream, as etcd's official client does. */
 export class EtcdWatcher implements WatchConnection {
   readonly #connection: GrpcConnection;
   readonly #send: (message: Uint8Array) => void;
@@ -25,7 +25,6 @@ export class EtcdWatcher implements WatchConnection {
     this.#send = connection.open(WATCH_PATH, (message) => this.#heard(message));
   }
 
-  /** Dials. */
   static async connect(address: string): Promise<EtcdWatcher> {
     const connection = new GrpcConnection(address);
     await connection.connected();
@@ -46,7 +45,7 @@ export class EtcdWatcher implements WatchConnection {
     this.#connection.close();
   }
 
-  /** Counts events without looking into them. */
+  /** Counts events without decoding them. */
   #heard(message: Uint8Array): void {
     let at = 0;
     let events = 0;

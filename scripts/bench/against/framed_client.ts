@@ -1,6 +1,6 @@
 /**
- * A client of the small servers that put other libraries behind one protocol; its frames are told
- * at the top of hashicorp/main.go.
+ * A client for the small servers that wrap other Raft libraries in one common protocol. The frame
+ * format is described at the top of hashicorp/main.go.
  *
  * @module
  */
@@ -17,19 +17,17 @@ const ANSWER_HEADER_BYTES = 9;
 const LENGTH_BYTES = 4;
 const NO_BYTES = new Uint8Array(0);
 
-/** What a node says of itself. */
 export interface FramedStatus {
   readonly leads: boolean;
   readonly appliedIndex: number;
 }
 
-/** Takes the payload of an answer. */
 interface Waiting {
   readonly answered: (payload: Uint8Array) => void;
   readonly failed: (error: Error) => void;
 }
 
-/** One connection to one node; the requests of a turn are one write. */
+/** A connection to one node. Requests from one event loop turn share one socket write. */
 export class FramedClient implements KeyValueConnection {
   readonly #socket: Socket;
   readonly #builder = new ByteBuilder();
@@ -38,7 +36,6 @@ export class FramedClient implements KeyValueConnection {
   #isFlushScheduled = false;
   #arrived: Uint8Array = NO_BYTES;
 
-  /** Dials. */
   constructor(address: string) {
     const [host, port] = address.split(":");
     this.#socket = connect({ host: host!, port: Number(port), noDelay: true });
@@ -47,7 +44,6 @@ export class FramedClient implements KeyValueConnection {
     this.#socket.on("close", () => this.#end());
   }
 
-  /** Resolves when the connection stands. */
   connected(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#socket.once("connect", resolve);
@@ -55,12 +51,10 @@ export class FramedClient implements KeyValueConnection {
     });
   }
 
-  /** Writes a key. */
   put(key: Uint8Array, value: Uint8Array, { succeeded, failed }: KeyValueAnswer): void {
     this.#send(PUT, { key, value }, { answered: succeeded, failed });
   }
 
-  /** Reads a key. */
   get(key: Uint8Array, valueBytes: number, { succeeded, failed }: KeyValueAnswer): void {
     this.#send(GET, { key, value: NO_BYTES }, {
       answered: (value) => {
@@ -71,7 +65,6 @@ export class FramedClient implements KeyValueConnection {
     });
   }
 
-  /** Asks a node whether it leads and how far it is. */
   status(): Promise<FramedStatus> {
     return new Promise((resolve, reject) => {
       this.#send(STATUS, { key: NO_BYTES, value: NO_BYTES }, {
@@ -85,7 +78,7 @@ export class FramedClient implements KeyValueConnection {
     });
   }
 
-  /** Ends the connection; what is unanswered fails. */
+  /** Pending requests fail. */
   close(): void {
     this.#socket.destroy();
   }

@@ -6,9 +6,9 @@ import { FramedClient, type FramedStatus } from "./framed_client.ts";
 
 const STATUS_TIMEOUT_MS = 500;
 
-/** What the small servers that put other libraries behind one protocol share. */
+/** Base class for clusters of the servers that `FramedClient` connects to. */
 export abstract class FramedCluster extends Cluster {
-  /** Where the nodes reach each other: `HOST:PORT,…`. */
+  /** The peer addresses: `HOST:PORT,…`. */
   protected readonly peers: string;
 
   /** Half of the ports are for clients, half for peers. */
@@ -38,7 +38,7 @@ export abstract class FramedCluster extends Cluster {
       await client.connected();
       return await client.status();
     } catch {
-      // It does not run.
+      // The node is down.
       return null;
     } finally {
       clearTimeout(timer);

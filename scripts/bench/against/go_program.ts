@@ -5,24 +5,24 @@ import process from "node:process";
 import { repositoryRoot } from "../repository.ts";
 
 const folder = join(repositoryRoot, "tmp", "against");
-/** Where Debian's packages put the sources of libraries. */
+/** Debian packages install the sources of Go libraries here. */
 const GOPATH = "/usr/share/gocode";
 
-/** A program in Go, `NAME/main.go` beside this file, that uses libraries of Debian's packages. */
+/** A Go program in `NAME/main.go` next to this file, built against Debian's Go libraries. */
 export class GoProgram {
-  /** Where it is once it is built. */
+  /** The path of the built executable. */
   readonly path: string;
   readonly #source: string;
   readonly #packages: string;
 
-  /** Builds nothing yet; `packages` are Debian's that it needs. */
+  /** `packages` lists the Debian packages that the build needs. */
   constructor({ name, packages }: { readonly name: string; readonly packages: string }) {
     this.path = join(folder, name);
     this.#source = join(repositoryRoot, "scripts", "bench", "against", name, "main.go");
     this.#packages = packages;
   }
 
-  /** Builds it; says why that cannot be, or null. */
+  /** Returns an error message, or null on success. */
   build(): string | null {
     mkdirSync(folder, { recursive: true });
     const { error, status, stderr } = spawnSync("go", ["build", "-o", this.path, this.#source], {

@@ -1,7 +1,6 @@
 /**
- * A minimal gRPC connection over HTTP/2, enough for calls and watches: a call is a stream with one
- * message each way, and a status in the trailers. A load generator must cost less than what it
- * measures, and the HTTP/2 of the platform costs several times as much as this.
+ * A minimal gRPC client over HTTP/2, for unary calls and watch streams. A load generator must use
+ * less CPU than the server, and the runtime's HTTP/2 client uses several times more than this one.
  *
  * @module
  */
@@ -30,36 +29,33 @@ import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
 import { tlsOption } from "../../../tests/e2e/kit/tls_everywhere.ts";
 import { RequestHeaders } from "./request_headers.ts";
 
-/** What stands before each message: whether it is compressed, and its length. */
+/** The gRPC message prefix: a compression flag and the length. */
 const PREFIX_BYTES = 5;
 const INITIAL_WINDOW_SIZE = 4;
 const NO_BYTES = new Uint8Array(0);
 
-/** The certificates, where the benchmark runs with them: whoever started this process says so. */
+/** The TLS certificate directory, or undefined if the benchmark runs without TLS. */
 const directory = process.env["RAFT_TLS_DIR"] ?? tlsOption.tls?.directory;
 
-/** Hears of the answer to a call. */
 interface Answer {
   readonly answered: (message: Uint8Array) => void;
   readonly failed: (error: Error) => void;
 }
 
-/** A call that has not ended. */
 interface Call extends Answer {
   readonly id: number;
-  /** Whether no message follows what was sent. */
   readonly isUnary: boolean;
-  /** Takes each message of a stream. */
+  /** Called for each message of a streaming response. */
   readonly heard: (message: Uint8Array) => void;
-  /** How much the server takes on it. */
+  /** The stream's remaining flow control window, in bytes. */
   window: number;
-  /** What waits for that, or for the window of the connection. */
+  /** Bytes that wait for the stream window or the connection window. */
   unsent: Uint8Array;
-  /** What has come of a message that goes on. */
+  /** The received chunks of an incomplete message. */
   arrived: Uint8Array[];
 }
 
-/** One connection for calls; the requests of a turn are one write. */
+/** Requests from one event loop turn share one socket write. */
 export class GrpcConnection {
   readonly #socket: Socket;
   readonly #headers: RequestHeaders;
@@ -67,7 +63,7 @@ export class GrpcConnection {
   readonly #frames = new FrameReader();
   readonly #answers = new HeaderReader();
   readonly #calls = new OpenStreams<Call>();
-  /** Calls with something unsent, in order. */
+  /** Calls with unsent bytes, in order. */
   readonly #waiting = new Set<Call>();
   #nextId = 1;
   #window = DEFAULT_WINDOW_BYTES;
@@ -75,7 +71,7 @@ export class GrpcConnection {
   #receivedBytes = 0;
   #isFlushScheduled = false;
 
-  /** Dials; calls may be made at once. */
+  /** Starts to connect. Calls can be made immediately. */
   constructor(address: string) {
     const [host, port] = address.split(":");
     const target = { host: host!, port: Number(port), noDelay: true };
@@ -84,7 +80,7 @@ export class GrpcConnection {
       : connectTls({ ...target, ...readCertificates(directory), ALPNProtocols: ["h2"] });
     this.#headers = new RequestHeaders(directory === undefined ? "http" : "https", address);
     this.#socket.on("data", (chunk: Uint8Array) => this.#read(chunk));
-    // Calls fail by themselves.
+    // The "close" handler fails the pending calls.
     this.#socket.on("error", () => {});
     this.#socket.on("close", () => this.#end());
     this.#builder.append(PREFACE);
@@ -94,7 +90,6 @@ export class GrpcConnection {
     this.#widen(0, WINDOW_BYTES_MAX - DEFAULT_WINDOW_BYTES);
   }
 
-  /** Resolves when the connection stands. */
   connected(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#socket.once(directory === undefined ? "connect" : "secureConnect", resolve);
@@ -102,35 +97,27 @@ export class GrpcConnection {
     });
   }
 
-  /**
-   * Calls a method; one of the two functions is called, once.
-   *
-   * @param path The service and the method: `/etcdserverpb.KV/Put`.
-   */
+  /** Makes a unary call, such as `/etcdserverpb.KV/Put`. Exactly one callback is called, once. */
   call(
     { path, message }: { readonly path: string; readonly message: Uint8Array },
     answer: Answer,
   ): void {
     if (this.#socket.destroyed) {
-      // Not from within the call, as any other failure.
+      // Report the failure asynchronously, like every other failure.
       queueMicrotask(() => answer.failed(new Error(`${path}: the connection is gone`)));
       return;
     }
     this.#send(this.#begin(path, { ...answer, heard: () => {}, isUnary: true }), message);
   }
 
-  /**
-   * Opens a stream both ways.
-   *
-   * @returns Sends a message.
-   */
+  /** Opens a bidirectional stream and returns a function that sends a message. */
   open(path: string, heard: (message: Uint8Array) => void): (message: Uint8Array) => void {
     const nobody = { answered: () => {}, failed: () => {} };
     const call = this.#begin(path, { ...nobody, heard, isUnary: false });
     return (message) => this.#send(call, message);
   }
 
-  /** Ends the connection; calls under way fail. */
+  /** Pending calls fail. */
   close(): void {
     this.#socket.destroy();
   }
@@ -183,7 +170,7 @@ export class GrpcConnection {
     }
   }
 
-  /** Begins a frame of data and returns where it goes. */
+  /** Starts a DATA frame and returns the offset of its payload. */
   #data(call: Call, length: number, isEnd: boolean): number {
     call.window -= length;
     this.#window -= length;
@@ -195,7 +182,7 @@ export class GrpcConnection {
     putUint32BigEndian(this.#builder.bytes, at, bytes);
   }
 
-  /** Begins a frame and returns where its payload goes. */
+  /** Starts a frame and returns the offset of its payload. */
   #frame(type: number, flags: number, streamId: number, length: number): number {
     const at = this.#builder.reserve(FRAME_HEADER_BYTES + length);
     const { bytes } = this.#builder;

@@ -1,5 +1,5 @@
 /**
- * The load of a plan, which is JSON, by another client than `raft bench`; prints what was measured.
+ * Runs a load with a client other than `raft bench` and prints the results. PLAN is JSON.
  *
  * Usage: bun scripts/bench/against/load_main.ts etcd|framed|raft PLAN
  *

@@ -24,28 +24,24 @@ import { RaftWatcher } from "./raft_watcher.ts";
 
 const STATUS_TIMEOUT_MS = 500;
 const PUT_TIMEOUT_MS = 20_000;
-/** As often as never. */
 const SNAPSHOT_NEVER = ["--snapshot-every", "1000000000", "--snapshot-bytes", "1024GiB"];
 
 interface RaftClusterParts {
   readonly command: readonly string[];
-  /** Where each node listens, and where its peers dial: the same without a proxy. */
+  /** Each node's listening port and the port that its peers dial. They differ only with a proxy. */
   readonly ports: readonly { readonly port: number; readonly peerPort: number }[];
   readonly client: RaftClient;
   readonly proxies: readonly DelayProxy[];
-  /** Null where no node has such a port. */
+  /** Null if the nodes do not serve etcd's API. */
   readonly etcd: EtcdPort | null;
 }
 
-/** The nodes serve etcd's clients, which are the load then. */
+/** Settings for sending the load through the nodes' etcd API. */
 interface EtcdPort {
-  /** Where each node does so. */
   readonly ports: readonly number[];
-  /** The command that puts a load on one. */
   readonly loadCommand: (plan: LoadPlan) => readonly string[];
 }
 
-/** This project's cluster, by whatever command runs the program. */
 class RaftCluster extends Cluster {
   readonly #parts: RaftClusterParts;
 
@@ -83,7 +79,7 @@ class RaftCluster extends Cluster {
     if (plan.boundTo !== undefined || plan.eachKeyOnce === true) {
       return [...loadProgram, "raft", JSON.stringify(plan)];
     }
-    // The binary whatever the nodes run on, so that runtimes are measured by one client.
+    // Always use the binary as the client, so that all runtimes are measured alike.
     return [
       ...[binaryPath, "bench", plan.operation, "-o", "json", "--endpoints", plan.endpoint],
       ...["--timeout", "60s", "--keys", String(plan.keys), "--size", `${plan.valueBytes}B`],
@@ -134,12 +130,7 @@ class RaftCluster extends Cluster {
   }
 }
 
-/**
- * This project as a system to measure.
- *
- * @param name How it is called in the results.
- * @param command What runs the program: the binary, or a runtime with the source.
- */
+/** This project as a system to measure. `command` is the binary, or a runtime with the source. */
 export function raftSystem(name: string, command: readonly string[] = [binaryPath]): System {
   return {
     name,
@@ -157,7 +148,7 @@ export function raftSystem(name: string, command: readonly string[] = [binaryPat
   };
 }
 
-/** This project by its port for etcd's clients, under the load that etcd has as well. */
+/** This project through its etcd API, with the same load generator as etcd. */
 export const raftByEtcdSystem: System = {
   name: "raft-etcd",
   describe: () => "raft start --etcd, driven as etcd is",
@@ -165,7 +156,7 @@ export const raftByEtcdSystem: System = {
   create: (options) => createEtcdCluster(options, etcdLoadCommand),
 };
 
-/** The same under the load of etcd's own client, in Go. */
+/** This project under load from etcd's official Go client. */
 export const raftByClientv3System: System = {
   name: "raft-clientv3",
   describe: () => "raft start --etcd, driven by etcd's client for Go",

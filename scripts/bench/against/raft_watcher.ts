@@ -12,7 +12,7 @@ import type { WatchConnection } from "../cluster.ts";
 
 const TIMEOUT_MS = 10_000;
 
-/** Watches of this project, by its messages alone. */
+/** Watches keys through the raw wire protocol, without the overhead of `RaftClient`. */
 export class RaftWatcher implements WatchConnection {
   readonly #stream: ByteStream;
   #requestId = 0;
@@ -32,7 +32,6 @@ export class RaftWatcher implements WatchConnection {
     });
   }
 
-  /** Dials. */
   static async connect(runtime: Runtime, address: string): Promise<RaftWatcher> {
     const greeting = new ByteBuilder();
     const hello = helloOfClient({ clusterId: "", clusterName: "" });

@@ -6,22 +6,21 @@ function indexOf(name: string, value: string): number {
   return 1 + STATIC_TABLE.findIndex((field) => field[0] === name && field[1] === value);
 }
 
-/** The header blocks of calls over one connection: what one has said is a byte from then on. */
+/** HPACK encoder for one connection. A field that was sent before takes only one byte. */
 export class RequestHeaders {
   readonly #scheme: string;
   readonly #authority: string;
-  /** What the server has in its table, the newest last. */
+  /** Mirrors the server's dynamic table, newest entry last. */
   readonly #kept: string[] = [];
-  /** Those that only refer to the table, by their paths; gone when it grows. */
+  /** Fully indexed header blocks by path. Cleared when the table grows, because indexes shift. */
   readonly #short = new Map<string, Uint8Array>();
 
-  /** For calls of one server. */
   constructor(scheme: "http" | "https", authority: string) {
     this.#scheme = scheme;
     this.#authority = authority;
   }
 
-  /** The block of a call, which has to be sent before that of the next one. */
+  /** Encodes the headers of a call. Blocks must be sent in the order they were encoded. */
   block(path: string): Uint8Array {
     const known = this.#short.get(path);
     if (known !== undefined) return known;
@@ -48,7 +47,7 @@ export class RequestHeaders {
   }
 }
 
-/** Texts here have less than 127 bytes. */
+/** Supports only strings shorter than 127 bytes. */
 function textBytes(text: string): number[] {
   return [text.length, ...new TextEncoder().encode(text)];
 }

@@ -1,5 +1,5 @@
 /**
- * Scenarios of many connections and of many keys: what they cost in memory and in time.
+ * Scenarios that measure the memory and time cost of many connections and many keys.
  *
  * @module
  */
@@ -16,7 +16,6 @@ const PEAK_IN_FLIGHT = 1_000;
 const SETTLE_MS = 2_000;
 const MIB = 1024 * 1024;
 
-/** Many clients with one operation under way each. */
 export const connections: Scenario = {
   name: "connections",
   summary: `puts and gets of ${CONNECTIONS} connections, one under way on each`,
@@ -35,7 +34,7 @@ export const connections: Scenario = {
   },
 };
 
-/** What each node holds for a key more than it held empty. */
+/** Each node's memory growth per key, compared with the empty node. */
 function memoryOf(
   cluster: Cluster,
   { leader, before, keys }: {
@@ -51,7 +50,6 @@ function memoryOf(
   });
 }
 
-/** More keys than most have: memory, time, and what is left of the speed. */
 export const many: Scenario = {
   name: "many",
   summary: "--keys small keys, 10,000,000 unless given: time, memory a key, puts then, restart",

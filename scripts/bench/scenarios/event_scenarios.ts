@@ -1,5 +1,5 @@
 /**
- * Scenarios of what happens to a cluster: a leader that dies, restarts, a node that lags, nothing.
+ * Scenarios for leader failure, restart, follower catch-up and an idle cluster.
  *
  * @module
  */
@@ -16,7 +16,7 @@ const CALM_WRITES = 100;
 const LIMIT_MS = 900_000;
 const IDLE_MS = 30_000;
 
-/** Writes until one is acknowledged; gives the milliseconds since `sinceMs`. */
+/** Retries a write until it is acknowledged. Returns the milliseconds since `sinceMs`. */
 async function acknowledgedAfter(prober: Prober, sinceMs: number): Promise<number> {
   for (;;) {
     if (await prober.put()) return performance.now() - sinceMs;
@@ -24,7 +24,7 @@ async function acknowledgedAfter(prober: Prober, sinceMs: number): Promise<numbe
   }
 }
 
-/** Ends the node at a position; a promise is awaited before anything is written. */
+/** Kills or freezes a node. Writes resume only after a returned promise resolves. */
 type Ending = (position: number) => Promise<void> | void;
 
 async function loseLeader(cluster: Cluster, end: Ending): Promise<number> {
@@ -45,14 +45,13 @@ async function loseLeader(cluster: Cluster, end: Ending): Promise<number> {
   }
 }
 
-/** The times from the end of so many leaders to the next acknowledged write. */
+/** Stops the leader `count` times and measures the time to the next acknowledged write. */
 async function outages(cluster: Cluster, count: number, end: Ending): Promise<Figures> {
   const times: number[] = [];
   while (times.length < count) times.push(await loseLeader(cluster, end));
   return { medianMs: median(times), leastMs: Math.min(...times), mostMs: Math.max(...times) };
 }
 
-/** From kill -9 of the leader to the next acknowledged write. */
 export const failover: Scenario = {
   name: "failover",
   summary: "kill -9 of the leader to the next acknowledged write",
@@ -64,8 +63,8 @@ export const failover: Scenario = {
 };
 
 /**
- * The same where the leader's machine dies. A stopped process is near to that: its kernel still
- * acknowledges what is sent there, which no node and no client goes by.
+ * Simulates a dead machine with SIGSTOP. The kernel still acknowledges TCP segments, but neither
+ * nodes nor clients use that as a liveness signal.
  */
 export const death: Scenario = {
   name: "death",
@@ -77,7 +76,6 @@ export const death: Scenario = {
   },
 };
 
-/** How long it takes until a node with a long log serves, and until a whole cluster does. */
 export const restart: Scenario = {
   name: "restart",
   summary: "restart of a follower, and of all nodes, with --entries in the log",
@@ -105,7 +103,6 @@ export const restart: Scenario = {
   },
 };
 
-/** How fast a node that has nothing takes a long log. */
 export const catchUp: Scenario = {
   name: "catchup",
   summary: "a follower that has nothing takes --entries from the log",
@@ -131,7 +128,7 @@ export const catchUp: Scenario = {
   },
 };
 
-/** The part of a processor each node takes over the next `IDLE_MS`. */
+/** Measures each node's CPU use, in percent of one core, over the next `IDLE_MS`. */
 async function idleFigures(cluster: Cluster, leader: number): Promise<Figures> {
   const look = (): number[] => cluster.nodes.map(({ pid }) => processorSeconds(pid) ?? 0);
   const before = look();
@@ -149,8 +146,8 @@ async function idleFigures(cluster: Cluster, leader: number): Promise<Figures> {
 }
 
 /**
- * What a cluster costs that nobody uses. The first half minute is told apart: a runtime that
- * compiles as it runs still does so then, and collects what the start left behind.
+ * The first 30 seconds are reported separately, because the runtime is still JIT-compiling and
+ * collecting the garbage from startup.
  */
 export const idle: Scenario = {
   name: "idle",

@@ -2,8 +2,8 @@ import { positionOf } from "../node_events.ts";
 import { load, loadFigures, type Measurement, type Scenario } from "../scenario.ts";
 
 /**
- * Linearizable gets at every node against the same load at the leader alone. A follower asks the
- * leader for an index (ReadIndex) once for all reads that wait, and answers them itself.
+ * Compares linearizable gets spread over all nodes with gets at the leader only. A follower sends
+ * one ReadIndex request for all its pending reads and then serves them itself.
  */
 export const followers: Scenario = {
   name: "followers",
@@ -15,7 +15,7 @@ export const followers: Scenario = {
     const leader = (await cluster.leader()).address;
     const nodes = cluster.nodes.length;
     const everyNode = cluster.nodes.map(({ address }) => address);
-    // As many connections to each node as to every other one.
+    // Round up, so that every node gets the same number of connections.
     const clients = nodes * Math.ceil(settings.clients / nodes);
     for (const inFlight of settings.inFlight.filter((underWay) => underWay >= clients)) {
       for (

@@ -1,5 +1,5 @@
 /**
- * Scenarios of puts and gets: what a cluster takes, and how long it takes for each.
+ * Scenarios that measure the throughput and latency of puts and gets.
  *
  * @module
  */
@@ -8,7 +8,7 @@ import { fill, load, loadFigures, type Scenario } from "../scenario.ts";
 const MIB = 1024 * 1024;
 const LARGE_KEYS = 64;
 const PEAK_IN_FLIGHT = 1_000;
-/** An open loop needs room for what is under way during a stall. */
+/** An open loop needs enough slots for the requests that accumulate during a stall. */
 const OPEN_IN_FLIGHT = 20_000;
 
 /** A closed loop: each response starts the next request. Runs once for each --in-flight value. */
@@ -30,13 +30,11 @@ function closedLoop(operation: "put" | "get", summary: string): Scenario {
   };
 }
 
-/** Throughput and latency of puts. */
 export const puts: Scenario = closedLoop("put", "puts, each answer starts the next");
 
-/** Throughput and latency of linearizable gets. */
 export const gets: Scenario = closedLoop("get", "linearizable gets, each answer starts the next");
 
-/** Puts of 1 MiB; etcd takes no more than 1.5. */
+/** Uses 1 MiB values, because etcd limits requests to 1.5 MiB. */
 export const large: Scenario = {
   name: "large",
   summary: "puts of 1 MiB",
@@ -54,7 +52,7 @@ export const large: Scenario = {
   },
 };
 
-/** Puts and gets at a fixed rate; latency counts from the intended start. */
+/** Latency is measured from the scheduled start of each request. */
 export const openLoop: Scenario = {
   name: "open",
   summary: "puts and gets at a fixed rate, half of the peak unless --rate says otherwise",
@@ -75,7 +73,6 @@ export const openLoop: Scenario = {
   },
 };
 
-/** What a node holds in memory after many puts. */
 export const memory: Scenario = {
   name: "memory",
   summary: "memory of a node after --entries puts on 10,000 keys, logs compacted",

@@ -20,9 +20,9 @@ const KEYS = 1_000_000;
 const PEAK_IN_FLIGHT = 1_000;
 const OPEN_IN_FLIGHT = 20_000;
 const INTERVAL_MS = 1;
-/** No answer is to take longer. */
+/** The target for the maximum latency. */
 const GOAL_MS = 50;
-/** A snapshot of a large state is due after as many bytes of log: one is to fall into the time. */
+/** Run long enough to include a snapshot, which is due when the log is as large as the state. */
 const TIMES_LONGER = 12;
 
 function snapshotsTaken({ dataPath }: ClusterNode): number {
@@ -38,7 +38,7 @@ async function probe(plan: PauseProbePlan): Promise<PauseReport> {
   return JSON.parse(Buffer.concat(child.output.stdout).toString());
 }
 
-/** Half of the peak, so that what waits waits for a pause and not for its turn. */
+/** Defaults to half of the peak, so that latency comes from pauses and not from queueing. */
 async function rateOf(
   cluster: Cluster,
   settings: BenchSettings,
@@ -49,7 +49,7 @@ async function rateOf(
   return Math.max(1, Math.round(peak.opsPerSecond / 2));
 }
 
-/** How long the event loop of each node is away, for whatever reason, while puts come in. */
+/** Measures how long each node's event loop is blocked under a put load. */
 export const pauses: Scenario = {
   name: "pauses",
   summary: "a stale get of each node every few ms beside puts on --keys, 1,000,000 unless given",

@@ -10,7 +10,7 @@ const IN_FLIGHT = 64;
 /** How many puts are timed, and the pause between them. */
 const PROBES = 100;
 const PROBE_PAUSE_MS = 20;
-/** Who hears of nothing for so long has heard of everything. */
+/** Delivery counts as complete after this long without an event. */
 const SILENCE_MS = 1_000;
 const VALUE = new Uint8Array(128).fill(118);
 const BYTES_A_MIB = 1024 ** 2;
@@ -34,7 +34,7 @@ class Watchers {
     }
   }
 
-  /** Begins watches of these keys, shared among the connections. */
+  /** Starts one watch per key, spread over the connections. */
   async watch(keys: readonly Uint8Array[]): Promise<void> {
     const connections = this.#connections;
     await Promise.all(
@@ -44,7 +44,7 @@ class Watchers {
     );
   }
 
-  /** Milliseconds from a put to the moment at which the last of `count` watches hears of it. */
+  /** Milliseconds from a put until the last of `count` watches receives its event. */
   async delayOf(writer: KeyValueConnection, count: number): Promise<number> {
     const heard = new Promise<void>((resolve) => this.#heardAll = resolve);
     this.#wantedCount = this.toldCount + count;
@@ -59,7 +59,7 @@ class Watchers {
     return this.#lastToldMs - startMs;
   }
 
-  /** When the last change was heard of, once nothing more comes. */
+  /** Waits until events stop arriving and returns the time of the last one. */
   async lastToldMs(): Promise<number> {
     while (performance.now() - this.#lastToldMs < SILENCE_MS) await elapse(SILENCE_MS / 10);
     return this.#lastToldMs;
@@ -70,7 +70,7 @@ class Watchers {
   }
 }
 
-/** Watches at the leader: all on one key, or each on one of its own. */
+/** Spreads `WATCHES` watches on the leader evenly over `keys` keys. */
 function watchScenario(name: string, keys: number): Scenario {
   return {
     name,
@@ -123,7 +123,5 @@ function watchScenario(name: string, keys: number): Scenario {
   };
 }
 
-/** All on one key. */
 export const watchOne: Scenario = watchScenario("watch-one", 1);
-/** Each on its own. */
 export const watchMany: Scenario = watchScenario("watch-many", WATCHES);

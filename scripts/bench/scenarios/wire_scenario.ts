@@ -10,7 +10,7 @@ function measurements(count: (batch: number) => WireBytes): Measurement[] {
   }));
 }
 
-/** Bytes on the wire, three nodes. */
+/** Assumes a cluster of three nodes. */
 export const wire: CountScenario = {
   name: "wire",
   summary: "bytes of a put of 16 + 128 bytes on the wire, counted, beside lines of JSON",
