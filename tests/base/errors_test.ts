@@ -1,4 +1,3 @@
-/** Every error of the library says what it is, what became of the request, and what can be done. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { cliText, libraryText, type Words } from "../../src/base/advice.ts";
@@ -44,7 +43,7 @@ const report = new library.RequestReport({
 });
 const options = { cause: report };
 
-/** Every exported error: its code, and what became of the request. */
+/** Every exported error, with its code and whether the request was applied. */
 const errors: readonly (readonly [library.RaftError, string, library.Applied])[] = [
   [new library.AbortedError(AbortSignal.abort(), "unknown", options), "aborted", "unknown"],
   [new library.AnswerForgottenError("x", options), "answer_forgotten", "yes"],
@@ -78,7 +77,7 @@ const errors: readonly (readonly [library.RaftError, string, library.Applied])[]
   [new library.UnreachableError("x"), "unreachable", "no"],
 ];
 
-/** What is said at the command line alone, or in the status and the log lines of a node. */
+/** Advice that appears only in the CLI, in the status or in the log of a node. */
 type InCommandsOnly =
   | "AUTHORITY_RENEWAL_FIX"
   | "byCommand"
@@ -129,7 +128,7 @@ const holders = ["b:1", "c:1"].flatMap((address) =>
   [true, false].map((isUp) => ({ id: 3, address, isUp }))
 );
 
-/** Everything else, as an error of the library may say it: a new sentence has to be added. */
+/** All advice that a library error can contain. The type forces new advice to be listed here. */
 const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly Words[]> = {
   allowFix: [advice.allowFix({ name: "ann", may: "read" })],
   allowMoreFix: [advice.allowMoreFix("leasesPerClient")],

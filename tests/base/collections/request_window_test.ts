@@ -3,7 +3,6 @@ import { describe, it } from "node:test";
 import type { ConnectionRequest } from "../../../src/client/connections/client_connection.ts";
 import { RequestWindow } from "../../../src/base/collections/request_window.ts";
 
-/** A request that is only looked for. */
 function request(): ConnectionRequest {
   return {
     message: { type: "status", requestId: 0 },
@@ -85,7 +84,7 @@ describe("RequestWindow", () => {
         model.set(window.next, added);
         window.add(added);
       } else {
-        // Mostly the oldest, sometimes any.
+        // Usually take one of the oldest requests, and sometimes a random one.
         const [oldest = 1] = model.keys();
         const requestId = draw(10) < 7 ? oldest + draw(3) : 1 + draw(window.next);
         assert.equal(window.take(requestId), model.get(requestId) ?? null);

@@ -14,7 +14,7 @@ describe("escapeBytes", () => {
   });
 
   it("tells any two sequences of bytes apart, and gives them back", () => {
-    // Each first byte with what may follow it: beginnings of characters, cut ones, surrogates.
+    // Combine each first byte with tails that form valid, truncated and surrogate sequences.
     const ends = [[], [0x41], [0x80], [0xa0, 0x80], [0x9f, 0x98, 0x80], [0xe9, 0xa9]];
     const texts = new Set<string>();
     for (let first = 0; first < 256; first += 1) {

@@ -1,4 +1,4 @@
-/** What a handler throws is a defect: it stops the process on every runtime. */
+/** An exception in a handler is a bug, so it must stop the process on every runtime. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { test } from "node:test";

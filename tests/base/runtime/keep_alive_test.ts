@@ -1,4 +1,3 @@
-/** Connections at rest are probed by the kernel, on each runtime and on both sides. */
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import process from "node:process";
@@ -7,10 +6,10 @@ import { KEEP_ALIVE_MS } from "../../../src/base/limits.ts";
 import { withOnePair } from "../../../src/tools/testing/_runtime_harness.ts";
 import { createRealHarness } from "./real_harness.ts";
 
-/** What /proc/net/tcp says of a connection whose next timer is a probe for a sign of life. */
+/** The timer kind in /proc/net/tcp for a TCP keepalive probe. */
 const PROBE_TIMER = "02";
 
-/** When each connection of a port is probed next, in milliseconds. */
+/** Milliseconds until the next keepalive probe, for each connection of a port. */
 async function probesOf(port: number): Promise<number[]> {
   const table = await readFile("/proc/net/tcp", "utf8");
   const hexPort = port.toString(16).toUpperCase().padStart(4, "0");

@@ -1,5 +1,5 @@
 /**
- * The real world for one test of the runtime contract: loopback and a temporary directory.
+ * A harness for the runtime contract that uses real loopback sockets and a temporary directory.
  *
  * @module
  */
@@ -18,8 +18,8 @@ export const runningRuntime: "node" | "deno" | "bun" = "Deno" in globalThis
   : "node";
 
 /**
- * Listens, tells its port and then never runs again: the kernel completes as many connections as
- * the backlog holds and ignores all others. It ends by itself, should its test be killed.
+ * Listens, prints its port and then blocks. After the backlog is full, the kernel ignores new
+ * connections. The process exits after a minute, in case its test is killed.
  */
 const SILENT_LISTENER = `
   const options = { host: "127.0.0.1", port: 0, backlog: 1 };
@@ -30,7 +30,6 @@ const SILENT_LISTENER = `
   });
 `;
 
-/** Makes a fresh world. */
 export async function createRealHarness(): Promise<RuntimeHarness> {
   const runtime = await detectRuntime();
   const directory = await mkdtemp(join(tmpdir(), "raft-runtime-"));

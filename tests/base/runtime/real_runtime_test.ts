@@ -1,4 +1,3 @@
-/** The runtime contract on the runtime that executes this file. */
 import { runtimeContract } from "../../../src/tools/testing/runtime_contract.ts";
 import { createRealHarness } from "./real_harness.ts";
 

@@ -1,4 +1,3 @@
-/** The minimum versions of Node, Deno and Bun. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";

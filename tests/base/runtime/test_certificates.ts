@@ -1,15 +1,10 @@
-/**
- * Certificates for tests, made by the `openssl` tool and kept as long as the test process runs.
- *
- * @module
- */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TlsOptions } from "../../../src/base/runtime/runtime.ts";
 
-/** A new authority, and a certificate of its own for each of `names`. */
+/** Uses the `openssl` tool to create a new CA and one certificate for each of `names`. */
 export function makeCertificates(names: readonly string[]): readonly TlsOptions[] {
   const directory = mkdtempSync(join(tmpdir(), "raft-tls-"));
   const openssl = (...parameters: string[]): void => {

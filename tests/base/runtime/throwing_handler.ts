@@ -1,6 +1,6 @@
 /**
- * A process whose handler throws: on the side named by its argument, `accepted` or `dialled`. Such
- * a defect must stop the process, not be swallowed by a socket library.
+ * Test process whose stream handler throws on the side named by its argument, `accepted` or
+ * `dialled`. The error must stop the process. A socket library must not swallow it.
  */
 import process from "node:process";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";

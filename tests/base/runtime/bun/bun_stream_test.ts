@@ -1,4 +1,4 @@
-/** Connections over sockets of Bun's own: which ones are, and how they end. */
+/** Tests which connections use Bun's native sockets, and how they close. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
@@ -14,10 +14,10 @@ import { runningRuntime } from "../real_harness.ts";
 
 const HOST = "127.0.0.1";
 
-/** More than the kernel of a reader holds, and less than that of a writer. */
+/** Larger than the kernel's receive buffer, and smaller than its send buffer. */
 const ANSWER_BYTES = 1 << 20;
 
-/** How much of an answer somebody gets who begins to read when the other side has given up. */
+/** Returns how many bytes a client receives if it starts reading after the server has closed. */
 async function readLate(own: TlsOptions | null): Promise<number> {
   let closed = (): void => {};
   const isClosed = new Promise<void>((resolve) => closed = resolve);
@@ -46,7 +46,7 @@ async function readLate(own: TlsOptions | null): Promise<number> {
   return bytes;
 }
 
-/** Resolves when a connection has ended that was reset before this process could accept it. */
+/** Resets a connection before this process accepts it, and waits until the stream closes. */
 async function acceptReset(own: TlsOptions | null): Promise<void> {
   let closed = (): void => {};
   const isClosed = new Promise<void>((resolve) => closed = resolve);

@@ -1,4 +1,4 @@
-/** The sync of Bun on macOS, with the answers of the system made up. */
+/** Tests Bun's sync on macOS with mocked system calls. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { fullSync } from "../../../../src/base/runtime/bun/full_sync.ts";
@@ -9,7 +9,7 @@ import {
 import { syncFile } from "../../../../src/core/storage/sync_file.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
-/** What was called for a sync of a file, and of a directory, and the code that each failed with. */
+/** Syncs a file and a directory. For each, returns the calls made and the error code, if any. */
 async function syncsWith(...answers: (string | null | Error)[]): Promise<string[]> {
   let calls: string[] = [];
   const answer = (call: string) => answers[calls.push(call) - 1] ?? null;

@@ -1,8 +1,7 @@
 /**
- * The take-over of the data directory's lock, with somebody at work at every call to the file
- * system: a starter or a holder dies there, or others start, give back and die meanwhile. At no
- * time do two hold the lock, and never does a dead one keep it. The files are in memory, as there
- * are many tries; file_lock_test.ts goes to the disk.
+ * Tests the data directory lock with a crash or a competing process at every file system call. Two
+ * processes must never hold the lock at once, and a dead process must not keep it. The files are in
+ * memory for speed; file_lock_test.ts uses the disk.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -20,19 +19,17 @@ import {
 } from "../../../../src/base/runtime/shared/lock_record.ts";
 import { printCounts } from "../../../kit/counted.ts";
 
-/** A moment of a call: before it, when half of a write is done, and after it. */
+/** A point in a file system call: before it, halfway through a write, or after it. */
 type Progress = "not done" | "half done" | "done";
 
-/** Ends a process in the middle of its work. */
+/** Thrown to abort the work of a crashed process. */
 class Death extends Error {}
 
-/** The files of one directory. */
 class MemoryDirectory {
   readonly #names = new Map<string, { readonly inode: number; text: string }>();
   readonly #open = new Map<number, { text: string }>();
   #last = 0;
 
-  /** The text of each file by its path. */
   get texts(): Map<string, string> {
     return new Map([...this.#names].map(([path, { text }]) => [path, text]));
   }
@@ -41,7 +38,7 @@ class MemoryDirectory {
     return this.#find(path).inode;
   }
 
-  /** The calls that a lock makes; a sync does nothing, for no power is lost here. */
+  /** A sync does nothing, because these tests do not simulate power loss. */
   readonly calls: Readonly<Record<keyof LockFiles, (...parameters: never[]) => unknown>> = {
     readdirSync: () => [...this.#names.keys()].map((path) => path.slice(DIRECTORY.length + 1)),
     readFileSync: (path: string) => this.#find(path).text,
@@ -79,23 +76,22 @@ class MemoryDirectory {
   }
 }
 
-/** Where the lock lies. */
 const DIRECTORY = "/data";
 const PATH = `${DIRECTORY}/LOCK`;
 
-/** Called at each instant of the calls of one process, with a number from 0 on. */
+/** Called at each point of each file system call of one process. Points are numbered from 0. */
 type OnInstant = (number: number, progress: Progress) => void;
 
-/** A process that wants the lock. */
+/** A simulated process that tries to acquire the lock. */
 class Starter {
   readonly name: string;
   readonly #machine: Machine;
-  /** The inodes that the kernel keeps locked for it. */
+  /** The inodes on which this process holds a kernel lock. */
   readonly locked = new Set<number>();
   onInstant: OnInstant | null = null;
   instants = 0;
   alive = true;
-  /** The lock, from when it was taken until it is being given back. */
+  /** Set from a successful `take` until `release` begins. */
   held: HeldFileLock | null = null;
 
   constructor(name: string, machine: Machine) {
@@ -103,7 +99,7 @@ class Starter {
     this.#machine = machine;
   }
 
-  /** Takes the lock, unless somebody else holds it, or it dies on the way. */
+  /** Returns false if another process holds the lock, or if this one crashes during the call. */
   take(): boolean {
     try {
       const held = takeFileLock(PATH, this.#starter());
@@ -115,7 +111,6 @@ class Starter {
     return this.held !== null;
   }
 
-  /** Gives the lock back, unless it dies on the way. */
   release(): void {
     const { held } = this;
     this.held = null;
@@ -126,7 +121,7 @@ class Starter {
     }
   }
 
-  /** Ends it without a word; what it was about to do never happens. */
+  /** Crashes the process, which then makes no further calls. */
   die(): void {
     this.alive = false;
     this.held = null;
@@ -137,7 +132,7 @@ class Starter {
     const own: ProcessIdentity = { ...ownIdentity(), startTime: this.name };
     const common = { files: this.#files(), holdSocket: () => null, goneSocket: null };
     if (this.#machine.hasKernelLock) {
-      // Each in a container of its own: nobody but the kernel knows who lives.
+      // Each process has its own PID namespace, so only the kernel lock shows which are alive.
       const alone = { ...own, pidNamespace: this.name };
       return { ...common, own: alone, kernelLock: this.#kernelLock(), isAlive: () => false };
     }
@@ -190,7 +185,7 @@ class Starter {
   }
 }
 
-/** A data directory and the processes around it. */
+/** A data directory and the processes that use it. */
 class Machine {
   readonly directory = new MemoryDirectory();
   readonly hasKernelLock: boolean;
@@ -223,7 +218,7 @@ class Machine {
     assert.ok(names.length <= 1, `${names.join(" and ")} hold the lock`);
   }
 
-  /** One holds it and nobody else gets it; or nobody does, and the next one gets it. */
+  /** Asserts that a held lock excludes other processes, and that a free lock can be acquired. */
   checkLock(context: string): void {
     this.checkHolders();
     const [holder] = this.holders;
@@ -240,7 +235,7 @@ class Machine {
     const isGeneration = (path: string): boolean => /^.data.LOCK\.[0-9]+$/.test(path);
     const names = [...left.keys()];
     assert.equal(names.filter(isGeneration).length, 1, `${context}: left are ${names.join(", ")}`);
-    // Only what is of nobody who can be looked at is left lying there.
+    // A temporary file may remain only if its owner cannot be checked.
     for (const [path, text] of left) {
       const isLegible = text.endsWith("\n") && !this.hasKernelLock;
       assert.ok(isGeneration(path) || !isLegible, `${context}: ${path} says ${text}`);
@@ -248,7 +243,7 @@ class Machine {
   }
 }
 
-/** What was there before, by name; where somebody holds the lock, who. */
+/** The initial states. Each function returns the holder of the lock, if any. */
 const preludes: Readonly<Record<string, (machine: Machine) => Starter | null>> = {
   "a new directory": () => null,
   "a lock that was given back": (machine) => {
@@ -270,7 +265,7 @@ const preludes: Readonly<Record<string, (machine: Machine) => Starter | null>> =
   },
 };
 
-/** What others do meanwhile, by name. */
+/** The concurrent actions of other processes. */
 const others: Readonly<Record<string, (machine: Machine, holder: Starter | null) => void>> = {
   "the holder gives it back": (_, holder) => holder?.release(),
   "the holder dies": (_, holder) => holder?.die(),
@@ -297,7 +292,7 @@ const others: Readonly<Record<string, (machine: Machine, holder: Starter | null)
   },
 };
 
-/** Tries everything with what came before, with and without locks of the kernel. */
+/** Runs `body` for each initial state, with and without kernel locks. */
 function forEachWorld(body: (start: () => [Machine, Starter | null], name: string) => void): void {
   for (const hasKernelLock of [false, true]) {
     for (const [name, prelude] of Object.entries(preludes)) {
@@ -310,7 +305,7 @@ function forEachWorld(body: (start: () => [Machine, Starter | null], name: strin
   }
 }
 
-/** Runs `body` with `act` at one instant after the other, until one is never reached. */
+/** Runs `body` once per point, and calls `act` at that point. Returns the number of points. */
 function atEachInstant(
   body: (onInstant: OnInstant) => void,
   act: (progress: Progress) => void,

@@ -1,4 +1,4 @@
-/** The data directory's lock between processes, and after processes that left it behind. */
+/** Tests the data directory lock with competing processes and with stale lock files. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { existsSync, writeFileSync } from "node:fs";
@@ -27,7 +27,7 @@ import { rejectionOf } from "../../../kit/rejection_of.ts";
 
 const noProc = { skip: existsSync("/proc/self/stat") ? false : "there is no /proc here" };
 
-/** The processes that the running test started; they die with it. */
+/** Child processes of the current test, which are killed when it ends. */
 const children: ChildProcess[] = [];
 
 /** Runs `body` with the file system of this runtime and the path of a lock in a new directory. */
@@ -43,19 +43,19 @@ async function withLockPath(
   }
 }
 
-/** The names beside a lock, in order. */
+/** The sorted file names in the directory of the lock. */
 async function directoryNames(path: string): Promise<string[]> {
   const names = await readdir(join(path, ".."));
   return names.sort((left, right) => left < right ? -1 : left > right ? 1 : 0);
 }
 
-/** The same without the socket that the holder keeps on Node where there is no `flock`. */
+/** Like `directoryNames`, without the socket that the holder creates if it has no `flock`. */
 async function namesWhileHeld(path: string, generation: number): Promise<string[]> {
   const { socket } = parseLockRecord(await readFile(`${path}.${generation}`, "utf8"))!;
   return (await directoryNames(path)).filter((name) => name !== socket);
 }
 
-/** A record as this process would write it, but for `changes`. */
+/** This process's lock record, with `changes` applied. */
 function record(changes: Partial<LockRecord>): string {
   const own = { ...ownIdentity(), kernelLock: false, socket: null, released: false };
   return formatLockRecord({ ...own, ...changes });
@@ -64,14 +64,14 @@ function record(changes: Partial<LockRecord>): string {
 /** The program that takes a lock in another process. */
 const HOLDER = fileURLToPath(new URL("./lock_holder.ts", import.meta.url));
 
-/** Another process that wants the lock, once `go` is written to it. */
+/** A child process that tries to acquire the lock after it reads `go`. */
 interface Starter {
   readonly child: ChildProcess;
   /** `held`, or `refused PID`. */
   readonly answer: Promise<string>;
 }
 
-/** Starts a process on this runtime that says `ready` and waits for a line on stdin. */
+/** Starts a child process on this runtime, and waits until it prints `ready`. */
 async function startStarter(path: string): Promise<Starter> {
   const [program, ...words] = runtimeCommand(HOLDER);
   const child = spawn(program, [...words, path], { stdio: ["pipe", "pipe", "inherit"] });
@@ -95,7 +95,6 @@ function go(starter: Starter): void {
   starter.child.stdin?.write("go\n");
 }
 
-/** Kills a process and waits until it is gone. */
 async function kill({ child }: Starter): Promise<void> {
   const gone = new Promise((resolve) => child.once("exit", resolve));
   child.kill("SIGKILL");
@@ -146,7 +145,7 @@ test("lock takes over from a dead process whose pid is ours now", noProc, async 
 
 test("lock takes over from a dead process whose pid another process has now", noProc, async () => {
   await withLockPath(async (files, path) => {
-    // Process 1 always runs; it did not start at this tick.
+    // Process 1 always exists, but it has a different start time.
     await writeFile(`${path}.3`, record({ pid: 1, startTime: "99999999999" }));
     await (await files.lock(path)).release();
   });
@@ -207,8 +206,8 @@ test("lock removes what crashed starters left, and no more", noProc, async () =>
 
 test("lock gives up a generation below the newest", async () => {
   await withLockPath(async (_files, path) => {
-    // Between this starter's look (generation 4, released) and its link, others made 5, gave it
-    // back, made 6 and cleaned 5 away. The kernel's lock is where a test can get in between.
+    // After this process has read generation 4 and before it links 5, others create 5 and 6 and
+    // delete 5. The kernel lock is the hook that lets the test act at that point.
     await writeFile(`${path}.4`, record({ released: true }));
     let holds = 0;
     const kernelLock: KernelLock = {
@@ -237,7 +236,7 @@ test(
         const held = parseLockRecord(await readFile(`${path}.1`, "utf8"))!;
         assert.match(held.socket ?? "", /^LOCK[.]socket-/);
         assert.ok(existsSync(join(path, "..", held.socket!)));
-        // As it looks from a container of one's own, where its process id is that of nobody.
+        // Make the holder appear to be in another container, where its pid cannot be checked.
         const text = record({
           pid: 1,
           startTime: "1",
@@ -278,7 +277,7 @@ test("lock is the kernel's on every runtime", noKernelLock, async () => {
 
 test("lock asks the kernel first", async () => {
   await withLockPath(async (_files, path) => {
-    // A live process in another container: its pid says nothing here, the kernel knows it.
+    // The holder is alive in another container, so only the kernel lock can detect it.
     const text = record({ pidNamespace: "pid:[1]", kernelLock: true });
     await writeFile(`${path}.3`, text);
     let held = true;

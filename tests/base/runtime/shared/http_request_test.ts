@@ -1,4 +1,3 @@
-/** Requests to the HTTP server of another program: here the one of our own pages. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { servePages } from "../../../../src/server/pages/page_server.ts";

@@ -1,6 +1,6 @@
 /**
- * A process that takes the lock at its argument when a line arrives on stdin, says how that went,
- * and holds on until it is killed or stdin ends.
+ * Test process. After a line arrives on stdin, it tries to lock the path in its argument and prints
+ * the result. It holds the lock until it is killed or stdin ends.
  */
 import process from "node:process";
 import { detectRuntime } from "../../../../src/base/runtime/detect.ts";

@@ -9,7 +9,7 @@ const MAIN = 'import "raft";\nimport { limit } from "./lib/rules.ts";\n' +
   "export default class {\n  text = `a\nb` + limit;\n}\n";
 const RULES = "export const limit: number = 10;\n";
 
-/** The sum of a program in a folder of its own. */
+/** Writes a program to a new temporary folder and returns its checksum. */
 async function sumOf({ name = "main.ts", main = MAIN, rules = RULES } = {}): Promise<string> {
   using folder = temporaryFolder();
   mkdirSync(join(folder.path, "lib"));

@@ -1,4 +1,3 @@
-/** Hosts by their names, where names or some of their addresses do not answer. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -13,14 +12,14 @@ const OPTIONS = { host: "n1.test", port: 7238, timeoutMs: 60_000 };
 
 const never: LookUp = () => new Promise(() => {});
 
-/** A world in which some addresses answer, some refuse and the others take no packets. */
+/** A fake network in which each address accepts, refuses or drops connections. */
 class Addresses {
   readonly dialed: string[] = [];
   readonly givenUp: string[] = [];
   answering: readonly string[] = [];
   refusing: readonly string[] = [];
 
-  /** Dials one; the stream is told by its address. */
+  /** The returned stream is a stub that only has its address. */
   readonly dial = ({ host, signal }: ConnectOptions): Promise<ByteStream> => {
     this.dialed.push(host);
     const stream = { remoteAddress: host, destroy: () => {} };

@@ -1,4 +1,4 @@
-/** What root makes in a user's folder is that user's, and nothing else changes hands. */
+/** Files that root creates in a user's folder belong to that user. No other owner changes. */
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
@@ -20,7 +20,7 @@ function ownerOf(path: string): string {
   return `${uid}:${gid}`;
 }
 
-/** A folder of a service, and one of root's with a file `secret` in it. */
+/** A folder owned by a service user, and one owned by root that holds a file `secret`. */
 interface Folders {
   readonly service: string;
   readonly roots: string;
@@ -96,7 +96,7 @@ describe("root in the folder of a user", () => {
     const folder = OwnedFolder.parentOf(`${service}/log/file`)!;
     fs.renameSync(`${service}/log`, `${service}/moved`);
     fs.symlinkSync(roots, `${service}/log`);
-    // By its path, as where there is no /proc.
+    // Opens the file by its path, as on a system without /proc.
     fs.closeSync(folder.chownFile(fs.openSync(`${service}/log/file`, "wx")));
     folder.close();
     assert.equal(ownerOf(`${roots}/file`), ROOT);

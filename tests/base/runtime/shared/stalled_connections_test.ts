@@ -1,4 +1,3 @@
-/** Accepted connections whose other side takes nothing any more are ended, others stay. */
 import assert from "node:assert/strict";
 import * as net from "node:net";
 import process from "node:process";
@@ -14,9 +13,9 @@ import { createRealHarness } from "../real_harness.ts";
 
 const HEAD = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid\n";
 
-/** 127.0.0.1:7238 to 10.231.0.2:40000, as Linux shows it on the processors that we build for. */
+/** 127.0.0.1:7238 to 10.231.0.2:40000, as Linux shows it on little-endian processors. */
 const IPV4 = { remoteHost: "10.231.0.2", ends: "0100007F:1C46 0200E70A:9C40" };
-/** The same two where the socket takes both kinds of addresses. */
+/** The same addresses on a dual-stack socket. */
 const MAPPED = {
   remoteHost: "::ffff:10.231.0.2",
   ends: "0000000000000000FFFF00000100007F:1C46 0000000000000000FFFF00000200E70A:9C40",
@@ -26,7 +25,7 @@ const IPV6 = {
   ends: "000000FD000000000000000001000000:1C46 000000FD000000001200000002000000:9C40",
 };
 
-/** A line of the kernel's table. */
+/** Builds a /proc/net/tcp table with one connection. */
 function line(ends: string, unacknowledgedBytes: number, retransmissions: number): string {
   const hexadecimal = (value: number): string => value.toString(16).toUpperCase().padStart(8, "0");
   const queues = `${hexadecimal(unacknowledgedBytes)}:00000000`;
@@ -34,7 +33,6 @@ function line(ends: string, unacknowledgedBytes: number, retransmissions: number
   return `${HEAD}   7: ${ends} 01 ${queues} 01:0000003C ${hexadecimal(retransmissions)} ${rest}\n`;
 }
 
-/** A connection, and whether it was ended. */
 function connection(
   remoteHost: string,
 ): AcceptedConnection & { writtenBytes: number; ended: boolean } {
@@ -71,9 +69,9 @@ describe("StalledConnections", () => {
     const connections = new StalledConnections();
     connections.add(one);
     connections.check(line(IPV4.ends, 50, 2), 0);
-    // Sent again, but anew.
+    // The retransmission count went down, so the peer acknowledged some data.
     connections.check(line(IPV4.ends, 50, 1), UNACKED_MS_MAX);
-    // Less is under way; then as much, but of what was written since; then nothing for a moment.
+    // Three more signs of progress: the queue shrinks, stays equal despite a write, and empties.
     connections.check(line(IPV4.ends, 50, 0), UNREAD_MS_MAX);
     connections.check(line(IPV4.ends, 40, 0), 2 * UNREAD_MS_MAX);
     one.writtenBytes += 10;
@@ -100,7 +98,7 @@ describe("StalledConnections", () => {
 describe("acceptedConnections", () => {
   const skip = process.platform === "linux" ? false : "needs /proc/net/tcp";
 
-  /** Lets time pass until one is ended: when the kernels' buffers are full, nothing moves. */
+  /** Advances time until a connection is closed. It stalls once the kernel buffers are full. */
   async function passTime(): Promise<void> {
     let nowMs = performance.now();
     while (acceptedConnections.check(await readConnectionTables(), nowMs) === 0) {
@@ -121,7 +119,7 @@ describe("acceptedConnections", () => {
         stream.start({
           data(request) {
             const word = new TextDecoder().decode(request);
-            // More than the kernels hold, or a little, of which the next word acknowledges all.
+            // "much" overflows the kernel buffers. The client's next request acknowledges "little".
             if (word === "much") stream.write(new Uint8Array(32 << 20));
             else if (word === "little") stream.write(new Uint8Array(100));
             else acknowledged();

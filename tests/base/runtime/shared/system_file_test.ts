@@ -1,4 +1,3 @@
-/** A file of the operating system, where the system does less than it was asked. */
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { join } from "node:path";
@@ -81,7 +80,7 @@ test("writeEach puts the parts one after the other", async () => {
 
 test("writeEach writes the part that speaks for the others last", async () => {
   await withFile(writeEach, async (file) => {
-    // What cannot be written stands for the end of the process there.
+    // The invalid part simulates a crash in the middle of the write.
     const unwritable = null as unknown as Uint8Array;
     const parts = [new Uint8Array(3).fill(1), new Uint8Array(4).fill(2), unwritable];
     const descriptor = fs.openSync(file.path, "r+");

@@ -6,7 +6,7 @@ import { describe, it } from "node:test";
 import { startSystemHelper } from "../../../../src/base/runtime/shared/system_partner.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
-/** Says something, closes the line and tells that by a file. */
+/** Shell script that writes a message, closes the channel and then creates a marker file. */
 const LAST_WORDS = 'printf "last words" >&3; exec 3>&- 4>&-; touch "$0"';
 
 describe("startSystemPartner", () => {
@@ -19,7 +19,7 @@ describe("startSystemPartner", () => {
       for await (const chunk of line.chunks()) text += new TextDecoder().decode(chunk);
       return text;
     })();
-    // This process stands still meanwhile.
+    // Block the event loop until the partner has closed the channel.
     while (!existsSync(gone)) spawnSync("sleep", ["0.01"]);
     line.write("nobody hears this");
     assert.equal(await heard, "last words");

@@ -1,4 +1,4 @@
-/** What the tests of SystemProcess run as a process of its own. */
+/** Child process for the tests of SystemProcess. */
 import { SystemProcess } from "../../../../src/base/runtime/shared/system_process.ts";
 
 const host = new SystemProcess();
@@ -12,12 +12,12 @@ switch (what) {
     break;
   case "stuck":
     host.setExitCode(4);
-    // More than a pipe takes, and nobody reads it.
+    // The data exceeds the pipe buffer, and the parent does not read it.
     host.standardError.write(new Uint8Array(LARGE_BYTES).fill(120)).catch(() => {});
     host.exitWithin(100);
     break;
   case "written":
-    // Keeps the process for ever.
+    // Keeps the event loop alive.
     setInterval(() => {}, 1_000);
     host.standardOutput.write(new Uint8Array(LARGE_BYTES).fill(120)).catch(() => {});
     host.setExitCode(5);

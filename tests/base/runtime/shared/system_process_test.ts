@@ -65,7 +65,7 @@ describe("SystemProcess", () => {
     const exitPath = join(directory, "exit");
     const tell = `echo $? >'${exitPath}.new'; mv '${exitPath}.new' '${exitPath}'`;
     const command = `${first} ${words.join(" ")}; ${tell}`;
-    // Nobody reads what script(1) passes on, so that it stops to read the terminal.
+    // The test does not read the output of script(1), so script stops reading the terminal.
     const child = spawn("script", ["-qc", command, "/dev/null"], {
       stdio: ["ignore", "pipe", "ignore"],
     });

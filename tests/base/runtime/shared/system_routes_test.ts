@@ -1,4 +1,4 @@
-/** The routes of the real machine, as far as every machine has them. */
+/** Uses the real machine's routes, but only those that every machine has. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { systemRoutes } from "../../../../src/base/runtime/shared/system_routes.ts";

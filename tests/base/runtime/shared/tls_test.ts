@@ -1,4 +1,4 @@
-/** The network's contract over mutual TLS, and who is kept out. */
+/** Runs the network contract over mutual TLS and tests which peers are rejected. */
 import "reflect-metadata";
 import {
   BasicConstraintsExtension,
@@ -54,19 +54,19 @@ runtimeContract({
   ...missing === false ? {} : { skip: missing },
 });
 
-/** What became of a dial: what each side heard, and what it was told in the end. */
+/** The data that each side received, followed by its error, if any. */
 interface Outcome {
   readonly dialer: string;
   readonly listener: string;
 }
 
-/** The reason code of a refusal, as each place has reported it. */
+/** The reason code of a refusal, as reported in three ways. */
 interface RefusalCodes {
-  /** Given to the refusal that is sent to the other side. */
+  /** The code that is sent to the other side with the refusal. */
   sent?: ReasonCode | undefined;
-  /** What a version without reason codes derives from the text of that refusal. */
+  /** The code that a version without reason codes derives from the refusal text. */
   legacy?: ReasonCode | undefined;
-  /** On the error of the side that refuses. */
+  /** The code on the error of the side that refuses. */
   thrown?: ReasonCode | undefined;
 }
 
@@ -76,12 +76,11 @@ const refusal = (reason: string): Uint8Array => bytesOf(`refused: ${reason}`);
 const endOf = (error: Error | null): string =>
   error instanceof NetworkError ? ` ${error.code}: ${error.message}` : "";
 
-/** Asserts that every place has the code, and that older versions derive it from the text. */
 function assertCode(codes: RefusalCodes, code: ReasonCode | undefined): void {
   assert.deepEqual([codes.sent, codes.legacy, codes.thrown], [code, code, code]);
 }
 
-/** Dials a listener that answers the first words with a welcome, and both say what they heard. */
+/** Dials a listener that replies to the first message with a welcome and then closes. */
 async function dial(
   listenTls: TlsOptions | undefined,
   connectTls: TlsOptions | undefined,
@@ -162,7 +161,7 @@ test("tls lets a listener end whoever hangs in the handshake", skip, async () =>
     hanging.start({ data: () => {}, closed: () => resolve() });
   });
   hanging.write(Uint8Array.of(0x16, 3, 1));
-  // Those bytes are read by the time a whole handshake behind them is over.
+  // After a later handshake has completed, the listener has also read those bytes.
   const whole = await network.connect({ ...target, tls: { ...client, serverName: "server" } });
   streams[0]!.destroy();
   await ended;
@@ -189,12 +188,15 @@ test(
   },
 );
 
-/** A node of an intermediate authority, which trusts that one alone. */
+/** Sets up a node that trusts only the intermediate CA that issued its certificate. */
 async function company() {
   const root = await TestAuthority.create({ name: "root" });
   const servers = await root.intermediate(30, { name: "servers" });
   const node = { ...await servers.issue(NODE), ca: servers.ca };
-  /** What is said of these, as a dialer and as a listener, by one who trusts `ca`. */
+  /**
+   * Connects a peer with `texts` to a node that trusts `ca`, first as dialer and then as listener.
+   * Returns the node's two outcomes.
+   */
   const meet = async (texts: CertificateTexts, ca = node.ca): Promise<string[]> => {
     const [other, own] = [{ ...texts, ca: root.ca }, { ...node, ca }];
     return [(await dial(own, other)).listener, (await dial(other, own)).dialer];
@@ -205,7 +207,7 @@ async function company() {
 const NODE = { name: "node-1", isForServers: true };
 const LET_IN = ["hello", "welcome, node-1"];
 
-/** The same with these behind its certificate. */
+/** Appends the certificates of the CAs in `above` to the chain. */
 function showing(texts: CertificateTexts, ...above: readonly TestAuthority[]): CertificateTexts {
   return { ...texts, certificate: [texts.certificate, ...above.map(({ ca }) => ca)].join("\n") };
 }
@@ -238,7 +240,7 @@ test("tls trusts nothing beside or above an intermediate authority, and no forge
       servers.intermediate(30, { name: "leaf", extensions })
     ),
   );
-  // At a false signature Node may end the handshake by itself.
+  // If a signature is invalid, Node may abort the handshake with its own error.
   const refusal = /^ (?:ETLSCERTIFICATE|ERR_SSL_\w+):/;
   const refused = async (texts: CertificateTexts, ca = node.ca, why = refusal) => {
     for (const said of await meet(texts, ca)) assert.match(said, why);
@@ -249,7 +251,7 @@ test("tls trusts nothing beside or above an intermediate authority, and no forge
     await refused(texts);
     await refused(showing(texts, servers, root));
   }
-  // Nor does a leaf sign that has got among the authorities.
+  // A leaf certificate cannot sign others, even if it is listed among the trusted CAs.
   for (const leaf of leaves) {
     const texts = showing(await leaf.issue(NODE), servers);
     for (const ca of [leaf.ca, `${sibling.ca}\n${leaf.ca}`]) await refused(texts, ca);
@@ -268,7 +270,7 @@ test("tls holds an intermediate authority without its root to its dates", async 
     const untimely = await root.intermediate(toDays, { fromDays });
     const texts = await untimely.issue(NODE);
     for (const ca of [untimely.ca, root.ca]) {
-      // The other side trusts this one, so that the refusal is of this side.
+      // The dialer trusts the listener, so only the listener can refuse.
       const own = { ...node, ca: `${node.ca}\n${ca}` };
       const codes: RefusalCodes = {};
       const { listener } = await dial(own, { ...texts, ca: node.ca }, { codes });
