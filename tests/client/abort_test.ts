@@ -1,4 +1,4 @@
-/** A request whose signal is aborted ends at once, and says whether it may have been applied. */
+/** An aborted request fails immediately and reports whether it may have been applied. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { requestReportOf } from "../../src/client/pending/request_report.ts";
@@ -11,7 +11,7 @@ import { ScriptedCluster } from "./scripted_node.ts";
 const COMMAND = new Uint8Array([1, 2, 3]);
 const REMOVE = { action: "remove", id: 3, address: "", instanceId: "" } as const;
 
-/** Signals whose listeners are counted. */
+/** An AbortController that counts the listeners on its signal. */
 class CountedAbort extends AbortController {
   listenerCount = 0;
 
@@ -31,7 +31,7 @@ class CountedAbort extends AbortController {
   }
 }
 
-/** A cluster that answers nothing but questions for the status, and a client that knows it. */
+/** Starts a cluster that responds only to status requests, and a connected client. */
 async function startSilent(): Promise<{ cluster: ScriptedCluster; client: RaftClient }> {
   const cluster = await ScriptedCluster.start();
   const client = cluster.createClient();
@@ -42,7 +42,7 @@ async function startSilent(): Promise<{ cluster: ScriptedCluster; client: RaftCl
 
 type Send = (client: RaftClient, options: RequestOptions) => Promise<unknown>;
 
-/** What waits for an answer, and what may be concluded where it was sent and is ended. */
+/** Each request method, with the expected `applied` value if it is aborted after sending. */
 const REQUESTS: readonly [string, AbortedError["applied"], Send][] = [
   ["propose", "unknown", (client, options) => client.propose(COMMAND, options)],
   ["openSession", "unknown", (client, options) => client.openSession(options)],

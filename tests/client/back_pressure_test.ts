@@ -1,4 +1,4 @@
-/** A client takes more than the cluster may have at a time: the rest waits in it, in order. */
+/** A client limits its requests in flight and queues the rest in order. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftClient } from "../../src/client/raft_client.ts";
@@ -16,17 +16,17 @@ import {
 } from "../../src/base/limits.ts";
 import { type Exchange, ScriptedCluster } from "./scripted_node.ts";
 
-/** So large that few are enough; all are the same bytes. */
+/** A few commands of this size reach the byte limits. All of them share one buffer. */
 const LARGE = new Uint8Array(8 * 1024 * 1024);
 const UNDER_WAY = PROPOSALS_WAITING_BYTES_MAX / LARGE.length;
 const QUEUED = REQUESTS_QUEUED_BYTES_MAX / LARGE.length;
 
-/** A client, and what the leader has taken of it and leaves unanswered until a test answers it. */
+/** A client and a leader that holds every proposal until the test responds to it. */
 class World {
   readonly cluster: ScriptedCluster;
   readonly client: RaftClient;
   readonly taken: Exchange[] = [];
-  /** The first numbers of the commands, as they arrived. */
+  /** The number in the first two bytes of each command, in order of arrival. */
   readonly order: number[] = [];
 
   private constructor(cluster: ScriptedCluster) {
@@ -47,7 +47,7 @@ class World {
     return world;
   }
 
-  /** Answers the oldest `count` commands. */
+  /** Responds to the oldest `count` commands. */
   answer(count: number): void {
     for (const { reply } of this.taken.splice(0, count)) {
       const result = new Uint8Array();
@@ -115,7 +115,7 @@ describe("RaftClient with more requests than may be under way", () => {
     const abort = new AbortController();
     const { signal } = abort;
     const sent = Array.from({ length: UNDER_WAY }, () => client.propose(LARGE, { signal }));
-    // After the first the queue is not looked at for a while: the second is late, and still there.
+    // The next queue check after the first timeout is delayed, so the second stays queued.
     const late = [10, 20].map((timeoutMs) => client.propose(LARGE, { timeoutMs, signal }));
     const ended = Promise.allSettled([...sent, ...late]);
     await cluster.run(30);

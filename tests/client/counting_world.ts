@@ -1,4 +1,3 @@
-/** A client that counts in a cluster of whole nodes, and what makes that hard. */
 import assert from "node:assert/strict";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
@@ -11,22 +10,21 @@ import {
 import { drain } from "../kit/microtask_drain.ts";
 import { settle } from "../kit/settle.ts";
 
-/** The nodes of {@linkcode CountingWorld}. */
 export const PEERS = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));
 
-/** What became of the commands of a run. */
+/** The number of commands with each outcome. */
 export interface Tally {
   applied: number;
   unknown: number;
   refused: number;
 }
 
-/** Three whole nodes, and a client that counts. */
+/** Three simulated full nodes and a client that increments a counter. */
 export class CountingWorld {
   readonly world: SimulatedWorld;
   readonly machines: readonly SimulatedMachine[];
   readonly client: RaftClient;
-  /** What counts: replace it to count in a session. */
+  /** Sends the increments. Replace it to send them in a session. */
   keyValue: KeyValueClient;
   readonly tally: Tally = { applied: 0, unknown: 0, refused: 0 };
   isOver = false;
@@ -42,7 +40,6 @@ export class CountingWorld {
       new Promise((resolve) => void runtime.clock.setTimer(() => resolve(), durationMs));
   }
 
-  /** Starts node `id`. */
   async boot(id: number): Promise<void> {
     const machine = this.machines[id - 1];
     assert.ok(machine !== undefined);
@@ -59,12 +56,11 @@ export class CountingWorld {
     await this.world.scheduler.run({ untilMs: this.world.scheduler.nowMs + durationMs });
   }
 
-  /** Runs the world until `promise` settles. */
   settle<Result>(promise: Promise<Result>): Promise<Result> {
     return settle(this.world, promise);
   }
 
-  /** Adds one, again and again, and counts what it is told. */
+  /** Increments the counter in a loop and records each outcome in `tally`. */
   async count(): Promise<void> {
     while (!this.isOver) {
       try {
@@ -79,7 +75,7 @@ export class CountingWorld {
     }
   }
 
-  /** The machine of the leader. */
+  /** Returns the id and machine of the current leader. */
   async leader(): Promise<{ id: number; machine: SimulatedMachine }> {
     const { id } = await this.settle(this.client.leader({ timeoutMs: 20_000 }));
     const machine = this.machines[id - 1];
@@ -88,7 +84,7 @@ export class CountingWorld {
   }
 }
 
-/** Kills, freezes, cuts and unplugs one leader after the other. */
+/** Injects a kill, a pause, a partition and a power loss, each into the current leader. */
 export async function disturb(run: CountingWorld): Promise<void> {
   const killed = await run.leader();
   killed.machine.crash("kill");

@@ -1,4 +1,3 @@
-/** When a client has a follower hand its requests on, and when it does not. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { NoQuorumError } from "../../src/base/errors.ts";
@@ -6,7 +5,7 @@ import { addressOf, ScriptedCluster, type ScriptedNode } from "./scripted_node.t
 
 const COMMAND = Uint8Array.of(1, 2, 3);
 
-/** Two nodes of which the client knows the follower, node 2; nobody listens at the leader's. */
+/** Two nodes, of which only the follower (node 2) is running and known to the client. */
 async function cutOffWorld(protocol: number) {
   const cluster = new ScriptedCluster(2);
   const follower = cluster.node(2);
@@ -14,7 +13,7 @@ async function cutOffWorld(protocol: number) {
   await cluster.run(10);
   await started;
   follower.helloReply = { protocol };
-  // What a node does that is asked to hand requests on.
+  // The follower simulates forwarding after the client has requested it.
   follower.script = ({ request, reply }) => {
     if (request.type !== "propose" || !isAsked(follower)) return false;
     reply(cluster.apply(request));

@@ -1,4 +1,4 @@
-/** A leader that was paused or is cut off does no harm while it still believes that it leads. */
+/** A paused or partitioned node that has not stepped down must not serve stale reads. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
@@ -11,7 +11,7 @@ import { ClusterWorld } from "../server/node/cluster_world.ts";
 
 const READERS = 8;
 
-/** Three nodes, of which the first leads, and clients that know some of them only. */
+/** Three nodes with node 1 as the leader, and clients that know only some of them. */
 class FormerLeaderWorld extends ClusterWorld {
   readonly former: SimulatedNode;
   #clientCount = 0;
@@ -32,12 +32,11 @@ class FormerLeaderWorld extends ClusterWorld {
     return world;
   }
 
-  /** The others. */
+  /** All nodes except the former leader. */
   get rest(): SimulatedNode[] {
     return this.cluster.nodes.filter((node) => node !== this.former);
   }
 
-  /** A client that knows these nodes. */
   client(nodes: readonly SimulatedNode[]): KeyValueClient {
     this.#clientCount += 1;
     const runtime = this.world.addMachine(`client-${this.#clientCount}`).boot();
@@ -52,7 +51,7 @@ describe("a former leader", () => {
       const world = await FormerLeaderWorld.start(seed);
       const { former } = world;
       const pinned = { endpoint: world.cluster.addressOf(former.id) };
-      // Open before the pause: it finds the questions before it hears of the new term.
+      // Connect before the pause, so that the node receives the reads before the new term.
       const readers = Array.from({ length: READERS }, () => world.client([former]));
       await world.result(readers[0]!.put("key", "old"));
       for (const reader of readers) await world.result(reader.get("key", pinned));

@@ -1,4 +1,4 @@
-/** A client that was idle for longer than answers are remembered. */
+/** Tests a client that was idle for longer than the deduplication cache keeps responses. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
@@ -10,7 +10,7 @@ import { addressOf, type Exchange, ScriptedCluster } from "./scripted_node.ts";
 const IDLE_MS = 17 * 60 * 1000;
 const COMMAND = new Uint8Array([1, 2, 3]);
 
-/** The log time of the ids of some commands. */
+/** Returns the log time at which each command id was issued. */
 function issuedMs(exchanges: readonly Exchange[]): number[] {
   return exchanges.map(({ request }) =>
     request.type === "propose" ? requestIssueTimeMs(request.commandId) : 0
@@ -25,7 +25,7 @@ describe("an idle client", () => {
     await cluster.settle(client.propose(COMMAND));
     const knownMs = cluster.logTimeMs;
     await cluster.run(IDLE_MS / 6);
-    // A follower knows the time of the last entry, and one came after what the client heard.
+    // A follower reports only the time of its last entry, here just after the client's write.
     cluster.node(2).helloReply = { logTimeMs: knownMs + 1 };
     await cluster.settle(client.query(COMMAND, { endpoint: addressOf(2) }));
     await cluster.settle(client.propose(COMMAND));

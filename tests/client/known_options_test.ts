@@ -1,4 +1,4 @@
-/** What plain JavaScript gets wrong is told by one warning, and does what it did before. */
+/** A wrong option from plain JavaScript causes one warning, but the request is still sent. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
@@ -15,10 +15,10 @@ function send(bytes: Uint8Array): Promise<never> {
 }
 const store = new KeyValueClient({ propose: send, query: send });
 
-/** What the compiler would refuse. */
+/** Bypasses the type checker, like a caller in plain JavaScript. */
 const js = (value: unknown): never => value as never;
 
-/** Makes each call twice: it goes out, and the first time with this warning. */
+/** Makes each call twice. Asserts that both are sent and that there is only one warning. */
 async function assertWarnedOnce(cases: readonly [() => Promise<unknown>, RegExp][]): Promise<void> {
   for (const [call, message] of cases) {
     const warnings = await warningsOf(async () => {

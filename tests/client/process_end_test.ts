@@ -1,4 +1,3 @@
-/** A client that nobody closed keeps its process alive while a request waits, and no longer. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -12,7 +11,7 @@ import { runtimeCommand } from "../kit/runtime_command.ts";
 
 const PROGRAM = fileURLToPath(new URL("./unclosed_client.ts", import.meta.url));
 
-/** Runs the program; `heard` is called with its first words, `ended` is all that it said. */
+/** Runs the program. `output` resolves at its first output, and `ended` with all of it. */
 function run(story: string, endpoint: string): { heard: Promise<void>; ended: Promise<string> } {
   const [program, ...words] = runtimeCommand(PROGRAM);
   const child = spawn(program, [...words, story, endpoint], { stdio: ["ignore", "pipe", "pipe"] });
@@ -33,7 +32,7 @@ describe("a process with a client that nobody closes", () => {
   it("waits until its cluster is there, and ends when all is answered", async () => {
     const runtime = await detectRuntime();
     const dataPath = await mkdtemp(join(tmpdir(), "raft-"));
-    // Nobody listens there yet, nor will anybody else.
+    // Nothing listens on this port yet, and no other test will take it.
     const [port] = await findFreePorts(1) as [number];
     const endpoint = `127.0.0.1:${port}`;
     const failed = run("failed", endpoint);

@@ -106,7 +106,7 @@ describe("RaftClient.status, statusOfAll and leader", () => {
       reply({ ...newer!.statusAnswer, activity: { ...NO_ACTIVITY, votedFor: 7 } });
     });
     using client = cluster.createClient();
-    // The first time the client does not know yet whom it asks.
+    // In the first round the client does not know the nodes' protocol versions yet.
     for (let time = 0; time < 2; time += 1) {
       const [old, young] = await cluster.settle(
         Promise.all([1, 2].map((id) => client.status({ endpoint: addressOf(id), activity: true }))),

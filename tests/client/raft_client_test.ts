@@ -18,7 +18,6 @@ import { addressOf, type Exchange, membersOf, ScriptedCluster } from "./scripted
 
 const COMMAND = new Uint8Array([1, 2, 3]);
 
-/** The ids that the commands of some exchanges carried. */
 function idsOf(exchanges: readonly Exchange[]): string[] {
   return exchanges.map(({ request }) => {
     assert.ok(request.type === "propose");
@@ -75,7 +74,7 @@ describe("RaftClient.propose", () => {
     cluster.term = 2;
     await cluster.settle(client.propose(COMMAND));
     assert.equal(cluster.node(2).received("propose").length, 1);
-    // One question a second while there is traffic, and none without.
+    // The client polls the status once per second while it is active, and never while idle.
     const asked = cluster.received("status").length;
     for (let i = 0; i < 40; i += 1) {
       await cluster.settle(client.propose(COMMAND));
@@ -159,7 +158,7 @@ describe("RaftClient.propose", () => {
     await cluster.settle(client.propose(COMMAND));
     const tookMs = cluster.nowMs - startMs;
     assert.ok(tookMs >= 200 && tookMs < 250, `took ${tookMs} ms`);
-    // The connection to it is given up, though nothing waits there: no read goes to it.
+    // The client also closes the idle connection to the old leader, so no read goes there.
     await cluster.run(1_300);
     const askedMs = cluster.nowMs;
     await cluster.settle(client.query(COMMAND, { consistency: "stale" }));

@@ -58,7 +58,7 @@ describe("a retry with a command id", () => {
     await world.pass(500);
     const retry = { commandId: first.commandId! };
     assert.equal((await world.result(store.increment("n", retry))).value, 1);
-    // The next command lets the cluster forget the result.
+    // The next command allows the cluster to discard the cached result.
     await world.result(store.increment("n"));
     assert.notEqual((await world.settle(store.increment("n", retry)) as RaftError).applied, "no");
     assert.equal((await world.result(store.increment("n"))).value, 3);

@@ -1,8 +1,6 @@
 /**
- * Nodes that do what a test tells them, on a simulated network: they speak the client protocol and
- * nothing else.
- *
- * @module
+ * Fake nodes on a simulated network. They implement only the client protocol, and tests script
+ * their responses.
  */
 import assert from "node:assert/strict";
 import type { ByteStream, Listener } from "../../src/base/runtime/runtime.ts";
@@ -34,25 +32,21 @@ import { settle } from "../kit/settle.ts";
 import { RaftClient, type RaftClientOptions } from "../../src/client/raft_client.ts";
 import { rejectionOf } from "../kit/rejection_of.ts";
 
-/** The cluster of all scripted nodes. */
 export const CLUSTER_ID = "0123456789abcdef0123456789abcdef";
 
 const PORT = 7238;
 
-/** Where node `id` listens. */
 export function addressOf(id: NodeId): Address {
   return `n${id}:${PORT}`;
 }
 
-/** A request that arrived, and the way back. */
+/** A received request, with methods to respond to it. */
 export interface Exchange {
   readonly request: ClientRequest;
-  /** Virtual milliseconds at arrival. */
+  /** The arrival time in virtual milliseconds. */
   readonly atMs: number;
   readonly stream: ByteStream;
-  /** Sends an answer to it. */
   reply(answer: Unnumbered<ClientResponse>): void;
-  /** Sends a refusal. */
   refuse(code: ErrorCode, more?: Partial<ErrorResponse>): void;
 }
 
@@ -82,7 +76,6 @@ export function membersOf(...ids: NodeId[]): Member[] {
   return ids.map((id) => memberOf(id));
 }
 
-/** One scripted node. */
 export class ScriptedNode {
   readonly id: NodeId;
   readonly machine: SimulatedMachine;
@@ -91,24 +84,22 @@ export class ScriptedNode {
   readonly exchanges: Exchange[] = [];
   readonly hellos: Hello[] = [];
   readonly streams = new Set<ByteStream>();
-  /** Handles a request instead of the default; false to leave it to the default. */
+  /** Overrides request handling. It returns false to use the default handling. */
   script: ((exchange: Exchange) => boolean) | null = null;
-  /** Replaces parts of the reply to a hello. */
+  /** Overrides fields of the handshake reply. */
   helloReply: Partial<HelloReply> = {};
-  /** How long it takes to look at a message. */
+  /** The delay before the node handles each message. */
   delayMs = 0;
-  /** Replaces parts of the status. */
+  /** Overrides fields of the status response. */
   status: Partial<StatusResponse> = {};
   #listener: Listener | null = null;
 
-  /** Creates a node that does not listen yet. */
   constructor(id: NodeId, cluster: ScriptedCluster) {
     this.id = id;
     this.#cluster = cluster;
     this.machine = cluster.world.addMachine(`n${id}`);
   }
 
-  /** The requests of one type. */
   received(type: ClientRequest["type"]): Exchange[] {
     return this.exchanges.filter(({ request }) => request.type === type);
   }
@@ -118,7 +109,6 @@ export class ScriptedNode {
     this.script = scriptFor(type, handle);
   }
 
-  /** Starts to listen. */
   async start(): Promise<void> {
     const runtime = this.machine.boot();
     this.#listener = await runtime.network.listen({
@@ -128,13 +118,13 @@ export class ScriptedNode {
     });
   }
 
-  /** Dies; connections to it are refused from now on. */
+  /** Kills the process, so that new connections are refused. */
   kill(): void {
     this.machine.crash("kill");
     this.#listener = null;
   }
 
-  /** Cuts every connection without a word. */
+  /** Closes every connection abruptly. */
   dropConnections(): void {
     for (const stream of [...this.streams]) stream.destroy();
   }
@@ -194,7 +184,7 @@ export class ScriptedNode {
     };
   }
 
-  /** What a sound node does. */
+  /** Responds as a healthy node does. */
   #answer(exchange: Exchange): void {
     const { request } = exchange;
     const { leaderId } = this.#cluster;
@@ -231,7 +221,6 @@ export class ScriptedNode {
     };
   }
 
-  /** Its status. */
   get statusAnswer(): Omit<StatusResponse, "requestId"> {
     const { leaderId, term, nodes, logTimeMs, applied } = this.#cluster;
     return {
@@ -254,17 +243,17 @@ export class ScriptedNode {
   }
 }
 
-/** A world with scripted nodes and one machine for the client. */
+/** A simulated world with scripted nodes and one machine for the client. */
 export class ScriptedCluster {
   readonly world: SimulatedWorld;
   readonly nodes: readonly ScriptedNode[];
-  /** The process of the client. */
+  /** The runtime of the client's machine. */
   readonly runtime: SimulatedRuntime;
-  /** Who leads, 0 for nobody; followers name it. */
+  /** The leader that all nodes report, or 0 for none. */
   leaderId: NodeId = 1;
   term = 1;
   logTimeMs = 1_000_000;
-  /** The commands that were applied, once each. */
+  /** The applied commands, without duplicates. */
   readonly applied: ProposeRequest[] = [];
 
   /** Creates nodes 1 to `count`, none of which listens yet. */
@@ -274,7 +263,6 @@ export class ScriptedCluster {
     this.runtime = this.world.addMachine("client").boot();
   }
 
-  /** Creates a cluster and starts its nodes. */
   static async start(count = 3, seed: number | string = 1): Promise<ScriptedCluster> {
     const cluster = new ScriptedCluster(count, seed);
     const started = Promise.all(cluster.nodes.map((node) => node.start()));
@@ -294,29 +282,26 @@ export class ScriptedCluster {
     for (const node of this.nodes) node.script = script;
   }
 
-  /** The addresses of the nodes. */
   get endpoints(): Address[] {
     return this.nodes.map(({ id }) => addressOf(id));
   }
 
-  /** Virtual milliseconds. */
   get nowMs(): number {
     return this.world.scheduler.nowMs;
   }
 
-  /** Node `id`. */
   node(id: NodeId): ScriptedNode {
     const node = this.nodes[id - 1];
     assert.ok(node !== undefined, `node ${id} exists`);
     return node;
   }
 
-  /** Every request of a type that any node received. */
+  /** Returns the requests of this type that any node has received. */
   received(type: ClientRequest["type"]): Exchange[] {
     return this.nodes.flatMap((node) => node.received(type));
   }
 
-  /** Applies a command once and answers it; the answer is the command. */
+  /** Applies a command unless it is a duplicate. The response echoes the command. */
   apply(
     request: ProposeRequest,
   ): Omit<Extract<ClientResponse, { type: "proposeAnswer" }>, "requestId"> {
@@ -332,12 +317,11 @@ export class ScriptedCluster {
     };
   }
 
-  /** Runs the world for `durationMs`. */
   async run(durationMs: number): Promise<void> {
     await this.world.scheduler.run({ untilMs: this.nowMs + durationMs });
   }
 
-  /** Runs the world until `promise` settles and hands on its outcome. */
+  /** Runs the simulation until `promise` settles, and returns its outcome. */
   settle<Result>(promise: Promise<Result>, withinMs?: number): Promise<Result> {
     return settle(this.world, promise, withinMs);
   }
@@ -374,7 +358,6 @@ const REQUESTS: ReadonlySet<string> = new Set<ClientRequest["type"]>([
   "readSnapshot",
 ]);
 
-/** Writes one message to a stream. */
 export function sendMessage(stream: ByteStream, message: ClientMessage): void {
   const builder = new ByteBuilder();
   writeClientMessage(builder, message);

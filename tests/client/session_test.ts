@@ -23,7 +23,7 @@ import { rejectionOf } from "../kit/rejection_of.ts";
 type Send = SessionHost["propose"];
 type Outcome = Awaited<ReturnType<Send>>;
 
-/** A client that a test answers by hand, and its clock. */
+/** A fake client. The test settles its requests and fires its timers manually. */
 class HandClient implements SessionHost {
   readonly sent: {
     readonly sequence: number;
@@ -76,7 +76,7 @@ class HandClient implements SessionHost {
     this.hasEnded = true;
   };
 
-  /** Fires the one timer that is set. */
+  /** Fires the only pending timer. */
   fire(): void {
     const [timer] = this.timers;
     assert.equal(this.timers.size, 1);
@@ -217,7 +217,7 @@ describe("a session with a cluster whose leaders fail", () => {
     await run.run(3_000);
     run.isOver = true;
     await run.settle(Promise.all(workers));
-    // Every answer came in the end, so the sum is exact.
+    // Every command received a response, so the sum must be exact.
     assert.deepEqual([run.tally.unknown, run.tally.refused], [0, 0]);
     const { value } = await run.settle(inSession.get("n"));
     assert.equal(Number(new TextDecoder().decode(value)), run.tally.applied);
@@ -242,7 +242,7 @@ describe("a session with a cluster whose leaders fail", () => {
     const session = await run.settle(run.client.openSession({ sessionTimeoutMs: 2_000 }));
     await run.run(20_000);
     await run.settle(session.propose(new Uint8Array(0)));
-    // Nobody hears the client, so it cannot say that it is there; log time goes on without it.
+    // The partition blocks the client's keep-alives while log time advances.
     const names = PEERS.map(({ id }) => `n${id}`);
     run.world.network.cut({ from: ["client"], to: names });
     await run.run(5_000);

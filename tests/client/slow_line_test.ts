@@ -1,4 +1,4 @@
-/** Clients far away, and clients that cannot reach every node. */
+/** Tests clients with high latency and clients that cannot reach every node. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { requestReportOf } from "../../src/client/pending/request_report.ts";
@@ -7,7 +7,7 @@ import { addressOf, memberOf, membersOf, ScriptedCluster } from "./scripted_node
 
 const COMMAND = new Uint8Array([1, 2, 3]);
 
-/** A cluster of three whose every way takes half of `roundTripMs`. */
+/** Starts three nodes on a network with the given round-trip time. */
 async function far(roundTripMs: number): Promise<ScriptedCluster> {
   const cluster = await ScriptedCluster.start();
   const wayMs = roundTripMs / 2;
@@ -20,7 +20,7 @@ async function far(roundTripMs: number): Promise<ScriptedCluster> {
   return cluster;
 }
 
-/** Has the leader, node 1, say of node 3 whether it has a connection to it. */
+/** Sets whether the leader, node 1, reports node 3 as reachable. */
 function leaderReaches(cluster: ScriptedCluster, reachable: boolean): void {
   const members = [...membersOf(1, 2), { ...memberOf(3), reachable }];
   cluster.node(1).status = { members };

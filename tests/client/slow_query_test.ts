@@ -1,4 +1,4 @@
-/** A query that blocks its node must not block other nodes too. A dead node is still failed over. */
+/** A query that blocks its node must not be retried on others, unless that node has died. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftClient } from "../../src/client/raft_client.ts";
@@ -9,10 +9,10 @@ import { addressOf, type Exchange, ScriptedCluster, sendMessage } from "./script
 const SLOW = Uint8Array.of(1);
 const FAST = Uint8Array.of(2);
 
-/** The limit for giving up a silent connection, with some margin. */
+/** The timeout for an unresponsive connection, plus a margin. */
 const FAILOVER_MS = 2_200;
 
-/** Node 1 leads, and the client is connected to it. A slow query blocks any node that gets it. */
+/** Connects a client to the leader, node 1. A slow query blocks any node that receives it. */
 async function start({ sendsNotice = true } = {}): Promise<{
   readonly cluster: ScriptedCluster;
   readonly client: RaftClient;

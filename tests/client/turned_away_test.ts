@@ -1,4 +1,3 @@
-/** What a client says whom no node takes for now. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { requestReportOf } from "../../src/client/pending/request_report.ts";

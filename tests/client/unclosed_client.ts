@@ -1,6 +1,6 @@
 /**
- * A program that never closes its client: it does what its first argument says with the cluster at
- * its second one, and ends when it has nothing to wait for.
+ * A program that never closes its client. Its arguments are a scenario name and an endpoint. It
+ * must exit by itself once no request is pending.
  */
 import process from "node:process";
 import { KeyValueClient, RaftClient, RaftError } from "../../mod.ts";

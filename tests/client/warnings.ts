@@ -1,6 +1,4 @@
-/** The warnings that the library prints, caught for a test. */
-
-/** What is printed while `body` runs. A process prints each warning once. */
+/** Returns the warnings printed while `body` runs. A process prints each warning only once. */
 export async function warningsOf(body: () => unknown): Promise<string[]> {
   const { warn } = console;
   const warnings: string[] = [];

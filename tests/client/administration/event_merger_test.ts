@@ -4,10 +4,9 @@ import { EventMerger } from "../../../src/client/administration/event_merger.ts"
 
 const NOW_MS = 1_800_000_000_000;
 
-/** What the nodes tell: who, how many seconds ago, what, and what belongs to it. */
 type Telling = readonly [nodeId: number, secondsAgo: number, name: string, details?: object];
 
-/** The clock of a node 3 is an hour ahead. */
+/** The clock of node 3 is an hour ahead. */
 const SKEW_MS = [0, 0, 0, 3_600_000];
 
 function merged(tellings: readonly Telling[], untilMs?: number): string[] {
@@ -63,7 +62,7 @@ describe("the events of a cluster", () => {
         [2, 1.4, "leader", { term: 3, leader: 3 }],
         [3, 1, "connected", { peer: 1 }],
         [2, 0.9, "connected", { peer: 1 }],
-        [3, 0.6, "members"], // so many that the node has not kept them
+        [3, 0.6, "members"], // The details were too large for the node to store.
         [3, 0.5, "snapshot", { index: 70, bytes: 2048 }],
         [2, 0.4, "brewed", { reason: "tea" }],
       ]),

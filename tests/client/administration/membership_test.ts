@@ -145,7 +145,7 @@ describe("RaftClient.changeMembership", () => {
       const members = membersOf(1, 2);
       cluster.leaderId = 2;
       cluster.term = 2;
-      // Joint, then appended, then committed: only the last one is made.
+      // The change counts as applied only after the final configuration is committed.
       cluster.node(2).status = { members, joint: true, configurationIndex: 8, commitIndex: 8 };
       await cluster.run(200);
       cluster.node(2).status = { members, configurationIndex: 9, commitIndex: 8 };

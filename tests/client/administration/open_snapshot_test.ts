@@ -1,11 +1,10 @@
-/** Which node a snapshot is saved from, and what happens where that one cannot open it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { InvalidRequestError, NoQuorumError, ShutdownError } from "../../../src/base/errors.ts";
 import { CLUSTER_ID, type Exchange, ScriptedCluster } from "../scripted_node.ts";
 
-/** Three nodes with a snapshot each, of which the first one leads. */
+/** Starts three nodes that each have a snapshot. Node 1 is the leader. */
 async function start(): Promise<{ cluster: ScriptedCluster; client: RaftClient }> {
   const cluster = await ScriptedCluster.start(3);
   for (const node of cluster.nodes) {

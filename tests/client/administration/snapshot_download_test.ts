@@ -1,4 +1,3 @@
-/** A snapshot on its way here: pieces in order, few asked for ahead, no failure unsaid. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { SnapshotDownload } from "../../../src/client/administration/snapshot_download.ts";
@@ -17,7 +16,6 @@ import { addressOf, CLUSTER_ID, type Exchange, ScriptedCluster } from "../script
 const PIECES = 7;
 const TOTAL_BYTES = (PIECES - 1) * SNAPSHOT_SEND_BYTES_MAX + 10;
 
-/** The bytes of the snapshot from `offset` on, one piece of them. */
 function pieceAt(offset: number): Uint8Array {
   const length = Math.min(SNAPSHOT_SEND_BYTES_MAX, TOTAL_BYTES - offset);
   return new Uint8Array(length).fill(1 + offset / SNAPSHOT_SEND_BYTES_MAX);
@@ -27,14 +25,14 @@ function offsetOf({ request }: Exchange): number {
   return (request as ReadSnapshotRequest).offset;
 }
 
-/** Answers a question for a piece as a sound node does. */
+/** Responds to a chunk request as a healthy node does. */
 function answer(exchange: Exchange): boolean {
   const offset = offsetOf(exchange);
   exchange.reply({ type: "snapshotData", offset, data: pieceAt(offset) });
   return true;
 }
 
-/** Node 1, with a snapshot; what it does with questions for pieces a test says. */
+/** Node 1 with a snapshot. Tests replace `onRead` and `onOpen` to change its responses. */
 class Source {
   readonly cluster: ScriptedCluster;
   onRead: (exchange: Exchange) => boolean = answer;
@@ -62,7 +60,7 @@ class Source {
     return new Source(await ScriptedCluster.start(1));
   }
 
-  /** The places that were asked for. */
+  /** The indexes of the chunks that were requested. */
   get asked(): number[] {
     const reads = this.cluster.received("readSnapshot");
     return reads.map((exchange) => offsetOf(exchange) / SNAPSHOT_SEND_BYTES_MAX);
@@ -78,7 +76,7 @@ class Source {
     });
   }
 
-  /** Opens it, and draws it to its end or to the error that it ends with. */
+  /** Opens the snapshot and reads it until it ends or fails. */
   async draw(): Promise<{ readonly chunks: Uint8Array[]; readonly error: unknown }> {
     const download = await this.cluster.settle(this.open());
     const chunks: Uint8Array[] = [];
@@ -163,7 +161,7 @@ describe("SnapshotDownload", () => {
     source.onRead = (exchange) => {
       const piece = offsetOf(exchange) / SNAPSHOT_SEND_BYTES_MAX;
       if (piece < 2) return answer(exchange);
-      // Asked for once the first two were taken.
+      // The client requests this chunk after the first two were consumed.
       if (piece === 1 + BACKUP_READS_AHEAD) source.cluster.node(1).kill();
       return true;
     };

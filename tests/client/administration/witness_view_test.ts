@@ -1,4 +1,3 @@
-/** Whose word of the witness counts where the answers differ. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { viewWitness } from "../../../src/client/administration/witness_view.ts";
@@ -6,7 +5,7 @@ import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.t
 
 describe("viewWitness", () => {
   it("does not go by a server that has missed the loss of its vote", () => {
-    // Node 1, which has the one copy, is down.
+    // Node 1 holds the only copy of the data and is down.
     const members = (voters: number[]) =>
       [1, 2, 3].map((id) => ({ id, voter: voters.includes(id), reachable: id !== 1 }));
     const both = { term: 3, drained: [], witness: { ...UNKNOWN_WITNESS, id: 3 } };

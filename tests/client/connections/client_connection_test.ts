@@ -18,7 +18,7 @@ import {
   sendMessage,
 } from "../scripted_node.ts";
 
-/** A query, and what became of it. */
+/** A query that records its outcome. */
 class RecordedRequest implements ConnectionRequest {
   readonly message: Extract<ConnectionRequest["message"], { type: "query" }>;
   readonly deadlineMs: number;
@@ -48,7 +48,7 @@ class RecordedRequest implements ConnectionRequest {
   }
 }
 
-/** A connection to node 1, and what its owner heard. */
+/** Connects to node 1 and records the callbacks to the connection's owner. */
 function connect(cluster: ScriptedCluster, runtime: Runtime = cluster.runtime) {
   const events: { opened: HelloReply | null; closed: SendFailure | null } = {
     opened: null,
@@ -67,7 +67,7 @@ function connect(cluster: ScriptedCluster, runtime: Runtime = cluster.runtime) {
   return { connection, events };
 }
 
-/** The same runtime, with every write of the streams that it dials noted. */
+/** Wraps `runtime` to record every write on outgoing streams. */
 function countWrites(runtime: Runtime, writes: Uint8Array[]): Runtime {
   return dialingBy(runtime, async (options) => {
     const stream = await runtime.network.connect(options);
@@ -80,7 +80,7 @@ function countWrites(runtime: Runtime, writes: Uint8Array[]): Runtime {
   });
 }
 
-/** The same runtime, with the way noted in which each stream that it dials is ended. */
+/** Wraps `runtime` to record whether each outgoing stream is closed or destroyed. */
 function noteEndings(runtime: Runtime, endings: string[]): Runtime {
   return dialingBy(runtime, async (options) => {
     const stream = await runtime.network.connect(options);
@@ -215,7 +215,7 @@ describe("ClientConnection", () => {
     cluster.node(1).script = () => true;
     const { connection } = connect(cluster);
     const now = cluster.runtime.clock.nowMs();
-    // Sooner than a hello can be answered.
+    // This deadline expires before the handshake can complete.
     const early = new RecordedRequest(now + 0.125);
     const late = new RecordedRequest(now + 5_000);
     connection.send(early);

@@ -1,4 +1,3 @@
-/** A client whose endpoints lead to two clusters writes to neither. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftClient } from "../../../src/client/raft_client.ts";
@@ -8,7 +7,7 @@ import { ScriptedCluster } from "../scripted_node.ts";
 const COMMAND = new Uint8Array([1, 2, 3]);
 const OTHER = "bb".repeat(16);
 
-/** Node 1 has founded a cluster of its own: it leads it, and knows nobody else. */
+/** Makes node 1 the leader and only member of a separate cluster. */
 function found(cluster: ScriptedCluster): void {
   const node = cluster.node(1);
   node.helloReply = { clusterId: OTHER };
@@ -36,7 +35,7 @@ async function checkRefused(cluster: ScriptedCluster, asked: Promise<unknown>): 
   );
   assert.match(error.message, new RegExp(`n1:7238 to ${OTHER}`));
   assert.match(error.message, /n[23]:7238.* to (?!b)/);
-  // Who types commands is told of commands, and who writes a program of options.
+  // The suggested fix names commands for CLI users and options for library users.
   assert.match(commandFixOf(error).join("\n"), /raft status -e n1:7238\n.* --bootstrap /);
   assert.match(error.fix.join("\n"), /formation\.kind "bootstrap"/);
 }

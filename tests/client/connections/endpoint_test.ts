@@ -1,11 +1,11 @@
-/** A client whose open connection was made while a name led to the wrong node. */
+/** Tests a client that connected while a host name resolved to the wrong node. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
 import { MembershipWorld } from "../../server/node/cluster/membership_world.ts";
 
-/** A client of three nodes. `names` overrides where a name leads; null makes its lookup fail. */
+/** Creates a client of three nodes. `names` overrides name resolution; null makes it fail. */
 async function clientWith(names: Record<string, string | null>, endpoint = "node-1:7238") {
   const world = await MembershipWorld.grown("stale", 3);
   const booted = world.world.addMachine("client").boot();
@@ -26,7 +26,7 @@ async function clientWith(names: Record<string, string | null>, endpoint = "node
     },
   };
   const client = new RaftClient(runtime, { endpoints: [endpoint] });
-  /** The ids of the nodes that respond, after a few seconds of polling. */
+  /** Polls for a few seconds and returns the ids of the nodes that respond. */
   const poll = async (): Promise<number[]> => {
     for (let round = 0; round < 2; round += 1) {
       await world.result(client.statusOfAll());

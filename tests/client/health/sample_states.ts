@@ -13,11 +13,11 @@ export interface StateOptions {
   /** 0 for none. */
   readonly leader?: number;
   readonly learners?: readonly number[];
-  /** Their processes have ended, and their hosts refuse connections. */
+  /** Nodes whose processes have exited, so their hosts refuse connections. */
   readonly down?: readonly number[];
-  /** Neither the client nor any other node reaches them. */
+  /** Nodes that neither the client nor any other node can reach. */
   readonly unreachable?: readonly number[];
-  /** They are healthy, but the client cannot reach them. */
+  /** Healthy nodes that the client cannot reach. */
   readonly hidden?: readonly number[];
   /** Pairs of running nodes without a connection. */
   readonly cuts?: readonly (readonly [number, number])[];
@@ -27,7 +27,7 @@ export interface StateOptions {
   readonly fields?: Readonly<Record<number, Partial<StatusResponse>>>;
 }
 
-/** What a client gets when it requests the status of every member. */
+/** Returns the result that `statusOfAll` would give for this state. */
 export function survey(options: StateOptions = {}): MemberStatus[] {
   const { count = 3, leader = 1, learners = [], down = [], unreachable = [], cuts = [] } = options;
   const ids = Array.from({ length: count }, (_, at) => at + 1);
@@ -63,7 +63,6 @@ export function note(code: NoteCode): Partial<StatusResponse> {
   return { notes: [`a note about ${code}`], noteCodes: [code] };
 }
 
-/** The verdict for these probes. */
 export function verdictOf(probes: readonly MemberStatus[]): VerdictFields {
   return verdictFields(assessCluster(clusterStateOf(probes)));
 }

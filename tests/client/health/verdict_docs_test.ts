@@ -11,7 +11,7 @@ it("docs/reference/health.md lists every reason code with its severity", () => {
   const listed = [...rows].flatMap(([, codes, severity]) =>
     codes!.split(", ").map((code) => `${code} ${severity}`)
   );
-  // A step of the fix for `other_cluster` is a note, but not a finding.
+  // `other_cluster_fix` is a note with a repair step. It never becomes a finding.
   const expected = [...DERIVED_CODES, ...NOTE_CODES].filter((code) => code !== "other_cluster_fix")
     .map((code) => `\`${code}\` ${finding(code, "").severity}`);
   assert.deepEqual(new Set(listed), new Set(expected));

@@ -1,4 +1,4 @@
-/** The rules of the verdict. tests/tools/cli/cluster/health_surfaces_test.ts covers its renderers. */
+/** See tests/tools/cli/cluster/health_surfaces_test.ts for how the verdict is rendered. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";

@@ -19,7 +19,7 @@ import { ScriptedCluster } from "../scripted_node.ts";
 
 const decoder = new TextDecoder();
 
-/** A cluster whose leader keeps a real store. */
+/** Starts a scripted cluster whose leader runs a real KeyValueStore. */
 async function startStore() {
   const cluster = await ScriptedCluster.start(1);
   const store = new KeyValueStore();

@@ -1,4 +1,4 @@
-/** A watch tells every change once and in order, whatever becomes of the nodes that tell it. */
+/** A watch delivers every change once and in order, even if nodes fail. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
@@ -27,7 +27,7 @@ function changeOf(revision: number, value: Bytes = Uint8Array.of(revision)): KvC
   return { op: "put", ...entry, previous: null };
 }
 
-/** Nodes that tell watches by hand, and a client of them. */
+/** A client and scripted nodes. The test sends each watch response itself. */
 class WatchedWorld {
   readonly cluster: ScriptedCluster;
   readonly client: RaftClient;
@@ -47,7 +47,7 @@ class WatchedWorld {
     return new WatchedWorld(await ScriptedCluster.start(count));
   }
 
-  /** The watch that was asked for last, once one was after the first `count`. */
+  /** Waits until more than `count` watch requests have arrived and returns the latest. */
   async asked(count = 0): Promise<{ exchange: Exchange; node: number; from: number }> {
     const all = () => this.cluster.received("watch").sort((one, other) => one.atMs - other.atMs);
     const untilMs = this.cluster.nowMs + 60_000;
@@ -58,7 +58,7 @@ class WatchedWorld {
     return { exchange, node, from: decodeKvWatch(exchange.request.watch).from };
   }
 
-  /** The revisions of the next changes. */
+  /** Reads the next `count` changes and returns their revisions. */
   async take(watch: KeyValueWatch, count: number): Promise<number[]> {
     const revisions: number[] = [];
     while (revisions.length < count) {
@@ -116,7 +116,7 @@ describe("KeyValueClient.watch", () => {
       const opened = Array.from({ length: CLIENT_WATCHES_STARTING_MAX + 1 }, open);
       const { clock } = cluster.runtime;
       const nowMs = clock.nowMs.bind(clock);
-      // The loop that opens them takes its time, in which nothing is sent or heard.
+      // Simulates that opening the watches blocked the event loop for 600 ms.
       if (isBusy) clock.nowMs = () => nowMs() + 600;
       for (const error of await cluster.settle(Promise.all([opened[0], opened.at(-1)]))) {
         assert.match(error.message, isBusy ? /busy for 6\d\dms.*2048/ : /^No leader or no quorum/);
@@ -184,7 +184,7 @@ describe("KeyValueClient.watch", () => {
     first.exchange.refuse("noQuorum");
     const second = await world.asked(1);
     assert.deepEqual([second.from, second.node === first.node], [11, false]);
-    // It says nothing any more, to nobody.
+    // The node stops responding to all requests.
     world.cluster.node(second.node).script = () => true;
     const third = await world.asked(2);
     assert.ok(world.cluster.nowMs - second.exchange.atMs < 4_000);
@@ -209,7 +209,7 @@ describe("KeyValueClient.watch", () => {
     await world.cluster.run(100);
     const [cancel] = world.cluster.received("cancelWatch");
     assert.equal(cancel?.request.requestId, exchange.request.requestId);
-    // What was under way comes all the same.
+    // A response that was already in flight still arrives.
     tell(exchange, 4, [changeOf(4)]);
     assert.deepEqual(await world.take(watch, 2), [2, 3]);
     assert.equal(world.cluster.received("watch").length, 1);
@@ -347,7 +347,7 @@ describe("KeyValueClient.watch", () => {
     using client = new RaftClient({ runtime: cluster.runtime, endpoints: [addressOf(1)] });
     const waiting = new KeyValueClient(client).watch("key").next();
     tell((await world.asked()).exchange, 10);
-    // Nothing changes, and nobody asks anything.
+    // The cluster and the client are idle.
     await cluster.run(10_000);
     cluster.node(1).kill();
     const { exchange, from } = await world.asked(1);

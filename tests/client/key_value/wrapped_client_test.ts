@@ -1,4 +1,4 @@
-/** A store on a client that a program has wrapped, for traces or retries. */
+/** Programs wrap a client, for example to add tracing or retries. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";

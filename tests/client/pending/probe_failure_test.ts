@@ -1,4 +1,3 @@
-/** The codes by which `statusOfAll` and request reports state why a node did not respond. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ProbeFailure } from "../../../src/client/pending/probe_failure.ts";
@@ -10,7 +9,7 @@ import { withUninitializedPrefix } from "../../../src/core/wire/messages/legacy_
 import { TestAuthority } from "../../e2e/kit/certificates.ts";
 import { addressOf, ScriptedCluster } from "../scripted_node.ts";
 
-/** The failure of node 3, after `prepare` has changed a healthy cluster. */
+/** Applies `prepare` to a healthy cluster and returns the probe failure of node 3. */
 async function failureAfter(
   prepare: (cluster: ScriptedCluster) => void,
 ): Promise<ProbeFailure | null> {

@@ -1,4 +1,3 @@
-/** What of a client keeps its process alive, and that nothing is left of one that was closed. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
@@ -16,9 +15,9 @@ import { addressOf, ScriptedCluster } from "../scripted_node.ts";
 
 const COMMAND = new Uint8Array([1, 2, 3]);
 
-/** A simulated runtime that minds what a process would wait for. */
+/** A simulated runtime that tracks the handles that would keep a process alive. */
 class WatchedRuntime {
-  /** Whatever is there, and whether it keeps the process from ending. */
+  /** Maps each open timer, dial and stream to whether it keeps the process alive. */
   readonly handles = new Map<unknown, boolean>();
   readonly runtime: Runtime;
 

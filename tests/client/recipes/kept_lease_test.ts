@@ -10,7 +10,7 @@ import { type ClientMachine, RecipeWorld } from "./recipe_world.ts";
 
 const TTL_MS = 6_000;
 
-/** A client whose key lives as long as its lease. */
+/** Creates a client that keeps a lease alive, and a key attached to that lease. */
 async function keeper(world: RecipeWorld): Promise<ClientMachine & { lease: KeptLease }> {
   const machine = world.client("keeper");
   const { store, runtime } = machine;
@@ -36,7 +36,7 @@ describe("keepLease", () => {
   });
 
   it("is lost with a third of its time left, before any key of it is gone", async () => {
-    // Leaders change meanwhile: the time of the cluster may only go slower by that.
+    // Some seeds also change the leader, which may only slow down the cluster's clock.
     for (let seed = 1; seed <= 4; seed += 1) {
       const world = new RecipeWorld(seed);
       const keeping = await keeper(world);
@@ -47,7 +47,7 @@ describe("keepLease", () => {
       await world.pass(seed * 700);
       world.cutOff(keeping);
       if (seed % 2 === 0) await world.changeLeader();
-      // The lease is over for its holder only when this is; its key is there until then.
+      // The key must exist until `remainingMs` reaches 0 for the holder.
       await world.pass(lease.remainingMs - 200);
       assert.equal(await world.settle(other.store.getText("here")), "yes");
       while (await world.settle(other.store.getText("here")) !== null) await world.pass(10);

@@ -15,13 +15,12 @@ import { type ClientMachine, RecipeWorld } from "./recipe_world.ts";
 
 const TTL_MS = 6_000;
 
-/** What was given, or the test fails. */
+/** Returns the outcome, or fails the test if it is an error. */
 function given<T>(outcome: T | Error): T {
   assert.ok(!(outcome instanceof Error), String(outcome));
   return outcome;
 }
 
-/** Has a machine wait for a lock. */
 function waitFor({ store, runtime }: ClientMachine, signal?: AbortSignal): Promise<HeldLock> {
   return acquireLock(store, "a", { ttlMs: TTL_MS, runtime, ...(signal ? { signal } : {}) });
 }
@@ -43,7 +42,7 @@ describe("acquireLock", () => {
         await allAreThere;
         await lock.release();
       }));
-      // Keys below its name that are none of it.
+      // These keys are under the lock's prefix but are not part of its queue.
       if (name === "one") {
         const { id: leaseId } = given(await world.settle(reader.store.grantLease(3_600_000)));
         const lifetime = { type: "lease", leaseId } as const;
@@ -237,7 +236,7 @@ describe("breakLock", () => {
 describe("campaign", () => {
   it("tells who leads, and what that one says", async () => {
     const world = new RecipeWorld(4);
-    // With the mark that some editors put in front of a text.
+    // The name starts with a byte order mark.
     const name = "\ufeffb";
     const heard: (string | null)[] = [];
     const stop = new AbortController();

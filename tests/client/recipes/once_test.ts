@@ -9,7 +9,7 @@ const WITHIN_MS = 20_000;
 const SHORT_MS = 3_000;
 const TTL_MS = 2_000;
 
-/** A run of the job, which goes on until the test ends it. */
+/** A run of the job. It continues until the test ends it. */
 interface Run {
   readonly machine: ClientMachine;
   readonly attempt: number;
@@ -21,7 +21,7 @@ class OnceWorld extends RecipeWorld {
   readonly runs: Run[] = [];
   #count = 0;
 
-  /** Another machine comes; resolves to the state that it is told, or to what it throws. */
+  /** Calls `runOnce`, by default on a new machine. Resolves to the result, state or error. */
   come(
     options: Partial<OnceOptions> = {},
     machine = this.client(`machine ${this.#count++}`),
@@ -38,7 +38,7 @@ class OnceWorld extends RecipeWorld {
       );
   }
 
-  /** A machine that calls now, and reaches the cluster once the network is repaired. */
+  /** Calls `runOnce` on a machine that is partitioned until the network is repaired. */
   comeCutOff({ skewMs = 0 } = {}): Promise<string> {
     const machine = this.client("late");
     this.world.machines.find(({ name }) => name === "late")!.clock.stepWall(skewMs);
@@ -46,7 +46,7 @@ class OnceWorld extends RecipeWorld {
     return this.come({ withinMs: SHORT_MS, timeoutMs: Infinity }, machine);
   }
 
-  /** Waits for the run of this number, from 1 on, and some more for one that must not be. */
+  /** Waits for run `number` (counted from 1) and checks that no extra run starts. */
   async run(number: number): Promise<Run> {
     await this.until(() => this.runs.length >= number, `run ${number}`);
     await this.pass(200);
@@ -54,14 +54,14 @@ class OnceWorld extends RecipeWorld {
     return this.runs[number - 1]!;
   }
 
-  /** What they are told, in the order of the alphabet. */
+  /** Waits for the callers and returns their outcomes in alphabetical order. */
   async told(comers: readonly Promise<string>[]): Promise<string[]> {
     const states = await this.settle(Promise.all(comers)) as string[];
     return states.sort((a, b) => a < b ? -1 : 1);
   }
 }
 
-/** The wall clock of a host that is neither ahead nor behind. */
+/** Returns the wall clock time of a host without clock skew. */
 function wallMsOf(world: OnceWorld): number {
   return world.client("clock").runtime.clock.wallMs();
 }

@@ -4,33 +4,32 @@ import type { Runtime } from "../../../src/base/runtime/runtime.ts";
 import { machineName } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { ClusterWorld } from "../../server/node/cluster_world.ts";
 
-/** A machine with a client of the cluster. */
 export interface ClientMachine {
   readonly name: string;
   readonly runtime: Runtime;
   readonly store: KeyValueClient;
 }
 
-/** Three nodes on virtual time, and machines with clients, which can be cut off. */
+/** Three nodes on virtual time, and client machines that can be partitioned from them. */
 export class RecipeWorld extends ClusterWorld {
   constructor(seed: number) {
     super(seed, { nodeCount: 3 });
   }
 
-  /** A machine of its own for a client. */
+  /** Creates a client on a new machine. */
   client(name: string): ClientMachine {
     const runtime = this.world.addMachine(name).boot();
     const client = new RaftClient(runtime, { endpoints: this.cluster.addresses });
     return { name, runtime, store: new KeyValueClient(client) };
   }
 
-  /** Has nothing pass between a client and the cluster any more. */
+  /** Partitions a client from all nodes, in both directions. */
   cutOff({ name }: ClientMachine): void {
     const nodes = this.cluster.nodes.map(({ id }) => machineName(id));
     this.world.network.cut({ from: [name], to: nodes, bothWays: true });
   }
 
-  /** Kills the leader, and starts it again once there is another one. */
+  /** Kills the leader and restarts it after another node has been elected. */
   async changeLeader(): Promise<void> {
     const leader = this.cluster.leader!;
     this.cluster.crash(leader, "kill");
@@ -38,7 +37,7 @@ export class RecipeWorld extends ClusterWorld {
     this.cluster.start(leader);
   }
 
-  /** Has no node run for a while. */
+  /** Kills all nodes and restarts them after `milliseconds`. */
   async standStill(milliseconds: number): Promise<void> {
     const { nodes } = this.cluster;
     for (const node of nodes) this.cluster.crash(node, "kill");
