@@ -1,10 +1,9 @@
 /**
- * The consensus core and the state machine are functions of their inputs.
+ * The consensus core and the state machine must depend only on their inputs.
  *
- * The compiler settings of src/core/consensus/tsconfig.json reject every name that reaches the outside;
- * the gate applies them to the folder, and this test proves that they reject. What the language
- * itself offers, such as the clock in `Date.now`, is found in the syntax tree: tidy_test.ts looks
- * through every file.
+ * src/core/consensus/tsconfig.json makes the compiler reject every host API, and this test verifies
+ * that. Impure built-ins such as `Date.now` are found in the syntax tree instead. tidy_test.ts runs
+ * that check on every file.
  */
 import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
@@ -30,10 +29,10 @@ const forbiddenNames = [
   "Buffer",
 ];
 
-/** The compiler's own declarations: parsed once. */
+/** Caches the compiler's library declarations, so that they are parsed only once. */
 const declarations = new Map<string, ts.SourceFile | undefined>();
 
-/** What the compiler says about a file that would lie in src/core/consensus with this text. */
+/** Returns the diagnostics for a file with this text in src/core/consensus. */
 function compileInConsensus(text: string): ts.Diagnostic[] {
   const configFile = join(consensus, "tsconfig.json");
   const { config } = ts.readConfigFile(configFile, ts.sys.readFile);

@@ -1,4 +1,4 @@
-/** The black boxes of whole nodes, on virtual time. */
+/** Tests the flight recorder of full nodes on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { unpack } from "../../../src/core/black_box/packing.ts";
@@ -13,7 +13,7 @@ import { put } from "../state_machine/key_value/watched_replica.ts";
 const PATH = "data/black_box";
 const COMMAND = encodeKvCommand(put("key", "value"));
 
-/** A node alone, which has taken a command. */
+/** Starts a single-node cluster that has applied one command. */
 async function loneWorld() {
   const world = new ClusterWorld(1, { nodeCount: 1, blackBoxBytes: BLACK_BOX_BYTES_MIN });
   await world.propose(COMMAND);
@@ -21,7 +21,7 @@ async function loneWorld() {
   return { world, node: world.node(1) };
 }
 
-/** What its file holds. */
+/** Returns the records in the node's flight recorder file. */
 function savedBy({ machine }: SimulatedNode) {
   return sectionsOf(machine.disk.content(PATH)!).flatMap(({ content }) => [...unpack(content)])
     .flatMap(({ stored }) => stored.map(decodeStored));

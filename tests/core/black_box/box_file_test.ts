@@ -6,7 +6,7 @@ import type { File } from "../../../src/base/runtime/runtime.ts";
 
 const BYTES_MAX = 300 * PAGE_BYTES;
 
-/** A black box on a file in memory, which tells how many pages each write had. */
+/** Opens a BoxFile in memory and records the number of pages in each write. */
 async function openBox() {
   const disk = { bytes: new Uint8Array(BYTES_MAX), size: 0, writes: [] as number[] };
   const file = {

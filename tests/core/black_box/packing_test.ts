@@ -7,7 +7,7 @@ import { valuesOf } from "../../kit/slice.ts";
 
 const field = fc.oneof(fc.nat(3), fc.nat(), fc.maxSafeNat());
 
-/** Rows of one kind have one length. */
+/** All rows of the same kind have the same length. */
 const row = fc.integer({ min: 1, max: 30 }).chain((kind) =>
   fc.array(field, { minLength: 1 + kind % 12, maxLength: 1 + kind % 12 })
     .map((fields) => [kind, ...fields])

@@ -6,7 +6,7 @@ import { BLACK_BOX_CALM_MS } from "../../../src/base/limits.ts";
 
 const NOTHING = new Uint8Array(0);
 
-/** Adds a stretch of so many pages, the last one not full, whose bytes are its number. */
+/** Adds a section of `count` pages, filled with its number. The last page is not full. */
 function add(
   pages: Pages,
   number: number,
@@ -67,7 +67,7 @@ describe("Pages", () => {
     const before = new Pages(20 * PAGE_BYTES, NOTHING);
     for (const number of [1, 2, 3]) add(before, number, { count: 3 });
     const left = readAll(before);
-    // The second page of the second stretch, and the first one of the third.
+    // Corrupt the second page of section 2 and the first page of section 3.
     for (const place of [4, 6]) left[place * PAGE_BYTES + 100]! ^= 1;
     const pages = new Pages(20 * PAGE_BYTES, left);
     add(pages, 4);

@@ -13,14 +13,14 @@ import {
 import { appendEntries } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 
-/** A message from node 2, and the one answer to it. */
+/** Delivers a request from node 2 and returns the only response. */
 function answerTo(node: CoreNode, fields: Parameters<typeof appendEntries>[0]) {
   node.receive(2, appendEntries(fields));
   const answer = onlyAnswer(node, "appendEntriesResponse");
   return answer;
 }
 
-/** A message from node 2 that must be accepted; returns what it acknowledges. */
+/** Delivers a request from node 2, expects success and returns the match index. */
 function matchOf(node: CoreNode, fields: Parameters<typeof appendEntries>[0]): number {
   const answer = answerTo(node, fields);
   assert.ok(answer.accepted, "the request is refused");

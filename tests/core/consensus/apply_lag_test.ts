@@ -1,11 +1,11 @@
-/** What the core does with a state machine that is behind. */
+/** Tests how the core handles a node that is "behind": its state machine lags the commit index. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PROMOTION_WAIT_ELECTION_TIMEOUTS } from "../../../src/base/limits.ts";
 import { CoreCluster } from "../../../src/tools/simulator/cores/cluster.ts";
 import type { MemberAction, NodeId } from "../../../src/base/types.ts";
 
-/** Three voters. Node 1 leads, and has the reports of the nodes that are `behind`. */
+/** Creates three voters led by node 1, which knows that the given nodes are behind. */
 function clusterWith(behind: readonly NodeId[]): CoreCluster {
   const cluster = new CoreCluster({ nodes: 3 });
   cluster.elect(1);
@@ -41,7 +41,7 @@ function change(cluster: CoreCluster, ...steps: (readonly [MemberAction, NodeId]
   cluster.stabilize();
 }
 
-/** Node 3 is a learner that is behind, and is waiting for its promotion. */
+/** Creates a cluster in which learner 3 is behind and awaits promotion. */
 function waitingLearner(): CoreCluster {
   const cluster = clusterWith([3]);
   change(cluster, ["demote", 3]);

@@ -1,4 +1,4 @@
-/** Checkpoints of cores. That a resumed one does the same is shown by the incidents' replays. */
+/** The incident replay tests verify that a resumed core behaves like the original. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, it } from "node:test";
@@ -11,7 +11,7 @@ import { loneLeader } from "../../kit/core_lone_node.ts";
 
 const FOLDER = new URL("../../../src/core/consensus/", import.meta.url);
 
-/** What is worked out anew, or is no state. */
+/** Private fields that a checkpoint omits because they are derived or are not state. */
 const LEFT_OUT = {
   Consensus: ["state", "formatReported"],
   Inflights: ["messages", "head", "bytes"],

@@ -27,7 +27,7 @@ describe("commit", () => {
   });
 
   it("ancestor A1: Figure 8 overwrites an entry that only looked committed", () => {
-    // (a), (b): S1 led term 2 and its entry 2 reached S2; S5 led term 3 and keeps its own entry 2.
+    // (a), (b): S1 led term 2 and replicated entry 2 to S2. S5 led term 3 and has its own entry 2.
     const logs = { 1: [1, 2], 2: [1, 2], 3: [1], 4: [1], 5: [1, 3] };
     const cluster = new CoreCluster({ nodes: 5, logs });
     for (const id of [1, 2, 3, 4]) {
@@ -35,7 +35,7 @@ describe("commit", () => {
       cluster.node(id).fire("leaderContact");
     }
     cluster.drop();
-    // (c): S1 leads term 4. Entry 2 reaches S3, and so a majority; entry 3 of term 4 nobody.
+    // (c): S1 leads term 4. Entry 2 reaches S3, making a majority. Entry 3 is not replicated.
     cluster.cut(1, 5);
     cluster.node(1).entriesPerMessageMax = 1;
     cluster.node(1).fire("election");

@@ -1,4 +1,3 @@
-/** What changes make of a configuration, and which of them are refused. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { cliText } from "../../../src/base/advice.ts";
@@ -56,7 +55,6 @@ const allUp: ChangeFacts = {
   joinerFormatMax: null,
 };
 
-/** Facts where these nodes are down, or learners have not caught up. */
 function facts(options: { down?: readonly NodeId[]; behind?: readonly NodeId[] }): ChangeFacts {
   const { down = [], behind = [] } = options;
   return {
@@ -72,7 +70,7 @@ function facts(options: { down?: readonly NodeId[]; behind?: readonly NodeId[] }
   };
 }
 
-/** "add 4" and the like. */
+/** Parses changes such as "add 4". */
 function changes(...texts: readonly string[]): MemberChange[] {
   return texts.map((text) => {
     const [action, id] = text.split(" ");
@@ -80,7 +78,7 @@ function changes(...texts: readonly string[]): MemberChange[] {
   });
 }
 
-/** "1 2 3 | 4+ 5": voters, learners, and a plus where one is to be promoted. */
+/** Formats as "1 2 3 | 4+ 5": voters, then learners. A plus marks a pending promotion. */
 function show({ voters, learners, promotions }: Configuration): string {
   const names = learners.map(({ id }) => `${id}${promotions.includes(id) ? "+" : ""}`);
   return `${voters.map(({ id }) => id).join(" ")} | ${names.join(" ")}`.trimEnd();
@@ -89,7 +87,7 @@ function show({ voters, learners, promotions }: Configuration): string {
 const voters123 = configurationOf([1, 2, 3]);
 const learners45 = configurationOf([1, 2, 3], { learners: [4, 5] });
 
-/** The target of changes, or the reason of the refusal. */
+/** Returns the formatted target configuration, or the reason and message of the refusal. */
 function plan(
   current: Configuration,
   texts: readonly string[],
@@ -99,7 +97,7 @@ function plan(
   return refusal === null ? show(target) : `${refusal.reason}: ${refusal.message}`;
 }
 
-/** The target, or the reason and the words of the refusal. */
+/** Like `plan`, but takes parsed changes and also checks the legacy error code. */
 function outcome(
   current: Configuration,
   wanted: readonly MemberChange[],
@@ -483,13 +481,13 @@ describe("planChange with a witness", () => {
 
 const latest: Configuration = { ...voters123, format: SPARE_FORMAT };
 
-/** What the data directory with this number asks for; it is where no member is unless told. */
+/** A request for an automatically assigned id. By default, the address is an unused one. */
 function asking(directory: number, given: Partial<MemberChange> = {}): MemberChange {
   const instanceId = directory.toString(16).padStart(32, "d");
   return { action: "addSpare", id: ANY_ID, address: `new${directory}:1`, instanceId, ...given };
 }
 
-/** What is committed in the end; a data directory that has no id yet answers nobody. */
+/** Returns the final configuration, after any joint phase. Fails if the change is refused. */
 function after(
   current: Configuration,
   wanted: readonly MemberChange[],
@@ -694,7 +692,7 @@ describe("planChange for a member that gives up its vote", () => {
     const waits =
       /^in_progress: Cannot suspend the vote of node \d for a repair because it responded recently$/;
     assert.match(outcome(voters123, suspend(3)), waits);
-    // Its connection has ended, and its last answer still counts.
+    // The member is disconnected, but the leader still considers it caught up.
     assert.match(outcome(learners45, suspend(4), { isUp: (id) => id !== 4 }), waits);
     assert.match(outcome(pair, suspend(9), { isUp: (id) => id !== 9 }), waits);
   });

@@ -1,11 +1,11 @@
-/** A token of a follower's clock is proven by a round that started after it came, and no other. */
+/** A follower's age token is proven only by a round that started after the leader received it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { loneLeader, loneNode, sentTo } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 
-/** A leader of term 1 among three nodes; what it said is taken out. */
+/** Creates the term 1 leader of three nodes, with its outgoing messages cleared. */
 function leader(): CoreNode {
   const node = loneLeader();
   node.takeOutgoing();
@@ -16,7 +16,7 @@ function answer(node: CoreNode, from: number, readSequence: number, ageToken = 0
   node.receive(from, accepted({ matchIndex: 1, readSequence, ageToken }));
 }
 
-/** The tokens that the next heartbeat tells a node. */
+/** Sends a heartbeat and returns the proven tokens that it carries to node `to`. */
 function toldTo(node: CoreNode, to: number): number[] {
   node.fire("heartbeat");
   return sentTo(node, to).map((message) => {

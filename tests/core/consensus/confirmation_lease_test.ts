@@ -116,7 +116,7 @@ describe("lease", () => {
 });
 
 describe("promise", () => {
-  /** A follower that has answered a leader. */
+  /** Creates a follower that has given its leader a lease promise (a promise not to vote). */
   function promised(options: Parameters<typeof loneNode>[0] = {}): CoreNode {
     const node = loneNode({ promiseMs: PROMISE_MS, ...options });
     node.receive(2, appendEntries({ readSequence: 7 }));
@@ -137,7 +137,7 @@ describe("promise", () => {
 
   it("trap 42: lasts although the leader is forgotten, for votes, pre-votes and itself", () => {
     const node = promised();
-    // A higher term that a late answer brings makes it forget its leader, not its promise.
+    // A late response with a higher term clears the leader id, but not the promise.
     node.receive(3, accepted({ term: 5 }));
     node.takeOutgoing();
     for (const preVote of [true, false]) {
@@ -155,7 +155,7 @@ describe("promise", () => {
   it("trap 42: outlasts an expiry that was overtaken by what renewed it", () => {
     const node = promised();
     node.takeOutgoing();
-    // Both are read in one turn, after the process stood still: the timer was that of before.
+    // After a process pause, a renewal and the old timer's expiry arrive in the same batch.
     node.core.step({ type: "message", from: 2, message: appendEntries({ readSequence: 8 }) });
     node.core.step({ type: "timer", timer: "promise" });
     node.fire("election");

@@ -19,7 +19,7 @@ function ask(node: CoreNode, readId: number): void {
   node.run({ type: "readIndex", readId });
 }
 
-/** The confirmation rounds that left for node 2. */
+/** Returns the read sequences of the requests sent to node 2. */
 function roundsTo2(node: CoreNode): number[] {
   return sentTo(node, 2).map((message) => {
     assert.ok(message.type === "appendEntriesRequest");
@@ -27,7 +27,6 @@ function roundsTo2(node: CoreNode): number[] {
   });
 }
 
-/** The answer of a leader to a read of another node. */
 function readAnswer(fields: { term: number; readId: number; readIndex: number | null }): Message {
   return { type: "readIndexResponse", ...fields };
 }
@@ -76,7 +75,7 @@ describe("read_index", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
     const index = cluster.propose(1, "a");
-    // Node 2 has the entry, and has not heard that it is committed.
+    // Node 2 has the entry, but does not know that it is committed.
     cluster.stabilize();
     const before = cluster.node(2).core.commitIndex;
     cluster.crash(1);
@@ -299,7 +298,9 @@ describe("read_index", () => {
   });
 });
 
-/** Reads of node 2 and of this node, in the round under way and behind it. */
+/**
+ * Creates a queue with local reads and reads from node 2, both in the current round and waiting.
+ */
 function filledQueue(): ReadQueue {
   const queue = new ReadQueue();
   queue.readSequence = 4;

@@ -12,7 +12,7 @@ import {
 import { accepted, appendEntries, rejected, requestVote, vote } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 
-/** Node 2 of four, which has not heard node 4, its leader, for an election timeout. */
+/** Creates node 2 of four. Its leader, node 4, has been unreachable for one election timeout. */
 function nodeOfSilentLeader(promiseMs = 0): CoreNode {
   const node = loneNode({ id: 2, voters: [1, 2, 3, 4], currentTerm: 1, promiseMs });
   node.receive(4, appendEntries({ term: 2 }));
@@ -101,7 +101,7 @@ describe("election", () => {
   it("trap 8: a node at a higher term that is ignored raises the term of the leader", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
-    // Node 3 won a pre-vote before, and nobody heard of the election that followed.
+    // Node 3 won an earlier pre-vote and raised its term, but its vote requests were lost.
     cluster.node(3).storage.currentTerm = 8;
     cluster.crash(3);
     cluster.restart(3);
@@ -209,7 +209,7 @@ describe("election", () => {
       [2, "requestVoteRequest"],
       [3, "requestVoteRequest"],
     ]);
-    // The others have not noticed yet: it stands again as soon as the leader is found gone again.
+    // The other nodes have not noticed the exit yet. The next report starts another attempt.
     node.receive(3, { ...vote({ preVote: true, term: 2 }), voteGranted: false });
     node.receive(2, { ...vote({ preVote: true, term: 2 }), voteGranted: false });
     assert.equal(node.core.status().role, "follower");

@@ -26,7 +26,7 @@ import {
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 import { proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
 
-/** Node 1 leads term 2, with entries 1 to 6 committed and 1 to 5 compacted; 3 was silent. */
+/** Node 1 leads term 2, has committed up to 6 and compacted up to 5. Node 3 has not responded. */
 function compactedLeader(): CoreNode {
   const node = loneLeader({ terms: [1, 1, 1, 1, 1] });
   acknowledgeAll(node, [2]);
@@ -37,22 +37,21 @@ function compactedLeader(): CoreNode {
   return node;
 }
 
-/** Lets the leader find out that 3 needs compacted entries; returns what it sends next. */
+/** Delivers a rejection from node 3 that shows that it needs compacted entries. */
 function discover(node: CoreNode): void {
   node.receive(3, rejected({ term: 2, prevLogIndex: 5, hintIndex: 1, hintTerm: 1 }));
 }
 
-/** Takes a message with a snapshot, and stores all of it. */
+/** Delivers an InstallSnapshot request and stores the complete snapshot. */
 function receive(node: CoreNode, message: ReturnType<typeof installSnapshot>): void {
   node.receive(2, message);
   while (node.receptions.length > 0) node.stepReception();
   node.perform();
 }
 
-/** Node 1 learns. */
 const LEARNING = configurationOf([2, 3], { learners: [1] });
 
-/** A node that has got a snapshot of two entries and two more, and what it said of them. */
+/** Creates a node that is still restoring `snapshot` and has received two more entries. */
 function restoring(snapshot: CoreSnapshot): { node: CoreNode; matchIndex: number } {
   const node = loneNode({ currentTerm: 1 });
   node.receive(2, installSnapshot(snapshot));
@@ -158,7 +157,7 @@ describe("install_snapshot at a follower", () => {
     const { configurationIndex, configuration } = node.core.status();
     assert.equal(configurationIndex, 2);
     assert.deepEqual(configuration, carried.configuration);
-    // It stays, whatever is cut behind it.
+    // Later entries leave the snapshot's configuration in effect.
     node.receive(3, appendEntries({ term: 3, prevLogIndex: 3, prevLogTerm: 2, terms: [3] }));
     assert.equal(node.core.status().configurationIndex, 2);
   });

@@ -32,7 +32,7 @@ function leaderState(): ConsensusState {
   return state;
 }
 
-/** Each invariant, and a change that breaks it. */
+/** Each case has the expected error, an initial state and a change that breaks the invariant. */
 const broken: [RegExp, () => ConsensusState, (state: ConsensusState) => void][] = [
   [/last term 2 > 1/, followerState, (state) => state.currentTerm = 1],
   [/commit 4 > last 3/, followerState, (state) => state.commitIndex = 4],
@@ -49,7 +49,7 @@ const broken: [RegExp, () => ConsensusState, (state: ConsensusState) => void][] 
   [/next of 2 is 9/, leaderState, (state) => state.leader.progress.get(2)!.nextIndex = 9],
 ];
 
-/** Each rule on changes, and a change that breaks it. */
+/** The same for the invariants on state transitions. */
 const brokenDeltas: [RegExp, () => ConsensusState, (state: ConsensusState) => void][] = [
   [/term fell to 1/, followerState, (state) => state.currentTerm = 1],
   [/vote changed from 3 to 2/, followerState, (state) => state.votedFor = 2],

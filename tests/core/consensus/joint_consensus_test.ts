@@ -1,4 +1,4 @@
-/** Joint consensus (§6 of the paper): what the old and the new voters decide during a change. */
+/** Tests joint consensus (§6 of the Raft paper). */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Membership } from "../../../src/core/consensus/membership.ts";
@@ -13,14 +13,14 @@ const OLD = [1, 2, 3];
 const NEW = [3, 4, 5];
 const JOINT = configurationOf(NEW, { votersOld: OLD });
 
-/** The voters that a node goes by, the new ones first where it is joint. */
+/** Returns the node's voter ids: [new, old] in a joint configuration, otherwise [voters]. */
 function votersAt({ core: { configuration } }: CoreNode): NodeId[][] {
   const { voters, votersOld } = configuration;
   return [voters, votersOld].filter(({ length }) => length > 0)
     .map((half) => half.map(({ id }) => id));
 }
 
-/** The nodes 1 to 5, of which 1, 2 and 3 vote and 4 and 5 learn; node 1 leads. */
+/** Creates a cluster with voters 1 to 3 and learners 4 and 5, led by node 1. */
 function oldCluster(): CoreCluster {
   const configuration = configurationOf(OLD, { learners: [4, 5] });
   const cluster = new CoreCluster({ nodes: 5, configuration });
@@ -29,7 +29,7 @@ function oldCluster(): CoreCluster {
   return cluster;
 }
 
-/** Lets node 1 append the joint configuration of the old and the new voters; nobody has it yet. */
+/** Makes node 1 append the joint configuration, without replicating it yet. */
 function beginChange(cluster: CoreCluster): void {
   cluster.change(1, [
     { action: "promote", id: 4 },
@@ -75,12 +75,11 @@ describe("Consensus.outgoingVoters", () => {
   });
 });
 
-/** Node 1 of the joint configuration, as a follower of nobody. */
 function jointNode(): CoreNode {
   return loneNode({ configuration: JOINT, terms: [1] });
 }
 
-/** Lets a node stand for election with the votes of these. */
+/** Starts an election and delivers pre-votes and votes from `voters`. */
 function standWith(node: CoreNode, voters: readonly NodeId[]): void {
   node.fire("election");
   const term = node.core.term + 1;
@@ -100,7 +99,7 @@ describe("joint consensus", () => {
   it("an election needs a majority of the old and one of the new, each by itself", () => {
     const cases: { votes: NodeId[]; role: string }[] = [
       { votes: [2], role: "preCandidate" },
-      // Three of five in all, and yet one of the new only.
+      // Three of five nodes in total, but only one of the new voters.
       { votes: [2, 3], role: "preCandidate" },
       { votes: [4, 5], role: "preCandidate" },
       { votes: [3, 4], role: "leader" },
@@ -189,7 +188,7 @@ describe("joint consensus", () => {
     assert.deepEqual(votersAt(node), [[1, 2], [1, 2, 3]]);
     for (const from of [2, 3]) node.receive(from, accepted({ matchIndex: 2 }));
     assert.deepEqual([node.core.commitIndex, votersAt(node).length], [2, 2]);
-    // A majority of the old, not of the new.
+    // This is a majority of the old voters, but not of the new voters.
     node.receive(3, accepted({ matchIndex: 3 }));
     assert.equal(votersAt(node).length, 2);
     node.receive(2, accepted({ matchIndex: 3 }));

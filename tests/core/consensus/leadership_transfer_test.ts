@@ -18,7 +18,7 @@ function transfer(node: CoreNode, target: number | null = 2, source: unknown = "
   node.run({ type: "transferLeadership", target, source });
 }
 
-/** Who was asked to stand. */
+/** Takes the outgoing messages and returns the recipients of TimeoutNow. */
 function asked(node: CoreNode): number[] {
   return node.takeOutgoing().filter(({ message }) => message.type === "timeoutNow")
     .map(({ to }) => to);

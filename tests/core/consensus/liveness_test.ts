@@ -1,4 +1,4 @@
-/** What must happen in the end, on a clock: timers fire by themselves and nobody helps. */
+/** These tests run on a simulated clock, so timers fire without help from the test. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
@@ -19,7 +19,7 @@ function timed(
   return { cluster, clock: new CoreClock(cluster, new Prng(seed)) };
 }
 
-/** Lets an election happen; returns the leader that every running node follows. */
+/** Runs until all running nodes follow the same leader, and returns that leader. */
 function untilLed({ cluster, clock }: Timed): CoreNode {
   clock.runUntil(() => {
     const { leader } = cluster;

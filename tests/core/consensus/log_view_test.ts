@@ -5,7 +5,7 @@ import type { Index, Term } from "../../../src/base/types.ts";
 import { entriesOfTerms, termRunsOf } from "../../../src/tools/simulator/cores/log.ts";
 import { fc } from "../../kit/fast_check.ts";
 
-/** A view of entries with these terms, behind a base. */
+/** Creates a view with entries of the given terms after `base`. */
 function viewOf(
   terms: readonly Term[],
   base: { index: Index; term: Term } = { index: 0, term: 0 },
@@ -18,7 +18,7 @@ function viewOf(
   });
 }
 
-/** The same log as a plain list: the term of `index` is at that position, undefined if not held. */
+/** Reference model: `terms[index]` is the entry's term, or undefined before the base. */
 class NaiveLog {
   readonly terms: (Term | undefined)[] = [];
 
@@ -44,7 +44,6 @@ interface Model {
   baseIndex: Index;
 }
 
-/** Steps by which a log grows and shrinks. */
 const changes = fc.array(
   fc.oneof(
     fc.record({ type: fc.constant("append" as const), termStep: fc.nat(2), count: fc.nat(4) }),
@@ -203,7 +202,7 @@ describe("durability", () => {
     );
     fc.assert(fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const durability = new Durability(0);
-      /** The record that wrote each entry. */
+      /** The sequence number of the record that wrote each entry. */
       let writers: number[] = [];
       let sequence = 0;
       let completed = 0;

@@ -1,4 +1,4 @@
-/** Changes of the members (§6 of the paper), at clusters of cores. */
+/** Tests membership changes (§6 of the Raft paper) on clusters of consensus cores. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ChangeOutcome } from "../../../src/core/consensus/effects.ts";
@@ -16,7 +16,7 @@ function ledCluster(voters: number, nodes: number): CoreCluster {
   return cluster;
 }
 
-/** "1 2 3 < 1 2 | 4": voters, the old ones where it is joint, and learners. */
+/** Formats as "1 2 3 < 1 2 | 4": voters, old voters (if joint), then learners. */
 function show({ voters, votersOld, learners }: Configuration): string {
   const list = (members: readonly { readonly id: NodeId }[]) =>
     members.map(({ id }) => id).join(" ");
@@ -24,7 +24,6 @@ function show({ voters, votersOld, learners }: Configuration): string {
   return `${list(voters)}${old}${learners.length === 0 ? "" : ` | ${list(learners)}`}`;
 }
 
-/** The configuration that a node goes by. */
 function seenBy(cluster: CoreCluster, id: NodeId): string {
   return show(cluster.node(id).core.configuration);
 }
@@ -34,7 +33,7 @@ function reasonOf(outcome: ChangeOutcome | undefined): string {
   return outcome.refusal.reason;
 }
 
-/** Lets the leader look twice who is there, and answer that. */
+/** Runs a heartbeat and a quorum check on the leader, `times` times. */
 function checkQuorums(cluster: CoreCluster, id: NodeId, times = 2): void {
   for (let time = 0; time < times; time += 1) {
     cluster.heartbeat(id);
@@ -107,7 +106,7 @@ describe("membership change", () => {
   });
 
   it("trap 32: two leaders that change one configuration never both commit", () => {
-    // The execution of the raft-dev thread: two voters, and each leader adds another node.
+    // The scenario from the raft-dev mailing list: two leaders each add a different voter.
     const cluster = ledCluster(4, 6);
     cluster.change(1, [{ action: "addLearner", id: 5 }, { action: "addLearner", id: 6 }]);
     cluster.stabilize();
@@ -289,7 +288,7 @@ describe("membership change", () => {
     cluster.propose(1, "a", "b", "c");
     cluster.change(1, [{ action: "add", id: 4, instanceId: "" }]);
     checkQuorums(cluster, 1, 4);
-    // Somebody answers there and has everything: it may be anybody.
+    // A node at that address has the full log, but its identity is still unknown.
     const follower = () => cluster.node(1).core.status().followers.find(({ id }) => id === 4)!;
     assert.equal(follower().matchIndex, cluster.node(1).core.lastIndex);
     assert.equal(cluster.change(1, [{ action: "promote", id: 4 }])?.type, "done");

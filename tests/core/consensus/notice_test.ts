@@ -1,4 +1,4 @@
-/** Which heartbeats a follower answers that has nothing new to say. */
+/** A notice is a heartbeat that needs no response. Caught-up followers respond in rotation. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
@@ -6,7 +6,7 @@ import { acknowledgeAll, loneLeader, loneNode, sentTo } from "../../kit/core_lon
 import { accepted, appendEntries } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 
-/** A leader of five whose followers have everything, and have answered. */
+/** Creates the leader of five nodes, with all followers caught up. */
 function leader(): CoreNode {
   const node = loneLeader({ voters: [1, 2, 3, 4, 5], heartbeatsPerAnswer: 2 });
   acknowledgeAll(node, [2, 3, 4, 5]);
@@ -14,7 +14,7 @@ function leader(): CoreNode {
   return node;
 }
 
-/** Who is to answer what the leader sends now; all of the followers are sent something. */
+/** Asserts that every follower was sent a request, and returns those that must respond. */
 function askedBy(node: CoreNode, followers = [2, 3, 4, 5]): number[] {
   const sent = node.takeOutgoing();
   assert.deepEqual(sent.map(({ to }) => to), followers);
@@ -24,7 +24,7 @@ function askedBy(node: CoreNode, followers = [2, 3, 4, 5]): number[] {
   });
 }
 
-/** Who is to answer each of the next two heartbeats, the one with the first follower in front. */
+/** Returns the responders for each of the next two heartbeats, the group with node 2 first. */
 function askedInTurn(node: CoreNode, followers?: number[]): number[][] {
   const [one, other] = [1, 2].map(() => {
     node.fire("heartbeat");
@@ -50,7 +50,7 @@ describe("notices", () => {
       }
     }
     const node = leader();
-    // Nobody hears of node 3 for two quorum checks.
+    // Node 3 does not respond for two quorum checks.
     for (let count = 0; count < 2; count += 1) {
       node.fire("quorum");
       acknowledgeAll(node, [2, 4, 5]);

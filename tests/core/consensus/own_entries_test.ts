@@ -6,7 +6,6 @@ import { proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
 import { acknowledgeAll, loneLeader, loneNode } from "../../kit/core_lone_node.ts";
 import { appendEntries, vote } from "../../kit/core_messages.ts";
 
-/** A batch of one command with this many bytes. */
 function bytesOf(bytes: number) {
   return { type: "propose", kind: EntryKind.command, count: 1, bytes, source: ["a"] } as const;
 }

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { Inflights, Progress } from "../../../src/core/consensus/progress.ts";
 import { INFLIGHT_BYTES_MAX, INFLIGHT_MESSAGES_MAX } from "../../../src/base/limits.ts";
 
-/** A follower that matches up to `matchIndex`, ready for more. */
+/** Creates the progress of a follower in replicate mode. */
 function replicating(matchIndex: number): Progress {
   const progress = new Progress(matchIndex + 1, 0);
   progress.accept(matchIndex, 0);
@@ -103,7 +103,7 @@ describe("progress", () => {
     const progress = replicating(3);
     send(progress, 50);
     progress.sending = true;
-    // The connection breaks; a heartbeat over the next one is accepted before the driver reports.
+    // After a reconnect, a heartbeat is acknowledged before the driver reports the earlier send.
     progress.probeFrom(4);
     progress.accept(3, 0);
     progress.sent(60, 1);
@@ -132,7 +132,7 @@ describe("progress", () => {
   });
 });
 
-/** A window with messages of one entry and one byte. */
+/** Creates a window of in-flight messages, each with one entry and one byte. */
 function windowOf(messages: number): Inflights {
   const inflights = new Inflights();
   for (let index = 1; index <= messages; index += 1) inflights.add(index, 1);

@@ -17,7 +17,7 @@ const someIds = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 7 })
 const configurations = fc.record({ voters: ids, votersOld: someIds, learners: someIds }).map(
   ({ voters, votersOld, learners }) => configurationOf(voters, { votersOld, learners }),
 );
-/** What each node has; from numbers that a sort as text would put into another order. */
+/** Match indexes by node id. The values sort differently as strings than as numbers. */
 const indexes = fc.array(fc.constantFrom(0, 1, 2, 9, 10, 11, 99, 100, 1000), {
   minLength: 10,
   maxLength: 10,
@@ -27,7 +27,7 @@ const answers = fc.array(fc.constantFrom(true, false, undefined), {
   maxLength: 10,
 });
 
-/** The definition, by counting: more than half of each half agree. */
+/** Reference implementation: a majority of both the new and the old voters must pass `test`. */
 function naiveQuorum(configuration: Configuration, test: (id: NodeId) => boolean): boolean {
   return [configuration.voters, configuration.votersOld].every((voters) => {
     const agreeing = voters.filter((member) => test(member.id)).length;

@@ -1,11 +1,9 @@
 /**
- * Random steps of whole clusters of cores, each run from one seed: loss, repetition and reordering
- * of messages, late and lost syncs, crashes at every point of a record of effects, changes of the
- * members. All safety properties are checked after every step; in the end the faults stop and the
- * cluster must recover.
+ * Runs seeded random simulations of clusters of cores. They include lost, duplicated and reordered
+ * messages, late and lost syncs, crashes between any two effects, and membership changes. Safety is
+ * checked after every step. At the end, the faults stop and the cluster must recover.
  *
- * CORE_SEED runs one seed only, or as FIRST-LAST those in a row; the name of a test says of which
- * kind.
+ * Set CORE_SEED to one seed or to a range FIRST-LAST to run only those seeds.
  */
 import assert from "node:assert/strict";
 import process from "node:process";
@@ -25,7 +23,7 @@ describe("consensus", () => {
     const seeds = seedsFor(CORE_SEEDS);
     const reports = seeds.map((seed) => runCores(drawCorePlan(seed)));
     if (seeds.length === 1) return console.log(reports[0]);
-    // Runs in which nothing happens prove nothing.
+    // Check that the runs exercised every kind of event.
     for (const what of Object.keys(reports[0]!) as (keyof (typeof reports)[number])[]) {
       const sum = reports.reduce((total, report) => total + report[what]!, 0);
       assert.ok(sum >= seeds.length / 5, `${what}: ${sum} in ${seeds.length} runs`);

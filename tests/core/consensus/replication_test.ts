@@ -7,7 +7,6 @@ import { acknowledgeAll, loneLeader, sentTo } from "../../kit/core_lone_node.ts"
 import { accepted, appendEntries, rejected } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 
-/** The AppendEntries that left for node 2. */
 function appendsTo2(node: CoreNode): AppendEntriesRequest[] {
   return sentTo(node, 2).map((message) => {
     assert.ok(message.type === "appendEntriesRequest");
@@ -15,7 +14,7 @@ function appendsTo2(node: CoreNode): AppendEntriesRequest[] {
   });
 }
 
-/** "PREV:LAST" of each AppendEntries that left for node 2; "PREV:" for a heartbeat. */
+/** Returns "PREV:LAST" for each AppendEntries sent to node 2, or "PREV:" for a heartbeat. */
 function rangesTo2(node: CoreNode): string[] {
   return appendsTo2(node).map((message) =>
     `${message.prevLogIndex}:${message.entries?.lastIndex ?? ""}`

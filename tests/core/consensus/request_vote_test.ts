@@ -6,13 +6,13 @@ import { loneLeader, loneNode, nodesOfEveryRole, onlyAnswer } from "../../kit/co
 import { appendEntries, requestVote, vote } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 
-/** Everything that a question must leave alone. */
+/** Returns the state that a pre-vote or an ignored request must not change. */
 function observable(node: CoreNode): unknown {
   const { role, term, votedFor, leaderId } = node.core.status();
   return { role, term, votedFor, leaderId, timers: [...node.timers], storage: node.storage };
 }
 
-/** Whether node 4, of data directory `bb…`, votes by a log with this configuration only. */
+/** True if node 4 (instance id `bb…`) grants a vote when its log lists it with `instanceId`. */
 function votesAs(instanceId: string, hasJoined = false): boolean {
   const four = { id: 4, address: "node4:7000", instanceId };
   const configuration = { ...configurationOf([1, 2, 3]), learners: [four] };
@@ -113,7 +113,7 @@ describe("request_vote", () => {
 
   it("trap 6: a newer term resets the vote, does not grant it, and the same term keeps it", () => {
     const node = loneNode({ terms: [2], currentTerm: 2, votedFor: 3 });
-    // Not up to date: the term is adopted and the vote stays free.
+    // The candidate's log is behind, so the node adopts the term but does not vote.
     node.receive(2, requestVote({ term: 3 }));
     assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
     assert.deepEqual([node.storage.currentTerm, node.storage.votedFor], [3, 0]);

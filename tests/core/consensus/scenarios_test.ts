@@ -1,6 +1,6 @@
 /**
- * The stories in tests/testdata/*.txt: commands to a cluster of cores, with the output that they
- * give. `SCENARIOS=rewrite` writes the output that they give now, to be read in the difference.
+ * Runs the scenarios in tests/testdata/*.txt and compares their output. `SCENARIOS=rewrite` updates
+ * the expected output instead; review the diff afterwards.
  */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";

@@ -1,4 +1,3 @@
-/** What a core does whose log starts behind a snapshot. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Consensus } from "../../../src/core/consensus/consensus.ts";

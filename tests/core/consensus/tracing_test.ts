@@ -12,7 +12,7 @@ import {
   vote,
 } from "../../kit/core_messages.ts";
 
-/** A core of a cluster of three at index 1, and what it traced. */
+/** Creates one core of a three-node cluster, with one log entry, and collects its trace. */
 function traced(): { core: Consensus; lines: Transition[]; take: () => string[] } {
   const lines: Transition[] = [];
   const core = new Consensus({

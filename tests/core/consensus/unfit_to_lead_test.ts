@@ -133,7 +133,7 @@ describe("a node whose storage stalls", () => {
     node.run({ type: "storageStalled" });
     assert.equal(node.core.isLeader, false);
     assert.equal(node.timers.has("heartbeat"), false, "no heartbeat hides the stall");
-    // Not stabilize: that would complete the stalled sync.
+    // Do not use `stabilize`, because it would complete the stalled sync.
     for (let round = 0; round < 10; round += 1) cluster.deliver();
     assert.equal(cluster.leader?.id, 2);
     assert.equal(cluster.leader?.core.term, 2);

@@ -1,4 +1,4 @@
-/** The leader's side of a witness: called, at rest, full, and changes of the voters. */
+/** Tests how the leader manages an active, idle or full witness, and changes of the voters. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ChangeOutcome } from "../../../src/core/consensus/effects.ts";
@@ -24,7 +24,7 @@ function isCalled(cluster: CoreCluster): boolean | undefined {
   return cluster.leader!.core.status().witness?.isCalled;
 }
 
-/** Delivers everything but what goes to one node, which stays on its way. */
+/** Delivers all messages except those to node `id`, which stay in flight. */
 function settleWithout(cluster: CoreCluster, id: NodeId): void {
   const isOther = ({ to }: InFlight): boolean => to !== id;
   while (cluster.inFlight.some(isOther)) cluster.deliver(isOther);
@@ -189,7 +189,9 @@ describe("steerWitness", () => {
 });
 
 describe("stepChangeMembership with a witness", () => {
-  /** Three servers and the witness 4; the removal of 3 waits for 2, which is a batch behind. */
+  /**
+   * Three servers and witness 4. The removal of node 3 waits for node 2, which is a batch behind.
+   */
   function waiting(): CoreCluster {
     const cluster = restingWitness(3);
     const index = cluster.propose(1, "a");
@@ -222,7 +224,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.equal(leader.core.configuration.voters.length, 3);
   });
 
-  /** The same, asked once more after a wait in vain. */
+  /** Like `waiting`, but the first wait has timed out and the change is requested again. */
   function waitingAgain(): CoreCluster {
     const cluster = waiting();
     cluster.node(1).fire("heartbeat");

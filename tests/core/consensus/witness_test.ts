@@ -1,4 +1,4 @@
-/** The witness's own side: what it stores, how it votes, and what it does when it leads. */
+/** Tests what a witness stores, how it votes and what it does as leader. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { CoreCluster, InFlight } from "../../../src/tools/simulator/cores/cluster.ts";
@@ -29,7 +29,7 @@ function sendBase(witness: CoreNode, terms: readonly Term[]): void {
   witness.perform();
 }
 
-/** A server stands, and all goes its way but that nobody is asked to take over. */
+/** Starts an election at server `id` and delivers all messages except TimeoutNow. */
 function standWithoutHandOver(cluster: CoreCluster, id: NodeId): void {
   for (const node of cluster.nodesUp) node.fire("leaderContact");
   cluster.node(id).fire("election");
@@ -37,7 +37,7 @@ function standWithoutHandOver(cluster: CoreCluster, id: NodeId): void {
   while (cluster.inFlight.some(isOther)) cluster.deliver(isOther);
 }
 
-/** The witness 3 leads: it alone had "a" when 1 was destroyed. Its TimeoutNow is on its way. */
+/** Witness 3 leads, because only it had "a" after node 1 was lost. Its TimeoutNow is in flight. */
 function leadingWitness(): CoreCluster {
   const cluster = calledWitness();
   cluster.destroy(1);

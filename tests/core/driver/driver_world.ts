@@ -1,6 +1,6 @@
 /**
- * A driver with a real core, whose disk, peers and clock a test plays by hand. It notes what passes
- * the doors, in order: saves, appends, syncs, messages.
+ * A driver with a real consensus core. The test controls its disk, peers and clock. Saves, appends,
+ * syncs and sent messages are recorded in order.
  *
  * @module
  */
@@ -36,10 +36,10 @@ import { configurationWith } from "../../kit/configurations.ts";
 
 export const ELECTION_TIMEOUT_MS = 1_000;
 
-/** Microtasks that any code here needs at most to come to rest. */
+/** The maximum number of microtasks that the code under test needs to become idle. */
 const HOPS = 50;
 
-/** A clock whose turns and timers run when a test says so. */
+/** A clock that runs deferred callbacks and timers only when the test requests it. */
 export class DriverClock extends HandClock {
   override atMs = 1_000;
   #deferred: (() => void)[] = [];
@@ -48,7 +48,7 @@ export class DriverClock extends HandClock {
     this.#deferred.push(callback);
   };
 
-  /** Runs the turns of the loop until nothing is left to do now. */
+  /** Runs deferred callbacks and microtasks until none are left. Time does not advance. */
   async settle(): Promise<void> {
     do {
       const deferred = this.#deferred;
@@ -58,7 +58,7 @@ export class DriverClock extends HandClock {
     } while (this.#deferred.length > 0);
   }
 
-  /** Lets so much time pass, with the timers that come due in it. */
+  /** Advances time and fires the timers that become due. */
   async pass(durationMs: number): Promise<void> {
     const endMs = this.atMs + durationMs;
     for (const callback of this.dueUntil(endMs)) {
@@ -69,7 +69,7 @@ export class DriverClock extends HandClock {
   }
 }
 
-/** A hard state whose saves a test completes. */
+/** A hard state store whose saves stay pending until the test completes them. */
 class HandHardState implements HardStateStore {
   state: HardState;
   #saving: {
@@ -106,21 +106,19 @@ class HandHardState implements HardStateStore {
   close = () => Promise.resolve();
 }
 
-/** How a request ended. */
 export type Ending = { readonly outcome: ProposalOutcome } | { readonly error: RaftError };
 
-/** What {@linkcode DriverWorld} starts from. */
 export interface DriverWorldOptions {
-  /** How many voters there are; the driven node is 1. */
+  /** The number of voters. The node under test has id 1. */
   readonly voters: number;
-  /** The term of entries 2 to 4, which are there where it is given. */
+  /** If set, the log also contains entries 2 to 4 with this term. */
   readonly oldTerm?: number;
   readonly hardState?: HardState;
-  /** What the node promises; lease reads are off unless given. */
+  /** The duration of the node's lease promise. Lease reads are disabled if omitted. */
   readonly promiseMs?: number;
 }
 
-/** A driver for one of its parts: it notes what it is told, and its facts are what a test sets. */
+/** A fake driver for testing one component. It records calls, and the test sets its state. */
 export class NotingDriver implements Inbox, DriverView {
   readonly inputs: Input[] = [];
   readonly failures: Error[] = [];
@@ -152,15 +150,15 @@ export class NotingDriver implements Inbox, DriverView {
   }
 }
 
-/** Node 1 of a cluster whose other nodes the test plays. */
+/** Node 1 of a cluster. The test acts as the other nodes. */
 export class DriverWorld {
-  /** Messages that were sent and had not left when the log was last synced. */
+  /** The number of sent messages that were not yet flushed at the last log sync. */
   unflushedAtSync = 0;
   #unflushed = 0;
-  /** What passed the doors, in order. */
+  /** Storage calls and sent messages, in order. */
   readonly events: string[] = [];
   readonly failures: Error[] = [];
-  /** How each proposal ended, by its number. */
+  /** The result of each proposal, by request id. */
   readonly endings = new Map<number, Ending>();
   readonly queryEndings = new Map<number, "answered" | RaftError>();
   readonly clock = new DriverClock();
@@ -169,9 +167,9 @@ export class DriverWorld {
   readonly machine = new CounterMachine();
   readonly consensus: Consensus;
   readonly driver: DriverLoop;
-  /** The fault that the next append throws. */
+  /** If set, appends throw this error. */
   appendFault: Error | null = null;
-  /** The state of any snapshot. */
+  /** Supplies the chunks of any snapshot that the driver restores. */
   snapshotState: () => AsyncIterable<Uint8Array> = () => assert.fail("no snapshot was expected");
   /** Called when the log is read. */
   reading: () => void = () => {};
@@ -226,12 +224,12 @@ export class DriverWorld {
     });
   }
 
-  /** What passed the doors since the last call. */
+  /** Returns and clears the recorded events. */
   takeEvents(): string[] {
     return this.events.splice(0);
   }
 
-  /** Starts, and lets the first turn pass. */
+  /** Starts the driver and discards the events of its first turn. */
   async start(): Promise<this> {
     this.driver.start();
     await this.clock.settle();
@@ -239,31 +237,28 @@ export class DriverWorld {
     return this;
   }
 
-  /** Takes a message of a peer, and lets the turn pass. */
   async receive(from: number, message: Message): Promise<void> {
     this.driver.push({ type: "message", from, message });
     await this.clock.settle();
   }
 
-  /** Lets a timer of the core expire, and the turn pass. */
   async expire(timer: Timer): Promise<void> {
     this.driver.push({ type: "timer", timer });
     await this.clock.settle();
   }
 
-  /** Completes the save under way, or fails it. */
+  /** Completes the pending hard state save, or fails it with `error`. */
   async saved(error?: Error): Promise<void> {
     this.hardState.complete(error);
     await this.clock.settle();
   }
 
-  /** Completes the sync under way. */
   async synced(): Promise<void> {
     this.log.completeSyncs();
     await this.clock.settle();
   }
 
-  /** Proposes that the counter grows by one; returns the number of the proposal. */
+  /** Proposes a counter increment and returns the request id. */
   propose(): number {
     const requestId = this.#nextProposal;
     this.#nextProposal += 1;
@@ -286,7 +281,7 @@ export class DriverWorld {
     return requestId;
   }
 
-  /** Asks a query; returns its number. */
+  /** Submits a query and returns the request id. */
   query(consistency: "linearizable" | "lease" | "stale" = "linearizable"): number {
     const requestId = this.#nextQuery;
     this.#nextQuery += 1;
@@ -307,7 +302,6 @@ export class DriverWorld {
     return requestId;
   }
 
-  /** How a proposal failed. */
   errorOf(proposal: number): RaftError {
     const ending = this.endings.get(proposal);
     assert.ok(ending !== undefined, `proposal ${proposal} was not answered`);
@@ -315,7 +309,7 @@ export class DriverWorld {
     return ending.error;
   }
 
-  /** A store from which one reads at most: so few entries make no snapshot due. */
+  /** A read-only store is enough, because the tests write too few entries to trigger a snapshot. */
   #snapshots(): SnapshotStore {
     return { latest: null, state: () => this.snapshotState() } as unknown as SnapshotStore;
   }
@@ -364,7 +358,6 @@ export class DriverWorld {
   }
 }
 
-/** Voters 1 to `count`. */
 function configurationOf(count: number): Configuration {
   const voters = Array.from({ length: count }, (_, i) => ({
     id: i + 1,
@@ -374,7 +367,7 @@ function configurationOf(count: number): Configuration {
   return configurationWith(voters);
 }
 
-/** A durable log with a configuration, and maybe three entries more. */
+/** Returns a durable log with a configuration entry, and three no-ops if `oldTerm` is set. */
 function logWith(
   clock: Clock,
   content: { readonly configuration: Configuration; readonly oldTerm: number | undefined },

@@ -20,7 +20,7 @@ function voteRequest(term: number): RequestVoteRequest {
   return requestVote({ term, lastLogIndex: 100, lastLogTerm: term - 1 });
 }
 
-/** Entries of a leader, or a heartbeat. */
+/** Builds an AppendEntries request with `count` no-ops. A count of 0 gives a heartbeat. */
 function appendEntries(
   term: number,
   options: { readonly prevLogIndex: number; readonly prevLogTerm: number; readonly count: number },
@@ -48,7 +48,7 @@ function start(oldTerm?: number, voters = 3): Promise<DriverWorld> {
   return new DriverWorld({ voters, ...(oldTerm === undefined ? {} : { oldTerm }) }).start();
 }
 
-/** Node 1 as the leader of three in term 2, its no-op durable. */
+/** Makes node 1 the leader of three voters in term 2, with a durable no-op entry. */
 async function startLeader(): Promise<DriverWorld> {
   const world = await start();
   await world.expire("election");
@@ -195,7 +195,7 @@ describe("effect order", () => {
     const request = { term: 3, lastLogIndex: 100, lastLogTerm: 2, preVote: false };
     const message = { type: "requestVoteRequest", leadershipTransfer: true, ...request } as const;
     world.driver.push({ type: "message", from: 3, message });
-    // The turn that the message hurries comes before the one that would ask for the query.
+    // The message triggers an early turn, before the turn that would request a read index.
     for (let hop = 0; hop < 20; hop += 1) await undefined;
     await world.clock.settle();
     assert.equal(world.hardState.isSaving, true);

@@ -17,7 +17,7 @@ const EFFECT: SendEntries = {
   message: appendEntries({ term: 7, prevLogIndex: 2, prevLogTerm: 6, leaderCommit: 2 }),
 };
 
-/** A sender of a leader of term 7 whose cache is empty: entries come from the log, when told to. */
+/** A sender on a leader of term 7. Its cache is empty, so it waits for a log read. */
 class SenderWorld {
   readonly messages: Message[] = [];
   readonly driver = new NotingDriver();
@@ -45,7 +45,7 @@ class SenderWorld {
     assert.deepEqual(this.messages, []);
   }
 
-  /** The read is done, or fails. */
+  /** Completes the log read, or fails it with `error`. */
   async complete(error?: Error): Promise<void> {
     this.#settle(error);
     await this.#read.catch(() => {});

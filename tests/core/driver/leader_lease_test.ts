@@ -6,7 +6,7 @@ import type { Clock } from "../../../src/base/runtime/runtime.ts";
 
 const PROMISE_MS = 1_000;
 
-/** A clock with a rate of its own, whose methods need their object, as those of a runtime may. */
+/** A clock with its own rate. Its methods use `this`, as those of a real runtime may. */
 class TestClock implements Clock {
   trueMs = 0;
   wallOffsetMs = 0;
@@ -29,7 +29,7 @@ class TestClock implements Clock {
   defer = () => {};
 }
 
-/** A lease of term 3 whose first round was sent at time 0 and promised. */
+/** Returns a lease for term 3 whose first round was sent at time 0 and acknowledged. */
 function heldLease(clock: TestClock, promiseMs = PROMISE_MS): LeaderLease {
   const lease = new LeaderLease(clock);
   lease.roundStarted({ term: 3, readSequence: 1 });
@@ -77,11 +77,11 @@ describe("LeaderLease", () => {
     for (const [leaderRate, followerRate] of [[1, 1], [0.95, 1.05], [1, 1.11], [0.9, 1]] as const) {
       assert.ok(followerRate / leaderRate <= 1 / (1 - LEASE_DRIFT_SHARE));
       const clock = new TestClock(leaderRate);
-      // The day's clock is no help where it is wrong by as much.
+      // Set the wall clock back, so that only the monotonic clock can end the lease.
       clock.wallOffsetMs = -10 * PROMISE_MS;
       const lease = heldLease(clock);
       clock.wallOffsetMs = -20 * PROMISE_MS;
-      // The follower received the round at once, and its timer fires a little early.
+      // Worst case: the follower receives the round at once and its timer fires slightly early.
       for (let trueMs = 0; trueMs < 2 * PROMISE_MS; trueMs += 1) {
         clock.trueMs = trueMs;
         const isPromised = trueMs * followerRate < PROMISE_MS - 1;

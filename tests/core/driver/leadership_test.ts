@@ -1,4 +1,4 @@
-/** What a driver does for leadership: hand it over, rest reads on it, and give it up. */
+/** Tests leadership transfer, lease reads and stepping down in the driver. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { AppendEntriesRequest } from "../../../src/core/consensus/messages.ts";
@@ -10,10 +10,10 @@ import { metaOf } from "../storage/snapshots/snapshot_world.ts";
 import { DriverWorld, ELECTION_TIMEOUT_MS } from "./driver_world.ts";
 import { drawAll } from "../state_machine/async_chunks.ts";
 
-/** The replication session of members from the first configuration on, which is entry 1. */
+/** The replication session of members that were added by the first configuration (entry 1). */
 const SESSION = 1;
 
-/** Node 1 as the leader of three in term 2, its no-op committed and applied. */
+/** Makes node 1 the leader of three voters in term 2, with its no-op applied. */
 async function startLeader(promiseMs = 0): Promise<DriverWorld> {
   const world = await new DriverWorld({ voters: 3, promiseMs }).start();
   await world.expire("election");
@@ -35,7 +35,7 @@ async function startLeaderWithLease(): Promise<DriverWorld> {
   return world;
 }
 
-/** Both followers have the whole log. */
+/** Makes both followers acknowledge the entire log. */
 async function acknowledge(world: DriverWorld, readSequence = 0, promiseMs = 0): Promise<void> {
   const { term, lastIndex: matchIndex } = world.consensus;
   const answer = { term, matchIndex, session: SESSION };
@@ -44,7 +44,6 @@ async function acknowledge(world: DriverWorld, readSequence = 0, promiseMs = 0):
   }
 }
 
-/** A heartbeat of node 2 as the leader of a later term. */
 function heartbeatOf2(term: number): AppendEntriesRequest {
   return appendEntries({ term, prevLogIndex: 2, prevLogTerm: 2 });
 }
@@ -139,7 +138,7 @@ describe("lease reads by a driver", () => {
     assert.equal(world.queryEndings.get(first), "answered", "in the call itself");
     await world.clock.settle();
     assert.deepEqual(world.takeEvents(), []);
-    // No timer runs meanwhile, as in a process that stands still.
+    // Advance time without firing timers, as in a paused process.
     world.clock.atMs += ELECTION_TIMEOUT_MS;
     const late = world.query("lease");
     assert.equal(world.queryEndings.has(late), false);
@@ -174,7 +173,7 @@ describe("a driver whose storage stalls", () => {
     const world = await startLeader();
     const proposal = world.propose();
     await world.clock.settle();
-    // The others answer all the time, so the leader would lead on for ever.
+    // The followers keep responding, so the quorum check never makes the leader step down.
     for (let round = 0; round < 19; round += 1) {
       await world.clock.pass(ELECTION_TIMEOUT_MS / 10);
       for (const id of [2, 3]) {

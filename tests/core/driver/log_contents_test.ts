@@ -8,7 +8,7 @@ import { discardStaleLog } from "../../../src/core/storage/stores.ts";
 import { batchTimestampMs } from "../../../src/tools/testing/log_batches.ts";
 import { configurationAt, foundLog, snapshotAt } from "../storage/found_log.ts";
 
-/** What a core starts from at a node that was formed long ago. */
+/** Returns the core's initial log state on an existing member. */
 function contentsOf(log: Log, snapshot: SnapshotMeta | null): LogContents {
   return logContents(log, { snapshot, isJoining: false, isOnDisk: true });
 }

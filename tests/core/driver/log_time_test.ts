@@ -6,7 +6,6 @@ import { TICK_INTERVAL_MS_MIN, TIME_LOSS_MS_MAX } from "../../../src/base/limits
 import type { Clock } from "../../../src/base/runtime/runtime.ts";
 import { DriverClock, NotingDriver } from "./driver_world.ts";
 
-/** A clock that a test sets. */
 class HandClock implements Clock {
   atMs = 500_000;
   nowMs = () => this.atMs;
@@ -75,7 +74,6 @@ describe("LogTime", () => {
   });
 });
 
-/** A timer, the deadline that it watches, and when it appended ticks. */
 class TickWorld {
   readonly clock = new DriverClock();
   readonly logTime = new LogTime(this.clock, 5_000);
@@ -102,7 +100,7 @@ class TickWorld {
     this.timer.update();
   }
 
-  /** The tick was committed and applied, and left something due at `deadlineMs`. */
+  /** Simulates applying the last tick, after which the next deadline is `deadlineMs`. */
   applied(deadlineMs: number | null): void {
     this.deadlineMs = deadlineMs;
     this.timer.ticked(this.ticks.at(-1)!);
@@ -149,7 +147,7 @@ describe("TickTimer", () => {
     assert.equal(world.ticks.length, 6);
     await world.clock.pass(10);
     assert.equal(world.ticks.length, 7);
-    // A tick that is neither committed nor refused is followed by few others.
+    // Ticks stay rate-limited while an earlier tick is neither committed nor rejected.
     await world.clock.pass(2_000);
     assert.ok(world.ticks.length <= 7 + 2_000 / TICK_INTERVAL_MS_MIN, `${world.ticks.length}`);
   });
@@ -159,7 +157,7 @@ describe("TickTimer", () => {
     const apartMs = () => world.ticks.map((atMs, i) => atMs - (world.ticks[i - 1] ?? 5_000));
     world.watch(25_000);
     await world.clock.pass(20_000);
-    // From half of the time on a tenth of what is left is less than a tenth of the time led.
+    // In the second half, the interval depends on the remaining time, not on the time as leader.
     assert.deepEqual(apartMs().slice(0, 11), Array(11).fill(1_000));
     assert.ok(apartMs().every((ms) => ms <= 1_000), `${apartMs()}`);
     assert.equal(world.ticks.at(-1), 25_000);

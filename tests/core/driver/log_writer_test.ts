@@ -11,7 +11,7 @@ import { DriverClock, NotingDriver } from "./driver_world.ts";
 
 const STALL_MS = 2_000;
 
-/** A writer whose syncs a test completes. */
+/** A log writer whose syncs stay pending until the test completes them. */
 class Watched {
   readonly clock = new DriverClock();
   readonly #driver = new NotingDriver();

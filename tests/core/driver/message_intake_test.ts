@@ -29,7 +29,7 @@ const configuration = configurationWith([{
   instanceId: INSTANCE,
 }]);
 
-/** Entries 5 and 6 of term 2, 7 of term 3, which is a configuration, and 8 of term 3. */
+/** Returns entries 5 and 6 of term 2, and 7 and 8 of term 3. Entry 7 is a configuration. */
 function records(): Uint8Array {
   return joinBytes([
     createBatch({ firstIndex: 5, count: 2, term: 2 }).bytes,
@@ -59,7 +59,6 @@ function frame(changes: Partial<AppendEntriesFrame> = {}): AppendEntriesFrame {
   };
 }
 
-/** A frame with one record for each of these entries. */
 function frameOfEntries(...entries: { index: number; term: number }[]): AppendEntriesFrame {
   const batches = entries.map(({ index, term }) =>
     createBatch({ firstIndex: index, count: 1, term })
@@ -70,13 +69,11 @@ function frameOfEntries(...entries: { index: number; term: number }[]): AppendEn
   });
 }
 
-/** The entries of a frame that is good. */
 function entriesOf(source: AppendEntriesFrame) {
   const message = verifiedMessage(source) as AppendEntriesRequest;
   return message.entries!;
 }
 
-/** The records with a byte changed. */
 function changed(offset: number, value: number): Uint8Array {
   const bytes = records();
   bytes[offset] = value;

@@ -10,12 +10,11 @@ import { fc } from "../../kit/fast_check.ts";
 
 const RECORD_BYTES = 144;
 
-/** `count` records of 144 bytes each. */
 function batch(firstIndex: number, count: number, term = 1): RecordBatch {
   return createBatch({ firstIndex, count, term });
 }
 
-/** A cache of batches with these counts, from index 1 on. */
+/** Returns a cache with batches of these sizes, starting at index 1. */
 function cacheOf(bytesMax: number, ...counts: number[]): TailCache {
   const cache = new TailCache(bytesMax);
   let next = 1;
@@ -26,7 +25,6 @@ function cacheOf(bytesMax: number, ...counts: number[]): TailCache {
   return cache;
 }
 
-/** The indexes in the parts of a range. */
 function indexesOf(found: RecordParts | null): number[] {
   if (found === null) return [];
   const { parts, lastIndex, bytes } = found;

@@ -10,11 +10,11 @@ import { configurationWith } from "../../kit/configurations.ts";
 
 const OPTIONS = { heartbeatMs: 100, electionTimeoutMs: 1_000 };
 
-/** A clock that can be early, and stand still. */
+/** A clock that can fire timers early and simulate a process pause. */
 class UnevenClock extends HandClock {
   override defer = () => assert.fail("timers defer nothing");
 
-  /** Fires the timer that is due next, so much before it is due. */
+  /** Fires the only pending timer `byMs` before it is due. */
   fireEarly(byMs: number): void {
     const [timer] = [...this.timers];
     assert.equal(this.timers.size, 1);
@@ -23,14 +23,14 @@ class UnevenClock extends HandClock {
     timer!.callback();
   }
 
-  /** Lets time pass without a turn of the loop, then fires what is due. */
+  /** Advances time without running timers, then fires those that are overdue. */
   pause(durationMs: number): void {
     this.atMs += durationMs;
     this.advance(this.atMs);
   }
 }
 
-/** What timers know of a core. */
+/** Returns the part of the consensus state that the timers read. */
 function factsOf(
   facts: { voters: number[]; nodeId: number; leaderId: number | null; witness?: number },
 ) {
@@ -41,13 +41,12 @@ function factsOf(
 
 type Facts = ReturnType<typeof factsOf>;
 
-/** Timers, and what expired when. */
 class TimersWorld {
   readonly clock = new UnevenClock();
-  /** With the turns to succeed a leader that is silent. */
+  /** Expiries with their times. "turn" is this node's turn to campaign after a leader timeout. */
   readonly expired: [Timer | "turn", number][] = [];
   readonly timers: Timers;
-  /** What the next election timeout is drawn from, from 0 to 1. */
+  /** The random value, from 0 to 1, that determines the next election timeout. */
   fraction = 0.5;
 
   constructor(owedMs = 0, consensus: Facts = factsOf({ voters: [], nodeId: 1, leaderId: null })) {
@@ -64,7 +63,6 @@ class TimersWorld {
     });
   }
 
-  /** What expired, in order. */
   names(): string[] {
     return this.expired.map(([timer]) => timer);
   }
@@ -73,14 +71,14 @@ class TimersWorld {
     this.timers.change({ timer, armed: true });
   }
 
-  /** The leader is heard at this time. */
+  /** Simulates a message from the leader at `atMs`. */
   hear(atMs: number): void {
     this.clock.advance(atMs);
     this.arm("election");
     this.arm("leaderContact");
   }
 
-  /** What expires from now on, and how many milliseconds from now. */
+  /** Advances five seconds and returns each expiry with its delay in milliseconds. */
   rest(): string[] {
     const { atMs } = this.clock;
     this.expired.length = 0;
@@ -308,7 +306,7 @@ describe("Timers of a node whose leader is silent", () => {
   });
 });
 
-/** Milliseconds until another node than `id` leads. */
+/** Waits until a node other than `id` is the leader, and returns the elapsed milliseconds. */
 async function untilSucceeded(world: MembershipWorld, id: number): Promise<number> {
   const startMs = world.world.scheduler.nowMs;
   await world.until(() => world.leader !== null && world.leader.id !== id);

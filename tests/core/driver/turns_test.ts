@@ -4,11 +4,9 @@ import { BatchDelay, TurnSchedule } from "../../../src/core/driver/turns.ts";
 import type { Clock, TimerHandle } from "../../../src/base/runtime/runtime.ts";
 import { DriverClock } from "./driver_world.ts";
 
-/** Lets clients come back in groups after each batch, as connections do. */
+/** Simulates clients that send their next commands in groups after each batch completes. */
 class GatheringWorld {
-  /** The sizes of the batches that were begun. */
   readonly batches: number[] = [];
-  /** Timers that were set and run out. */
   timersFired = 0;
   #timer: (() => void) | null = null;
   #waitingCount = 0;
@@ -31,18 +29,17 @@ class GatheringWorld {
     this.#gathering = new BatchDelay(clock, { wake: () => this.#consider() });
   }
 
-  /** Commands arrive together. */
   arrive(count: number): void {
     this.#waitingCount += count;
     this.#consider();
   }
 
-  /** All that were in a batch are answered. */
+  /** Completes all commands that are in the log. */
   answer(): void {
     this.#inLogCount = 0;
   }
 
-  /** Time passes. */
+  /** Fires the pending timer, if there is one. */
   pass(): void {
     const timer = this.#timer;
     this.#timer = null;
@@ -82,7 +79,7 @@ describe("Gathering", () => {
     for (let round = 0; round < 20; round += 1) {
       world.arrive(10);
       world.answer();
-      // Half of them never come again, until they do.
+      // Only half of the clients return in time, so waiting for the rest is useless.
       world.arrive(5);
       const before = world.timersFired;
       world.pass();
@@ -106,7 +103,7 @@ describe("Gathering", () => {
   });
 });
 
-/** A schedule, and for each turn whether requests were still gathering then. */
+/** Returns a schedule, and records for each turn whether requests were still being batched. */
 function createSchedule() {
   const clock = new DriverClock();
   const turns: boolean[] = [];

@@ -1,4 +1,3 @@
-/** What a witness says that it stores. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { LogTime } from "../../../src/core/driver/log_time.ts";

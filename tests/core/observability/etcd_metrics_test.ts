@@ -1,4 +1,4 @@
-/** What alerts and dashboards made for etcd find at a node. */
+/** Tests the metrics that alerts and dashboards written for etcd depend on. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { etcdMetrics } from "../../../src/core/observability/etcd_metrics.ts";

@@ -8,7 +8,7 @@ import {
 } from "../../../src/core/observability/node_readings.ts";
 import { memberOf, statusOf } from "../../tools/cli/fake_status.ts";
 
-/** What a node that is well has counted. */
+/** Returns the Raft readings of a healthy node. */
 export function raftReadings(fields: Partial<RaftReadings> = {}): RaftReadings {
   return {
     durableIndex: 100,
@@ -38,7 +38,7 @@ export function raftReadings(fields: Partial<RaftReadings> = {}): RaftReadings {
   };
 }
 
-/** What is read off node 1 of three, which leads and is well. */
+/** Returns the readings of node 1, the healthy leader of three nodes. */
 export function nodeReadings(
   { status = {}, ...fields }: Partial<Omit<NodeReadings, "status">> & {
     readonly status?: Partial<NodeReadings["status"]>;
@@ -92,7 +92,7 @@ export function nodeReadings(
   };
 }
 
-/** The readings with their verdict, as the metrics page passes them on. */
+/** Adds the health assessment, as the metrics endpoint does. */
 export function withHealth(readings: NodeReadings): NodeReadings & Pick<MetricReadings, "health"> {
   return { ...readings, health: assessFromNode(readings.status) };
 }

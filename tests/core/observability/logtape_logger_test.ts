@@ -6,7 +6,6 @@ import { createLogtapeLogger, LogOutput } from "../../../src/core/observability/
 
 type Options = Parameters<typeof createLogtapeLogger>[0];
 
-/** A logger, and the lines that it writes. */
 function recordingLogger(options: Pick<Options, "level" | "format"> & Partial<Options>) {
   const lines: string[] = [];
   const write = (line: string) => lines.push(line);

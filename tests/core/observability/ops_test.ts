@@ -1,4 +1,4 @@
-/** The rules for Prometheus and the dashboard for Grafana ask for what is there. */
+/** Checks that the Prometheus rules and the Grafana dashboard refer only to things that exist. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import { needsTool } from "../../kit/tools.ts";
 const rules = readFileSync("ops/raft_alerts.yml", "utf8");
 const dashboard = readFileSync("ops/grafana_dashboard.json", "utf8");
 
-/** Prometheus asks for a histogram by its buckets. */
+/** Captures a metric name without the `_bucket` suffix of histograms. */
 const METRIC = /\b((?:raft|process)(?:_[a-z]+)+?)(?:_bucket)?\b/g;
 
 describe("ops", () => {

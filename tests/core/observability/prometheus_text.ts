@@ -1,11 +1,10 @@
-/** A small reader of the text format of Prometheus, strict about what it knows. */
+/** A small, strict parser for the Prometheus text format. */
 import assert from "node:assert/strict";
 
-/** A metric of a text. */
 export interface ParsedMetric {
   readonly help: string;
   readonly type: string;
-  /** By what stands before the value: the name with its labels. */
+  /** The values, keyed by the sample name with its labels. */
   readonly samples: Map<string, number>;
 }
 
@@ -13,7 +12,7 @@ const SAMPLE =
   /^([a-z_]+)((?:\{(?:[A-Za-z_]+="(?:[^"\\\n]|\\["\\n])*",?)+\})?) (-?[\d.e+-]+|NaN|\+Inf)$/;
 const SUFFIXES = /_(?:bucket|sum|count)$/;
 
-/** The metrics of a text by their names; every line must be right. */
+/** Returns the metrics by name. Throws if any line is malformed. */
 export function parsePrometheusText(text: string): Map<string, ParsedMetric> {
   const metrics = new Map<string, ParsedMetric>();
   let help = { name: "", text: "" };
@@ -38,7 +37,6 @@ export function parsePrometheusText(text: string): Map<string, ParsedMetric> {
   return metrics;
 }
 
-/** The value of one sample of a text, or undefined. */
 export function sampleOf(text: string, sample: string): number | undefined {
   for (const { samples } of parsePrometheusText(text).values()) {
     if (samples.has(sample)) return samples.get(sample);

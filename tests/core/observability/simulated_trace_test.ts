@@ -1,4 +1,4 @@
-/** The trace of a whole simulated cluster, as docs/internals/traces.md promises it. */
+/** Checks the trace of a simulated cluster against docs/internals/traces.md. */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import type {
@@ -9,13 +9,13 @@ import type {
 import { simulate } from "../../../src/tools/simulator/simulation.ts";
 import { drain } from "../../kit/microtask_drain.ts";
 
-/** What follows is true of any seed. */
+/** The tests should pass with any seed. */
 const OPTIONS = { seed: 22, durationMs: 8_000 };
 
-/** A fault that leads to changes of the members at any seed, and to a snapshot at every fourth. */
+/** This fault causes membership changes with every seed, and a snapshot with one in four. */
 const CHANGES = { durationMs: 20_000, kinds: ["member_removal"] } as const;
 
-/** The seeds that are tried until one shows what is looked for. */
+/** The maximum number of seeds tried when searching for an event. */
 const SEEDS_MAX = 30;
 
 /** The search starts here because this seed has a short trace with every event. */
@@ -52,7 +52,7 @@ async function traced(
   return { lines, traceHash };
 }
 
-/** The lines of runs whose members change, by seed: two tests look at the same ones. */
+/** Caches the traces with membership changes by seed, because two tests use them. */
 const changing = new Map<number, Promise<Transition[]>>();
 
 function linesOfChanges(seed: number): Promise<Transition[]> {
@@ -61,7 +61,7 @@ function linesOfChanges(seed: number): Promise<Transition[]> {
   return lines;
 }
 
-/** The lines that show a node with other voters than its line before, and do not say why. */
+/** Returns the lines where a node's voters change without a configuration event. */
 function sudden(lines: readonly Transition[]): Transition[] {
   const last = new Map<string, string>();
   return lines.filter(({ nid, name, conf }) => {
@@ -73,13 +73,13 @@ function sudden(lines: readonly Transition[]): Transition[] {
   });
 }
 
-/** What makes a message on its way itself. */
+/** Returns a key that matches a received message to its send. */
 function keyOf(message: TransitionMessage): string {
   const { type, from, to, term } = message;
   return JSON.stringify(type === "MsgSnap" ? [type, from, to, term] : Object.values(message));
 }
 
-/** Every receive that no earlier send explains; a faulty network may deliver one send twice. */
+/** Returns receives without an earlier send. The network may deliver one send twice. */
 function unexplained(lines: readonly Transition[]): Transition[] {
   const sent = new Set<string>();
   return lines.filter(({ name, msg }) => {
@@ -89,17 +89,17 @@ function unexplained(lines: readonly Transition[]): Transition[] {
   });
 }
 
-/** Every acknowledgement to another node of entries that the lines before do not show durable. */
+/** Returns acknowledgements sent to other nodes before the entries were durable. */
 function early(lines: readonly Transition[]): Transition[] {
   const durable = new Map<string, number>();
   const snapshots = new Map<string, number>();
   return lines.filter(({ name, nid, log, msg, prop }) => {
-    // What was truncated is durable no more.
+    // Truncated entries are no longer durable.
     let index = Math.min(durable.get(nid) ?? 0, log);
     if (name === "InitState") index = log;
     if (name === "Sync") index = prop!.durable!;
     if (name === "ReceiveAppendEntriesResponse" && msg!.from === nid) index = msg!.index;
-    // The log holds what a snapshot covers only once all of it has come.
+    // The log covers a snapshot's index only after the entire snapshot has arrived.
     if (name === "ReceiveSnapshot") snapshots.set(nid, msg!.entries);
     const covered = snapshots.get(nid) ?? 0;
     if (log >= covered) index = Math.max(index, covered);
@@ -142,7 +142,7 @@ describe("the trace of a simulated cluster", () => {
       const own = lines.slice(begins).filter((line) => line.nid === nid);
       const isLeft = (line: Transition) => line.conf[1].length === 0;
       const leaves = own.findIndex(isLeft);
-      // Another leader may have come between, and have left it.
+      // Skip this seed if leadership changed, because another leader may have finished the change.
       if (begins < 0 || own.slice(0, leaves).some(({ role }) => role !== "StateLeader")) continue;
       assert.equal(own[1]?.name, "ApplyConfChange");
       assert.deepEqual(own[1].prop?.cc?.newconf, conf[0]);

@@ -46,7 +46,7 @@ describe("TraceWriter", () => {
         { tag: "trace", ts: "0000000000000000", event: start },
         { tag: "trace", ts: second, event: { ...start, nid: "2" } },
       ]);
-      // What etcd's validate.sh sorts by.
+      // etcd's validate.sh sorts the lines by this key.
       const keys = lines.map((line) => line.split(":").slice(2).join(":"));
       assert.ok(keys[0]! < keys[1]! && keys[1]!.startsWith(`"${second}"`), keys.join("\n"));
     }));

@@ -1,6 +1,6 @@
 /** Conversions between the chunk iterators that snapshots are written to and read from. */
 
-/** Chunks as a snapshot's reader gives them: one by one, each after a wait. */
+/** Yields the chunks asynchronously, as a snapshot reader does. */
 export async function* asyncChunks(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
   for (const chunk of chunks) yield chunk;
 }

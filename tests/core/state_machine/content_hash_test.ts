@@ -1,4 +1,3 @@
-/** Hashes of contents: every bit counts, every cut counts, and every runtime says the same. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -25,7 +24,7 @@ describe("content_hash", () => {
       seen.add(hashBytes(HASH_SEED, BYTES.subarray(0, length)));
       seen.add(hashBytes(HASH_SEED, new Uint8Array(length)));
     }
-    // No bytes, and the first one, which is zero, are there twice.
+    // Two inputs occur twice: the empty one, and a single zero byte.
     assert.equal(seen.size, 1 + 8 * BYTES.length + 2 * BYTES.length - 2);
   });
 

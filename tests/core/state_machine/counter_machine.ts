@@ -1,6 +1,4 @@
-/**
- * The smallest machine that keeps the contract: commands add a byte, the query reads the sum.
- */
+/** A minimal state machine. Each command adds one byte to a sum, and the query reads the sum. */
 import { BadDataError } from "../../../src/base/errors.ts";
 import type { ApplyContext, StateMachine } from "../../../src/core/state_machine/state_machine.ts";
 
@@ -12,15 +10,14 @@ function encodeSum(sum: number): Uint8Array {
   return bytes;
 }
 
-/** Reads an answer of {@linkcode CounterMachine}; NaN where it refused. */
+/** Decodes a result of {@linkcode CounterMachine}. Returns NaN for a rejection. */
 export function decodeSum(answer: Uint8Array): number {
   if (answer.length !== 8) return Number.NaN;
   return new DataView(answer.buffer, answer.byteOffset, 8).getFloat64(0);
 }
 
-/** Adds up single bytes. */
 export class CounterMachine implements StateMachine {
-  /** What was applied, in order. */
+  /** The contexts of all applied commands, in order. */
   readonly contexts: ApplyContext[] = [];
   #sum = 0;
 

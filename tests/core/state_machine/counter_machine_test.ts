@@ -1,4 +1,4 @@
-/** Shows that the contract suite fits a machine that is nothing like a store. */
+/** Shows that the contract suite also works for a machine that is not a key-value store. */
 import { stateMachineContract } from "../../../src/tools/testing/state_machine_contract.ts";
 import { CounterMachine } from "./counter_machine.ts";
 

@@ -1,4 +1,7 @@
-/** A machine serves one node after the other; whole nodes do so in tests/server/library/raft_test.ts. */
+/**
+ * Reuse of one state machine by successive nodes. For full nodes, see
+ * tests/server/library/raft_test.ts.
+ */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { FIRST_STATE_BYTES_MAX } from "../../../src/base/limits.ts";

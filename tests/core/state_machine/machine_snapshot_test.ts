@@ -1,4 +1,4 @@
-/** What a state machine need not care for when its state is written and read. */
+/** Snapshot handling that `CommandGate` does on behalf of a state machine. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, StorageError } from "../../../src/base/errors.ts";
@@ -21,14 +21,14 @@ import { drawAll } from "./async_chunks.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
-/** Keeps the last command, and whatever context it was given. */
+/** Keeps the last command and every context that it receives. */
 class Register implements StateMachine {
   value = encode("nothing");
   readonly contexts: ApplyContext[] = [];
 
   apply(command: Uint8Array, context: ApplyContext): Uint8Array {
     this.contexts.push(context);
-    // The state is changed in place.
+    // Mutate in place on purpose: a snapshot must not be affected.
     this.value.set(command.subarray(0, this.value.length));
     return this.value;
   }
@@ -46,7 +46,6 @@ class Register implements StateMachine {
   }
 }
 
-/** A gate with a register behind it. */
 class RegisterWorld {
   readonly register = new Register();
   readonly gate = new CommandGate(this.register);

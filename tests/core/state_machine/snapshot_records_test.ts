@@ -1,4 +1,3 @@
-/** Frames and records of snapshots, and what well-summed frames with wrong records do. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../src/base/errors.ts";
@@ -17,7 +16,6 @@ import { asyncChunks } from "./async_chunks.ts";
 const FORMAT: SnapshotFormat = { name: "test", kind: 9, version: 1 };
 const KEY_VALUE: SnapshotFormat = { name: "key-value store", kind: 2, version: 2 };
 
-/** The frames that `fill` writes. */
 function framesOf(
   format: SnapshotFormat,
   fill: (writer: SnapshotFrameWriter) => void,
@@ -30,7 +28,7 @@ function framesOf(
   return frames;
 }
 
-/** Restores a key-value store from integers as they are, in frames that are as they should be. */
+/** Restores a key-value store from raw integers, wrapped in valid frames. */
 function restoreIntegers(...integers: readonly number[]): Promise<void> {
   const frames = framesOf(KEY_VALUE, (writer) => {
     for (const integer of integers) writer.putInteger(integer);

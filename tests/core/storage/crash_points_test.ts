@@ -1,7 +1,7 @@
 /**
- * A crash at every call to the disk of everything that changes a data directory, and at every call
- * of the recovery from it; see tests/kit/crash_points.ts for what is tried and what must hold.
- * `scripts/enumerate_crashes.ts` tries more crashes in a row.
+ * Injects a crash at every disk call of each operation on a data directory, and at every call of
+ * its recovery. See tests/kit/crash_points.ts for the invariants. `scripts/enumerate_crashes.ts`
+ * tries more consecutive crashes.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";

@@ -1,7 +1,7 @@
 /**
- * Every byte flipped, every size cut, every set of sectors missing, for logs of many shapes and for
- * the other files of a data directory. What opens them finds the same state, cuts the torn tail of
- * the last unit and keeps every entry before it, or refuses and says where and what to do.
+ * Flips bytes, truncates files and drops sectors in logs of many shapes and in the other files of a
+ * data directory. Opening must find the same state, drop only a torn last unit, or fail with an
+ * error that gives the location and a fix.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -20,21 +20,21 @@ import { buildShapes, type BuiltShape } from "./log/log_shapes.ts";
 import { MemoryFiles } from "./memory_files.ts";
 import { joinHex, openStore, SNAPSHOTS_PATH, writeSnapshot } from "./snapshots/snapshot_world.ts";
 
-/** How often each of the ways out was taken. */
+/** Counts how often each outcome occurred. */
 class Ends {
   "the same state" = 0;
   "torn tails cut" = 0;
   "refusals" = 0;
 }
 
-/** Opens a damaged log, and notes how that ended. */
+/** Opens a damaged log, checks the outcome and counts it. */
 async function judge(
   files: MemoryFiles,
   { shape, ends, place, mayLose }: {
     readonly shape: BuiltShape;
     readonly ends: Ends;
     readonly place: string;
-    /** Whether the damage is what a crash leaves of the last unit. */
+    /** True if a crash while writing the last unit could cause this damage. */
     readonly mayLose: boolean;
   },
 ): Promise<void> {
@@ -47,7 +47,7 @@ async function judge(
     else {
       assert.ok(mayLose, `${place}: ${lastIndex} of ${shape.lastIndex} entries are left`);
       assert.equal(lastIndex, shape.lastUnit.lastIndexBefore, place);
-      // Without a single byte of it the unit was never begun, as far as anybody can tell.
+      // If no byte of the unit is left, recovery cannot know that it was started.
       const bytes = files.contents.get(shape.segments.at(-1)!.path)!;
       const isGone = bytes.subarray(shape.lastUnit.start).every((byte) => byte === 0);
       assert.equal(recovery.tornTailBytes > 0, !isGone, `${place}: nothing is said`);
@@ -63,13 +63,13 @@ async function judge(
   }
 }
 
-/** A refusal is a BadDataError with a way out, and nothing else. */
+/** Asserts that the error is a BadDataError with the expected fix. */
 function checkRefusal(error: unknown, place: string, fix = DAMAGED_DIRECTORY_FIX): void {
   assert.ok(error instanceof BadDataError, `${place}: ${error}`);
   assert.equal(errorText(error).fix, fix, place);
 }
 
-/** Changes bytes of a file, runs `body`, and puts them back. */
+/** Overwrites bytes of a file while `body` runs. */
 async function withBytes(
   file: Uint8Array,
   { offset, bytes }: { readonly offset: number; readonly bytes: Uint8Array },
@@ -81,7 +81,7 @@ async function withBytes(
   file.set(before, offset);
 }
 
-/** The offsets to flip: all, but for the middle of very long units, of which every 97th. */
+/** The offsets to flip. The middle of a long segment is sampled at every 97th byte. */
 function* offsetsOf(end: number): Generator<number> {
   for (let offset = 0; offset < end; offset += 1) {
     const isEnd = offset < 1_200 || end - offset < 400;
@@ -112,7 +112,7 @@ describe("a log with every kind of damage", () => {
 async function flipEveryByte(shape: BuiltShape, ends: Ends): Promise<void> {
   for (const { path, end } of shape.segments) {
     const file = shape.files.contents.get(path)!;
-    // The next header, or the seal, is among what is flipped.
+    // The extra 192 bytes cover the next unit header or the seal.
     for (const offset of offsetsOf(end + 192)) {
       const mask = [0x01, 0x80, 0xff][offset % 3]!;
       const bytes = Uint8Array.of(file[offset]! ^ mask);
@@ -142,7 +142,7 @@ async function cutAtEveryByte(shape: BuiltShape, ends: Ends): Promise<void> {
   shape.files.contents.set(path, whole);
 }
 
-/** Each set of the sectors of the last unit, or of its first and last ones, is missing. */
+/** Zeroes every subset of the last unit's sectors (of its first 4 and last 3 at most). */
 async function tearEverySet(shape: BuiltShape, ends: Ends): Promise<void> {
   const { path, end } = shape.segments.at(-1)!;
   const { start } = shape.lastUnit;

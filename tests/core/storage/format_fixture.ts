@@ -1,4 +1,4 @@
-/** The data directory that a released version has left, and what must be found in it. */
+/** Describes data directories written by released versions, to compare with expected content. */
 import assert from "node:assert/strict";
 import { crc32 } from "../../../src/base/runtime/checksum.ts";
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
@@ -11,16 +11,14 @@ import { readRange } from "../../../src/tools/testing/log_contract.ts";
 import { EntryKind } from "../../../src/base/types.ts";
 import { decodeKvResult, encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
 
-/** Where the fixtures lie, below the root: `v1` and so on. */
+/** Relative to the repository root. Contains one folder per format: `v1`, `v2`, ... */
 export const FIXTURES = "tests/testdata/formats";
 
-/** The node whose directory it is. */
 export const FIXTURE_NODE_ID = 1;
 
-/** The witness whose directory lies beside that of a server, from its format on. */
+/** Only formats that support witnesses have a witness fixture. */
 const FIXTURE_WITNESS_ID = 3;
 
-/** The size of the segments in it. */
 export const FIXTURE_SEGMENT_BYTES = 64 * 1024;
 
 /** Opens the data directory at `path` and describes everything in it, as plain data. */
@@ -35,7 +33,7 @@ export async function describeDirectory(runtime: Runtime, path: string): Promise
   await gate.restoreSnapshot(snapshots.state(latest));
   const restored = describeState(gate);
   const entries = await describeEntries(log, { gate, after: latest.meta.lastIncludedIndex });
-  // Fields that came later are not part of what the fixture holds.
+  // Omit fields that were added after the fixture was written.
   const { formatVersion, clusterId, clusterName, nodeId, instanceId } = directory.identity;
   const { born, members, removed } = directory.identity;
   const described = {
@@ -54,7 +52,7 @@ export async function describeDirectory(runtime: Runtime, path: string): Promise
   return JSON.parse(JSON.stringify(described));
 }
 
-/** Opens the data directory of a witness, and describes its base and what it stores behind that. */
+/** Opens the data directory of a witness and describes its base and the entries after it. */
 export async function describeWitness(runtime: Runtime, path: string): Promise<unknown> {
   const directory = await openDataDirectory(runtime, { path, nodeId: FIXTURE_WITNESS_ID });
   const hardState = await directory.openHardState();
@@ -71,7 +69,7 @@ export async function describeWitness(runtime: Runtime, path: string): Promise<u
   return JSON.parse(JSON.stringify(described));
 }
 
-/** Every entry in a line; those behind the snapshot are applied, where there is a gate. */
+/** Formats one line per entry. If `gate` is given, also applies the entries after the snapshot. */
 async function describeEntries(
   log: Log,
   { gate, after }: { readonly gate: CommandGate | null; readonly after: number },
@@ -91,7 +89,6 @@ async function describeEntries(
   return lines;
 }
 
-/** Keys, leases, sessions, answers and settings. */
 function describeState(gate: CommandGate): unknown {
   const none = new Uint8Array(0);
   const list = decodeKvResult(gate.query(encodeKvQuery({
@@ -109,7 +106,7 @@ function describeState(gate: CommandGate): unknown {
   assert.ok(list.type === "list" && leases.type === "leases");
   const access = decodeKvResult(gate.query(encodeKvQuery({ type: "access" })));
   const quota = decodeKvResult(gate.query(encodeKvQuery({ type: "quota" })));
-  // Formats before the third have neither.
+  // Formats 1 and 2 have no access rules and no quota.
   const rules = access.type === "access" ? access.rules : undefined;
   const text = new TextDecoder();
   return {

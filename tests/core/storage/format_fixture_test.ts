@@ -1,7 +1,3 @@
-/**
- * A data directory of each format that was released opens in this version, with everything in it;
- * a file of a version that is not known yet is refused, and both versions are named.
- */
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -35,7 +31,7 @@ import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const fixtures = join(dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url))))), FIXTURES);
 
-/** Runs `body` with a copy of the directory of a version, the first unless told. */
+/** Runs `body` with a temporary copy of a fixture directory. */
 async function withCopy(
   body: (path: string) => Promise<void>,
   { version = 1, folder = "data" } = {},
@@ -51,7 +47,7 @@ async function withCopy(
 
 const NEWER = FORMAT_MAX + 1;
 
-/** Where a file has its version and the checksum of its header, and how that is computed. */
+/** The offsets of a file's headers and header checksum, and the checksum function. */
 interface VersionedFile {
   readonly folder: string;
   readonly match: RegExp;

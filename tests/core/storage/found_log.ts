@@ -1,4 +1,4 @@
-/** Logs as a start finds them, and snapshots that they meet. */
+/** Builds logs and snapshots for tests of startup recovery. */
 import { MemoryLog } from "../../../src/core/storage/log/memory_log.ts";
 import { encodeEntry } from "../../../src/core/storage/log/record.ts";
 import type { SnapshotMeta } from "../../../src/core/storage/snapshots/snapshot_format.ts";
@@ -8,7 +8,7 @@ import { encodeConfiguration } from "../../../src/core/wire/messages/storage_cod
 import { MemoryFiles } from "./memory_files.ts";
 import { configuration, metaOf } from "./snapshots/snapshot_world.ts";
 
-/** A configuration with another address. */
+/** A configuration whose addresses identify `index`. */
 export function configurationAt(index: Index): Configuration {
   return {
     ...configuration,
@@ -17,8 +17,8 @@ export function configurationAt(index: Index): Configuration {
 }
 
 /**
- * A log as it is found at a start: one entry for each term of `terms`, the first at `firstIndex`,
- * with configurations at the indexes of `configurations`.
+ * A recovered log with one entry per element of `terms`, starting at `firstIndex`. The entries at
+ * the indexes in `configurations` are configuration entries.
  */
 export async function foundLog(
   firstIndex: Index,

@@ -1,4 +1,4 @@
-/** A log on a disk that is full. The crashes are in crash_points_test.ts. */
+/** For crashes, see crash_points_test.ts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { StorageError } from "../../../src/base/errors.ts";
@@ -46,7 +46,7 @@ describe("SegmentedLog.firstIndexWithin", () => {
     const machine = await LogMachine.started(1);
     await machine.run(async () => {
       const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
-      // Six entries a segment, so that 1, 7, 13 and 19 are first.
+      // Each segment holds six entries, so segments start at 1, 7, 13 and 19.
       for (let index = 1; index <= 20; index += 1) {
         await appendTestEntries(log, {
           firstIndex: index,

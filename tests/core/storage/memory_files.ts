@@ -1,4 +1,4 @@
-/** Files as plain byte arrays that a test may change at will; every write is durable at once. */
+/** In-memory files that a test can modify directly. Every write is durable immediately. */
 import {
   type File,
   FileError,
@@ -7,23 +7,22 @@ import {
 } from "../../../src/base/runtime/runtime.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 
-/** A file system in a map from path to content; directories need not exist. */
+/** Directories are implicit and need not be created. */
 export class MemoryFiles implements FileSystem {
-  /** The files. */
   readonly contents: Map<string, Uint8Array>;
 
-  /** What the system was told that it need not keep in memory, in order. */
+  /** The ranges passed to `forget` (page cache eviction), in order. */
   readonly forgotten: { readonly path: string; readonly start: number; readonly bytes: number }[] =
     [];
 
-  /** Starts with copies of the files of another one, or empty. */
+  /** Copies the files of `other`, if given. */
   constructor(other?: MemoryFiles) {
     this.contents = new Map(
       [...other?.contents ?? []].map(([path, bytes]) => [path, bytes.slice()]),
     );
   }
 
-  /** A runtime with these files, of which logs use nothing else. */
+  /** A runtime with these files, a stub clock and no network. */
   get runtime(): Runtime {
     const clock = {
       nowMs: () => 0,

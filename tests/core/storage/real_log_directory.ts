@@ -6,10 +6,9 @@ import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import { type File, FileError, type Runtime } from "../../../src/base/runtime/runtime.ts";
 import { fileWith, openingBy } from "../../kit/altered_runtime.ts";
 
-/** The files whose syncs fail. */
+/** The files that `failNextSync` affects. */
 const SYNCED = /\.(segment|hard_state)$/;
 
-/** A place for one test. */
 export interface RealDirectory {
   readonly path: string;
   readonly runtime: Runtime;
@@ -19,7 +18,6 @@ export interface RealDirectory {
   dispose(): Promise<void>;
 }
 
-/** Makes a place. */
 export async function createRealDirectory(): Promise<RealDirectory> {
   const system = await detectRuntime();
   const path = await mkdtemp(join(tmpdir(), "raft-log-"));

@@ -1,6 +1,6 @@
 import type { Identity } from "../../../src/core/wire/messages/storage_codec.ts";
 
-/** Node 1 of a cluster that it was formed with, which nothing has happened to yet. */
+/** The identity of node 1, an initial member of a newly bootstrapped cluster. */
 export const SAMPLE_IDENTITY: Identity = {
   formatVersion: 1,
   clusterId: "c".repeat(32),

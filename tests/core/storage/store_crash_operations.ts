@@ -1,6 +1,6 @@
 /**
- * What changes a data directory besides the log, alone and together with it, for crashes at every
- * call to the disk.
+ * Crash test operations for the hard state, the identity and snapshots, alone and together with the
+ * log. Each one is crashed at every disk call.
  */
 import assert from "node:assert/strict";
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
@@ -28,13 +28,13 @@ import { appendTestEntries } from "./log/append_durably.ts";
 const HARD_STATE_PATH = `${DATA_PATH}/hard_state`;
 const CLUSTER_ID = "0123456789abcdef0123456789abcdef";
 
-/** A promise that is one of some texts. */
+/** `promise` is a JSON array of the allowed outcomes. */
 function checkOneOf(found: string, promise: string): void {
   const allowed: string[] = JSON.parse(promise);
   assert.ok(allowed.includes(found), `found ${found}, want ${allowed.join(" or ")}`);
 }
 
-/** Term and vote: the old or the new one, and never what was replaced. */
+/** After a crash, term and vote are the last saved pair or the pair that was being saved. */
 const hardState: CrashOperation = {
   name: "save the hard state",
   prepare: async (runtime) => {
@@ -68,7 +68,7 @@ const hardState: CrashOperation = {
 
 const DIRECTORY = { path: "/data/deep/down", nodeId: 4, segmentBytes: 64 * 1024 };
 
-/** Opens a whole directory as a node does; reads its identity, log and hard state. */
+/** Opens the directory as a node would, and reads its identity, log and hard state. */
 async function recoverDirectory(runtime: Runtime): Promise<() => Promise<string>> {
   const directory = await openDataDirectory(runtime, DIRECTORY);
   const file = await directory.openHardState();
@@ -80,7 +80,7 @@ async function recoverDirectory(runtime: Runtime): Promise<() => Promise<string>
   return () => Promise.resolve(JSON.stringify({ identity, currentTerm, last: log.lastIndex }));
 }
 
-/** Changes everything that a directory holds. */
+/** Writes to the identity, the hard state and the log. */
 async function goOnInDirectory(runtime: Runtime): Promise<string> {
   const directory = await openDataDirectory(runtime, DIRECTORY);
   const identity = { ...directory.identity, clusterName: "renamed" };
@@ -93,7 +93,7 @@ async function goOnInDirectory(runtime: Runtime): Promise<string> {
   return JSON.stringify({ identity, currentTerm, last: log.lastIndex });
 }
 
-/** A directory is made as a whole, and never made again once somebody has learned its id. */
+/** Creation is atomic, and the instance id never changes once it has been returned. */
 const creation: CrashOperation = {
   name: "make a data directory",
   run: async (runtime, promise) => {
@@ -115,7 +115,7 @@ const creation: CrashOperation = {
   goOn: goOnInDirectory,
 };
 
-/** A node that learns its cluster, is born, and is removed. */
+/** A node learns its cluster id, is initialized, and is then removed. */
 const identityChanges: CrashOperation = {
   name: "change the identity",
   prepare: async (runtime) => {
@@ -153,7 +153,7 @@ function describeIdentity(identity: object): string {
   return JSON.stringify(identity);
 }
 
-/** Where a snapshot stands, its whole state read and compared. */
+/** Verifies the latest snapshot and returns its index, or 0 if there is none. */
 async function readStore(store: SnapshotDirectory): Promise<number> {
   const { latest } = store;
   const index = latest?.meta.lastIncludedIndex ?? 0;
@@ -161,13 +161,13 @@ async function readStore(store: SnapshotDirectory): Promise<number> {
   return index;
 }
 
-/** The file of the snapshot of index 30 as another node sends it. */
+/** The snapshot file for index 30, as another node would send it. */
 async function sentSnapshot(): Promise<Uint8Array> {
   const store = await openStore(new CrashDisk().boot("sender"));
   return await fileOf(store, await writeSnapshot(store, 30, "c"));
 }
 
-/** Receives the snapshot of index 30, or the rest of it, or as much as `piecesMax` allows. */
+/** Receives or resumes the snapshot at index 30, and stops after `piecesMax` chunks. */
 async function receiveSnapshot(store: SnapshotDirectory, piecesMax = Infinity): Promise<void> {
   const sent = await sentSnapshot();
   const receiver = await store.receive({ ...metaOf(30, "c"), totalBytes: sent.length });
@@ -175,7 +175,7 @@ async function receiveSnapshot(store: SnapshotDirectory, piecesMax = Infinity): 
   if (receiver.storedBytes === sent.length) await receiver.finish();
 }
 
-/** Ways to come to snapshots; `done` is told the index of each one that was reported. */
+/** Ways to create snapshots. `done` is called with the index of each completed one. */
 const snapshotScripts: Readonly<
   Record<string, (runtime: Runtime, done: (index: number) => void) => Promise<void>>
 > = {
@@ -225,7 +225,7 @@ const snapshotOperations: readonly CrashOperation[] = Object.entries(snapshotScr
       assert.ok(Number(found) >= Number(reported), `found ${found}, ${reported} was reported`),
     goOn: async (runtime) => {
       const store = await openStore(runtime);
-      // What was received in part is taken up, or what is newer is written.
+      // Resume a partial transfer if there is one, then write a newer snapshot.
       if (await readStore(store) < 30) await receiveSnapshot(store);
       await writeSnapshot(store, 50, "e");
       const names = await runtime.files.readDirectory(`${DATA_PATH}/snapshots`);
@@ -234,7 +234,7 @@ const snapshotOperations: readonly CrashOperation[] = Object.entries(snapshotScr
     },
   }));
 
-/** Entries of which three fit into a segment, each synced. */
+/** Appends and syncs entries one by one. Three of them fit into a segment. */
 async function fillLog(log: SegmentedLog, count: number): Promise<void> {
   for (let i = 0; i < count; i += 1) {
     const firstIndex = log.lastIndex + 1;
@@ -242,7 +242,7 @@ async function fillLog(log: SegmentedLog, count: number): Promise<void> {
   }
 }
 
-/** Opens snapshots and log as a node does. */
+/** Opens the snapshots and the log as a node would at startup. */
 async function recoverBoth(runtime: Runtime): Promise<() => Promise<string>> {
   const store = await openStore(runtime);
   const log = await openLog(runtime);
@@ -259,7 +259,6 @@ async function describeBoth(store: SnapshotDirectory, log: SegmentedLog): Promis
   return JSON.stringify({ snapshot: await readStore(store), firstIndex, lastIndex, terms });
 }
 
-/** Appends behind what is there. */
 async function goOnInLog(runtime: Runtime): Promise<string> {
   const log = await openLog(runtime);
   const store = await openStore(runtime);
@@ -267,7 +266,6 @@ async function goOnInLog(runtime: Runtime): Promise<string> {
   return await describeBoth(store, log);
 }
 
-/** A log of four entries, and nothing else. */
 async function makeFourEntries(runtime: Runtime): Promise<void> {
   await makeDataDirectory(runtime);
   const log = await openLog(runtime);
@@ -275,7 +273,6 @@ async function makeFourEntries(runtime: Runtime): Promise<void> {
   await log.close();
 }
 
-/** A snapshot is taken, and the log forgets what it covers. */
 const compaction: CrashOperation = {
   name: "take a snapshot and compact the log",
   prepare: makeFourEntries,
@@ -300,7 +297,7 @@ const compaction: CrashOperation = {
   goOn: goOnInLog,
 };
 
-/** A snapshot of the leader's replaces a log that is behind, or another. */
+/** A snapshot from the leader replaces a log that lags or conflicts. */
 const install: CrashOperation = {
   name: "install a snapshot and reset the log",
   prepare: makeFourEntries,
@@ -330,7 +327,6 @@ const install: CrashOperation = {
   goOn: goOnInLog,
 };
 
-/** Everything in here. */
 export const storeOperations: readonly CrashOperation[] = [
   ...[hardState, creation, identityChanges, ...snapshotOperations, compaction, install],
 ];

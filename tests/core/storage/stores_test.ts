@@ -1,4 +1,4 @@
-/** What fits together at a start, for every way in which log, snapshot and hard state can meet. */
+/** The startup checks that the log, the snapshot and the hard state are consistent. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../src/base/errors.ts";
@@ -8,7 +8,7 @@ import type { SnapshotMeta } from "../../../src/core/storage/snapshots/snapshot_
 import { checkNoGap, checkTerm, discardStaleLog } from "../../../src/core/storage/stores.ts";
 import { foundLog, snapshotAt } from "./found_log.ts";
 
-/** Empties `log` if it does not go on from the snapshot, and tells whether. */
+/** Runs `discardStaleLog`, and checks that a log that is kept still has the same first index. */
 async function isDiscarded(log: MemoryLog, snapshot: SnapshotMeta): Promise<boolean> {
   const firstBefore = log.firstIndex;
   const discarded = await discardStaleLog(log, snapshot);
@@ -50,7 +50,7 @@ describe("discardStaleLog", () => {
       const log = found as MemoryLog;
       assert.equal(await isDiscarded(log, snapshotAt(9)), true);
       assert.deepEqual([log.firstIndex, log.lastIndex], [10, 9]);
-      // It is durable, and the next start finds nothing to do.
+      // The reset is durable, so the next start has nothing to discard.
       assert.equal(await isDiscarded(log.crash(), snapshotAt(9)), false);
     }
   });

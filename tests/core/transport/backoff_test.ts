@@ -4,12 +4,10 @@ import { AssertionError } from "../../../src/base/assert.ts";
 import type { Random } from "../../../src/base/runtime/runtime.ts";
 import { Backoff } from "../../../src/core/transport/backoff.ts";
 
-/** Always draws the same number. */
 function constantRandom(value: number): Random {
   return { uint32: () => value, fill: (target) => target };
 }
 
-/** The first `count` delays. */
 function delays(backoff: Backoff, count: number): number[] {
   return Array.from({ length: count }, () => backoff.nextMs());
 }

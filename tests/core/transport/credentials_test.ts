@@ -14,12 +14,12 @@ import {
 
 const { clock, files } = await detectRuntime();
 
-/** Stands for a certificate or a key: those with one text fit each other. */
+/** A fake certificate or key. A certificate and a key match if they have the same text. */
 function pem(label: string, text: string): string {
   return `-----BEGIN ${label}-----\n${btoa(text)}\n-----END ${label}-----\n`;
 }
 
-/** Knows which key is whose, and nothing else. */
+/** A fake network that only checks whether the key matches the certificate. */
 const network = {
   examineTls: ({ certificate, key }: TlsOptions): Promise<TlsFacts> =>
     certificate.replaceAll("CERTIFICATE", "PRIVATE KEY") === key

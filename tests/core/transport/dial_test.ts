@@ -1,4 +1,4 @@
-/** Dialing a node: the connection, the hello and its answer, each in its time. */
+/** Dialing a node: the connection, the handshake and their timeouts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
@@ -15,17 +15,16 @@ import {
   TransportWorld,
 } from "./transport_world.ts";
 
-/** Node 1, which dials node 2, which the test plays. */
+/** Node 1 dials node 2, which the test simulates. */
 class DialWorld extends TransportWorld {
   readonly node: SimulatedRuntime = this.boot(1);
   readonly peer: HandListener = new HandListener();
 
-  /** Node 2 answers each connection with these bytes. */
+  /** Makes node 2 respond to each connection with these bytes. */
   async listen(answer: Uint8Array): Promise<void> {
     await this.result(this.peer.listen(this, this.boot(2), (end) => end.write(answer)));
   }
 
-  /** Dials node 2. */
   dial(): Dial {
     return new Dial(this.node, {
       address: `node-2:${PORT}`,
@@ -36,7 +35,6 @@ class DialWorld extends TransportWorld {
   }
 }
 
-/** A world whose node 2 answers so. */
 async function start(seed: string, answer: Uint8Array): Promise<DialWorld> {
   const world = new DialWorld(seed);
   await world.listen(answer);

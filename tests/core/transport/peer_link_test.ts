@@ -1,4 +1,4 @@
-/** The connection that a node dials: said hello on, sent on, given up and dialed again. */
+/** The outbound connection to a peer: handshake, sending, failure detection and reconnecting. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { AppendEntriesRequest } from "../../../src/core/consensus/messages.ts";
@@ -30,11 +30,10 @@ const SILENCE_MS = 3_000;
 /** The handshake response of a peer that sends keepalives. */
 const KEEPALIVE_REPLY = replyBytes({ ...replyOf(2), protocol: KEEPALIVE_PROTOCOL });
 
-/** Node 1 with a link to node 2, which the test plays. */
+/** Node 1 with a link to node 2, which the test simulates. */
 class LinkWorld extends TransportWorld {
   readonly events: string[] = [];
   readonly errors: Error[] = [];
-  /** When each failure was reported. */
   readonly failedAtMs: number[] = [];
   readonly replies: HelloReply[] = [];
   readonly peer: HandListener = new HandListener();
@@ -47,7 +46,7 @@ class LinkWorld extends TransportWorld {
     this.peerRuntime = this.boot(2);
   }
 
-  /** Dials. */
+  /** Creates the link, which starts dialing. */
   link(): PeerLink {
     return new PeerLink({
       runtime: this.node,
@@ -74,7 +73,7 @@ class LinkWorld extends TransportWorld {
     });
   }
 
-  /** Lets node 2 listen and answer each hello with `answer`, or not at all. */
+  /** Makes node 2 listen and send `answer` on each connection. If it is null, sends nothing. */
   async listen(answer: Uint8Array | null = replyBytes(replyOf(2))): Promise<void> {
     const greeting = this.peer.listen(this, this.peerRuntime, (end) => {
       if (answer !== null) end.write(answer);
@@ -82,7 +81,7 @@ class LinkWorld extends TransportWorld {
     await this.result(greeting);
   }
 
-  /** A link whose hello was accepted. */
+  /** Returns a link that has completed its handshake. */
   async connected(answer?: Uint8Array): Promise<PeerLink> {
     await this.listen(answer);
     const link = this.link();
@@ -91,12 +90,12 @@ class LinkWorld extends TransportWorld {
   }
 }
 
-/** The pauses between the times of `list`. */
+/** The intervals between consecutive times in `list`. */
 function pauses(list: readonly number[]): number[] {
   return list.slice(1).map((atMs, i) => atMs - list[i]!);
 }
 
-/** Checks that pauses double from 25 to 50 ms up to 500 to 1000 ms, with `extraMs` on top. */
+/** Asserts that the pauses double from 25–50 ms to 500–1000 ms, with `extraMs` of tolerance. */
 function assertBackedOff(pausesMs: readonly number[], extraMs: number): void {
   for (const [i, pauseMs] of pausesMs.entries()) {
     const boundMs = Math.min(50 * 2 ** i, 1_000);
@@ -105,7 +104,6 @@ function assertBackedOff(pausesMs: readonly number[], extraMs: number): void {
   }
 }
 
-/** An AppendEntries with one record of so many bytes. */
 function appendOne(payloadBytes: number, index = 1) {
   const batch = createBatch({ firstIndex: index, count: 1, term: 1, payloadBytes });
   const message: AppendEntriesRequest = {
@@ -392,7 +390,7 @@ describe("PeerLink", () => {
     assert.deepEqual(world.events, ["connected", "lost", "connected"]);
     assert.match(world.errors[0]!.message, /Peer 2 unresponsive for 3/);
 
-    // The peer is heard on this connection, and what is sent to it does not arrive.
+    // Keepalives still arrive, but they show that the peer receives none of our data.
     sendRead(link, 1);
     for (let round = 0; round < 2; round += 1) {
       await spend(1_000);
@@ -465,7 +463,7 @@ describe("PeerLink", () => {
   it("calls off the dials that have reached nobody yet when it is closed", async () => {
     const world = new LinkWorld("called off");
     const signals: (AbortSignal | undefined)[] = [];
-    // As with a peer that takes the connection and is silent in the handshake of TLS.
+    // Simulates a peer that accepts the connection and stalls in the TLS handshake.
     world.node.network.connect = ({ signal }) => new Promise(() => signals.push(signal));
     const link = world.link();
     await world.result(new Promise<void>((resolve) => world.node.clock.setTimer(resolve, 1_000)));

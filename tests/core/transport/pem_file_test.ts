@@ -16,7 +16,7 @@ function read(content: Uint8Array | string, wanted: PemContent = "certificate"):
   return readPem(bytes, { path: "node.crt", wanted });
 }
 
-/** What `iconv -t utf-16` and Windows make of a text. */
+/** Encodes text as `iconv -t utf-16` and Windows do: little-endian, with a byte order mark. */
 function utf16(text: string): Uint8Array {
   const units = Array.from(`\ufeff${text}`, (character) => character.charCodeAt(0));
   return Uint8Array.from(units.flatMap((unit) => [unit & 0xff, unit >> 8]));

@@ -1,4 +1,4 @@
-/** How much goes ahead on a connection for large messages. */
+/** Flow control for the connection that carries large messages. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { SEND_WINDOW_BYTES_FIRST, SEND_WINDOW_BYTES_MIN } from "../../../src/base/limits.ts";
@@ -8,7 +8,7 @@ import { SendWindow } from "../../../src/core/transport/send_window.ts";
 const WAY_MS = 40;
 const DELAY_MS_MAX = 250;
 
-/** Sends for ever on a line of so many bytes a millisecond, and tells what the delays were. */
+/** Sends one full window per round at `bytesPerMs`, and returns the queueing delays. */
 function sendOn(bytesPerMs: number, rounds: number): { window: SendWindow; delaysMs: number[] } {
   let nowMs = 0;
   const window = new SendWindow({ nowMs: () => nowMs } as Clock, {

@@ -1,4 +1,4 @@
-/** Peers by TCP: one connection each way, and every end of one is survived. */
+/** The TCP transport between peers: one connection in each direction, and recovery from losses. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Message } from "../../../src/core/consensus/messages.ts";
@@ -33,9 +33,9 @@ class TransportNode {
   readonly messages: { readonly from: number; readonly frame: PeerFrame }[] = [];
   readonly transport: TcpTransport;
   readonly port: Port;
-  /** What the handler throws at the next message. */
+  /** If set, the handler throws this error on the next message. */
   fault: Error | null = null;
-  /** The protocol that it speaks with those who dial it. */
+  /** The protocol version that this node uses on inbound connections. */
   protocol = 1;
 
   constructor(id: number, runtime: SimulatedRuntime, silenceMs: number) {
@@ -68,14 +68,13 @@ class TransportNode {
     });
   }
 
-  /** The read ids of the messages that came in from `peer`, in order. */
+  /** The read ids received from `peer`, in order. */
   readIdsFrom(peer: number): number[] {
     return this.messages.flatMap(({ from, frame }) =>
       from === peer && frame.type === "readIndexRequest" ? [frame.readId] : []
     );
   }
 
-  /** Sends a message and writes it. */
   send(to: number, readId: number): void {
     this.sendMessage(to, readRequest(readId));
   }
@@ -86,7 +85,7 @@ class TransportNode {
   }
 }
 
-/** An AppendEntries that carries a batch from the start of the log on. */
+/** An AppendEntries request for the entries of a batch. */
 function appendOf({ firstIndex, lastIndex }: RecordBatch): Message {
   return {
     ...appendEntries({ prevLogIndex: firstIndex - 1 }),
@@ -98,13 +97,11 @@ function addresses(...ids: number[]): PeerAddress[] {
   return ids.map((id) => ({ id, address: `node-${id}:${PORT}` }));
 }
 
-/** A world of such nodes. */
 class NodesWorld extends TransportWorld {
   readonly runtimes = new Map<number, SimulatedRuntime>();
-  /** Of nodes that are made from now on. */
+  /** Applies to nodes that are created from now on. */
   silenceMs = SILENCE_MS;
 
-  /** A node that listens, with peers. */
   async node(id: number, ...peers: number[]): Promise<TransportNode> {
     const node = new TransportNode(id, this.#boot(id), this.silenceMs);
     await this.result(node.port.listen(() => replyOf(id)));
@@ -112,7 +109,7 @@ class NodesWorld extends TransportWorld {
     return node;
   }
 
-  /** Dials node 1 as `from` does, by hand. */
+  /** Opens a raw connection to node 1 and completes the handshake as node `from`. */
   async dialAs(from: number): Promise<HandEnd> {
     const runtime = this.runtimes.get(from) ?? this.#boot(from);
     const end = await this.result(dial(runtime, "node-1"));
@@ -330,7 +327,7 @@ describe("TcpTransport", () => {
     await world.until(() => end.received.length === 1);
     const request = encodePeerMessage(readRequest(1));
     end.write(request);
-    // Half of a large message.
+    // Simulates a large message that has only partly arrived.
     end.write(request.subarray(0, 10));
     await world.pass(SILENCE_MS + 10);
     const sign = { type: "signOfLife", receivedBytes: request.length + 10, intervalMs: 500 };
@@ -430,7 +427,7 @@ describe("TcpTransport", () => {
 });
 
 describe("TcpTransport: large messages", () => {
-  /** Nodes 1 and 2 that speak protocol 3, and what came in at node 2 by prevLogIndex. */
+  /** Nodes 1 and 2 on protocol 3. `arrived` lists what node 2 received, by prevLogIndex. */
   async function pair(seed: string, bytesPerMs = Infinity) {
     const { world, one } = await startNodeOne(seed);
     const two = await world.node(2);

@@ -1,4 +1,4 @@
-/** Machines in a simulated world, and ends of connections that a test speaks through by hand. */
+/** Simulated machines, and raw connections that tests read and write directly. */
 import assert from "node:assert/strict";
 import type { ByteStream } from "../../../src/base/runtime/runtime.ts";
 import {
@@ -17,17 +17,15 @@ import { drain } from "../../kit/microtask_drain.ts";
 import { plainHello, plainReply } from "../../kit/plain_messages.ts";
 import type { Message } from "../../../src/core/consensus/messages.ts";
 
-/** The port on which everything listens. */
 export const PORT = 7238;
 
 const CLUSTER_ID = "0123456789abcdef0123456789abcdef";
 
-/** The data directory of a node. */
+/** The instance id of a node's data directory. */
 export function instanceOf(nodeId: number): string {
   return nodeId.toString(16).padStart(32, "a");
 }
 
-/** What node `from` says when it dials node `to`. */
 export function helloFrom(from: number, to: number): Hello {
   return {
     ...plainHello,
@@ -41,7 +39,6 @@ export function helloFrom(from: number, to: number): Hello {
   };
 }
 
-/** What node `nodeId` answers to a hello. */
 export function replyOf(nodeId: number, refusal: HelloReply["refusal"] = "none"): HelloReply {
   return {
     ...plainReply,
@@ -57,7 +54,6 @@ export function replyOf(nodeId: number, refusal: HelloReply["refusal"] = "none")
   };
 }
 
-/** The answer to a hello as bytes. */
 export function replyBytes(reply: HelloReply): Uint8Array {
   return encodePeerMessage({ type: "helloReply", reply });
 }
@@ -67,11 +63,9 @@ export function readRequest(readId: number): Message {
   return { type: "readIndexRequest", term: 1, readId };
 }
 
-/** A world, and waiting in it. */
 export class TransportWorld {
   readonly world: SimulatedWorld;
 
-  /** Creates a world without machines. */
   constructor(seed: number | string) {
     this.world = new SimulatedWorld({ seed, drain });
   }
@@ -81,12 +75,12 @@ export class TransportWorld {
     return this.world.scheduler.nowMs;
   }
 
-  /** Starts a process on a machine `node-N` of its own. */
+  /** Adds the machine `node-N` and starts a process on it. */
   boot(nodeId: number): SimulatedRuntime {
     return this.world.addMachine(`node-${nodeId}`).boot();
   }
 
-  /** Runs until `condition` holds, which it must within `withinMs`. */
+  /** Runs the simulation until `condition` holds. Fails if that takes more than `withinMs`. */
   async until(condition: () => boolean, withinMs = 60_000): Promise<void> {
     const untilMs = this.nowMs + withinMs;
     if (condition()) return;
@@ -94,12 +88,12 @@ export class TransportWorld {
     assert.equal(end, "until", `What was waited for did not happen: ${condition}`);
   }
 
-  /** Runs for so long, whatever happens. */
+  /** Runs the simulation for a fixed time. */
   async pass(durationMs: number): Promise<void> {
     await this.world.scheduler.run({ untilMs: this.nowMs + durationMs });
   }
 
-  /** The outcome of `promise`, which must settle in this world. */
+  /** Runs the simulation until `promise` settles. */
   async result<Result>(promise: Promise<Result>): Promise<Result> {
     let isSettled = false;
     const settle = () => void (isSettled = true);
@@ -109,7 +103,7 @@ export class TransportWorld {
   }
 }
 
-/** One end of a connection, in the hands of a test. */
+/** One end of a connection, controlled by the test. */
 export class HandEnd {
   readonly stream: ByteStream;
   readonly received: (PeerFrame | Handshake | Keepalive)[] = [];
@@ -117,7 +111,6 @@ export class HandEnd {
   isClosed = false;
   readonly #decoder = new FrameDecoder();
 
-  /** Takes the stream. */
   constructor(stream: ByteStream) {
     this.stream = stream;
     stream.start({
@@ -132,35 +125,31 @@ export class HandEnd {
     });
   }
 
-  /** The types of what came in. */
   get types(): string[] {
     return this.received.map(({ type }) => type);
   }
 
-  /** Sends bytes. */
   write(bytes: Uint8Array): void {
     this.stream.write(bytes);
   }
 }
 
-/** Dials a machine by hand. */
+/** Opens a raw connection, without a handshake. */
 export async function dial(runtime: SimulatedRuntime, host: string): Promise<HandEnd> {
   return new HandEnd(await runtime.network.connect({ host, port: PORT, timeoutMs: 10_000 }));
 }
 
-/** A listener that keeps what is dialed, in order, and does `greet` with each. */
+/** Records the accepted connections in order, and calls `onAccept` with each. */
 export class HandListener {
   readonly ends: HandEnd[] = [];
-  /** When each was dialed. */
+  /** The time at which each connection was accepted. */
   readonly dialedAtMs: number[] = [];
   close: () => Promise<void> = () => Promise.resolve();
 
-  /** The connection that was dialed last. */
   get last(): HandEnd {
     return this.ends[this.ends.length - 1]!;
   }
 
-  /** Listens on a machine. */
   async listen(
     world: TransportWorld,
     runtime: SimulatedRuntime,

@@ -1,4 +1,4 @@
-/** Who owns the bytes of an answer's result: whoever keeps a small one must not keep its frame. */
+/** A small result is copied, so that a caller who keeps it does not retain the whole frame. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {

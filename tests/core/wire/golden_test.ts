@@ -1,6 +1,6 @@
 /**
- * The bytes of hand-placed messages, fixed: a change here breaks the protocol. Both capnp-ts and
- * the `capnp` tool read them, and what both write is read by us.
+ * Pins the bytes of the hand-encoded messages: a change here breaks the protocol. Also checks
+ * interoperability with capnp-ts and the `capnp` tool.
  */
 import { Message } from "capnp-ts";
 import assert from "node:assert/strict";
@@ -50,24 +50,23 @@ function encodeClient(message: ClientMessage): Uint8Array {
   return builder.take();
 }
 
-/** The words of `bytes` as text: 16 hexadecimal digits each. */
+/** Splits `bytes` into 8-byte words of 16 hexadecimal digits each. */
 function words(bytes: Uint8Array): string[] {
   const hex = [...bytes].map((byte) => byte.toString(16).padStart(2, "0")).join("");
   return hex.match(/.{16}/g) ?? [];
 }
 
-/** The message in `frame` as capnp-ts alone reads it. */
+/** Parses `frame` with capnp-ts only. */
 function libraryRoot(frame: Uint8Array): Message {
   return new Message(frame, false);
 }
 
-/** The bytes of such a text. */
+/** The inverse of `words`. */
 function bytesOfWords(text: readonly string[]): Uint8Array {
   const bytes = text.join("").match(/../g)!;
   return Uint8Array.from(bytes, (byte) => parseInt(byte, 16));
 }
 
-/** Two records. */
 const RECORD_WORDS = [
   ...["29000000527dbcf4", "2a00000000000000", "0700000000000000", "0068e5cf8b010000"],
   ...["0200000000000000", "6100000000000000"],
@@ -229,15 +228,15 @@ test("golden: plain put and get, and their results, are as short as Cap'n Proto 
   assert.equal(flat(results[3]!).getRoot(Result).getGet().getFound(), false);
 });
 
-/** The fields of `message` that the generated getters of `struct` read otherwise. */
+/** The fields of `message` for which the generated getters of `struct` return another value. */
 function misplaced(struct: object, message: object): string[] {
   const getters = struct as Readonly<Record<string, (() => unknown) | undefined>>;
   return Object.entries(message).filter(([name, value]) => {
     const getter = getters[`get${name[0]!.toUpperCase()}${name.slice(1)}`];
-    // Whether a response accepts says the tag of a union.
+    // `accepted` is encoded as a union tag, not as a field.
     if (getter === undefined || typeof value === "object" || name === "accepted") return false;
     const found = getter.call(struct);
-    // An enum is a number there, an id is bytes.
+    // The getters return an enum as a number and an id as bytes.
     if (typeof value === "string" && typeof found !== "string") return false;
     return String(found) !== String(value);
   }).map(([name]) => name);
@@ -302,20 +301,19 @@ test("golden: a configuration of format 7 has two words of data and five pointer
 const schema = fileURLToPath(new URL("../../../schema", import.meta.url));
 const withTool = { skip: needsTool("capnp") };
 
-/** Runs the tool on one of our schema files. */
 function capnp(options: readonly string[], input: Uint8Array): Uint8Array {
   const result = spawnSync("capnp", options, { cwd: schema, input });
   assert.equal(result.status, 0, String(result.stderr));
   return new Uint8Array(result.stdout);
 }
 
-/** Decodes by the tool to text, encodes that by the tool, and returns both. */
+/** Decodes to text with the `capnp` tool, encodes that text again, and returns both results. */
 function throughTool(type: readonly [file: string, struct: string], input: Uint8Array) {
   const text = capnp(["decode", "--short", ...type], input);
   return { text: new TextDecoder().decode(text), bytes: capnp(["encode", ...type], text) };
 }
 
-/** The frames of a stream, each with its checksum computed anew: the tool lays bytes out freely. */
+/** Splits a stream into frames and recomputes the checksums, as the tool may change the layout. */
 function sealedFrames(stream: Uint8Array): Uint8Array[] {
   const decoder = new FrameDecoder();
   decoder.push(stream);

@@ -1,11 +1,11 @@
 /**
- * What commands and queries mean whose bytes no Cap'n Proto writer makes. Any client can have such
- * a command written to the log: a cluster with nodes of several builds, and a log that is replayed
- * by another build, come to the same state only if every build takes it for the same.
+ * Pins how commands and queries are decoded if no normal Cap'n Proto writer would produce their
+ * bytes. Any client can get such a command into the log. Every build must decode it the same way,
+ * or mixed-version clusters and log replays diverge.
  *
- * What is expected here is what 0.1.0 makes of the bytes. It never changes. Where a test is red
- * after a new release of capnp-ts, or after a field in schema/kv.capnp that makes a struct larger,
- * read the commands that there are as before, and only the new ones otherwise.
+ * The expected values come from version 0.1.0 and must never change. If a test fails after a
+ * capnp-ts upgrade, or after a struct in schema/kv.capnp grows, keep decoding the existing commands
+ * as before. Only new commands may be decoded differently.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -20,7 +20,7 @@ import {
   decodeKvQuery,
 } from "../../../src/core/wire/messages/kv_request_decoder.ts";
 
-/** What is read, with bytes as hexadecimal digits; or why nothing is. */
+/** The decoded message as JSON with bytes in hexadecimal, or "newer" or "invalid" on failure. */
 function outcomeOf(decode: (bytes: Uint8Array) => object, bytes: Uint8Array): string {
   try {
     const fields = Object.entries(decode(bytes)).sort(([a], [b]) => a < b ? -1 : 1);
@@ -35,7 +35,7 @@ function outcomeOf(decode: (bytes: Uint8Array) => object, bytes: Uint8Array): st
   }
 }
 
-/** Commands with what is strange about them, and what they mean. */
+/** Unusual commands, each with a description and its expected decoding. */
 const explained = [
   {
     what: "a short struct of a lease's grant, as a build without puts that expire writes it",
@@ -87,8 +87,8 @@ const explained = [
 ];
 
 /**
- * How many of {@linkcode strangeMessages} can be read, and the start of a SHA-256 of what all of
- * them mean. The kinds stand in the order of their union tags.
+ * For each type: how many of {@linkcode strangeMessages} decode, and a SHA-256 prefix over all
+ * outcomes. The types are in the order of their union tags.
  */
 const SUMMARIES = {
   command: {
@@ -109,7 +109,7 @@ const SUMMARIES = {
   },
 };
 
-/** Messages with this union tag whose pointers lead anywhere; the same in every run. */
+/** Messages with this union tag and pseudo-random pointers. They are the same in every run. */
 function* strangeMessages(isQuery: boolean, tag: number): Generator<Uint8Array, void> {
   let seed = tag;
   const below = (bound: number): number => {
@@ -127,7 +127,7 @@ function* strangeMessages(isQuery: boolean, tag: number): Generator<Uint8Array, 
     for (let word = 2; word < words; word += 1) {
       if (below(2) === 0) put(word, below(6) + 65536 * below(6), below(8) === 0 ? below(65536) : 0);
     }
-    // Half of the structs are as long as the schema's.
+    // Half of the structs have the full size from the schema.
     const isWhole = below(2) === 0;
     const dataWords = isWhole ? size : 1 + below(size);
     const pointers = isWhole ? size : below(size + 1);
@@ -145,7 +145,7 @@ function* strangeMessages(isQuery: boolean, tag: number): Generator<Uint8Array, 
   }
 }
 
-/** What a pointer may lead to: nothing, so many bytes, or a condition with its tag and value. */
+/** A pointer's target: null, a number of bytes, or a condition with its tag and value. */
 type Target = null | number | { readonly tag: number; readonly value: null | number };
 
 const TARGETS: readonly Target[] = [
@@ -153,7 +153,7 @@ const TARGETS: readonly Target[] = [
   ...[0, 1, 2].flatMap((tag) => [null, 0, 5].map((value) => ({ tag, value }))),
 ];
 
-/** Commands in which nothing overlaps, and whose pointers lead to anything, used or not. */
+/** Commands without overlaps, with every combination of targets in used and unused pointers. */
 function* orderedCommands(dataWords: number): Generator<Uint8Array, void> {
   for (let tag = 0; tag < Object.keys(SUMMARIES.command).length; tag += 1) {
     for (const first of [null, 0, 5]) {
@@ -176,7 +176,7 @@ function point(struct: StructWriter, { slot, target }: { slot: number; target: T
   point(condition, { slot: 0, target: target.value });
 }
 
-/** What all these messages mean, in short. */
+/** The number of messages that decode, and a hash of all outcomes. */
 function summaryOf(decode: (bytes: Uint8Array) => object, messages: Iterable<Uint8Array>): string {
   const hash = createHash("sha256");
   let read = 0;

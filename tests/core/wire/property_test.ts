@@ -1,6 +1,6 @@
 /**
- * Messages of any content come back as they were, and a flipped bit is noticed. What else may come
- * in their place tests/fuzz tries.
+ * Messages with any content survive a round trip, and a flipped bit is detected. Other malformed
+ * input is covered in tests/fuzz.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -40,7 +40,7 @@ import { fc } from "../../kit/fast_check.ts";
 import { unicodeCharacter } from "../../kit/unicode_text.ts";
 import { tagged } from "../../kit/tagged_record.ts";
 
-/** Plain objects: deep equality tells those without a prototype apart. */
+/** Generates objects with a prototype, because deep equality also compares prototypes. */
 function record<T>(model: { [Key in keyof T]: fc.Arbitrary<T[Key]> }): fc.Arbitrary<T> {
   return fc.record<T>(model, { noNullPrototype: true }) as fc.Arbitrary<T>;
 }
@@ -262,7 +262,7 @@ test("property: what is encoded is what is decoded", () => {
   }));
 });
 
-/** Every frame of the samples, with what decodes it. */
+/** Every sample frame, paired with its decoder. */
 const frames: readonly (readonly [Uint8Array, (frame: Uint8Array) => unknown])[] = [
   ...peerMessages.map((message) => [encodePeerMessage(message), decodePeerFrame] as const),
   [
@@ -272,7 +272,7 @@ const frames: readonly (readonly [Uint8Array, (frame: Uint8Array) => unknown])[]
   ...clientMessages.map((message) => [encodeClient(message), decodeClientMessage] as const),
 ];
 
-/** Decodes; anything but success and a ProtocolError fails the test. */
+/** True if the input decodes, false on a ProtocolError. Any other error fails the test. */
 function survives(decode: (bytes: Uint8Array) => unknown, input: Uint8Array): boolean {
   try {
     decode(input);

@@ -54,7 +54,7 @@ import {
 } from "./wire_samples.ts";
 import type { Configuration } from "../../../src/base/types.ts";
 
-/** The same message with a word of nothing behind it: no hand-placed reader knows that layout. */
+/** Appends an empty word, so that the fast path does not recognize the layout. */
 function withUnknownLayout(frame: Uint8Array): Uint8Array {
   const other = new Uint8Array(frame.length + 8);
   other.set(frame);
@@ -64,7 +64,7 @@ function withUnknownLayout(frame: Uint8Array): Uint8Array {
   return other;
 }
 
-/** What a frame of `message` decodes to. */
+/** The expected result of decoding a frame of `message`. */
 function received(
   message: PeerPayload | Handshake,
   recordBytes: Uint8Array,
@@ -368,7 +368,7 @@ test("the founders of a newcomer are such as an identity can hold, and fit into 
   assert.deepEqual(through(newcomer.founders), newcomer);
   assert.throws(() => through(newcomer.founders.toReversed()), ProtocolError);
   assert.throws(() => through([{ ...newcomer.founders[0]!, id: 0 }]), ProtocolError);
-  // The longest name that a name server knows.
+  // The longest valid DNS name.
   const address = `${"h".repeat(253)}:65535`;
   const founders = Array.from(
     { length: INITIAL_VOTERS_MAX },
@@ -389,7 +389,7 @@ test("stored state that is cut, long or out of order is a ProtocolError", () => 
   assert.throws(() => storage.decodeConfiguration(long), /segment table/);
   const voters = configuration.voters.toReversed();
   assert.throws(() => storage.encodeConfiguration({ ...configuration, voters }), AssertionError);
-  // The ids of the first two voters in the wrong order: 4 becomes 1.
+  // Puts the first two voter ids out of order by changing 4 to 1.
   const swapped = bytes.slice();
   swapped[swapped.indexOf(4, 48)] = 1;
   assert.throws(() => storage.decodeConfiguration(swapped), /member 1 after 1: expected ascending/);

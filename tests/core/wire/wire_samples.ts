@@ -1,5 +1,5 @@
 /**
- * One of every message, for the tests of the wire.
+ * One sample of every message, for the wire format tests.
  *
  * @module
  */
@@ -31,7 +31,6 @@ import type { Identity } from "../../../src/core/wire/messages/storage_codec.ts"
 
 const encoder = new TextEncoder();
 
-/** The bytes of a text. */
 export function bytesOf(text: string): Bytes {
   return encoder.encode(text);
 }
@@ -117,7 +116,7 @@ export const helloReply: HelloReply = {
   holdsFormat: false,
 };
 
-/** A data directory that has written its founders down. */
+/** An uninitialized node that has persisted its list of initial members. */
 export const newcomer: BootstrapState = {
   instanceId,
   founders: [
@@ -129,10 +128,9 @@ export const newcomer: BootstrapState = {
   knownClusterId: clusterId,
 };
 
-/** What it answers. */
 export const newcomerReply: HelloReply = { ...helloReply, refusal: "notReady", newcomer };
 
-/** Every message between peers but AppendEntries with entries. */
+/** Every peer message except AppendEntries with entries. */
 export const peerMessages: readonly (PeerPayload | Handshake)[] = [
   { type: "hello", hello },
   { type: "helloReply", reply: helloReply },
@@ -378,7 +376,7 @@ export const clientMessages: readonly ClientMessage[] = [
   { type: "activity", requestId: 12 },
 ];
 
-/** What is asked and said of spares. */
+/** Requests and responses that involve spares. */
 export const spareMessages: readonly ClientMessage[] = [
   { type: "helloReply", reply: newcomerReply },
   {
@@ -415,7 +413,7 @@ const range: KvRange = {
 };
 const put = { type: "put", key, value, returnPrevious: false, keepValue: false, keepLease: false };
 
-/** One that reads and writes; in it one that does nothing, and one with steps of each kind. */
+/** Reads and writes, and nests two transactions: an empty one and one with both branches. */
 const transaction: KvTransaction = {
   type: "transaction",
   compares: [
@@ -487,7 +485,7 @@ export const kvCommands: readonly KvCommand[] = [
   { type: "raiseRevision", above: 0, despiteKeys: false },
 ];
 
-/** Every query of it. */
+/** Every query of the key-value state machine. */
 export const kvQueries: readonly KvQuery[] = [
   { type: "get", key },
   { type: "list", prefix: bytesOf("k"), after: bytesOf("kex"), limit: 10, withValues: true },
@@ -500,7 +498,6 @@ export const kvQueries: readonly KvQuery[] = [
   { type: "quota" },
 ];
 
-/** What a client wants to be told of. */
 export const kvWatches: readonly KvWatch[] = [
   { keys, from: 0, withPrevious: false, withoutPuts: false, withoutDeletes: false },
   { keys: range.keys, from: 9, withPrevious: true, withoutPuts: true, withoutDeletes: true },
@@ -509,7 +506,7 @@ export const kvWatches: readonly KvWatch[] = [
 const entry: KvEntry = { ...item, key, leaseId: 7 };
 const gone = { value: bytesOf(""), createRevision: 0, version: 0, leaseId: 0 };
 
-/** Every result of it. */
+/** Every result of the key-value state machine. */
 export const kvResults: readonly KvResult[] = [
   { type: "put", revision: 10, created: false, previous: null },
   { type: "put", revision: 10, created: true, previous: null },
@@ -593,7 +590,7 @@ export const kvResults: readonly KvResult[] = [
   { type: "quota", revision: 9, quotaBytes: 2 ** 40, usedBytes: 7, isFull: true },
 ];
 
-/** A configuration in the middle of a change. */
+/** A joint configuration. */
 export const configuration: Configuration = {
   voters: [
     { id: 1, address: "10.0.0.1:7238", instanceId },
@@ -606,7 +603,7 @@ export const configuration: Configuration = {
   format: 1,
 };
 
-/** What the second format adds. */
+/** Uses the fields added in format 2. */
 export const laterConfiguration: Configuration = {
   ...configuration,
   promotions: [],
@@ -614,10 +611,8 @@ export const laterConfiguration: Configuration = {
   format: 2,
 };
 
-/** What the format of the witness adds. */
 export const witnessConfiguration: Configuration = { ...configuration, witness: 4, format: 7 };
 
-/** What the format of spares adds. */
 export const spareConfiguration: Configuration = {
   ...witnessConfiguration,
   promotions: [],
@@ -626,7 +621,7 @@ export const spareConfiguration: Configuration = {
   format: 8,
 };
 
-/** An identity before birth. */
+/** The identity of a node that is not yet initialized. */
 export const identity: Identity = {
   formatVersion: 1,
   clusterId,
@@ -646,7 +641,6 @@ export const identity: Identity = {
   renumberTo: 1_000_000_001_524,
 };
 
-/** The frame of a message, as this build writes it. */
 export function encodeClient(message: ClientMessage): Uint8Array {
   const builder = new ByteBuilder();
   writeClientMessage(builder, message);

@@ -1,4 +1,4 @@
-/** What a replicated put costs on the wire between peers, against the same as JSON. */
+/** Compares the wire size of a replicated put with its size as JSON. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
@@ -21,7 +21,7 @@ function base64(bytes: Uint8Array): string {
   return btoa(String.fromCharCode(...bytes));
 }
 
-/** The bytes of one AppendEntries with `count` entries: ours, and as JSON. */
+/** The size in bytes of an AppendEntries with `count` entries, in our format and as JSON. */
 function sizes(count: number): { readonly ours: number; readonly json: number } {
   const payload = new Uint8Array([...commandId, ...command]);
   const batch = records(42, Array.from({ length: count }, () => payload));

@@ -1,4 +1,4 @@
-/** A cluster of cores that tells what happens in it, a line each. */
+/** A cluster of cores that logs each event as one line of text. */
 import type {
   ChangeOutcome,
   ReadOutcome,
@@ -16,13 +16,13 @@ import { describeRefusal } from "../../../../src/core/driver/requests/change_adv
 
 export class ScenarioCluster extends CoreCluster {
   readonly #lines: string[] = [];
-  /** The state of each node as it was told last. */
+  /** The last logged state of each node. */
   readonly #told = new Map<NodeId, string>();
   readonly #toldMembers = new Map<NodeId, string>();
-  /** How much was told of how changes, transfers and proposals of each node ended. */
+  /** The number of outcomes logged so far, per node and kind (change, transfer or proposal). */
   readonly #toldOutcomes = new Map<string, number>();
 
-  /** Starts the nodes; what they do at the start is not told. */
+  /** Starts the nodes. Their initial state is not logged. */
   constructor(options: CoreClusterOptions) {
     super(options);
     for (const node of this.nodesUp) {
@@ -31,7 +31,7 @@ export class ScenarioCluster extends CoreCluster {
     }
   }
 
-  /** Takes the lines since the last call. */
+  /** Returns the lines logged since the last call. */
   takeLines(): string[] {
     for (const { id, changes, transfers, refusals } of this.nodes.values()) {
       this.#tellNew(`${id} change`, changes.map(describeOutcome));
@@ -41,14 +41,12 @@ export class ScenarioCluster extends CoreCluster {
     return this.#lines.splice(0);
   }
 
-  /** Tells of a message. */
   override sent(node: CoreNode, to: NodeId, message: Message): void {
     const lost = this.cuts.has(`${node.id}>${to}`) ? " (lost)" : "";
     this.#lines.push(`${node.id} -> ${to} ${describeMessage(message)}${lost}`);
     super.sent(node, to, message);
   }
 
-  /** Tells of a node whose state changed. */
   override stepped(node: CoreNode, input: Input): void {
     super.stepped(node, input);
     const members = membersOf(node);
@@ -62,19 +60,16 @@ export class ScenarioCluster extends CoreCluster {
     this.#lines.push(`${node.id} is ${state}`);
   }
 
-  /** Tells of a snapshot that takes the place of the log. */
   override installed(node: CoreNode): void {
     super.installed(node);
     this.#lines.push(`${node.id} installs a snapshot of ${node.baseIndex}`);
   }
 
-  /** Tells of an entry that is applied. */
   override applied(node: CoreNode, index: Index): void {
     super.applied(node, index);
     this.#lines.push(`${node.id} applies ${index}`);
   }
 
-  /** Tells how a read ended. */
   override readEnded(node: CoreNode, outcome: ReadOutcome): void {
     super.readEnded(node, outcome);
     const end = outcome.readIndex === null
@@ -83,7 +78,6 @@ export class ScenarioCluster extends CoreCluster {
     this.#lines.push(`${node.id} read ${outcome.readId} ${end}`);
   }
 
-  /** Tells the ends that were not told before. */
   #tellNew(what: string, ends: readonly string[]): void {
     for (const end of ends.slice(this.#toldOutcomes.get(what) ?? 0)) {
       this.#lines.push(`${what} ${end}`);
@@ -92,7 +86,6 @@ export class ScenarioCluster extends CoreCluster {
   }
 }
 
-/** What a person wants to see of a node. */
 export function stateOf(node: CoreNode): string {
   if (!node.isUp) return "down";
   const { role, term, leaderId, lastIndex, commitIndex, durableIndex } = node.core.status();
@@ -101,7 +94,7 @@ export function stateOf(node: CoreNode): string {
     `commit ${commitIndex}`;
 }
 
-/** "1 2 3 < 1 2 | 4 at 5": voters, the old ones where it is joint, learners, and the index. */
+/** Formats as "1 2 3 < 1 2 | 4 at 5": voters, old voters (if joint), learners and log index. */
 export function membersOf(node: CoreNode): string {
   const { voters, votersOld, learners } = node.core.configuration;
   const list = (members: readonly { readonly id: NodeId }[]): string =>
@@ -123,7 +116,6 @@ function describeOutcome(outcome: ChangeOutcome): string {
   return [`is refused (${outcome.refusal.reason}): ${message}`, ...why].join("; ");
 }
 
-/** A message in one line. */
 export function describeMessage(message: Message): string {
   const { type, term } = message;
   switch (type) {

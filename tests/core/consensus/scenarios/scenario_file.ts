@@ -1,8 +1,8 @@
 /**
- * The form of a scenario: a story of commands, each with the output that it gives.
+ * Parses and prints scenario files, which list commands with their expected output.
  *
  * ```
- * # What the story tells.
+ * # A comment.
  * elect 1
  * ----
  * 1 -> 2 …
@@ -12,27 +12,22 @@
  * ok
  * ```
  *
- * A step is one command, a line of four dashes, and its output up to an empty line.
+ * A step is one command, a line of four dashes, and the output up to the next empty line.
  */
 import assert from "node:assert/strict";
 
-/** One step. */
 export interface ScenarioStep {
-  /** The comment and empty lines before the command, as they are. */
+  /** The comments and empty lines before the command, verbatim. */
   readonly lead: string;
-  /** The words of the command. */
   readonly words: readonly string[];
-  /** The command as it is written. */
   readonly command: string;
-  /** The output that the file expects. */
   readonly expected: string;
-  /** The line of the command, from 1 on. */
+  /** The 1-based line number of the command. */
   readonly line: number;
 }
 
 const SEPARATOR = "----";
 
-/** Reads a scenario. */
 export function parseScenario(text: string): ScenarioStep[] {
   const lines = text.trimEnd().split("\n");
   const steps: ScenarioStep[] = [];
@@ -65,7 +60,7 @@ export function parseScenario(text: string): ScenarioStep[] {
   return steps;
 }
 
-/** Writes a scenario with these outputs. */
+/** Formats a scenario, with `outputs` replacing the expected outputs. */
 export function printScenario(
   steps: readonly ScenarioStep[],
   outputs: readonly string[],
@@ -74,6 +69,6 @@ export function printScenario(
     const lead = step.lead === "" ? "" : `${step.lead}\n`;
     return `${lead}${step.command}\n${SEPARATOR}\n${outputs[i]}\n`;
   });
-  // An empty line ends each output; the lead of the next step may start with it.
+  // An empty line ends each output. The next step's `lead` may already start with one.
   return parts.map((part, i) => i === 0 || part.startsWith("\n") ? part : `\n${part}`).join("");
 }

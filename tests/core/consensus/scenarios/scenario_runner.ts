@@ -1,7 +1,4 @@
-/**
- * Runs a scenario: every command moves a cluster of cores by hand. The commands are listed in
- * tests/testdata/README.md.
- */
+/** Runs scenario commands on a cluster of cores. tests/testdata/README.md lists the commands. */
 import assert from "node:assert/strict";
 import type { Timer } from "../../../../src/core/consensus/input.ts";
 import type { MemberChange, NodeId } from "../../../../src/base/types.ts";
@@ -80,7 +77,7 @@ class ScenarioRunner {
     this.#cluster = new ScenarioCluster({ nodes, configuration, logs, syncsAtOnce });
   }
 
-  /** Commands that change nothing; null for others. */
+  /** Runs a read-only command. Returns null for any other command. */
   #show(name: string, plain: readonly string[]): string[] | null {
     const cluster = this.#live;
     switch (name) {
@@ -149,7 +146,7 @@ class ScenarioRunner {
   }
 }
 
-/** The changes of `remove=1 add=4,5`, in the order of the words. */
+/** Parses arguments such as `remove=1 add=4,5`, keeping their order. */
 function changesOf(named: ReadonlyMap<string, string>): Parameters<ScenarioCluster["change"]>[1] {
   return [...named].flatMap(([action, ids]) => {
     assert(ACTIONS.has(action), `there is no change "${action}"`);
@@ -157,20 +154,18 @@ function changesOf(named: ReadonlyMap<string, string>): Parameters<ScenarioClust
   });
 }
 
-/** Has another node lead: the one that is named, or any. */
 function transfer(node: CoreNode, target: string | undefined): void {
   const to = target === undefined ? null : Number(target);
   node.run({ type: "transferLeadership", target: to, source: null });
 }
 
-/** Takes a snapshot of what is applied, if it is new, and compacts up to an index. */
+/** Takes a snapshot if new entries were applied, then compacts the log up to `index`. */
 function compact(node: CoreNode, index: number): void {
   if (node.appliedIndex > (node.storage.snapshot?.lastIncludedIndex ?? 0)) node.takeSnapshot();
   node.stepCompaction(index);
   node.perform();
 }
 
-/** The entries that a log still has. */
 function shownLog({ log, baseIndex }: CoreNode): string[] {
   const lines = log.map(({ term, payload }, i) => `${i + 1}@${term} ${payload.split(" {")[0]}`);
   const kept = lines.slice(baseIndex);

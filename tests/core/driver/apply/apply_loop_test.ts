@@ -43,7 +43,7 @@ interface Entry {
   readonly kind?: EntryKind;
 }
 
-/** The records of these entries, from index 1 on, and where each starts. */
+/** Encodes the entries as log records from index 1, and returns the offset of each. */
 function recordsOf(entries: readonly Entry[]): { bytes: Uint8Array; offsets: number[] } {
   const size = entries.reduce((sum, { payload }) => sum + recordBytes(payload.length), 0);
   const bytes = new Uint8Array(size);
@@ -58,7 +58,6 @@ function recordsOf(entries: readonly Entry[]): { bytes: Uint8Array; offsets: num
   return { bytes, offsets };
 }
 
-/** Keeps what it is told. */
 class ListeningGate extends CommandGate {
   readonly told: Uint8Array[][] = [];
 
@@ -74,7 +73,7 @@ class ListeningGate extends CommandGate {
 
 const prng = new Prng("ahead");
 
-/** The payload of a put of one of a few keys; a few ids come again. */
+/** Returns a random put. Keys and request ids come from small sets, so some repeat. */
 function putPayload(): Uint8Array {
   const id = makeRequestId(1_000, new Uint8Array(10).fill(prng.range(0, 250)));
   const key = Uint8Array.of(prng.range(1, 40));
@@ -126,7 +125,7 @@ describe("ApplyLoop", () => {
       fail: assert.ifError,
       applied: (position: AppliedPosition) => {
         last = position;
-        // The time of a query, which is not replay time.
+        // Simulates time spent on a query, which must not count as replay time.
         clock.atMs += 1;
       },
     };
@@ -226,7 +225,6 @@ describe("CommandsAheadOf", () => {
   });
 });
 
-/** Everything that a gate remembers. */
 function drawn(gate: CommandGate): Uint8Array[] {
   return drawAll(gate.takeSnapshot());
 }

@@ -29,7 +29,7 @@ const SEGMENT_BYTES = 64 * 1024;
 const PUTS = 5;
 const RENUMBER_TO = 1_000_000_000_007;
 
-/** A directory as `recover apply` leaves it: puts, and last the configuration of one node. */
+/** Creates a directory as `recover apply` leaves it: puts, then a single-node configuration. */
 async function makeRecovered(runtime: Runtime, isStartedByOlder = false): Promise<void> {
   const directory = await openDataDirectory(runtime, { path: PATH, nodeId: 1 });
   const { instanceId } = directory.identity;
@@ -54,7 +54,7 @@ async function makeRecovered(runtime: Runtime, isStartedByOlder = false): Promis
   await directory.close();
 }
 
-/** What a start does before the node takes part: returns the last index and the number of keys. */
+/** Opens the storage and restores the state, as a node does at startup. */
 async function start(runtime: Runtime): Promise<{ last: number; keys: number }> {
   const store = new KeyValueStore();
   const gate = new CommandGate(store, { limits: { ...DEDUPLICATION_LIMITS, idsMax: 64 } });

@@ -23,13 +23,13 @@ function configurationOf(voters: readonly NodeId[], learners: readonly NodeId[])
   return { ...configurationWith(members(voters)), learners: members(learners) };
 }
 
-/** A few nodes whose states are numbers, and who tell each other of them at once. */
+/** Fake nodes that exchange state hashes. The state of each node is a number. */
 class Hall {
   readonly nodes = new Map<NodeId, { comparison: StateComparison; state: number; at: Index }>();
   readonly deviating: string[] = [];
-  /** A node of an older program is told nothing. */
+  /** Nodes that run an older release, and are therefore sent no hashes. */
   readonly old = new Set<NodeId>();
-  /** The version of a node's hash. */
+  /** The hash version of each node. Default: 1. */
   readonly versions = new Map<NodeId, number>();
   readonly consensus: { configuration: Configuration; term: number };
   #mail: (() => void)[] = [];
@@ -77,7 +77,7 @@ class Hall {
     this.nodes.set(id, { ...node, comparison });
   }
 
-  /** These nodes apply an agreed entry, and everything is told. */
+  /** Makes the nodes hash their state at `index`, then delivers all pending messages. */
   agree(index: Index, ids: readonly NodeId[] = [...this.nodes.keys()]): void {
     for (const id of ids) {
       this.nodes.get(id)!.at = index;
@@ -104,7 +104,7 @@ describe("AgreedEntries", () => {
     assert.ok(gaps.every((gap) => gap <= STATE_HASH_ENTRIES), gaps.join());
     assert.ok(found.includes(2 * STATE_HASH_ENTRIES));
     assert.ok(found.includes(9000 + Math.ceil(STATE_HASH_INTERVAL_MS / 3)));
-    // A node that was restored from a snapshot finds the same ones.
+    // A node that is restored from a snapshot selects the same entries.
     const start = 10_500;
     const other = new HashSchedule();
     other.startAfter(start, timeOf(start));
@@ -188,7 +188,7 @@ describe("state_comparison", () => {
     hall.nodes.get(2)!.state = 1;
     hall.agree(30);
     assert.deepEqual(hall.alarms(1), ["2 at 20"]);
-    // It remembers that, and tells others who have forgotten it.
+    // After a restart, node 2 still knows that it has diverged and notifies the others.
     hall.start(1);
     hall.start(2, 20);
     assert.deepEqual(hall.alarms(2), ["2 at 20"]);
@@ -221,7 +221,7 @@ const text = (value: string) => new TextEncoder().encode(value);
 
 const GET = encodeKvQuery({ type: "get", key: text("ghost") });
 
-/** A store that does, once, what no command says. */
+/** A store that diverges by making one extra write at or after `fromIndex`. */
 class HauntedStore extends KeyValueStore {
   readonly #fromIndex: Index;
   #isHaunted = false;
@@ -246,7 +246,7 @@ class HauntedStore extends KeyValueStore {
   }
 }
 
-/** Whole nodes, of which some are haunted from an entry on. */
+/** A cluster of complete nodes, one of which diverges at index 10. */
 class HauntedWorld extends ClusterWorld {
   constructor(nodeCount: number, haunted: NodeId) {
     const createMachine = (id: NodeId) =>
@@ -296,7 +296,7 @@ describe("a node whose state deviates", () => {
     await haunted.until(() => node.running?.raft.leader !== undefined, "node 1 runs again");
     await haunted.until(() => haunted.raft(1).leader !== null, "node 1 knows the leader");
     await isRefused();
-    // The other two cannot lead: nobody does, rather than node 1.
+    // Node 1 must not become leader, even if an election needs its vote.
     for (const other of cluster.nodes.slice(1)) cluster.crash(other, "kill");
     cluster.start(cluster.nodes[1]!);
     await haunted.until(() => cluster.leader?.id === 2, "node 2 leads with the vote of node 1");

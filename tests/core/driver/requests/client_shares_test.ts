@@ -1,4 +1,4 @@
-/** What one client may have of what all share. */
+/** Tests the per-client limits on shared resources. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ClientShares } from "../../../../src/core/driver/requests/client_shares.ts";
@@ -10,7 +10,7 @@ import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_
 
 const sink: ProposalSink = { proposalApplied: () => {}, proposalFailed: () => {} };
 
-/** Shares of at most two leases, and those that there are. */
+/** Creates a limit of two leases per client. `leases` holds the ids of the live leases. */
 function start() {
   const { clock } = new SimulatedWorld({ seed: 1 }).addMachine("node").boot();
   const limitReports = new LimitReports(clock, silentLogger);

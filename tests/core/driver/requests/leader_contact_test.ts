@@ -23,7 +23,7 @@ class Ages {
     return this.freshness.ageMs;
   }
 
-  /** What was committed `agoMs` ago is proven. */
+  /** Records a proof that `commitIndex` was the leader's commit index `agoMs` ago. */
   proven(term: number, commitIndex: number, agoMs = 0): void {
     const moment = { atMs: this.clock.nowMs() - agoMs, wallMs: this.clock.wallMs() - agoMs };
     this.freshness.proven(moment, term, commitIndex);

@@ -1,11 +1,11 @@
-/** Transfers of leadership that are asked for at the same time. */
+/** Tests concurrent leadership transfer requests. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Inbox } from "../../../../src/core/driver/inbox.ts";
 import type { LeaderContact } from "../../../../src/core/driver/requests/leader_contact.ts";
 import { LeaderRequests } from "../../../../src/core/driver/requests/leader_requests.ts";
 
-/** What becomes of a transfer to `target`, which one to node 3 replaces. */
+/** Returns the result of a transfer to `target` that is replaced by a transfer to node 3. */
 function replaced(target: number | null): Promise<unknown> {
   const sources: unknown[] = [];
   const inbox = { push: ({ source }: { source: unknown }) => sources.push(source) };

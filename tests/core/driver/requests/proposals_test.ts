@@ -21,7 +21,7 @@ import {
 } from "../../../../src/core/storage/log/record.ts";
 import { EntryKind } from "../../../../src/base/types.ts";
 
-/** Makes proposals and keeps their answers. */
+/** Creates proposals and records their failures. */
 class Proposer {
   readonly failures = new Map<number, RaftError>();
   readonly #id = new Uint8Array(16);

@@ -13,7 +13,7 @@ import { DriverClock, NotingDriver } from "../driver_world.ts";
 const ELECTION_TIMEOUT_MS = 1_000;
 const FIRST_READ_ID = 65_537;
 
-/** A queue with a clock and an applied index in the hands of a test. */
+/** A read queue whose clock and applied index are controlled by the test. */
 class ReadsWorld {
   readonly clock = new DriverClock();
   readonly driver = new NotingDriver();
@@ -21,9 +21,9 @@ class ReadsWorld {
   readonly servedStale: number[] = [];
   readonly failures = new Map<number, RaftError>();
   readonly reads: Reads;
-  /** What happens to the state, for queries that are answered in parts. */
+  /** The events recorded while a query is answered in parts. */
   readonly seen: string[] = [];
-  /** Where one is to be. */
+  /** If true, the next query is answered in parts. */
   isLong = false;
   /** How long the state machine takes for a query. */
   queryMs = 0;
@@ -62,12 +62,12 @@ class ReadsWorld {
     return new Uint8Array(0);
   }
 
-  /** Asks so many queries, numbered from 0 on. */
+  /** Adds `count` queries. Request ids count up from 0. */
   add(count = 1): void {
     for (let i = 0; i < count; i += 1) this.reads.add(this.makeQuery());
   }
 
-  /** A query that was not handed over. */
+  /** Creates a query without adding it to the queue. */
   makeQuery(): Query {
     const requestId = this.#next;
     this.#next += 1;
@@ -86,18 +86,15 @@ class ReadsWorld {
     };
   }
 
-  /** Advances the applied index and notifies the queue. */
   applyUpTo(index: number): void {
     this.driver.appliedIndex = index;
     this.reads.applied();
   }
 
-  /** Confirms a read. */
   confirm(readId: number, readIndex: number): void {
     this.reads.outcome({ readId, readIndex });
   }
 
-  /** Tells that a read was not confirmed. */
   deny(readId: number, reason: "no_leader" | "lost"): void {
     this.reads.outcome({ readId, readIndex: null, reason });
   }

@@ -1,4 +1,4 @@
-/** Thousands of connections with slow readers, each within its own bound. */
+/** Tests the total limit for many slow readers that are each within their own limit. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { UnreadEvents } from "../../../../src/core/driver/requests/unread_news.ts";
@@ -9,13 +9,12 @@ import {
 } from "../../../../src/base/limits.ts";
 import { DriverClock } from "../driver_world.ts";
 
-/** A connection whose reader is the test. */
 class Line {
   unreadBytes = 0;
   toldCount = 0;
 }
 
-/** Tells each as much as it may be told, in turns. */
+/** Sends messages round-robin until no connection may receive more. */
 function tellAll(news: UnreadEvents, lines: readonly Line[]): void {
   for (let isTold = true; isTold;) {
     isTold = false;
@@ -41,7 +40,7 @@ describe("UnreadNews", () => {
     tellAll(news, deaf);
     assert.equal(heldBytes(deaf), WATCHES_UNREAD_BYTES_MAX);
 
-    // Each of those who come later, or read everything, gets a message at a time.
+    // A new connection, or one with no unread data, still gets one message at a time.
     const reader = new Line();
     const late = [reader, ...Array.from({ length: 100 }, () => new Line())];
     for (let round = 1; round <= 10; round += 1) {
@@ -52,7 +51,7 @@ describe("UnreadNews", () => {
     assert.equal(heldBytes(deaf), WATCHES_UNREAD_BYTES_MAX);
     assert.equal(heldBytes(late), 100 * WATCH_RESPONSE_BYTES);
 
-    // There is room again, which shows soon.
+    // Freed capacity is detected after a short delay.
     for (const line of deaf) line.unreadBytes = 0;
     await clock.pass(5);
     tellAll(news, [reader]);

@@ -1,4 +1,3 @@
-/** Watches that wait at a node to begin. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type Query, Reads } from "../../../../src/core/driver/requests/reads.ts";
@@ -12,7 +11,7 @@ const NOTHING = new Uint8Array(0);
 describe("Watches", () => {
   it("lets so many wait to begin, beside all reads, and refuses one more", () => {
     const driver = new NotingDriver();
-    // Nothing is confirmed here, so nobody asks for the parts that are left out.
+    // No read is confirmed in this test, so the omitted dependencies are never used.
     const options = {
       clock: new DriverClock(),
       random: { uint32: () => 1 },
@@ -44,7 +43,7 @@ describe("Watches", () => {
       new RegExp(`${WATCHES_STARTING_MAX} watches are waiting to start`),
     );
 
-    // Those that were taken back give their places back too, however they end.
+    // Cancelled watches also free their slots, whether their read fails or succeeds.
     watches.cancel(sink, null);
     asked[0]!.sink.queryFailed(0, new ShutdownError("It stops"));
     asked[1]!.sink.queryAnswered(1, undefined as never);

@@ -40,14 +40,14 @@ function metaOf(lastIncludedIndex: number): SnapshotMeta {
   };
 }
 
-/** Bytes that differ from place to place. */
+/** Returns snapshot bytes that vary by offset, so that a misplaced chunk is detected. */
 function bytesOf(lastIncludedIndex: number, chunks: number): Uint8Array {
   const bytes = new Uint8Array(chunks * SNAPSHOT_SEND_BYTES_MAX - 5);
   for (let i = 0; i < bytes.length; i += 1) bytes[i] = (i >>> 10) * 7 + lastIncludedIndex;
   return bytes;
 }
 
-/** A leader and a follower whose messages a test carries. */
+/** A snapshot sender and receiver whose messages are delivered by the test. */
 class Exchange {
   readonly clock = new DriverClock();
   readonly driver = new NotingDriver();
@@ -59,9 +59,9 @@ class Exchange {
   requests: InstallSnapshotRequest[] = [];
   responses: InstallSnapshotResponse[] = [];
   readonly failures: unknown[] = [];
-  /** The snapshots that were refused. */
+  /** The last included indexes of the rejected snapshots. */
   readonly refusals: number[] = [];
-  /** What both said to their logs. */
+  /** The log lines of both sides. */
   readonly lines: [message: string, fields: LogFields | undefined][] = [];
   readonly sender: SnapshotSender;
   readonly intake: SnapshotIntake;
@@ -116,7 +116,6 @@ class Exchange {
     this.driver.term = 3;
   }
 
-  /** The attempts that ended. */
   get ended(): Input[] {
     return this.driver.inputs.filter(({ type }) => type === "snapshotEnded");
   }
@@ -129,7 +128,7 @@ class Exchange {
     await this.clock.settle();
   }
 
-  /** Carries everything until nothing moves; the core at the follower answers at the end. */
+  /** Delivers messages until none are pending. */
   async settle(): Promise<void> {
     do {
       await this.roundTrip();
@@ -245,7 +244,7 @@ describe("sending and receiving a snapshot", () => {
     }
     exchange.sender.connectionLost(2);
     exchange.requests = [];
-    // A newer snapshot replaces the file; the attempt after the break still reads the first.
+    // A newer snapshot replaces the file, but the resumed transfer still reads the old one.
     exchange.bytes = bytesOf(20, 2);
     exchange.meta = metaOf(20);
     exchange.sender.send(EFFECT);

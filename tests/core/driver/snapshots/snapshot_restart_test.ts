@@ -16,7 +16,7 @@ import { encodePut } from "../../../kit/plain_put.ts";
 const SNAPSHOTS = `${DATA_PATH}/snapshots`;
 const SETTINGS = { snapshotEvery: 20, trailingEntries: 5 };
 
-/** Starts a cluster of one, and waits until it leads. */
+/** Starts a single-node cluster and waits until the node is the leader. */
 async function startNode(runtime: Runtime, options: Partial<RaftOptions> = {}): Promise<Raft> {
   const raft = await Raft.start(runtime, {
     nodeId: 1,
@@ -32,24 +32,22 @@ async function startNode(runtime: Runtime, options: Partial<RaftOptions> = {}): 
   return raft;
 }
 
-/** The id of the `number`th command. */
 function idOf(number: number): Uint8Array {
   return makeRequestId(1, new Uint8Array(10).fill(number));
 }
 
-/** Adds 1 to a counter; the values are long, so that the log fills segments. */
+/** Writes a large value, so that the log fills several segments. */
 function put(raft: Raft, number: number): ReturnType<Raft["propose"]> {
   const command = encodePut(`key ${number % 7}`, new Uint8Array(4_000).fill(number));
   return raft.propose(command, idOf(number));
 }
 
-/** Everything that the store of a node holds. */
 async function stateOf(raft: Raft): Promise<unknown> {
   const { result } = await raft.query(encodeKvQuery(LIST_ALL));
   return decodeKvResult(result);
 }
 
-/** A machine whose node has written `count` commands and stopped. */
+/** Returns a machine whose node has written `count` commands and then stopped. */
 async function stoppedMachine(count: number): Promise<{ machine: LogMachine; state: unknown }> {
   const machine = await LogMachine.started(`restart ${count}`);
   let state: unknown = null;
@@ -62,7 +60,6 @@ async function stoppedMachine(count: number): Promise<{ machine: LogMachine; sta
   return { machine, state };
 }
 
-/** The name of the one snapshot of a machine. */
 function snapshotName(machine: LogMachine): string {
   const names = machine.disk.list(SNAPSHOTS).filter((name) => name.endsWith(".snapshot"));
   assert.equal(names.length, 1, names.join(", "));
@@ -137,7 +134,7 @@ describe("a node with a snapshot", () => {
 });
 
 describe("a node whose snapshot and log do not fit together", () => {
-  /** Starts a node and fails unless it refuses its data, with a way out. */
+  /** Asserts that the node refuses to start on its data and that the error suggests a fix. */
   async function refuses(machine: LogMachine, wanted: RegExp): Promise<void> {
     await machine.rebootAndRun(async (runtime) => {
       const error = await rejectionOf(startNode(runtime), BadDataError);

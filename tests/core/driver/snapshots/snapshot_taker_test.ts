@@ -31,7 +31,7 @@ import { DriverClock, NotingDriver } from "../driver_world.ts";
 const CLUSTER_ID = "c".repeat(32);
 const RECORD_BYTES = createBatch({ firstIndex: 1, count: 1, term: 1 }).bytes.length;
 
-/** A store whose writes a test completes. */
+/** A snapshot store whose writes stay pending until the test completes them. */
 class HandStore {
   latest: StoredSnapshot | null = null;
   totalBytes = 100;
@@ -55,7 +55,6 @@ class HandStore {
     return this.free;
   }
 
-  /** Ends the writing under way. */
   complete(error: Error | null = null): void {
     assert.ok(this.#finish !== null, "nothing is written");
     this.#finish(error);
@@ -63,7 +62,7 @@ class HandStore {
   }
 }
 
-/** A taker with a log of 100 entries, and what it did. */
+/** A snapshot taker with a log of 100 entries. */
 class TakerWorld {
   readonly clock = new DriverClock();
   readonly store = new HandStore();
@@ -100,12 +99,11 @@ class TakerWorld {
     return this.driver.inputs.flatMap((input) => input.type === "compacted" ? [input.index] : []);
   }
 
-  /** Everything up to `index` was applied. */
   applied(index: Index, applyMs = 0): void {
     this.taker.applied({ ...positionAt(index), applyMs });
   }
 
-  /** Completes the snapshot under way after `durationMs`. */
+  /** Completes the pending snapshot after `durationMs`. */
   async complete(durationMs = 0): Promise<void> {
     this.clock.atMs += durationMs;
     this.store.complete();
@@ -278,7 +276,7 @@ describe("SnapshotTaker", () => {
     await world.snapshotAt(20);
     assert.equal(world.log.firstIndex, 6);
     await world.snapshotAt(60);
-    // Ten times as many entries as lie between two snapshots.
+    // The bound is ten times `snapshotEvery`.
     assert.equal(world.log.firstIndex, 41);
   });
 
@@ -309,7 +307,7 @@ describe("SnapshotTaker", () => {
   it("keeps what is not applied, whatever a snapshot covers that was just received", async () => {
     const world = new TakerWorld({ snapshotEvery: 50 });
     world.applied(20);
-    // Stored, and not restored yet.
+    // The received snapshot is stored but not yet restored.
     const { index, term, configuration } = positionAt(90);
     const meta = { lastIncludedIndex: index, lastIncludedTerm: term, configuration };
     world.store.latest = { meta: meta as unknown as SnapshotMeta, totalBytes: 100 };
@@ -391,7 +389,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [7]);
     await world.complete();
     assert.equal((await triggered).meta.lastIncludedIndex, 7);
-    // Nothing was applied since.
+    // No new snapshot is taken, because nothing was applied since the last one.
     assert.equal((await world.taker.trigger()).meta.lastIncludedIndex, 7);
     assert.deepEqual(world.indexes, [7]);
   });

@@ -12,7 +12,7 @@ describe("snapshots between nodes", () => {
     await world.put(60);
     await world.caughtUp();
     assert.equal(away.watch.installations, 1);
-    // It went on by log: it was not fed by snapshots.
+    // After the one snapshot, the follower caught up from the log.
     assert.ok(away.watch.lastIndex > away.watch.log.lastIncludedIndex + 30);
     await world.checkStates();
   });
@@ -26,7 +26,7 @@ describe("snapshots between nodes", () => {
     await world.caughtUp();
     assert.equal(world.disconnects, 2, "the transfer took fewer chunks");
     assert.equal(away.watch.installations, 1);
-    // Each break costs no more than what was on its way; from the start it would be 32 chunks.
+    // A disconnect loses only the chunks in flight. Restarting would take 32 chunks.
     const overwritten = 4;
     const chunksMax = world.chunkCount + overwritten + 2 * 4;
     assert.ok(world.chunksSent <= chunksMax, `${world.chunksSent} chunks`);
@@ -54,7 +54,7 @@ describe("snapshots between nodes", () => {
     for (const run of sliceOf([0, 1, 2, 3, 4], { oneIn: 3 })) {
       const world = await new SnapshotTransferWorld(`crash ${run}`).formed();
       const away = await world.leaveBehind();
-      // Before, in the middle of, and in the milliseconds after the last chunk.
+      // Crash early, midway, and in the milliseconds after the last chunk.
       const chunk = run < 2 ? 4 + 6 * run : world.chunkCount;
       const delayMs = run < 2 ? 0 : (run - 2) * 2;
       let crashed = false;

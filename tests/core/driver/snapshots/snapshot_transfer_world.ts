@@ -14,19 +14,19 @@ import { encodePut } from "../../../kit/plain_put.ts";
 
 const VALUE_BYTES = 8 * 1024;
 const KEYS = 200;
-/** How many entries more than keys are written while a node is away. */
+/** The number of writes, beyond one per key, that are made while a node is down. */
 const MORE_PUTS = 60;
-/** After that a leader knows that a node is away, and keeps nothing for it. */
+/** After this time, the leader treats a node as unreachable and keeps no entries for it. */
 const NOTICED_MS = 3_000;
 const WAIT_MS = 60_000;
 
-/** Three nodes that compact early, with a state of some chunks. */
+/** Three nodes that compact early. Their snapshots span several chunks. */
 export class SnapshotTransferWorld {
   readonly world: SimulatedWorld;
   readonly cluster: SimulatedCluster;
-  /** How many chunks with bytes were sent. */
+  /** The number of non-empty chunks sent so far. */
   chunksSent = 0;
-  /** How many a whole transfer takes. */
+  /** The number of chunks in a complete transfer. */
   readonly chunkCount: number;
   disconnects = 0;
   readonly #errors: unknown[] = [];
@@ -34,7 +34,7 @@ export class SnapshotTransferWorld {
   readonly #actions = new Map<number, () => void>();
   #puts = 0;
 
-  /** With so many keys, which decide how large a snapshot is and how long the test takes. */
+  /** `keys` determines the snapshot size and the duration of the test. */
   constructor(
     seed: string,
     { keys = KEYS, tailCacheBytesMax }: {
@@ -82,7 +82,7 @@ export class SnapshotTransferWorld {
     return away;
   }
 
-  /** Writes so many values, one after the other, whoever leads. */
+  /** Writes `count` values in sequence, and retries across leader changes. */
   async put(count: number): Promise<void> {
     for (let i = 0; i < count; i += 1) {
       this.#puts += 1;
@@ -100,24 +100,21 @@ export class SnapshotTransferWorld {
     }
   }
 
-  /** Runs `action` when so many chunks were sent. */
+  /** Runs `action` after `chunk` chunks were sent. */
   atChunk(chunk: number, action: () => void): void {
     this.#actions.set(chunk, action);
   }
 
-  /** Lets so much time pass. */
   async pass(durationMs: number): Promise<void> {
     const endMs = this.world.scheduler.nowMs + durationMs;
     this.after(durationMs, () => {});
     await this.until(() => this.world.scheduler.nowMs >= endMs);
   }
 
-  /** Runs `action` so much later. */
   after(delayMs: number, action: () => void): void {
     this.world.scheduler.schedule(action, delayMs);
   }
 
-  /** Breaks the connections of a node with the others. */
   disconnect(node: SimulatedNode): void {
     this.disconnects += 1;
     this.world.network.reset({ hosts: [machineName(node.id)] });
@@ -135,14 +132,14 @@ export class SnapshotTransferWorld {
     this.cluster.checkers.checkAtRest(this.cluster.logs());
   }
 
-  /** Every node answers with the same state. */
+  /** Asserts that all nodes return the same state. */
   async checkStates(): Promise<void> {
     const query = encodeKvQuery({ ...LIST_ALL, withValues: false });
     const states: unknown[] = [];
     for (const node of this.cluster.nodes) {
       const freshness = { consistency: "stale", maxAgeMs: 0 } as const;
       const ask = (): void => {
-        // Who has just caught up hears with the next heartbeats that it has.
+        // A node that has just caught up rejects stale reads until the next heartbeats.
         node.running!.raft.query(query, freshness).then(
           ({ result }) => states.push(decodeKvResult(result)),
           () => this.after(10, ask),
@@ -155,7 +152,7 @@ export class SnapshotTransferWorld {
     assert.deepEqual(states[2], states[0]);
   }
 
-  /** Lets time pass until `condition` holds. */
+  /** Runs the simulation until `condition` holds. */
   async until(condition: () => boolean): Promise<void> {
     const untilMs = this.world.scheduler.nowMs + WAIT_MS;
     const broken = () => this.#errors.length > 0 || this.cluster.defects.length > 0;
@@ -170,7 +167,7 @@ export class SnapshotTransferWorld {
   }
 
   #watch(frame: Uint8Array): void {
-    // One without bytes is only a question.
+    // Small frames, such as empty snapshot probes, are not counted.
     if (frame.length < 4096) return;
     const message = decodePeerFrame(frame);
     if (message.type !== "installSnapshotRequest") return;

@@ -11,7 +11,6 @@ import { SnapshotTransferWorld } from "./snapshot_transfer_world.ts";
 
 const FEW_KEYS = { keys: 10 };
 
-/** The newest snapshot of a node. */
 function snapshotOf(node: SimulatedNode): string {
   const [name] = node.machine.disk.list("data/snapshots").filter((one) =>
     one.endsWith(".snapshot")
@@ -20,7 +19,7 @@ function snapshotOf(node: SimulatedNode): string {
   return `data/snapshots/${name}`;
 }
 
-/** Fails the calls to a node's disk that `isHit` names; returns how many were. */
+/** Fails the disk calls that match `isHit`, and returns a live count of them. */
 function failCalls(node: SimulatedNode, isHit: (call: DiskCall) => boolean): { count: number } {
   const hits = { count: 0 };
   node.machine.disk.faults.onCall = (call) => {
@@ -31,13 +30,13 @@ function failCalls(node: SimulatedNode, isHit: (call: DiskCall) => boolean): { c
   return hits;
 }
 
-/** Waits until a node has ended by itself, and returns why. */
+/** Waits until a node has stopped with an error, and returns the error. */
 async function ended(world: SnapshotTransferWorld, node: SimulatedNode): Promise<Error> {
   await world.until(() => node.lastError !== null);
   return node.lastError!;
 }
 
-/** What `promise` comes to, while the world goes on. */
+/** Runs the simulation until `promise` settles, and returns its result. */
 async function settled<Value>(
   world: SnapshotTransferWorld,
   promise: Promise<Value>,
@@ -49,7 +48,7 @@ async function settled<Value>(
   return await promise;
 }
 
-/** Another node leads, serves the one that was away, and the one that ended comes back. */
+/** Checks that writes continue, then repairs the disk and checks that all nodes converge. */
 async function goesOn(world: SnapshotTransferWorld, node: SimulatedNode): Promise<void> {
   await world.put(5);
   node.machine.disk.faults.onCall = null;
@@ -200,7 +199,7 @@ describe("a follower without room for the leader's snapshot", () => {
     const away = await world.leaveBehind();
     world.cluster.start(away);
     const { disk } = away.machine;
-    // The spare segment is there, and room for a half of the snapshot.
+    // Wait for the spare segment, then leave free space for only half of the snapshot.
     await world.until(() => away.running !== null && disk.list("data/spare").length === 1);
     const freeBytes = 150 * 1024;
     disk.faults.capacityBytes = disk.usedBytes + freeBytes;

@@ -1,7 +1,4 @@
-/**
- * The queue of answers: what is pushed is there, whatever its length, and views keep it; and the
- * hash table of the ids against a plain map.
- */
+/** Tests the queue of cached responses, and compares its request id index with a plain map. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -13,17 +10,17 @@ import {
 } from "../../../../src/core/state_machine/exactly_once/answer_queue.ts";
 import { fc } from "../../../kit/fast_check.ts";
 
-/** Every length around those that a record holds, and some that need a larger buffer. */
+/** All lengths around the inline capacity of a record, and some that need a larger buffer. */
 const LENGTHS = [null, ...Array.from({ length: 28 }, (_, at) => at), 64, 65, 5000, 20_000];
 
-/** An id that carries the time 7, or one that a user chose. */
+/** Returns an id with issue time 7, or a user-chosen id, which has no time. */
 function idOf(number: number, isChosen: boolean): Uint8Array {
   const id = Uint8Array.from({ length: 16 }, (_, at) => at < 6 ? 0 : (number * 31 + at) & 0xff);
   if (!isChosen) id[5] = 7;
   return id;
 }
 
-/** Terms whose high half changes now and then. */
+/** Returns terms whose upper 32 bits sometimes change. */
 function termOf(number: number): number {
   return (number % 3000 < 1000 ? 0 : 2 ** 52) + 2 ** 32 - 500 + number;
 }
@@ -111,7 +108,7 @@ describe("answer_queue", () => {
   });
 });
 
-/** A queue of positions as the index sees it, with the hash of each that can be found. */
+/** A model of the queue that the index refers to. `held` maps each live position to its hash. */
 class Positions {
   readonly held: Map<number, number> = new Map();
   first: number;
@@ -153,13 +150,13 @@ const HASHES = [1, 2, 3, 7, 8, 9, 15, 16, 17, -1, -17];
 describe("RequestIdIndex", () => {
   it("finds what was added and neither dropped nor removed, whatever collides", () => {
     const step = fc.record({
-      // Few hashes, and some that share their low bits: collisions, full buckets, wrapping around.
+      // Few hashes, some with equal low bits, cause collisions, full buckets and wraparound.
       hash: fc.constantFrom(...HASHES),
       kind: fc.constantFrom("add", "add", "add", "drop", "drop", "remove"),
     });
     const steps = fc.array(step, { maxLength: 200 });
     fc.assert(fc.property(steps, fc.constantFrom(0, 2 ** 32 - 50), (steps, first) => {
-      // One bucket: it grows on the way.
+      // The index starts with one bucket, so that it must grow.
       const positions = new Positions(first);
       const index = new RequestIdIndex(positions, 24, 1);
       for (const { hash, kind } of steps) {
@@ -187,7 +184,7 @@ describe("RequestIdIndex", () => {
     };
     add(16, 11);
     for (let i = 0; i < 8; i += 1) positions.shift();
-    // Seven fill their bucket; the place of the next one lies before those of older ones.
+    // Seven ids fill the bucket, so the next id gets a slot before those of older ids.
     add(16, 8);
     add(2, 8);
     for (let i = 0; i < 3; i += 1) positions.shift();

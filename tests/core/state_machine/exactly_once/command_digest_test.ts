@@ -1,4 +1,4 @@
-/** Another command under a request id that was used is told from the same one that comes again. */
+/** Digests distinguish a retry from a different command that reuses the request id. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -26,7 +26,6 @@ function put(key: string, value: string, more: Partial<KvPut> = {}): KvPut {
   return { type: "put", key: bytes(key), value: bytes(value), ...plain, ...more };
 }
 
-/** A gate that applies one entry after the other. */
 class World {
   readonly gate: CommandGate;
   index = 0;
@@ -51,7 +50,7 @@ class World {
   }
 }
 
-/** Commands that all mean something else. */
+/** Each of these commands has a different meaning. */
 const COMMANDS: readonly KvCommand[] = [
   put("k", "v"),
   put("k", "w"),
@@ -103,7 +102,7 @@ describe("digests of commands", () => {
         : await userRequestId("nightly");
       const first = encodeKvCommand(put("job1", "first"));
       const other = encodeKvCommand(put("job2", "second"));
-      // The library for other layouts wrote this one, as a build of another language would.
+      // The same command with a different encoding, as a client in another language might send.
       const again = encodeKvCommand(put("job1", "first", { returnPrevious: true }));
       assert.notDeepEqual(first, again);
       const store = new KeyValueStore();

@@ -1,4 +1,4 @@
-/** The gate between log and machine: exactly once, and what a hostile payload can do. */
+/** Tests exactly-once apply and the handling of malformed payloads. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../../src/base/errors.ts";
@@ -48,7 +48,7 @@ describe("command_gate", () => {
     const again = gate.applyEntry(put, { index: 3, term: 4, logTimeMs: 3 });
     assert.ok(first.type === "applied" && again.type === "duplicate");
     assert.deepEqual(again, { ...duplicate, result: first.result });
-    // And after a restart from a snapshot, on a machine that knows nothing else.
+    // The retry is also detected by a new machine that was restored from a snapshot.
     const chunks = drawAll(gate.takeSnapshot());
     const restored = new CounterMachine();
     gate = new CommandGate(restored);

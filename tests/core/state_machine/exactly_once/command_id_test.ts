@@ -127,7 +127,7 @@ describe("request_id", () => {
 
   it("parseRequestId reads what formatRequestId wrote", () => {
     fc.assert(fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (id) => {
-      // The top bit marks the ids of sessions, which nobody prints.
+      // The top bit marks session command ids, which are never printed.
       id[0]! &= 0x7f;
       assert.deepEqual(parseRequestId(formatRequestId(id)), Uint8Array.from(id));
     }));

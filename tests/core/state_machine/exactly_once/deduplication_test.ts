@@ -1,4 +1,4 @@
-/** The table of answers against a naive model, its bounds, and its snapshots. */
+/** Tests the deduplication cache against a naive model, and its limits and snapshots. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../../src/base/errors.ts";
@@ -31,7 +31,7 @@ const SMALL: DeduplicationLimits = {
   windowMs: 100,
 };
 
-/** Bounds that are met all the time, ones that only bytes meet, and ones that only time meets. */
+/** Limits that are reached by id count, by bytes, or only by time. */
 const limitsArbitrary: fc.Arbitrary<DeduplicationLimits> = fc.constantFrom(
   { ...SMALL, idsMax: 8 },
   { ...SMALL, idsMax: 8 },
@@ -39,7 +39,6 @@ const limitsArbitrary: fc.Arbitrary<DeduplicationLimits> = fc.constantFrom(
   { ...SMALL, idsMax: 100, answerBytesMax: 10_000 },
 );
 
-/** One command: which id, how log time moves before it, and how long its answer is. */
 interface Step {
   readonly id: Uint8Array;
   readonly logTimeMs: number;
@@ -55,7 +54,7 @@ function chosenId(number: number): Uint8Array {
   return idOf(1, number).fill(0, 0, 6);
 }
 
-/** Commands with new ids, with ids that were used before, and with chosen ids. */
+/** Generates commands with new, reused and user-chosen ids. */
 const stepsArbitrary: fc.Arbitrary<Step[]> = fc.array(
   fc.record({
     kind: fc.constantFrom("new", "new", "new", "again", "again", "chosen"),
@@ -82,14 +81,14 @@ function answerFor(index: number, length: number): Uint8Array {
   return new Uint8Array(length).fill(index);
 }
 
-/** Some are not known. */
+/** Every fifth digest is 0, which means unknown. */
 function digestFor(index: number): number {
   return index % 5 === 0 ? 0 : Math.imul(index, 0x9e3779b9);
 }
 
 type Decision = Admission | CachedResult;
 
-/** Feeds one command to a table, the way the gate does. */
+/** Passes one command to a table in the same way as `CommandGate`. */
 function feed(
   table: Deduplication | NaiveDeduplication,
   index: number,
@@ -118,7 +117,7 @@ function restore(chunks: readonly Uint8Array[], limits = SMALL): Promise<Dedupli
   return restoreDeduplication(new ByteSource(asyncChunks(chunks)), limits);
 }
 
-/** Feeds `count` new ids, one a millisecond from `startMs` on, and returns the next log time. */
+/** Feeds `count` new ids, one per millisecond from `startMs`, and returns the next log time. */
 function feedNew(table: Deduplication, count: number, startMs: number): number {
   for (let i = 0; i < count; i += 1) {
     const logTimeMs = startMs + i;
@@ -204,7 +203,7 @@ describe("deduplication", () => {
     assert.equal(table.admit(id, 1000), "new");
     table.remember(id, { index: 1, term: 1, result: answerFor(1, 3), digest: 0 });
     assert.equal(table.admit(id, 1100), "duplicate");
-    // Other ids go on for a while and log time passes the window.
+    // Log time is now past the window.
     assert.equal(table.admit(id, 1101), "expired");
     assert.equal(table.admit(idOf(1000, 2), 1101), "expired");
     assert.equal(table.admit(idOf(1001, 2), 1101), "new");
@@ -269,7 +268,7 @@ describe("deduplication", () => {
     const ahead = idOf(1090, 999);
     const step = { id: ahead, logTimeMs: 1000, answerBytes: 8 };
     assert.equal(feed(table, 1, step), "new");
-    // More than the table holds, all of them issued before the time of the first.
+    // Add more ids than the table holds, all with issue times before that of `ahead`.
     const logTimeMs = feedNew(table, 80, 1000);
     assert.deepEqual(feed(table, 2, { ...step, logTimeMs }), {
       index: 1,

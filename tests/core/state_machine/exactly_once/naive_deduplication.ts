@@ -1,7 +1,4 @@
-/**
- * The rules of deduplication.ts once more, on plain arrays and without a thought for speed: what
- * the real table is compared with.
- */
+/** A slow reference model of deduplication.ts that uses plain arrays. */
 import {
   formatRequestId,
   requestIssueTimeMs,

@@ -1,7 +1,4 @@
-/**
- * The rules of sessions on plain arrays, without a queue and without counters: what the real table
- * is compared with.
- */
+/** A reference model of the session table that uses plain arrays. */
 import type {
   SessionAdmission,
   SessionLimits,
@@ -67,7 +64,7 @@ export class NaiveSessionTable {
     return this.sessions.length < before;
   }
 
-  /** Applies a command, with its answer where it is new. */
+  /** Applies a command. `result` is stored as its response if the command is new. */
   apply(
     command: { number: number; sequence: number; lowest: number },
     options: { index: number; nowMs: number; result: readonly number[] },

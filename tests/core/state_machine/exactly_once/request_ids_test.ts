@@ -7,7 +7,7 @@ import {
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { RequestIds } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 
-/** Fills with numbers that are all different, and counts how often it was asked. */
+/** Produces distinct numbers and counts the calls to `fill`. */
 class CountingRandom implements Random {
   calls = 0;
   #last = 0;

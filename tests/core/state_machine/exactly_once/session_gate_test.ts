@@ -1,4 +1,4 @@
-/** Sessions as the gate in front of a machine sees them: payloads in, outcomes out. */
+/** Tests client sessions through `CommandGate`. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../../src/base/errors.ts";
@@ -25,7 +25,7 @@ function nonce(number: number): Uint8Array {
   return new Uint8Array(8).fill(number);
 }
 
-/** A gate before a counter, and where its log stands. */
+/** A gate in front of a counter machine, with the current log index and log time. */
 class GateWorld {
   machine = new CounterMachine();
   gate: CommandGate;
@@ -58,7 +58,7 @@ class GateWorld {
     );
   }
 
-  /** Another gate that knows only the snapshot of this one. */
+  /** Replaces the gate and the machine with new ones restored from a snapshot. */
   async restart(): Promise<void> {
     const chunks = drawAll(this.gate.takeSnapshot());
     this.machine = new CounterMachine();

@@ -1,4 +1,4 @@
-/** The table of sessions against a naive model, its bounds, and its snapshots. */
+/** Tests the session table against a naive model, and its limits and snapshots. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../../src/base/errors.ts";
@@ -27,7 +27,7 @@ const SMALL: SessionLimits = {
   answerBytesTotalMax: 100,
 };
 
-/** One entry: how log time moves before it, and what it says. */
+/** One log entry. Log time advances by `passMs` before it is applied. */
 interface Step {
   readonly passMs: number;
   readonly kind: "open" | "command" | "close" | "tick";

@@ -1,4 +1,3 @@
-/** Which pages the queue of answers uses again. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../../../../src/base/assert.ts";
@@ -14,7 +13,7 @@ const ID = new Uint8Array(16);
 const ANSWER = new Uint8Array(8);
 const ANSWERED = { hash: 1, index: 1, term: 1, sinceMs: 1, digest: 5, answer: ANSWER };
 
-/** Appends as many answers as one page has, and returns the page of the last of them. */
+/** Appends one page of responses and returns the page that holds the last one. */
 function pushPage(queue: ResultQueue): ResultPage {
   let position = 0;
   for (let i = 0; i < PAGE_SLOTS; i += 1) {

@@ -74,7 +74,7 @@ function write(pages: EntryPages, byte: number, valueBytes: number): number {
 test("copies that were given back while somebody held the pages leave no room behind", () => {
   const pages = new EntryPages();
   const id = write(pages, 1, 1_000);
-  // A history of one key, which is overwritten while a snapshot is drawn, and afterwards.
+  // The history of one key, which is overwritten during and after each snapshot.
   const history = Array.from({ length: 100 }, () => pages.copy(id));
   const overwrite = () => {
     pages.releaseCopy(history.shift()!);

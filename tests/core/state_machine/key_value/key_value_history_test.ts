@@ -1,4 +1,4 @@
-/** The history of changes against a list of all states there ever were. */
+/** Compares the change history with a model that keeps every past state. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { EXPIRIES_PER_ENTRY_MAX } from "../../../../src/base/limits.ts";
@@ -45,11 +45,10 @@ import { seedsOf } from "../../../kit/slice.ts";
 import { bytesOf, textOf } from "./latin1.ts";
 import { asyncChunks, drawAll } from "../async_chunks.ts";
 
-/** What a key holds, as it is compared. */
+/** An entry's fields, joined into a string for comparison. */
 type Held = string;
 type State = ReadonlyMap<string, Held>;
 
-/** A change as the states tell it. */
 interface Seen {
   readonly op: string;
   readonly key: string;
@@ -66,7 +65,7 @@ function heldOf(entry: KeyValueEntry): Held {
   return [createRevision, revision, version, leaseId, value.length, text].join();
 }
 
-/** The parts of a store, with a clock of their own. */
+/** The components of a key-value store, with their own revision counter. */
 class Replica {
   table = new KeyValueTable();
   leases = new KeyValueLeases();
@@ -77,7 +76,7 @@ class Replica {
     return this.table.history;
   }
 
-  /** What expires first, as with every entry of the log; returns whether anything did. */
+  /** Starts a new revision by expiring keys, as each log entry does. True if any key expired. */
   expire(nowMs: number): boolean {
     this.revision += 1;
     const { revision } = this;
@@ -124,7 +123,7 @@ class Replica {
     return seen;
   }
 
-  /** As it is now, however late it is drawn. */
+  /** Captures the current state, even if the chunks are read later. */
   snapshot(): Iterable<Uint8Array> & Iterator<Uint8Array, void> {
     const { table, leases, settings, revision } = this;
     const changes = this.history.isOn ? this.history.view() : null;
@@ -149,12 +148,12 @@ function putOf(key: string, value: string, lifetime?: KvLifetime): KvCommand {
   return { type: "put", ...fields, returnPrevious: false, ...(lifetime && { lifetime }) };
 }
 
-/** All states there ever were, and what led from one to the next. */
+/** Keeps every past state and the changes between them. */
 class Model {
   readonly states = new Map<number, State>();
   readonly changes: Seen[] = [];
 
-  /** An entry was applied: the states before it, behind what expired, and after it. */
+  /** Records an applied entry from the states before it, after expiry, and after the command. */
   note(revision: number, before: State, expired: State, after: State): void {
     this.states.set(revision, after);
     for (const key of new Set([...before.keys(), ...after.keys()])) {
@@ -165,7 +164,7 @@ class Model {
     }
   }
 
-  /** The last changes that are within the bounds, of whole revisions, and the last one anyway. */
+  /** Returns the latest whole revisions that fit the bounds. The last revision is always kept. */
   kept({ changesMax, bytesMax }: HistoryBounds): Seen[] {
     let from = this.changes.length;
     let bytes = 0;
@@ -181,7 +180,7 @@ class Model {
   }
 }
 
-/** Of one revision in the order of the keys: the states do not say in which they came. */
+/** Sorts by revision and key, because the model does not know the order within a revision. */
 function sorted(changes: readonly Seen[]): Seen[] {
   return [...changes].sort((one, other) =>
     one.revision - other.revision || (one.key < other.key ? -1 : 1)
@@ -208,7 +207,7 @@ function randomCommand(prng: Prng, revision: number): KvCommand {
   ])();
 }
 
-/** Random commands on some replicas that are restored from each other's snapshots. */
+/** Runs random commands on replicas that are restored from each other's snapshots. */
 async function run(seed: string, bounds: HistoryBounds): Promise<void> {
   const prng = new Prng(seed);
   const model = new Model();
@@ -266,7 +265,7 @@ async function run(seed: string, bounds: HistoryBounds): Promise<void> {
   }
 }
 
-/** A replica with a history from its first entry on. */
+/** Returns a replica that records history from its first entry. */
 function started(bounds?: Partial<HistoryBounds>): Replica {
   const replica = new Replica();
   replica.history.begin(0);
@@ -352,7 +351,7 @@ describe("the history of the key-value store", () => {
 
   it("leaves the memory whole when it forgets what a snapshot brought", async () => {
     const replica = started({ changesMax: 100 });
-    // So long that few of them fill a page.
+    // The value is large, so that a few copies fill a page.
     const value = "v".repeat(9_000);
     for (let i = 0; i < 100; i += 1) replica.put("key", value);
     const restored = await Replica.restored(replica.snapshot());
@@ -377,14 +376,14 @@ describe("the history of the key-value store", () => {
       const { pageBytes } = replica.table;
       const wanted = [...replica.snapshot()];
       const late = replica.snapshot();
-      // Another one that is drawn to its end takes nothing from it.
+      // Reading a second snapshot to its end must not affect the first.
       assert.deepEqual([...replica.snapshot()], wanted);
       write(replica, 2_000);
       const heldBytes = replica.table.pageBytes;
       assert.deepEqual([...late], wanted);
-      // The history of then, that of now, and the keys of then, none in whole pages; not all ten.
+      // Only the old history, the new history and the old keys are held, not all ten rounds.
       assert.ok(heldBytes < 4 * pageBytes, `${heldBytes} bytes after ${pageBytes}`);
-      // A chunk has 16 changes: they are forgotten behind those that are drawn, and ahead of them.
+      // A chunk has 16 changes, so these counts evict slower and faster than the snapshot is read.
       for (const count of [5, 20, 40]) {
         const atOnce = [...replica.snapshot()];
         const drawn: Uint8Array[] = [];

@@ -1,4 +1,3 @@
-/** Leases and times to live: a naive model, jumps of log time, snapshots and bounds. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../../src/base/errors.ts";
@@ -68,7 +67,7 @@ const commandArbitrary: fc.Arbitrary<KvCommand> = fc.oneof(
   tagged("leaseGrant", { ttlMs: ttlArbitrary }),
   tagged("leaseGrantAs", {
     ttlMs: ttlArbitrary,
-    // Small ones are indexes of entries as well.
+    // Small ids can collide with entry indexes.
     etcdId: fc.oneof(fc.bigInt(1n, 40n), fc.constantFrom(-1n, 2n ** 63n - 1n, -(2n ** 63n))),
     remainingSeconds: fc.constantFrom(1, 60, 2 ** 32 - 1),
   }),
@@ -154,7 +153,7 @@ describe("key_value_leases", () => {
       assert.ok(taken.type === "put");
       revisions.push(taken.revision);
       assert.equal(replica.apply(take as KvCommand).type, "conditionFailed");
-      // Every other holder goes away without a word, and its lease ends.
+      // Every second holder does not revoke its lease, so the lease expires.
       if (holder % 2 === 0) replica.apply({ type: "leaseRevoke", leaseId });
       else replica.nowMs += 10;
       replica.tick();
@@ -199,7 +198,7 @@ describe("key_value_leases", () => {
     assert.deepEqual(grantAs(2n), taken(6, 2n), "it is the index of another one");
     await replica.restart();
     assert.equal(replica.store.leaseIds.ours(5n), 3);
-    // It is gone: its number may name another one, and older versions of keys still know it.
+    // After the revoke, the id can be reused, but old key versions still map to it.
     replica.apply({ type: "leaseRevoke", leaseId: 1 });
     await replica.restart();
     assert.deepEqual([replica.store.leaseIds.ours(-5n), replica.store.leaseIds.theirs(1)], [
@@ -301,7 +300,7 @@ describe("key_value_leases", () => {
       () => replica.store.apply(newer, { index: 1, term: 1, logTimeMs: 0 }),
       (error) => error instanceof BadDataError && /entry 1/.test(error.message),
     );
-    // Bytes that are nothing at all are a mistake of a user, and an answer.
+    // Malformed bytes are a client error, so the store returns a result instead of throwing.
     const garbage = Uint8Array.of(1, 2, 3);
     assert.equal(replica.store.refusal(garbage), null);
     const answer = decodeKvResult(replica.store.apply(garbage, replica.context));

@@ -1,4 +1,3 @@
-/** The quota of the key-value store: what counts, what is refused, and until when. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
@@ -24,7 +23,6 @@ function step(name: string, bytes: number): KvOperation {
   return { type: "put", key, value, returnPrevious: false, keepValue: false, keepLease: false };
 }
 
-/** A store with a quota, and entries for it. */
 class QuotaWorld extends StoreReplica {
   constructor() {
     super();
@@ -37,7 +35,7 @@ class QuotaWorld extends StoreReplica {
     return this.store.shortage(encodeKvCommand(command)) !== null;
   }
 
-  /** Ten keys that fill the store. */
+  /** Fills the store to its quota. */
   fill(): void {
     for (let i = 0; i < 10; i += 1) this.apply(put(`key ${i}`, 100_000));
   }
@@ -83,7 +81,7 @@ describe("the quota of the key-value store", () => {
     ];
     for (const other of others) assert.ok(!world.refuses(other), other.type);
 
-    // A few bytes are not enough: one write would fill it again.
+    // Freeing a few bytes is not enough, because one write would fill the store again.
     world.apply(put("key 1", 60_000));
     assert.ok(world.refuses(put("other", 1)));
     world.apply({ type: "delete", key, condition: NO_CONDITION });

@@ -1,4 +1,3 @@
-/** What operators tell the store about itself, on replicas and in snapshots. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ACCESS_RULES_MAX } from "../../../../src/base/limits.ts";

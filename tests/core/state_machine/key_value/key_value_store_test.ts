@@ -1,4 +1,3 @@
-/** The key-value store: the contract of machines, a naive model, and the faults of old. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../../src/base/errors.ts";
@@ -74,7 +73,7 @@ function randomCommand(prng: Prng): Uint8Array {
   ]);
   const value = prng.chance(0.1) ? randomBytes(prng, 3000) : bytes(String(prng.range(0, 9)));
   const returnPrevious = prng.chance(0.3);
-  // Seldom a whole range of keys, or there would hardly be any.
+  // Short prefixes are rare, because they would keep the store almost empty.
   const prefix = key.subarray(0, prng.chance(0.1) ? 1 : key.length);
   return encodeKvCommand(prng.pick<KvCommand>([
     { type: "put", key, value, condition, returnPrevious },
@@ -106,7 +105,7 @@ for (const format of [FORMAT_MIN, FORMAT_MAX]) {
   });
 }
 
-/** Few keys that share beginnings, with the bytes at both ends of the range. */
+/** A small key space with shared prefixes and the extreme byte values. */
 const keyArbitrary = fc.uint8Array({ minLength: 0, maxLength: 2 }).map((key) =>
   key.map((byte) => [0, 97, 128, 255][byte % 4]!)
 );

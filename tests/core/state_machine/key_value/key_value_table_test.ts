@@ -1,4 +1,4 @@
-/** The table of keys against a plain `Map`: order, views, and rooms that are used again. */
+/** Compares the key table with a plain `Map`. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
@@ -21,7 +21,6 @@ import { KeyValueSettings } from "../../../../src/core/state_machine/key_value/k
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import { bytesOf, textOf } from "./latin1.ts";
 
-/** What a key holds, in the form that is compared. */
 interface Held {
   readonly value: string;
   readonly createRevision: number;
@@ -31,12 +30,11 @@ interface Held {
 
 const NO_BYTES = new Uint8Array(0);
 
-/** The part of a value that is compared. */
 function beginningOf(value: Uint8Array): string {
   return textOf(value.length > 50 ? value.subarray(0, 50) : value);
 }
 
-/** A value of few bytes, or now and then of many, whose bytes tell that it is this one. */
+/** A value derived from `revision`. It is usually short and occasionally very long. */
 function valueOf(prng: Prng, revision: number): Uint8Array {
   const length = prng.chance(0.002) ? prng.range(16_000, 40_000) : prng.range(0, 40);
   const value = new Uint8Array(length);
@@ -44,7 +42,7 @@ function valueOf(prng: Prng, revision: number): Uint8Array {
   return value;
 }
 
-/** A table and what it must hold. */
+/** A table and a model of its expected content. */
 class Pair {
   readonly table = new KeyValueTable();
   held = new Map<string, Held>();
@@ -82,7 +80,7 @@ class Pair {
     for (const key of keys) this.held.delete(key);
   }
 
-  /** The keys of the table from one on, as a reader is told them. */
+  /** Lists up to 20 keys with the prefix, starting at `from`. */
   list(prefix: string, from: string): [string, Held][] {
     const items: [string, Held][] = [];
     const range = {
@@ -99,7 +97,7 @@ class Pair {
     return items;
   }
 
-  /** Requires that a table which was filled at once has the same hash. */
+  /** Asserts that a table rebuilt from a view has the same hash. */
   check(): void {
     assert.equal(this.table.count, this.held.size);
     const other = new KeyValueTable();
@@ -121,7 +119,7 @@ function sorted(held: ReadonlyMap<string, Held>): [string, Held][] {
   return [...held].sort(([one], [other]) => one < other ? -1 : 1);
 }
 
-/** A view that is drawn a little at a time, and what it must tell. */
+/** Reads a view incrementally and compares it with the expected entries. */
 class Drawn {
   readonly view: KeyValueView;
   readonly #wanted: [string, Held][];
@@ -133,7 +131,7 @@ class Drawn {
     assert.equal(this.view.count, held.size);
   }
 
-  /** Draws so many; true at the end. */
+  /** Reads up to `count` entries. Returns true at the end of the view. */
   draw(count: number): boolean {
     for (let i = 0; i < count; i += 1) {
       const entry = nextOf(this.view);
@@ -154,7 +152,7 @@ class Drawn {
   }
 }
 
-/** Keys that begin alike, differ in their first bytes, or are the beginning of another. */
+/** Keys may share a prefix, differ in the first byte, or be a prefix of another key. */
 function keyOf(prng: Prng, keys: number): string {
   const number = prng.range(0, keys - 1);
   const begin = ["", "a", "\u0000", "\u00ff", "the same 16 bytes"][number % 5]!;

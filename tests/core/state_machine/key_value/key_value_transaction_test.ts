@@ -1,4 +1,3 @@
-/** Transactions and ranges of the key-value store: all or nothing, by etcd's rules. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { TRANSACTION_PARTS_MAX, TRANSACTION_STEPS_MAX } from "../../../../src/base/limits.ts";
@@ -61,7 +60,6 @@ const transaction = (
   } = {},
 ): KvTransaction => ({ type: "transaction", compares, then, else: otherwise });
 
-/** A store of format 3. */
 class World extends StoreReplica {
   constructor() {
     super();
@@ -75,13 +73,13 @@ class World extends StoreReplica {
     }
   }
 
-  /** All keys, as of a revision: "a=1 b=2". */
+  /** Formats all keys at a revision, e.g. "a=1 b=2". */
   content(revision = 0): string {
     return shown(this.query(all({ revision })));
   }
 }
 
-/** What was found, in short. */
+/** Formats a result as short text. */
 function shown(result: KvResult | KvOperationResult): string {
   switch (result.type) {
     case "range":
@@ -191,7 +189,7 @@ describe("transactions", () => {
       transaction([transaction([put("a", "1")], { otherwise: [put("a", "2")] })]),
     ];
     for (const command of fine) assert.equal(refusal(command), null);
-    // Each level has room for what the ones around it leave; all together there is a bound as well.
+    // Besides the limit per nesting path, there is a limit on the total number of parts.
     const wide = transaction(
       Array.from({ length: 40 }, () => transaction(new Array(40).fill(all()))),
     );
@@ -221,7 +219,7 @@ describe("transactions", () => {
       world.apply(transaction([del("", { keys, returnPrevious: true })])).type,
       "invalid",
     );
-    // What is only read is cut, and says so.
+    // Oversized reads are truncated and set `more`.
     const result = world.apply(transaction([range("a"), range("b"), range("c"), range("d")]));
     assert.ok(result.type === "transaction");
     const cut = result.results.map((step) => step.type === "range" && step.more);
@@ -261,7 +259,7 @@ describe("ranges", () => {
       if (revision > 0) assert.equal(world.content(revision), content);
     }
     assert.equal(shown(world.query(range("a", { revision: 3 }))), "a=3");
-    // "b" was not there yet, and the next key is another one.
+    // "b" did not exist yet, and the range must not return a neighboring key.
     assert.equal(shown(world.query(range("b", { revision: 1 }))), "");
     assert.equal(shown(world.query(range("aa", { revision: 5 }))), "");
     assert.equal(shown(world.query(range("0", { revision: 5 }))), "");
@@ -283,7 +281,7 @@ describe("ranges", () => {
     const history = world.query({ type: "history" });
     assert.ok(history.type === "history");
     assert.deepEqual([history.changes, history.changesMax, history.keptFrom], [1, 1, 6]);
-    // A transaction reads what was, though its own writes have it forgotten.
+    // A transaction can read a revision that its own writes push out of the history.
     const command = transaction([put("a", "5"), put("b", "6"), all({ revision: 5 }), all()]);
     assert.equal(
       shown(world.apply(command)),

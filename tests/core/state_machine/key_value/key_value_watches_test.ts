@@ -1,4 +1,3 @@
-/** Watches on the store of one node: what they tell, from where on, and when they end. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { InvalidRequestError } from "../../../../src/base/errors.ts";
@@ -83,7 +82,7 @@ describe("KeyValueWatches", () => {
     replica.tell();
     replica.apply(deletePrefix("nothing"), put("b", "1"), { type: "compact", revision: 15 });
     replica.tell();
-    // The revision that deletes them is larger than the history may be.
+    // The delete produces more changes than the history retains.
     replica.apply({ type: "keepHistory", changesMax: 2, bytesMax: 2 ** 20 }, deletePrefix("a"));
     replica.tell();
     replica.apply({ type: "keepHistory", changesMax: 0, bytesMax: 0 }, put("b", "2"));
@@ -137,7 +136,7 @@ describe("KeyValueWatches", () => {
     const replica = new Replica();
     const value = "v".repeat(WATCH_RESPONSE_BYTES);
     replica.apply(put("a", value), put("b", value));
-    /** Takes no more for a moment, behind the first message. */
+    /** Applies backpressure once, after the first message. */
     class WaveringReader extends TestReader {
       looks = 0;
 
@@ -157,7 +156,7 @@ describe("KeyValueWatches", () => {
   it("ends where it would go on from what a restored backup has undone", () => {
     const replica = new Replica();
     replica.apply(put("a"), put("b"));
-    // The backup was made at 12; the old cluster went on, and so does this one, far behind it.
+    // The backup is from revision 12. The restored cluster jumps far past the old one.
     replica.index += INDEX_LEAP;
     const keptFrom = (from: number): number | undefined => {
       const reader = new TestReader();

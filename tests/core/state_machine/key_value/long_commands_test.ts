@@ -1,4 +1,4 @@
-/** Commands that change very many keys: in parts between which others have their turn. */
+/** Commands that change many keys are applied in parts, so other work can run in between. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -17,12 +17,12 @@ import { asyncChunks } from "../async_chunks.ts";
 
 /** Enough keys of one kind for three parts. */
 const KEYS = 2_100;
-/** The most that a part may change: a thousand keys take milliseconds. */
+/** Maximum changes per part. A thousand keys take milliseconds. */
 const CHANGES_MAX = 1_024;
 const LEASE = 1;
 const EVERYTHING = prefixRange(new Uint8Array(0));
 
-/** A store behind its gate, with thousands of keys of three kinds. */
+/** A store and its `CommandGate`, with leased, timed and plain keys. */
 class Replica {
   readonly store = new KeyValueStore();
   readonly gate = new CommandGate(this.store);

@@ -1,7 +1,4 @@
-/**
- * The commands and queries of the key-value store on a plain `Map` with sorted arrays: what the
- * real store is compared with.
- */
+/** Reference model of the key-value store, built on a plain `Map`. */
 import {
   KEY_BYTES_MAX,
   LIST_BYTES_MAX,
@@ -29,7 +26,7 @@ interface NaiveEntry {
   readonly createRevision: number;
   readonly revision: number;
   readonly version: number;
-  /** The lease that it belongs to, and the deadline of its own; 0 for none. */
+  /** `leaseId` and `deadlineMs` are 0 if not set. */
   readonly leaseId: number;
   readonly deadlineMs: number;
 }
@@ -38,11 +35,11 @@ interface NaiveLease {
   readonly id: number;
   readonly ttlMs: number;
   endMs: number;
-  /** The id that a client of etcd has chosen; else 0. */
+  /** The id chosen by an etcd client, or 0. */
   readonly etcdId: bigint;
 }
 
-/** What all that is invalid is answered with: the texts are for people and not compared. */
+/** The result of every invalid request. Error messages are not compared. */
 const INVALID: KvResult = { type: "invalid", message: "" };
 
 function compareKeys(a: readonly number[], b: readonly number[]): number {
@@ -65,7 +62,7 @@ export class NaiveKeyValueStore {
   #revision = 0;
   #nowMs = 0;
 
-  /** Removes what is due: all of it, as there is never much. */
+  /** Removes everything that has expired, without a limit per entry. */
   tick(revision: number, nowMs: number): void {
     this.#revision = revision;
     this.#nowMs = nowMs;
@@ -259,7 +256,7 @@ function item({ value, revision, createRevision, version }: NaiveEntry): KvItem 
   };
 }
 
-/** Makes results of both stores plain, without the texts for people. */
+/** Converts a result to JSON values for comparison, without error messages. */
 export function plain(result: KvResult): unknown {
   return JSON.parse(JSON.stringify(
     result.type === "invalid" ? INVALID : result,

@@ -1,4 +1,4 @@
-/** A store that goes on above the revisions of another one. */
+/** `raiseRevision` lets a store continue above the revisions of another store. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { INDEX_LEAP, REVISION_ABOVE_MAX, REVISION_LEAP } from "../../../../src/base/limits.ts";

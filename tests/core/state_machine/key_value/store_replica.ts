@@ -13,7 +13,6 @@ import type {
 } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { asyncChunks, drawAll } from "../async_chunks.ts";
 
-/** Lists all keys with their values. */
 export const LIST_ALL = {
   type: "list",
   prefix: new Uint8Array(0),
@@ -22,7 +21,6 @@ export const LIST_ALL = {
   withValues: true,
 } as const;
 
-/** A store with the index of its last entry and its log time. */
 export class StoreReplica {
   store: KeyValueStore = new KeyValueStore();
   index = 0;

@@ -1,4 +1,4 @@
-/** Which revisions of a cluster that was made of a backup stand for nothing. */
+/** Tests the revisions that become invalid when a cluster is restored from a backup. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { INDEX_LEAP } from "../../../../src/base/limits.ts";
@@ -54,7 +54,7 @@ describe("revisionBehindUndone", () => {
     replica.apply(put("a"), put("b"));
     const restore = replica.index += INDEX_LEAP;
     store.renumber(restore);
-    // To 0.2.0 all revisions up to this one are good ones.
+    // Version 0.2.0 treats all revisions up to this one as valid.
     assert.equal(store.history.lastRevision, 12);
     const isServed = (from: number): boolean => {
       const watch = encodeKvWatch({ ...EVERYTHING, from });

@@ -1,6 +1,6 @@
 /**
- * Clients that watch one replica after another, while replicas lag, forget and restore snapshots,
- * and readers take now something and now nothing: they hear what happened.
+ * Clients move their watches between replicas that lag, compact and restore snapshots. Readers
+ * apply backpressure at random.
  */
 import assert from "node:assert/strict";
 import { it } from "node:test";
@@ -32,7 +32,7 @@ import { fc } from "../../../kit/fast_check.ts";
 
 const REPLICAS = 3;
 
-/** So long that two of them make two messages. */
+/** Two such values do not fit in one message. */
 const LONG = "x".repeat(WATCH_RESPONSE_BYTES / 2);
 
 const KEYS = fc.constantFrom("a", "aa", "ab", "b");
@@ -58,7 +58,7 @@ const COMMANDS: fc.Arbitrary<KvCommand> = fc.oneof(
   }),
 );
 
-/** A replica applies some entries or restores a snapshot; a client takes some, or goes on there. */
+/** A replica applies entries or restores a snapshot, or a client reads or moves to a replica. */
 interface Event {
   readonly type: "apply" | "restore" | "take" | "move";
   readonly client: number;
@@ -72,14 +72,13 @@ const EVENTS: fc.Arbitrary<Event> = fc.record({
   count: fc.nat(9),
 });
 
-/** A client that watches, and remembers how far it has heard. */
 class Client {
   readonly watch: Partial<KvWatch>;
   readonly heard: string[] = [];
-  /** All up to this revision, and so many changes behind it. */
+  /** The client has received all changes up to `revision`, and `ahead` changes after it. */
   revision: Index = 10;
   ahead = 0;
-  /** How many it is told at once. */
+  /** The number of messages that the client still accepts. */
   room = 0;
   keptFrom: Index = 0;
   #handle: WatchHandle | null = null;
@@ -88,11 +87,11 @@ class Client {
     this.watch = watch;
   }
 
-  /** Breaks off, and goes on at another replica. */
+  /** Ends the current watch and resumes it on another replica. */
   moveTo(replica: Replica): void {
     this.#handle?.end();
     if (this.keptFrom > 0) return;
-    // What was told here of the revisions behind that one; the first of it may be known.
+    // Changes after `revision` that this replica has sent. The first ones may be duplicates.
     let again: KvChange[] = [];
     const takesMore = (): boolean => this.room > 0;
     const reader: WatchReader = {
@@ -131,7 +130,6 @@ class Client {
   }
 }
 
-/** Some replicas of one log, and what it did. */
 class World {
   readonly #log: KvCommand[] = [];
   readonly #first = makeReplica();
@@ -168,7 +166,7 @@ class World {
     replica.watches.catchUp();
   }
 
-  /** Everybody catches up, and has heard what happened, or that it is forgotten. */
+  /** Lets all replicas catch up. Each client must have every change, unless compaction ended it. */
   finish(): void {
     for (const client of this.#clients) client.room = Infinity;
     for (const replica of this.#replicas) {
@@ -186,7 +184,7 @@ class World {
     replica.apply(...this.#log.slice(replica.index - 10, replica.index - 10 + count));
   }
 
-  /** What is told of the last entry is the difference that it made. */
+  /** Asserts that the changes reported for the last entry match its effect on the keys. */
   #checkLast(before: ReadonlyMap<string, Index>): void {
     const { index } = this.#first;
     const after = keysOf(this.#first);
@@ -204,7 +202,7 @@ function makeReplica(): Replica {
   return replica;
 }
 
-/** The keys that are there, and the revision of each. */
+/** Maps each existing key to its revision. */
 function keysOf({ store }: Replica): ReadonlyMap<string, Index> {
   const all = { type: "list", prefix: bytes(""), after: bytes(""), limit: 0, withValues: false };
   const result = decodeKvResult(store.query(encodeKvQuery(all as KvQuery)));

@@ -24,26 +24,22 @@ import { asyncChunks } from "../async_chunks.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-/** The bytes of a text. */
 export const bytes = (text: string): Uint8Array => encoder.encode(text);
 
-/** The text of some bytes. */
 export const textOf = (content: Uint8Array): string => decoder.decode(content);
 
-/** A plain put. */
 export function put(key: string, value = "v"): KvCommand {
   const what = { key: bytes(key), value: bytes(value), condition: NO_CONDITION };
   return { type: "put", ...what, returnPrevious: false };
 }
 
-/** Removes the keys with a prefix. */
 export const deletePrefix = (prefix: string): KvCommand => ({
   type: "deletePrefix",
   prefix: bytes(prefix),
   dryRun: false,
 });
 
-/** All changes from now on. */
+/** A watch on all keys, starting at the current revision. */
 export const EVERYTHING: KvWatch = {
   keys: prefixRange(bytes("")),
   from: 0,
@@ -52,17 +48,17 @@ export const EVERYTHING: KvWatch = {
   withoutDeletes: false,
 };
 
-/** `9 put a=1`, and what it held before where that is told. */
+/** Formats a change as `9 put a=1`, with the previous value if there is one. */
 export function nameOf({ op, key, value, revision, previous }: KvChange): string {
   const before = previous === null ? "" : ` was ${textOf(previous.value).slice(0, 9)}`;
   const now = op === "put" ? `=${textOf(value).slice(0, 9)}` : "";
   return `${revision} ${op} ${textOf(key)}${now}${before}`;
 }
 
-/** Takes as many messages as the test lets it. */
+/** Accepts `capacity` messages, then applies backpressure. */
 export class TestReader implements WatchReader {
   room = Infinity;
-  /** What each watch was told, by its id; changes by their names. */
+  /** The formatted changes that each watch received, by watch id. */
   readonly heard = new Map<number, string[]>();
   readonly toldTo = new Map<number, Index>();
   readonly keptFrom = new Map<number, Index>();
@@ -89,7 +85,6 @@ export class TestReader implements WatchReader {
   }
 }
 
-/** A store and the index of its last entry. */
 export class Replica {
   readonly store = new KeyValueStore();
   index = 10;
@@ -103,7 +98,7 @@ export class Replica {
     this.store.useFormat(FORMAT_MAX);
   }
 
-  /** Applies commands, a millisecond each. */
+  /** Applies commands. Each one advances log time by 1 ms. */
   apply(...commands: KvCommand[]): void {
     for (const command of commands) {
       this.index += 1;
@@ -113,7 +108,7 @@ export class Replica {
     }
   }
 
-  /** Its state becomes that of another one. */
+  /** Restores a snapshot of another replica. */
   async restore({ store, index }: Replica): Promise<void> {
     const chunks: Uint8Array[] = [];
     const snapshot = store.takeSnapshot();
@@ -125,18 +120,18 @@ export class Replica {
     this.lastCommand = index;
   }
 
-  /** What a node does after entries, until nobody is behind who takes something. */
+  /** Delivers changes until every reader has caught up or applies backpressure. */
   tell(): void {
     this.watches.follow();
     while (this.watches.catchUp());
   }
 
-  /** Begins a watch: of everything, unless told otherwise. */
+  /** Opens a watch, by default on all keys. */
   watch(watch: Partial<KvWatch>, reader: WatchReader, id = 1): WatchHandle | null {
     return this.watches.open(encodeKvWatch({ ...EVERYTHING, ...watch }), reader, id);
   }
 
-  /** What a watch hears of these commands. */
+  /** Applies the commands and returns the changes that the watch receives. */
   heard(watch: Partial<KvWatch>, ...commands: KvCommand[]): string[] {
     const reader = new TestReader();
     this.watch(watch, reader);

@@ -1,4 +1,3 @@
-/** A data directory is created as a whole, belongs to one node, and is never made again. */
 import assert from "node:assert/strict";
 import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { describe, it } from "node:test";
@@ -23,7 +22,6 @@ import { rejectionOf } from "../../../kit/rejection_of.ts";
 const SEGMENT_BYTES = 64 * 1024;
 const INSTANCE_ID = "0123456789abcdef0123456789abcdef";
 
-/** Runs `body` with a directory of its own. */
 async function withDirectory(body: (place: RealDirectory) => Promise<void>): Promise<void> {
   const place = await createRealDirectory();
   try {
@@ -33,7 +31,6 @@ async function withDirectory(body: (place: RealDirectory) => Promise<void>): Pro
   }
 }
 
-/** The options for a directory below the temporary one. */
 function optionsOf(place: RealDirectory, nodeId = 1) {
   return { path: `${place.path}/a/data`, nodeId, clusterName: "blue", segmentBytes: SEGMENT_BYTES };
 }

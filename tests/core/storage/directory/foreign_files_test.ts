@@ -1,4 +1,4 @@
-/** What is another user's in a data directory is named at once, with what mends it. */
+/** Files of another user in a data directory are reported together, with a fix. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FOREIGN_NAMES_SHOWN_MAX } from "../../../../src/base/limits.ts";
@@ -15,7 +15,7 @@ import {
 
 const USER = { userId: 7, groupId: 8 };
 
-/** Something of root's that is closed to others; a folder ends with a slash. */
+/** An entry that only root can access. A trailing slash marks a folder. */
 function roots(name: string, changes: Partial<OwnedEntry> = {}): OwnedEntry {
   return {
     name: name.replace(/\/$/, ""),

@@ -1,4 +1,4 @@
-/** The hard state in a file keeps the contract: on a real disk, and when the power goes. */
+/** Runs the hard state contract on a real disk and on a simulated disk with power loss. */
 import { copyFileSync } from "node:fs";
 import { FileError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
 import { HardStateFile } from "../../../../src/core/storage/directory/hard_state_file.ts";
@@ -9,7 +9,7 @@ import {
 import { DATA_PATH, LogMachine } from "../log/simulated_log_machine.ts";
 import { createRealDirectory } from "../real_log_directory.ts";
 
-/** Opens the file, which is made where there is none. */
+/** Opens the file, and creates it first if it is missing. */
 async function open(runtime: Runtime, path: string): Promise<HardStateFile> {
   if (await runtime.files.size(path) === null) await HardStateFile.create(runtime, path);
   return await HardStateFile.open(runtime, path);

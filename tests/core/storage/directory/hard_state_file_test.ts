@@ -1,4 +1,3 @@
-/** Term and vote survive every crash and every damage to one copy. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, StorageError } from "../../../../src/base/errors.ts";
@@ -23,7 +22,6 @@ async function save(files: MemoryFiles, currentTerm: number, votedFor: number): 
   await file.close();
 }
 
-/** Runs `body` with a new file on a simulated disk. */
 async function onSimulatedDisk(
   body: (machine: LogMachine, file: HardStateFile) => Promise<void>,
 ): Promise<void> {

@@ -1,4 +1,3 @@
-/** An identity is read as it was written, however many members it names. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MEMBERS_MAX } from "../../../../src/base/limits.ts";

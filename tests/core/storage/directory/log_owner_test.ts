@@ -1,4 +1,4 @@
-/** Which configurations prove that log and snapshots are of another directory, and which do not. */
+/** Detects from configurations that a log and snapshots belong to another data directory. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { foreignInstance } from "../../../../src/core/storage/directory/log_owner.ts";
@@ -11,7 +11,6 @@ const ANOTHER = "ee".repeat(16);
 const own = bindingTo({ nodeId: 1, instanceId: OWN });
 const another = bindingTo({ nodeId: 1, instanceId: ANOTHER });
 
-/** A node that its cluster began with. */
 const FOUNDER: Identity = { ...SAMPLE_IDENTITY, instanceId: OWN, members: own.voters };
 
 describe("foreignInstance", () => {

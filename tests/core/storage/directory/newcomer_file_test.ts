@@ -1,4 +1,7 @@
-/** The file of a data directory that has no id yet; its crashes are in crash_points_test.ts. */
+/**
+ * The `newcomer` file marks a data directory without a node id. For crashes, see
+ * crash_points_test.ts.
+ */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError } from "../../../../src/base/errors.ts";

@@ -1,4 +1,4 @@
-/** Whose directory a path leads to, where files can be told and where not. */
+/** Detects that the data directory was removed or replaced while the node runs. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FileError } from "../../../../src/base/runtime/runtime.ts";
@@ -11,10 +11,10 @@ import { MemoryFiles } from "../memory_files.ts";
 
 const SEGMENT_BYTES = 65_536;
 
-/** Files that nothing tells from others of their names, with the data of two nodes. */
+/** Two data directories on a file system that has no file identity (inode numbers). */
 async function twoDirectories(): Promise<MemoryFiles> {
   const files = new MemoryFiles();
-  // One source of chance, so that the instances differ.
+  // Share one random source, so that the instance ids differ.
   const { runtime } = files;
   for (const [nodeId, path] of [[1, "/data"], [2, "/other"]] as const) {
     const options = { path, nodeId, segmentBytes: SEGMENT_BYTES };
@@ -23,7 +23,7 @@ async function twoDirectories(): Promise<MemoryFiles> {
   return files;
 }
 
-/** What is told of the directory, in order. */
+/** Records the changes that the directory reports, in order. */
 function told(directory: OwnDirectory): (string | null)[] {
   const losses: (string | null)[] = [];
   directory.changed = (loss) => losses.push(loss);
@@ -50,7 +50,7 @@ describe("OwnDirectory", () => {
 
   it("goes by the instance where an open file is not known again from the start", async () => {
     const { runtime } = await twoDirectories();
-    // As where a system numbers files in one way for paths, and in another for open ones.
+    // Simulates a system where stat and fstat return different inode numbers.
     const files = openingBy(
       runtime.files,
       (file) => fileWith(file, { isInPlace: async () => false }),
@@ -84,7 +84,7 @@ describe("OwnDirectory", () => {
     const files = await twoDirectories();
     const directory = await openDataDirectory(files.runtime, { path: "/data", nodeId: 1 });
     const own = new OwnDirectory(files.runtime, "/data", directory.identity.instanceId);
-    // Whoever copies file by file leaves each one in its place.
+    // Copying file by file keeps the inode of each file.
     own.hold({ isInPlace: async () => true });
     const losses = told(own);
     const before = files.contents.get("/data/identity")!;

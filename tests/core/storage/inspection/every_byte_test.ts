@@ -1,7 +1,6 @@
 /**
- * One byte of a data directory is flipped, wherever it lies: `raft log verify` says so, in which
- * file and where, and of which entry. The only exception are the zeros behind the last unit of the
- * log: what stands there may be the torn remains of a write, which are told as such.
+ * `raft log verify` must report the file, offset and entry of any flipped byte. The exception is
+ * the zeroed space after the last unit of the log, where a flip is reported as a torn write.
  */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
@@ -34,7 +33,7 @@ function verify(files: MemoryFiles) {
   return verifyDirectory(files.runtime, "/data", { isThorough: true });
 }
 
-/** All offsets near the start and the end of what is in use, and some of the others. */
+/** All offsets near the start and the end of the used bytes, and a sample of the others. */
 function* offsetsOf(bytes: Uint8Array): Generator<number> {
   const used = bytes.findLastIndex((byte) => byte !== 0);
   for (let at = 0; at < bytes.length; at += 1) {

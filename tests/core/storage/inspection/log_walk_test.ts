@@ -1,6 +1,6 @@
 /**
- * The offline reader of a log against recovery: what recovery refuses it lists, at the right place;
- * what recovery keeps it shows; and a log that is written to meanwhile is never called damaged.
+ * Compares the offline log reader with recovery. The reader must report the damage that recovery
+ * rejects, and show the entries that recovery keeps.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -20,12 +20,12 @@ import { MemoryFiles } from "../memory_files.ts";
 import { createRealDirectory } from "../real_log_directory.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
-/** How often the node writes at least, and how often it is read meanwhile. */
+/** Minimum numbers of write rounds and of concurrent reads. */
 const ROUNDS_MIN = 60;
 const READS_MIN = 20;
 const OPTIONS = { path: "/data", segmentBytes: SEGMENT_BYTES, create: true };
 
-/** A log in units of the given counts of entries. */
+/** Creates a log with one unit per element of `counts`, which gives its number of entries. */
 async function createLog(counts: readonly number[], payloadBytes = 100): Promise<MemoryFiles> {
   const files = new MemoryFiles();
   const log = await SegmentedLog.open(files.runtime, OPTIONS);
@@ -51,7 +51,7 @@ async function summarize(files: MemoryFiles): Promise<LogSummary> {
   }
 }
 
-/** What recovery makes of the same files: the last index and the torn bytes, or a refusal. */
+/** Runs recovery. Returns the last index and the torn bytes, or "refused". */
 async function recover(files: MemoryFiles): Promise<[number, number] | "refused"> {
   try {
     const found = await recoverLog(files.runtime, { directory: "/data/log", mode: "read" });
@@ -112,7 +112,7 @@ describe("an offline reader", () => {
     const recordBytes = 20_040;
     const unitBytes = 20_160;
     for (const firstIndex of [1, 4, 7]) {
-      // The segment header, what is in a unit, and what is behind the last one.
+      // Offsets in the segment header, inside each unit, and after the last unit.
       const inUnits = [0, 1, 2].flatMap((unit) =>
         [0, 40, 63, 64, 66, 70, 90, 9000, 20_103, 20_105, 20_150, 20_159]
           .map((inUnit) => 512 + unit * unitBytes + inUnit)
@@ -202,7 +202,7 @@ describe("an offline reader beside a node that writes", () => {
     let isReadEnough = false;
     let isOver = false;
     let term = 1;
-    // The writer sets the pace, and the reader says when it is enough: neither waits for the other.
+    // The writer continues until the reader has read often enough. Neither blocks the other.
     const write = async (): Promise<void> => {
       for (let round = 0; round < ROUNDS_MIN || !isReadEnough; round += 1) {
         const count = 1 + (round * 7) % 40;

@@ -1,8 +1,6 @@
-/** The most common step in tests of the log. */
 import { type Log, type RecordBatch, syncLog } from "../../../../src/core/storage/log/log.ts";
 import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 
-/** Appends a batch and waits until it is durable. */
 export function appendDurably(log: Log, batch: RecordBatch): Promise<void> {
   log.append(batch);
   return syncLog(log);

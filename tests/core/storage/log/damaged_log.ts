@@ -1,4 +1,4 @@
-/** A log of which the last unit is damaged, for tests of what an operator does about it. */
+/** Builds a log with a damaged last unit, for tests of the repair commands. */
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import type { DataDirectory } from "../../../../src/core/storage/directory/data_directory.ts";
 import type { RecordBatch } from "../../../../src/core/storage/log/log.ts";
@@ -18,12 +18,11 @@ import {
   type Identity,
 } from "../../../../src/core/wire/messages/storage_codec.ts";
 
-/** How many entries are good. */
 export const SOUND_ENTRIES = 3;
 
 const SEGMENT_BYTES = 64 * 1024;
 
-/** A configuration of the node of a directory, which is this instance, and of another one. */
+/** A configuration with two voters: the given node, bound to `instanceId`, and node 9. */
 export function bindingTo(
   { nodeId, instanceId }: Pick<Identity, "nodeId" | "instanceId">,
 ): Configuration {
@@ -34,7 +33,6 @@ export function bindingTo(
   return { voters, votersOld: [], learners: [], promotions: [], drained: [], format: 1 };
 }
 
-/** An entry with a configuration. */
 export function configurationBatch(
   configuration: Configuration,
   { index, term }: { readonly index: Index; readonly term: Term },
@@ -43,7 +41,7 @@ export function configurationBatch(
   return encodeEntry(EntryKind.configuration, encodeConfiguration(configuration), header);
 }
 
-/** Writes entries of one term, a configuration first, and damages the one behind the good ones. */
+/** Writes `SOUND_ENTRIES` entries, starting with a configuration, and then one damaged entry. */
 export async function writeDamagedLog(
   runtime: Runtime,
   { directory, term }: { readonly directory: DataDirectory; readonly term: Term },

@@ -1,7 +1,6 @@
 /**
- * Errors of the disk at every call that a log makes to it. Where a new file lacks room the log
- * waits and goes on by itself; every other failure ends it. In either case what was synced is there
- * afterwards, and nothing is acknowledged that is not.
+ * Injects an error at every disk call of a log. If there is no space for a new file, the log waits
+ * and then resumes. Any other error is fatal. In both cases, all acknowledged entries must survive.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -29,16 +28,15 @@ import { rejectionOf } from "../../../kit/rejection_of.ts";
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: DATA_PATH, segmentBytes: SEGMENT_BYTES, create: true };
 
-/** What became of a script. */
 interface Ending {
   readonly timelines: readonly Timeline[];
-  /** Why the log failed, or null where the script came to its end. */
+  /** The error of the log, or null if the script completed. */
   readonly error: unknown;
   /** How many times a shortage began or ended. */
   readonly changes: number;
 }
 
-/** Opens a log, with `opened` called then, and runs a script on it as far as it goes. */
+/** Opens a log, calls `opened`, and runs a script until it completes or fails. */
 async function run(
   machine: LogMachine,
   script: keyof typeof scripts,
@@ -52,7 +50,7 @@ async function run(
     log.watchShortage(() => void (changes += 1));
     opened(log);
     try {
-      // What waits for ever looks again for ever.
+      // A stuck log would retry forever, so limit the virtual time.
       await Promise.race([scripts[script](new ScriptedLog(log, timelines)), hour(machine)]);
     } catch (failure) {
       error = failure;
@@ -68,7 +66,7 @@ async function hour(machine: LogMachine): Promise<never> {
   throw new Error("The log waits for ever");
 }
 
-/** Fails unless the disk holds what it must after the process or the machine has ended. */
+/** Kills the process or cuts the power, then verifies the recovered log. */
 async function verify(machine: LogMachine, { timelines }: Ending, end: "kill" | "power_loss") {
   machine.disk.faults.onCall = null;
   machine.disk.faults.capacityBytes = Infinity;
@@ -81,7 +79,7 @@ async function verify(machine: LogMachine, { timelines }: Ending, end: "kill" | 
   });
 }
 
-/** Whether a failure of this call leaves the log as it was, as far as the log can know. */
+/** True if the log can be sure that a failure of this call has changed nothing. */
 function isBeforeRename({ kind, path }: DiskCall): boolean {
   if (kind === "rename") return true;
   return path.endsWith(".spare") && ["open", "write", "sync"].includes(kind);
@@ -92,7 +90,7 @@ function largeBatch(fields: { firstIndex: number; count: number; payloadBytes?: 
   return createBatch({ term: 1, payloadBytes: 25_000, ...fields });
 }
 
-/** A log of two entries, whose segment has no place for a third, with a spare and no more room. */
+/** Opens a log with one full segment and a spare file, and leaves no free disk space. */
 async function fillDisk(machine: LogMachine): Promise<SegmentedLog> {
   const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
   await appendDurably(log, largeBatch({ firstIndex: 1, count: 2 }));
@@ -112,7 +110,7 @@ function onFullDisk(seed: string, body: (machine: LogMachine, log: SegmentedLog)
   return onMachine(seed, async (machine) => body(machine, await fillDisk(machine)));
 }
 
-/** From now on no more than so many files are open; to sync a directory takes one. */
+/** Limits the number of open files. Syncing a directory needs one file descriptor. */
 function limitOpenFiles(
   machine: LogMachine,
   { openMax, openNow }: { readonly openMax: number; readonly openNow: number },
@@ -129,7 +127,6 @@ function limitOpenFiles(
   };
 }
 
-/** Lets so much virtual time pass. */
 function pass(machine: LogMachine, durationMs: number): Promise<void> {
   const { clock } = machine.runtime!;
   return new Promise((resolve) => clock.setTimer(resolve, durationMs));
@@ -146,7 +143,7 @@ describe("a log whose disk fails", () => {
           const ending = await run(machine, script, () => {
             const first = machine.disk.callCount;
             machine.disk.faults.onCall = (one) => {
-              // A file that cannot be closed or removed is only that.
+              // Fail only one call. Failures to close or remove a file are harmless, so skip those.
               if (one.number < first + call || hit !== null) return "ok";
               if (!["open", "write", "sync", "rename", "syncDirectory"].includes(one.kind)) {
                 return "ok";
@@ -182,7 +179,7 @@ describe("a log whose disk fails", () => {
           const { faults } = machine.disk;
           const first = machine.disk.callCount;
           faults.onCall = ({ number, kind }) => {
-            // With some of its bytes written.
+            // The failing write stores some of its bytes.
             faults.writeErrorChance = number >= first + call && kind === "write" && !isHit ? 1 : 0;
             isHit ||= faults.writeErrorChance > 0;
             return "ok";
@@ -220,7 +217,7 @@ describe("a log whose disk fails", () => {
 
 describe("a log whose process may open few files", () => {
   it("waits before a roll that would need one more, and goes on once it may", async () => {
-    // Segments, the spare, and what a roll opens for a moment: one number is the first to fail.
+    // Each limit makes a different open fail: a segment, the spare, or a brief open in a roll.
     for (let openMax = 4; openMax <= 12; openMax += 1) {
       await onMachine(`open ${openMax}`, async (machine) => {
         const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
@@ -270,7 +267,7 @@ describe("a log without room", () => {
     await onFullDisk("says", async (machine, log) => {
       const changes: unknown[] = [];
       log.watchShortage(() => void changes.push(log.shortage?.neededBytes ?? null));
-      // The spare was prepared while there was room.
+      // The spare file was prepared before the disk was full.
       machine.disk.faults.capacityBytes = machine.disk.usedBytes + 1_000;
       await appendDurably(log, largeBatch({ firstIndex: 3, count: 1, payloadBytes: 30_000 }));
       await pass(machine, 100);
@@ -316,7 +313,7 @@ describe("a log without room", () => {
       const append = (firstIndex: number) =>
         appendDurably(log, largeBatch({ firstIndex, count: 4 }));
       machine.disk.faults.capacityBytes = machine.disk.usedBytes + 3 * SEGMENT_BYTES;
-      // So much was never there: the log has it.
+      // The reservation exceeds the free space, so the log ignores it.
       log.keepFree(4 * SEGMENT_BYTES);
       await append(3);
       await pass(machine, 100);
@@ -343,7 +340,7 @@ describe("a log without room", () => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = Infinity;
       let tries = 0;
-      // Behind the header of the segment that takes the spare.
+      // The first sync is for the header of the segment that uses the spare, and succeeds.
       machine.disk.faults.onCall = ({ kind, path }) => {
         if (kind !== "sync" || !path.endsWith(".spare")) return "ok";
         tries += 1;

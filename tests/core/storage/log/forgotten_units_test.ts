@@ -1,4 +1,4 @@
-/** The log does not fill the memory of the system: what is durable is given up there. */
+/** The log evicts durable data from the page cache, so that it does not fill system memory. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
@@ -8,7 +8,7 @@ import { MemoryFiles } from "../memory_files.ts";
 
 const SEGMENT_BYTES = 64 * 1024;
 
-/** A log of units of one entry each, and where each of them ends in its file. */
+/** Creates a log with one entry per unit. */
 async function appendUnits(
   files: MemoryFiles,
   { count, payloadBytes }: { readonly count: number; readonly payloadBytes: number },

@@ -1,4 +1,3 @@
-/** Both logs keep the contract: the one in memory, and that of segments on a simulated disk. */
 import { StorageError } from "../../../../src/base/errors.ts";
 import { MemoryLog } from "../../../../src/core/storage/log/memory_log.ts";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";

@@ -1,4 +1,4 @@
-/** The operations of a log, for crashes at every call that they make to the disk. */
+/** Log operations for the crash point tests. */
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 import type { CrashOperation } from "../../../kit/crash_points.ts";
 import {
@@ -15,7 +15,6 @@ import {
 import { DATA_PATH } from "./simulated_log_machine.ts";
 import { appendTestEntries } from "./append_durably.ts";
 
-/** One operation for each script. */
 export const logOperations: readonly CrashOperation[] = [
   ...Object.entries(scripts).map(([name, script]) => logOperation(name, script)),
   logOperation("grow the segments", growing, GROWN_SEGMENT_BYTES),
@@ -43,7 +42,7 @@ function logOperation(name: string, script: Script, segmentBytes?: number): Cras
   };
 }
 
-/** Makes the directory that the log does not make itself. */
+/** Creates the data directory, because the log does not create it. */
 export async function makeDataDirectory({ files }: Runtime): Promise<void> {
   await files.makeDirectory(DATA_PATH);
   await files.syncDirectory("/");

@@ -1,6 +1,6 @@
 /**
- * Damage to a log at rest: whatever byte flips, whatever is cut or missing, recovery gives the same
- * entries, cuts a tail that nobody was told of, or refuses. It never loses an entry silently.
+ * After any damage to the log files, recovery must return the same entries, drop only an
+ * unacknowledged tail, or fail. It must never lose an entry silently.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -25,7 +25,6 @@ import { rejectionOf } from "../../../kit/rejection_of.ts";
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: "/data", segmentBytes: SEGMENT_BYTES, create: true };
 
-/** What recovery made of a log. */
 type Outcome = { lastIndex: number; tornTailBytes: number } | "refused";
 
 async function recover(files: MemoryFiles): Promise<Outcome> {
@@ -54,7 +53,7 @@ async function recoverFlipped(
   return outcome;
 }
 
-/** The multiples of `step` below `end`, or one in seven of them in a slice. */
+/** The multiples of `step` below `end`. A sampled test run uses one in seven. */
 function offsetsOf(end: number, step = 1): number[] {
   const length = Math.ceil(end / step);
   return sliceOf(Array.from({ length }, (_, at) => at * step), { oneIn: 7 });
@@ -64,7 +63,9 @@ function pathOf(firstIndex: number): string {
   return `/data/log/${segmentName(firstIndex)}`;
 }
 
-/** A log of units of the given counts of entries, with the offsets where units start and end. */
+/**
+ * Creates one unit per element of `counts`, with that many entries. `ends` has the unit boundaries.
+ */
 async function createLog(
   counts: readonly number[],
   payloadBytes = 100,
@@ -109,7 +110,7 @@ describe("recovery of a flipped byte", () => {
         else assert.equal(outcome.lastIndex, 9, `byte ${offset}, mask ${mask}: entries are lost`);
       }
     }
-    // All bytes of header and units count, and those where the next header would be.
+    // Every flip in the segment header, the units or the next unit header position is detected.
     assert.equal(refused, offsets.filter((offset) => offset < end + 64).length * 3);
   });
 

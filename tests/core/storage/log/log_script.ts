@@ -1,9 +1,9 @@
 /**
- * Scripts of log operations for crash tests, and what may be found after a crash in one of them.
+ * Scripts of log operations for crash tests.
  *
- * While a script runs it keeps a list of *timelines*: entries that recovery may find, and which
- * part of them it must find. An operation under way adds the timeline that it leads to; when it is
- * complete the others are dropped.
+ * A running script keeps a list of timelines. Each timeline is a state that recovery may find after
+ * a crash. An operation adds its resulting timeline when it starts, and drops the others when it
+ * completes.
  */
 import assert from "node:assert/strict";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
@@ -17,29 +17,27 @@ import {
 import { readRange, syncLog } from "../../../../src/tools/testing/log_contract.ts";
 import { DATA_PATH } from "./simulated_log_machine.ts";
 
-/** What recovery may find. */
 export interface Timeline {
   /** All entries; recovery finds a prefix. */
   entries: readonly BatchEntry[];
-  /** The last index that must be there. */
+  /** Recovery must find the entries up to this index. */
   lastIndexMin: number;
-  /** The first index is one of these or between them. */
+  /** Inclusive bounds for the recovered first index. */
   firstIndexMin: number;
   firstIndexMax: number;
 }
 
-/** A log, and what may be found of it after a crash at this moment. */
+/** Wraps an initially empty log and keeps its timelines up to date. */
 export class ScriptedLog {
   readonly #log: Log;
   #timelines: Timeline[];
 
-  /** Starts with an empty log. */
   constructor(log: Log, timelines: Timeline[]) {
     this.#log = log;
     this.#timelines = timelines;
   }
 
-  /** Appends entries of about 20 KB, of which three fit into a segment. */
+  /** Three entries of the default size fit in one segment. */
   append(count: number, term: number, payloadBytes = 20_000): void {
     const batch = createBatch({ firstIndex: this.#log.lastIndex + 1, count, term, payloadBytes });
     this.#log.append(batch);
@@ -47,7 +45,6 @@ export class ScriptedLog {
     current.entries = [...current.entries, ...readBatch(batch)];
   }
 
-  /** Makes everything durable that was appended. */
   async sync(): Promise<void> {
     const { lastIndex } = this.#log;
     await syncLog(this.#log);
@@ -63,7 +60,7 @@ export class ScriptedLog {
     }
   }
 
-  /** Cuts; does not wait. */
+  /** Starts a truncation and keeps the earlier timelines. */
   startTruncateSuffix(lastIndexKept: number): Promise<void> {
     const current = this.#timelines.at(-1)!;
     const entries = current.entries.filter(({ index }) => index <= lastIndexKept);
@@ -74,13 +71,11 @@ export class ScriptedLog {
     return cut;
   }
 
-  /** Cuts, durably. */
   async truncateSuffix(lastIndexKept: number): Promise<void> {
     await this.startTruncateSuffix(lastIndexKept);
     this.#timelines.splice(0, this.#timelines.length - 1);
   }
 
-  /** Removes a prefix. */
   async truncatePrefix(firstIndexKept: number): Promise<void> {
     const current = this.#timelines.at(-1)!;
     if (firstIndexKept > this.#log.lastIndex + 1) {
@@ -100,10 +95,8 @@ export class ScriptedLog {
   }
 }
 
-/** A sequence of operations. */
 export type Script = (log: ScriptedLog) => Promise<void>;
 
-/** The scripts. */
 export const scripts = {
   "append and sync": async (log) => {
     for (let round = 0; round < 4; round += 1) {
@@ -169,10 +162,10 @@ export const scripts = {
   },
 } satisfies Record<string, Script>;
 
-/** The size that segments grow to in {@linkcode growing}, from the 64 KiB of the other scripts. */
+/** The maximum segment size for {@linkcode growing}. The other scripts use 64 KiB. */
 export const GROWN_SEGMENT_BYTES = 256 * 1024;
 
-/** Rolls to larger segments, past a spare that is too small, and cuts in a small one. */
+/** Rolls to larger segments, outgrows the spare file, and truncates into a small segment. */
 export async function growing(log: ScriptedLog): Promise<void> {
   for (const payloadBytes of [5_000, 70_000, 20_000]) {
     log.append(1, 1, payloadBytes);
@@ -183,18 +176,17 @@ export async function growing(log: ScriptedLog): Promise<void> {
   await log.sync();
 }
 
-/** What may be found before a script has begun. */
+/** The timelines before a script starts. */
 export function emptyTimelines(): Timeline[] {
   return [{ entries: [], lastIndexMin: 0, firstIndexMin: 1, firstIndexMax: 1 }];
 }
 
-/** Opens the log of these tests. */
 export function openLog(runtime: Runtime, segmentBytes = 64 * 1024): Promise<SegmentedLog> {
   const options = { path: DATA_PATH, segmentBytes, create: true };
   return SegmentedLog.open(runtime, options);
 }
 
-/** Runs a script to its end, or to a crash; keeps in `timelines` what may be found. */
+/** Runs a script until it ends or crashes, and updates `timelines` in place. */
 export async function runScript(
   log: SegmentedLog,
   script: Script,
@@ -204,14 +196,13 @@ export async function runScript(
   await log.close();
 }
 
-/** What a log holds. */
 export interface FoundLog {
   readonly firstIndex: number;
   readonly lastIndex: number;
   readonly entries: readonly BatchEntry[];
 }
 
-/** Reads everything that a log holds, and verifies every record. */
+/** Reads and verifies every record of a log. */
 export async function readLog(log: Log): Promise<FoundLog> {
   const { firstIndex, lastIndex } = log;
   const isEmpty = lastIndex < firstIndex;
@@ -219,7 +210,7 @@ export async function readLog(log: Log): Promise<FoundLog> {
   return { firstIndex, lastIndex, entries };
 }
 
-/** Fails unless what was found is what one of the timelines allows. */
+/** Asserts that the recovered log matches one of the timelines. */
 export function checkFound(found: FoundLog, timelines: readonly Timeline[]): void {
   const { firstIndex, lastIndex, entries } = found;
   const isAllowed = timelines.some((timeline) => {

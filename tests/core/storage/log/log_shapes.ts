@@ -1,4 +1,4 @@
-/** Logs of many shapes, each as files, for tests of damage. */
+/** Logs of many shapes, as in-memory files, for damage tests. */
 import { recoverLog } from "../../../../src/core/storage/log/log_recovery.ts";
 import { sealRecord } from "../../../../src/core/storage/log/record.ts";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
@@ -6,30 +6,27 @@ import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import { syncLog } from "../../../../src/tools/testing/log_contract.ts";
 import { MemoryFiles } from "../memory_files.ts";
 
-/** The size of their segments. */
 export const SHAPE_SEGMENT_BYTES = 64 * 1024;
 
-/** A log that was synced, but for what `tear` leaves behind its end. */
 interface Shape {
   readonly name: string;
   readonly build: (log: SegmentedLog) => Promise<void>;
-  /** Damages the last segment, whose good units end at `end`, as a crash may. */
+  /** Simulates a torn write in the last segment, whose valid units end at `end`. */
   readonly tear?: (segment: Uint8Array, end: number) => void;
 }
 
-/** A shape as it lies on the disk. */
 export interface BuiltShape {
   readonly name: string;
   readonly files: MemoryFiles;
   readonly firstIndex: number;
   readonly lastIndex: number;
-  /** The paths of the segments that count, ascending, and where the good units of each end. */
+  /** The live segments in ascending order, each with the end offset of its valid units. */
   readonly segments: readonly { readonly path: string; readonly end: number }[];
-  /** Where the last unit starts, or would, and the index before it. */
+  /** The offset of the last unit (512 if there is none) and the last index before it. */
   readonly lastUnit: { readonly start: number; readonly lastIndexBefore: number };
 }
 
-/** Appends entries and makes them durable: one unit. */
+/** Appends entries and syncs them as one unit. */
 async function write(log: SegmentedLog, count: number, payloadBytes = 100): Promise<void> {
   log.append(createBatch({ firstIndex: log.lastIndex + 1, count, term: 1, payloadBytes }));
   await syncLog(log);
@@ -73,7 +70,7 @@ const shapes: readonly Shape[] = [
     name: "a segment that is full to the last byte but the seal's",
     build: async (log) => {
       await write(log, 1, 1_000);
-      // Header 512, unit 1,152; then what leaves room for a seal and nothing else.
+      // After the header (512 bytes) and the first unit (1,152), leave space only for a seal.
       await write(log, 1, SHAPE_SEGMENT_BYTES - 512 - 1_152 - 128 - 64 - 40 - 256);
     },
   },
@@ -115,7 +112,6 @@ const shapes: readonly Shape[] = [
   },
 ];
 
-/** Makes every shape. */
 export async function buildShapes(): Promise<readonly BuiltShape[]> {
   const built: BuiltShape[] = [];
   for (const shape of shapes) built.push(await buildShape(shape));
@@ -141,7 +137,7 @@ async function buildShape({ name, build, tear }: Shape): Promise<BuiltShape> {
   return { name, files, firstIndex, lastIndex: last.lastIndex, segments, lastUnit };
 }
 
-/** Follows the sizes in the headers of the units, which are good. */
+/** Walks the unit headers without validating them. */
 function findLastUnit(
   segment: Uint8Array,
   { end, firstIndex }: { readonly end: number; readonly firstIndex: number },

@@ -1,4 +1,4 @@
-/** The log of a witness is emptied by every base: that must cost its disk little. */
+/** A witness empties its log at every new base, so emptying must cause little disk I/O. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SEGMENT_BYTES_MIN } from "../../../../src/base/limits.ts";
@@ -23,7 +23,7 @@ test("a log often emptied begins small each time and grows; others stay large", 
   for (const isOftenEmptied of [true, false]) {
     const log = await SegmentedLog.open(new MemoryFiles().runtime, { ...OPTIONS, isOftenEmptied });
     await fill(log);
-    // The first takes the spare that was written already.
+    // The first restart uses the large spare file that already exists.
     await restart(log, 100);
     await restart(log, 200);
     assert.equal(log.usage.bytes, isOftenEmptied ? SEGMENT_BYTES_MIN : OPTIONS.segmentBytes);

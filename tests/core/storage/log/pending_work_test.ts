@@ -1,4 +1,4 @@
-/** Records that wait for their unit. */
+/** Records that are appended but not yet written in a unit. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PendingRecords, splitBatch } from "../../../../src/core/storage/log/pending_work.ts";

@@ -1,4 +1,3 @@
-/** The log keeps its contract on the disk of this machine, on every runtime. */
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
 import { logContract, type LogWorld } from "../../../../src/tools/testing/log_contract.ts";
 import { createRealDirectory } from "../real_log_directory.ts";

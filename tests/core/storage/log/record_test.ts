@@ -1,4 +1,3 @@
-/** Entries as records: what a node writes of its own verifies as it is. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {

@@ -1,4 +1,4 @@
-/** How much room the next segment gets, and how: filled with zeros, or reserved. */
+/** Tests the size of spare segment files, and whether they are zero-filled or only reserved. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SegmentedLog } from "../../../../src/core/storage/log/segmented_log.ts";
@@ -9,13 +9,13 @@ import { appendTestEntries } from "./append_durably.ts";
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: DATA_PATH, segmentBytes: SEGMENT_BYTES, create: true };
 
-/** The calls that made the spares. */
+/** Counts of disk calls on spare files. */
 interface Spares {
   reserved: number;
   written: number;
 }
 
-/** A log on a machine whose spares are counted. */
+/** Runs `body` with a new log and counts the disk calls on its spare files. */
 async function onLog(
   body: (log: SegmentedLog, spares: Spares, machine: LogMachine) => Promise<void>,
   segmentBytes = SEGMENT_BYTES,
@@ -35,7 +35,7 @@ async function onLog(
   assert.ok(isDone);
 }
 
-/** Appends so many units of one entry each. */
+/** Appends `count` units of one entry each. */
 async function append(log: SegmentedLog, count: number, payloadBytes: number): Promise<void> {
   for (let i = 0; i < count; i += 1) {
     await appendTestEntries(log, {
@@ -61,7 +61,7 @@ test("a spare is only reserved while units are large, and filled again after", a
     await append(log, 30, 20_000);
     const large = { ...spares };
     assert.ok(large.reserved >= 6, JSON.stringify(large));
-    // Each of the last spares was written to once: its header.
+    // Each new spare received only one write, for its header.
     const segments = log.usage.segments;
     await append(log, 30, 20_000);
     const more = { ...spares };
@@ -94,7 +94,7 @@ test("trap 49: a spare whose room cannot be reserved lacks room, and is made lat
   });
 });
 
-/** The sizes of the files in a folder of the log, in KiB, once nothing is being prepared. */
+/** The file sizes in a folder, in KiB, after background preparation has finished. */
 async function sizes(machine: LogMachine, folder: "log" | "spare"): Promise<number[]> {
   await pass(machine, 10_000);
   const { files } = machine.runtime!;
@@ -156,7 +156,6 @@ test("trap 49: an entry larger than the spare waits for room for a larger one", 
   }, 16 * SEGMENT_BYTES);
 });
 
-/** Lets so much virtual time pass. */
 function pass(machine: LogMachine, durationMs: number): Promise<void> {
   return new Promise((resolve) => machine.runtime!.clock.setTimer(resolve, durationMs));
 }

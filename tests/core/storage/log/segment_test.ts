@@ -1,4 +1,3 @@
-/** A segment: the version in its header, and where reads of it start to walk. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { libraryText } from "../../../../src/base/advice.ts";
@@ -21,7 +20,7 @@ import { appendTestEntries } from "./append_durably.ts";
 const PATH = `/data/log/${segmentName(1)}`;
 const OPTIONS = { path: "/data", segmentBytes: 64 * 1024, create: true };
 
-/** A log whose only segment says that it has this version. */
+/** Creates a log whose segment header has `version`, with a valid checksum if `isWhole`. */
 async function createVersion(version: number, { isWhole }: { isWhole: boolean }) {
   const files = new MemoryFiles();
   await (await SegmentedLog.open(files.runtime, OPTIONS)).close();
@@ -56,7 +55,7 @@ describe("a segment header", () => {
   });
 });
 
-/** A point where the record with `index` starts a unit of 512 bytes, as all before it do. */
+/** The position of record `index` if every record has its own unit of 512 bytes. */
 function pointAt(index: number) {
   const position = index * 512;
   return { index, position, recordsEnd: position + 100, unitEnd: position + 512 };

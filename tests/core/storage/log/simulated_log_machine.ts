@@ -1,4 +1,4 @@
-/** One simulated machine with a data directory, for logs that must survive it. */
+/** One simulated machine with a data directory, for crash tests of the log. */
 import { FileError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
 import type { DiskFaults } from "../../../../src/tools/simulator/world/simulated_disk.ts";
 import {
@@ -7,13 +7,11 @@ import {
 } from "../../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../../kit/microtask_drain.ts";
 
-/** The data directory of the machine. */
 export const DATA_PATH = "/data";
 
 /** A power loss before or after a disk call, or a kill that preserves the page cache. */
 export type CrashKind = "crash-before" | "crash-after" | "kill";
 
-/** A world of one machine. */
 export class LogMachine {
   readonly #world: SimulatedWorld;
   readonly #machine: SimulatedMachine;
@@ -31,12 +29,11 @@ export class LogMachine {
     return machine;
   }
 
-  /** The disk of the machine. */
   get disk(): SimulatedMachine["disk"] {
     return this.#machine.disk;
   }
 
-  /** The process that runs, or null. */
+  /** The runtime of the running process, or null. */
   get runtime(): Runtime | null {
     return this.#machine.runtime;
   }
@@ -65,7 +62,7 @@ export class LogMachine {
     return this.#machine.boot();
   }
 
-  /** Kills the process at a call to the disk, which is not carried out unless it is a write. */
+  /** Kills the process at disk call `number`. That call takes effect only if it is a write. */
   killAtCall(number: number): void {
     this.disk.faults.onCall = (call) => {
       if (call.number === number) this.#machine.crash("kill");
@@ -73,17 +70,13 @@ export class LogMachine {
     };
   }
 
-  /** Kills the process alone, so that the page cache stays, and starts another. */
+  /** Kills the process and starts a new one. The page cache survives. */
   restartProcess(): Runtime {
     this.#machine.crash("kill");
     return this.#machine.boot();
   }
 
-  /**
-   * Runs `body` to its end, or until the machine has crashed.
-   *
-   * @returns Whether it came to its end.
-   */
+  /** Runs `body`. Returns true if it finished, or false if the machine crashed first. */
   async run(body: (runtime: Runtime) => Promise<void>): Promise<boolean> {
     let isDone = false;
     const result = body(this.runtime!);

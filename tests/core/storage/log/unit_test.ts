@@ -1,4 +1,4 @@
-/** The layout of units, to the byte, and the map of the sectors that prove nothing. */
+/** Tests the byte layout of units and the map of weak sectors (fewer than two nonzero bytes). */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
@@ -22,7 +22,7 @@ import { Prng } from "../../../../src/tools/simulator/prng.ts";
 const LOG_ID = new Uint8Array(16).map((_, at) => at);
 const SEED = segmentSeed(LOG_ID, 5);
 
-/** Options for a unit of `parts` behind the header of its segment. */
+/** Options for the first unit of a segment. */
 function optionsOf(parts: readonly Uint8Array[]) {
   const common = { seed: SEED, sequence: 9, previousChecksum: 77, firstIndex: 5 };
   return { ...common, position: 512, recordCount: parts.length, parts };
@@ -103,7 +103,7 @@ describe("recordBytesFor", () => {
   });
 });
 
-/** Which sectors are weak, by counting; `header` bytes lie in front of the records. */
+/** Reference implementation that finds weak sectors by counting nonzero bytes. */
 function countWeak(records: Uint8Array, position: number): boolean[] {
   const first = Math.floor((position - 1) / 512);
   const end = position + records.length;
@@ -116,7 +116,7 @@ function countWeak(records: Uint8Array, position: number): boolean[] {
   return weak;
 }
 
-/** Splits bytes into parts of any size. */
+/** Splits bytes into parts of random size. */
 function split(bytes: Uint8Array, prng: Prng): Uint8Array[] {
   const parts: Uint8Array[] = [];
   for (let at = 0; at < bytes.length;) {

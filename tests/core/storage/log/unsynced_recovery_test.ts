@@ -1,7 +1,6 @@
 /**
- * What recovery reads from the page cache is not trusted before it is durable: neither what a
- * killed process had not synced, nor what a failed sync left in pages that the kernel takes for
- * clean.
+ * Recovery must make data durable before it trusts it. The page cache can hold unsynced writes of a
+ * killed process, or pages that the kernel marked clean after a failed sync.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -15,12 +14,12 @@ import { appendTestEntries } from "./append_durably.ts";
 const OPTIONS = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
 const STATE_PATH = `${DATA_PATH}/hard_state`;
 
-/** How many different remains of each loss of power are tried. */
+/** Each seed gives a different disk state after the power loss. */
 const SEEDS = 20;
 
 type Ending = "kill before the sync" | "failed sync";
 
-/** Appends an entry whose sync never completes, and ends the process there. */
+/** Appends entries whose sync never succeeds. */
 async function leaveUnsynced(machine: LogMachine, ending: Ending): Promise<void> {
   await machine.run(async () => {
     const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
@@ -30,7 +29,7 @@ async function leaveUnsynced(machine: LogMachine, ending: Ending): Promise<void>
       machine.disk.failNextSync();
       await assert.rejects(syncLog(log));
     } else {
-      // The write happens at once; the sync that it starts is cut off by the kill.
+      // The write happens immediately. The kill interrupts the sync.
       log.sync(() => {});
     }
   });

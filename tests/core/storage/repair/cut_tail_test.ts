@@ -1,6 +1,6 @@
 /**
- * Cutting a bad tail off a log: exactly the tail goes, a copy of it stays, and the segment gets the
- * size back that it was made with. Where cutting does not help, no byte changes.
+ * `cutTail` removes exactly the damaged tail, saves a copy, and restores the original segment size.
+ * If that would not repair the log, it changes nothing.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -15,7 +15,7 @@ import { printCounts } from "../../../kit/counted.ts";
 import { buildShapes, type BuiltShape, SHAPE_SEGMENT_BYTES } from "../log/log_shapes.ts";
 import { MemoryFiles } from "../memory_files.ts";
 
-/** What there was to cut, and the file that keeps it. */
+/** Runs `cutTail`. Returns its finding and the name of the saved copy. */
 async function repair(
   files: MemoryFiles,
   agrees = true,
@@ -30,13 +30,13 @@ async function repair(
   return { finding: found ?? assert.fail("nothing was decided"), name };
 }
 
-/** The last index and the torn bytes that a start would find. */
+/** Returns the last index and the torn bytes that recovery finds. */
 async function recover(files: MemoryFiles): Promise<[number, number]> {
   const found = await recoverLog(files.runtime, { directory: "/data/log", mode: "read" });
   return [found!.segments.at(-1)!.lastIndex, found!.recovery.tornTailBytes];
 }
 
-/** Quicker than a deep comparison, of which there are many. */
+/** Faster than `deepEqual`, which matters because it is called often. */
 function checkBytes(found: Uint8Array | undefined, wanted: Uint8Array, context: string): void {
   assert.ok(found !== undefined && Buffer.compare(found, wanted) === 0, context);
 }
@@ -52,7 +52,7 @@ function lastPath({ segments }: BuiltShape): string {
   return segments.at(-1)!.path;
 }
 
-/** Fails unless `tail` was cut off `before`, and nothing else changed. */
+/** Asserts that `tail` was removed and nothing else changed. */
 async function checkCut(
   { before, after, path, tail, name, context }: {
     readonly before: MemoryFiles;
@@ -80,11 +80,11 @@ async function checkCut(
   assert.deepEqual(again.finding, { type: "clean", lastIndex: tail.lastIndexKept }, context);
 }
 
-/** How many repairs had which outcome. */
+/** Counts the outcomes of repairs. */
 class Repairs {
   readonly counts = { "clean": 0, "torn": 0, "damaged": 0, "elsewhere": 0 };
 
-  /** Repairs `files`, which are those of `shape` with something done to the last segment. */
+  /** Repairs `files`, a copy of `shape` with a damaged last segment, and checks the result. */
   async check(shape: BuiltShape, files: MemoryFiles, context: string): Promise<TailFinding> {
     const before = new MemoryFiles(files);
     const refused = await repair(files, false);

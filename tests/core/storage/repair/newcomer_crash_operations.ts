@@ -1,6 +1,6 @@
 /**
- * A data directory that gets its id, and one that becomes a newcomer's again, for crashes at every
- * call to the disk. Whoever starts does what the autopilot does.
+ * Crash point operations that assign a node id to a data directory, or reset it to uninitialized.
+ * Recovery follows the same steps as the autopilot.
  */
 import assert from "node:assert/strict";
 import { BadDataError } from "../../../../src/base/errors.ts";
@@ -20,13 +20,12 @@ import { syncFile } from "../../../../src/core/storage/sync_file.ts";
 import type { CrashOperation } from "../../../kit/crash_points.ts";
 import { newcomer } from "../../wire/wire_samples.ts";
 
-/** The directory of these tests. */
 export const DIRECTORY = { path: "/data", nodeId: 4, segmentBytes: 64 * 1024 };
 const { path } = DIRECTORY;
 const clusterId = "c".repeat(32);
 const SEGMENT = "log/00000000000000000001.segment";
 
-/** Makes the directory that of a member, with a damaged identity if told; returns its instance. */
+/** Creates a member's directory, optionally with a damaged identity. Returns the instance id. */
 export async function becomeMember(runtime: Runtime, isDamaged = false): Promise<string> {
   const directory = await openDataDirectory(runtime, DIRECTORY);
   await directory.saveIdentity({ ...directory.identity, clusterId, born: true });
@@ -39,7 +38,7 @@ export async function becomeMember(runtime: Runtime, isDamaged = false): Promise
   return directory.identity.instanceId;
 }
 
-/** Puts the files of the directory aside at a time; returns where. */
+/** Quarantines the files at wall time `atMs`. Returns the quarantine folder. */
 export function putAside(
   runtime: Runtime,
   atMs: number,
@@ -49,7 +48,7 @@ export function putAside(
   return resetToJoiner({ ...runtime, clock }, path, { clusterId, reason });
 }
 
-/** The files that a folder has of a data directory. */
+/** Lists the hard state, identity and segment files in a folder. */
 export async function filesIn({ files }: Runtime, folder: string): Promise<string[]> {
   const names = await files.readDirectory(folder);
   const segments = names.includes("log") ? await files.readDirectory(`${folder}/log`) : [];
@@ -57,10 +56,10 @@ export async function filesIn({ files }: Runtime, folder: string): Promise<strin
   return [...own, ...segments.map((name) => `log/${name}`)];
 }
 
-/** All that {@linkcode becomeMember} makes. */
+/** The files that {@linkcode becomeMember} creates. */
 export const WHOLE: readonly string[] = ["hard_state", "identity", SEGMENT];
 
-/** Has the directory arrive, with the instance id that it has told others, if it has. */
+/** Initializes the directory. Reuses the instance id from the `newcomer` file if there is one. */
 async function arrive(runtime: Runtime, told: (id: string) => void = () => {}): Promise<string> {
   const { files } = runtime;
   await files.makeDirectory(path);
@@ -99,7 +98,7 @@ const arriving: CrashOperation = {
   goOn: (runtime) => arrive(runtime),
 };
 
-/** Completes what was begun; says whether it is a member's, and what lies aside. */
+/** Completes an interrupted quarantine, then describes the directory and its quarantine folders. */
 async function settle(runtime: Runtime): Promise<string> {
   const { files } = runtime;
   let isMember = false;
@@ -111,15 +110,15 @@ async function settle(runtime: Runtime): Promise<string> {
     isMember = identity?.removed === false;
     if (!isMember) await putAside(runtime, 4, identity === null ? "damaged" : "removed");
   }
-  // As a node or a newcomer does when it starts.
+  // A node does the same at startup.
   const { hasIdentity } = await inspectDirectory(files, path);
   await files.syncDirectory(path);
   const asides: string[][] = [];
   for (const { name } of await findQuarantines(files, path)) {
-    // A killed process may have left the last rename unsynced, and nothing depends on it.
+    // A killed process may have left the last rename unsynced, which is harmless.
     await files.syncDirectory(`${path}/${name}`);
     const held = await filesIn(runtime, `${path}/${name}`);
-    // After two crashes the note of one that was removed may be back, until the next time.
+    // After two crashes, a deleted folder can reappear with only its note until the next cleanup.
     if (held.length > 0) asides.push(held);
   }
   const known = (await readNewcomer(runtime, path))?.knownClusterId ?? null;
@@ -127,7 +126,7 @@ async function settle(runtime: Runtime): Promise<string> {
   return JSON.stringify({ isMember, hasIdentity, known, own, asides });
 }
 
-/** Two sets of old files are there, so that the oldest has to go. */
+/** Starts with two quarantine folders, so that the oldest one must be deleted. */
 function leaving(isDamaged: boolean): CrashOperation {
   return {
     name: `put a directory aside whose identity is ${isDamaged ? "damaged" : "sound"}`,
@@ -165,7 +164,6 @@ function leaving(isDamaged: boolean): CrashOperation {
   };
 }
 
-/** All of them. */
 export const newcomerOperations: readonly CrashOperation[] = [
   arriving,
   leaving(false),

@@ -1,4 +1,4 @@
-/** What a node puts aside by itself, and its bound; the crashes are in crash_points_test.ts. */
+/** Automatic quarantine of old files, and its retention. For crashes, see crash_points_test.ts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { QUARANTINES_MAX } from "../../../../src/base/limits.ts";
@@ -23,7 +23,7 @@ function boot(): Runtime {
   return new CrashDisk().boot("old files");
 }
 
-/** A member, and its end at a time; returns where its files are. */
+/** Creates a member's directory and quarantines it at `atMs`. Returns the quarantine folder. */
 async function live(runtime: Runtime, atMs: number, isDamaged = false): Promise<string> {
   await becomeMember(runtime, isDamaged);
   return await putAside(runtime, atMs);

@@ -1,4 +1,4 @@
-/** A node of a cluster without a quorum becomes the start of another one, whatever cuts that. */
+/** Recovery from quorum loss turns one node into a new cluster, and must survive any crash. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, RefusedError } from "../../../../src/base/errors.ts";
@@ -61,7 +61,7 @@ async function makeMember(runtime: Runtime, hasSnapshot: boolean): Promise<void>
   await directory.close();
 }
 
-/** Adds two voters to what was recovered. */
+/** Adds two voters to the recovered cluster. */
 async function growAgain(
   runtime: Runtime,
 ): Promise<{ directory: { clusterId: string }; configuration: Configuration }> {
@@ -89,7 +89,7 @@ function recover(runtime: Runtime, confirm = OLD): Promise<RecoverOutcome> {
   });
 }
 
-/** What a node finds that starts in the directory: the old member, a refusal, or the new one. */
+/** Opens and checks the directory. Returns "old", "refused" or the new cluster id. */
 async function look(runtime: Runtime, hasSnapshot: boolean): Promise<"old" | "refused" | string> {
   const opened = openDataDirectory(runtime, { path: PATH, nodeId: 2 });
   const directory = await opened.catch((error) => {
@@ -137,7 +137,10 @@ interface CrashPoint {
   readonly seen: Set<string>;
 }
 
-/** Recovers with a crash at some call, looks, and runs it again; true where none came. */
+/**
+ * Crashes a recovery at one call, checks the state and reruns it. Returns true if no crash
+ * occurred.
+ */
 async function tryCrash({ call, kind, hasSnapshot, seen }: CrashPoint): Promise<boolean> {
   const machine = await LogMachine.started(`recover ${call} ${kind} ${hasSnapshot}`);
   await machine.run((runtime) => makeMember(runtime, hasSnapshot));
@@ -161,7 +164,6 @@ async function tryCrash({ call, kind, hasSnapshot, seen }: CrashPoint): Promise<
   return isComplete;
 }
 
-/** Runs `body` on a machine whose directory is that of a member. */
 async function onMember(body: (runtime: Runtime) => Promise<void>): Promise<void> {
   const machine = await LogMachine.started("member");
   await machine.run(async (runtime) => {

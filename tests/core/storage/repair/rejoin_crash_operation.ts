@@ -1,6 +1,6 @@
 /**
- * A damaged data directory that is set up anew for its node to rejoin, for crashes at every call to
- * the disk. Whoever finds that this was cut short runs it again, as the refusal says.
+ * Crash point operation that rebuilds a damaged data directory so that its node can rejoin.
+ * Recovery reruns an interrupted rejoin, as the startup error instructs.
  */
 import assert from "node:assert/strict";
 import { BadDataError } from "../../../../src/base/errors.ts";
@@ -18,11 +18,11 @@ import { saveHardState } from "../directory/save_hard_state.ts";
 
 const DIRECTORY = { path: DATA_PATH, nodeId: 4, segmentBytes: 64 * 1024 };
 const OLD = { term: 5, entries: "damaged", snapshotIndex: 2 };
-/** What is good of it: all but the last of its four entries. */
+/** The intact part: the first three of the four entries. */
 const KEPT = { ...OLD, entries: SOUND_ENTRIES };
 const META = { ...metaOf(OLD.snapshotIndex), lastIncludedTerm: OLD.term, configurationIndex: 1 };
 
-/** Opens it as a node does at its start, or completes what was cut short and opens it then. */
+/** Opens the directory as a node does, and first completes an interrupted rejoin. */
 async function start(runtime: Runtime): Promise<DataDirectory> {
   try {
     return await openDataDirectory(runtime, DIRECTORY);
@@ -34,7 +34,7 @@ async function start(runtime: Runtime): Promise<DataDirectory> {
   }
 }
 
-/** Which instance it is, what it has promised, what its log holds, and what was put aside. */
+/** Describes the instance, its term, log and snapshot, and the quarantined files. */
 async function describe(runtime: Runtime, directory: DataDirectory): Promise<string> {
   const { instanceId, replaces, born } = directory.identity;
   const hardState = await directory.openHardState();
@@ -55,7 +55,7 @@ async function describe(runtime: Runtime, directory: DataDirectory): Promise<str
   return JSON.stringify({ instanceId, replaces, born, stored, kept });
 }
 
-/** The last entry of the log, or that it is damaged. */
+/** Returns the last index of the log, or "damaged". */
 async function lastIndexOf(directory: DataDirectory): Promise<number | string> {
   try {
     const log = await directory.openLog({ segmentBytes: DIRECTORY.segmentBytes });
@@ -68,7 +68,9 @@ async function lastIndexOf(directory: DataDirectory): Promise<number | string> {
   }
 }
 
-/** Until it is done, the old directory or the new one; from then on the new one. */
+/**
+ * A crash may leave the old or the new directory. After completion, only the new one is allowed.
+ */
 export const rejoining: CrashOperation = {
   name: "set up a damaged directory anew",
   prepare: async (runtime) => {
@@ -103,7 +105,7 @@ export const rejoining: CrashOperation = {
     if (replaced !== "") assert.deepEqual(replaces, [replaced], "it is not the old one again");
     assert.ok(!replaces.includes(instanceId), "a new instance");
     assert.equal(born, isOld, "the old one is born, and the new one has no vote yet");
-    // The new one has all of the old one that is good, and nothing of the old one is gone.
+    // The new directory has all intact data, and the old files are still in quarantine.
     assert.deepEqual(stored, isOld ? OLD : KEPT);
     assert.deepEqual(kept, isOld ? [] : ["hard_state", "identity", "00000000000000000001.segment"]);
   },

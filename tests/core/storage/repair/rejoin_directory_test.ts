@@ -1,4 +1,4 @@
-/** What a node with a damaged directory keeps of it: all that is provably good, nothing else. */
+/** A rejoin keeps only the parts of a damaged directory that are provably intact. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
@@ -23,29 +23,28 @@ import { hex, joinHex, metaOf, stateOf } from "../snapshots/snapshot_world.ts";
 import { saveHardState } from "../directory/save_hard_state.ts";
 
 const DIRECTORY = { path: DATA_PATH, nodeId: 1, segmentBytes: 64 * 1024 };
-/** The cluster of `metaOf`, and the term of its snapshots. */
+/** The cluster id and snapshot term that `metaOf` uses. */
 const CLUSTER = "c".repeat(32);
 const SNAPSHOT_TERM = 3;
 const HARD_STATE = { currentTerm: 7, votedFor: 2 };
-/** How a unit starts. */
+/** The magic number at the start of a unit. */
 const UNIT = 0x756e6974;
-/** Entries are this large, so that three fill a segment. */
+/** Three entries of this size fill a segment. */
 const PAYLOAD_BYTES = 20_000;
 
-/** What a member has stored before it is damaged; each entry is a unit. */
+/** The content of a member's directory before the damage. Each entry has its own unit. */
 interface Stored {
   readonly firstIndex?: Index;
   readonly terms: readonly Term[];
   readonly snapshots?: readonly SnapshotMeta[];
   readonly deviatesSince?: Index;
-  /** What is configured at the index, for this instance; at index 1 the node, unless told. */
+  /** Configuration entries by index. The default binds this instance at index 1. */
   readonly configurations?: (instanceId: InstanceId) => Readonly<Record<Index, Configuration>>;
 }
 
-/** The directory of another node, or another cluster. */
+/** The same node id with another data directory. */
 const ANOTHER = { nodeId: 1, instanceId: "ee".repeat(16) };
 
-/** A directory that is set up anew. */
 class RejoiningDirectory {
   readonly machine = new LogMachine("sound parts");
 
@@ -86,7 +85,7 @@ class RejoiningDirectory {
     return kept ?? assert.fail("nothing was done");
   }
 
-  /** What the node finds then: term and vote, its snapshot, and its entries with their terms. */
+  /** Describes the term, vote, snapshot and entries that the node finds at startup. */
   found(): Promise<string> {
     return this.#run(describeDirectory);
   }
@@ -123,7 +122,8 @@ async function store(runtime: Runtime, stored: Stored): Promise<void> {
   }
   await log.close();
   for (const meta of snapshots) {
-    // One store keeps the newest only; what a crash leaves may be more.
+    // Reopen the store each time: one store keeps only the newest snapshot, but a crash can leave
+    // several.
     const snapshotStore = await directory.openSnapshots();
     const bound = { configurationIndex: 1, configuration: own };
     const state = stateOf(meta.lastIncludedIndex)[Symbol.iterator]();
@@ -159,7 +159,7 @@ async function describeDirectory(runtime: Runtime): Promise<string> {
     entries.map(({ index, term }) => `${index}/${term}`).join(" ");
 }
 
-/** Ten entries, of which the snapshot's last one has the term of snapshots. */
+/** Entry 6, where the snapshots end, has `SNAPSHOT_TERM`. */
 const TERMS = [1, 1, 2, 3, 3, 3, 4, 4, 5, 5];
 
 describe("what a damaged directory keeps", () => {
@@ -172,7 +172,7 @@ describe("what a damaged directory keeps", () => {
     const { snapshotIndex, lastIndex, damage } = kept;
     assert.deepEqual([snapshotIndex, lastIndex], [0, 4]);
     assert.equal(damage?.file, "00000000000000000005.segment");
-    // What was kept is whole: all of it is kept again.
+    // The kept data is intact, so a second rejoin keeps all of it.
     assert.deepEqual((await directory.rejoin()).lastIndex, 4);
   });
 

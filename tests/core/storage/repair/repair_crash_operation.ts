@@ -1,6 +1,6 @@
 /**
- * A damaged tail that an operator cuts off a log, for crashes at every call to the disk. Whoever
- * finds that this was cut short runs it again.
+ * Crash test operation: an operator cuts a damaged tail off the log. If a crash interrupts the cut,
+ * the operator runs it again.
  */
 import assert from "node:assert/strict";
 import { BadDataError } from "../../../../src/base/errors.ts";
@@ -17,13 +17,13 @@ import { appendTestEntries } from "../log/append_durably.ts";
 
 const DIRECTORY = { path: DATA_PATH, nodeId: 4, segmentBytes: 64 * 1024 };
 const TERM = 5;
-/** What the entry that is cut consists of, but for the bits that were flipped. */
+/** The byte that fills the removed entry, except for the flipped bits. */
 const LOST_BYTE = batchByte(SOUND_ENTRIES + 1, TERM);
 const LOST_BYTES = 100 - 1;
 
 const cut = (runtime: Runtime) => cutTail(runtime, DATA_PATH, { decide: () => true });
 
-/** Opens the log as a node does, or cuts it as the operator had meant to, and opens it then. */
+/** Opens the log. If it is still damaged, repeats the cut first. */
 async function openRepaired(runtime: Runtime): Promise<SegmentedLog> {
   try {
     return await openLog(runtime);
@@ -34,7 +34,7 @@ async function openRepaired(runtime: Runtime): Promise<SegmentedLog> {
   }
 }
 
-/** Whether a file holds all that was cut. */
+/** True if a file in `cut/` holds a complete copy of the removed entry. */
 async function isKept({ files }: Runtime): Promise<boolean> {
   for (const name of await files.readDirectory(`${DATA_PATH}/cut`)) {
     const file = await files.open(`${DATA_PATH}/cut/${name}`, "read");
@@ -46,7 +46,7 @@ async function isKept({ files }: Runtime): Promise<boolean> {
   return false;
 }
 
-/** The good entries and no others, with a whole copy of what was cut; whatever cut that short. */
+/** After any crash, the log has exactly the intact entries, and the cut tail has a full copy. */
 export const repairing: CrashOperation = {
   name: "cut a damaged tail off the log",
   prepare: async (runtime) => {

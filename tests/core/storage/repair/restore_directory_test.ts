@@ -1,4 +1,3 @@
-/** A data directory that is made from a backup: whole or told apart, whatever cuts its making. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, RefusedError } from "../../../../src/base/errors.ts";
@@ -24,7 +23,6 @@ const REVISION = 1_000_000_000_030;
 const FILE = `/data/backup/snapshots/${String(INDEX).padStart(20, "0")}-${"c".repeat(32)}.snapshot`;
 const STATE = stateOf(INDEX).map(hex).join("");
 
-/** Writes the backup. */
 async function backUp(runtime: Runtime, format: Format = FORMAT_MIN): Promise<void> {
   const store = await SnapshotDirectory.open(runtime, "/data/backup");
   const meta = metaOf(INDEX, "c");
@@ -44,7 +42,7 @@ function restore(runtime: Runtime): Promise<RestoredDirectory> {
   });
 }
 
-/** Opens the directory as a node does, and verifies all that it holds; returns its cluster. */
+/** Opens the directory as a node would, verifies its contents, and returns its cluster id. */
 async function verify(runtime: Runtime): Promise<string> {
   const directory = await openDataDirectory(runtime, { path: PATH, nodeId: 7 });
   const { identity } = directory;
@@ -93,7 +91,7 @@ async function verify(runtime: Runtime): Promise<string> {
   return clusterId;
 }
 
-/** Restores with a crash at some call, and again; true where all calls were made before it. */
+/** Crashes a restore at a disk call, then retries it. True if it finished before that call. */
 async function tryCrash(call: number, kind: CrashKind) {
   const machine = await LogMachine.started(`restore ${call} ${kind}`);
   await machine.run((runtime) => backUp(runtime));

@@ -1,7 +1,4 @@
-/**
- * Which of the survivors of a cluster to go on with, and what may be lost: compared with a search
- * through everything that a lost majority may have held, and read from real directories.
- */
+/** Tests which surviving data directory a recovery keeps, and whether writes may be lost. */
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
 import { describe, it } from "node:test";
@@ -38,7 +35,7 @@ function configurationOf(
   return { ...members, learners: [], promotions: [], drained: [], format: 1 };
 }
 
-/** A directory of node `id` that is whole, and of three voters. */
+/** An intact data directory of node `id` in a cluster of three voters. */
 function survivor(id: NodeId, other: Partial<Survivor> = {}): Survivor {
   return {
     path: `d${id}`,
@@ -56,12 +53,10 @@ function survivor(id: NodeId, other: Partial<Survivor> = {}): Survivor {
   };
 }
 
-/** What a plan says, in short. */
 function outcome({ keep, hasQuorum, mayLose, missing }: RecoveryPlan) {
   return { keep: keep?.identity.nodeId ?? null, hasQuorum, mayLose, missing };
 }
 
-/** All subsets of some nodes. */
 function subsets(ids: readonly NodeId[]): NodeId[][] {
   return ids.reduce<NodeId[][]>((all, id) => [...all, ...all.map((set) => [...set, id])], [[]]);
 }

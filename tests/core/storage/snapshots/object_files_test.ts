@@ -1,4 +1,4 @@
-/** Snapshots in a program's own store of objects, of which a crash may leave any beginning. */
+/** Snapshots in an application's object store. A crash may keep any prefix of the changes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, StorageError } from "../../../../src/base/errors.ts";
@@ -18,10 +18,10 @@ import {
 
 const { runtime } = new MemoryFiles();
 
-/** Objects that note what a crash after each change would leave. */
+/** An object store that records, after each change, what a crash would leave. */
 class NotedObjects extends MemoryObjects {
   readonly left: { readonly disk: Disk; readonly reported: number }[] = [];
-  /** The index of the newest snapshot that the store of snapshots has reported. */
+  /** The index of the newest snapshot that was reported as stored. */
   reported = 0;
 
   override async put(name: string, bytes: Uint8Array): Promise<void> {
@@ -39,16 +39,15 @@ class NotedObjects extends MemoryObjects {
   }
 }
 
-/** Objects of which one change fails. */
+/** An object store in which one chosen change fails. */
 class FailingObjects extends MemoryObjects {
   #failsIn = Infinity;
 
-  /** What is there. */
   get left(): Disk {
     return this.disk;
   }
 
-  /** Fails the change of this number from now on. */
+  /** Makes the n-th change from now fail. */
   failAfter(number: number): void {
     this.#failsIn = number;
   }
@@ -71,13 +70,13 @@ class FailingObjects extends MemoryObjects {
 
 const open = (disk: Disk) => openSnapshotObjects(runtime.clock, new MemoryObjects(disk));
 
-/** The file of the snapshot of `index` as another node sends it. */
+/** The snapshot file for `index`, as another node would send it. */
 async function sentFile(index: number, name: string): Promise<Uint8Array> {
   const other = await openStore(new MemoryFiles().runtime);
   return await fileOf(other, await writeSnapshot(other, index, name));
 }
 
-/** Receives the snapshot of index 30, or the rest of it. */
+/** Receives the snapshot at index 30, resuming a partial transfer if there is one. */
 async function receive(store: SnapshotDirectory, bytes: Uint8Array): Promise<void> {
   const receiver = await store.receive({ ...metaOf(30, "c"), totalBytes: bytes.length });
   await sendAndFinish(receiver, bytes);

@@ -1,4 +1,4 @@
-/** A snapshot that is made while it is read has the bytes of one on the disk. */
+/** A snapshot that is generated while it is read has the same bytes as one on disk. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
@@ -13,13 +13,13 @@ const CHUNK_BYTES = 256 * 1024;
 const CHUNKS = 80;
 const PIECE_BYTES = 128 * 1024;
 
-/** A state of 20 MiB, and how much of it was drawn. */
+/** A 20 MiB state that counts how many chunks were read from it. */
 class State {
   drawn = 0;
   taken = 0;
   returned = 0;
 
-  /** `chunks` of it; the memory of each is used again. */
+  /** Iterates over `chunks` chunks, which all share one buffer. */
   take(chunks = CHUNKS): StateChunks {
     this.taken += 1;
     this.drawn = 0;

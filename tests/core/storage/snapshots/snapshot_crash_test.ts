@@ -1,6 +1,6 @@
 /**
- * Snapshots on a disk whose syncs fail, and readers of files that are removed meanwhile. The
- * crashes are in crash_points_test.ts.
+ * Snapshots with failing syncs, and with files that are removed while they are read. Crashes are
+ * tested in crash_points_test.ts.
  */
 import assert from "node:assert/strict";
 import { before, describe, it } from "node:test";
@@ -20,10 +20,9 @@ import {
   writeSnapshot,
 } from "./snapshot_world.ts";
 
-/** The bytes of one chunk on the way from another node. */
 const PIECE_BYTES = 1_500;
 
-/** The file of the snapshot of index 30, as another node sends it. */
+/** The snapshot file for index 30, as another node would send it. */
 let sent: Uint8Array = new Uint8Array(0);
 
 before(async () => {
@@ -31,14 +30,14 @@ before(async () => {
   sent = await fileOf(store, await writeSnapshot(store, 30, "c"));
 });
 
-/** Receives the snapshot of index 30, or the rest of it. */
+/** Receives the snapshot at index 30, resuming a partial transfer if there is one. */
 async function receiveSent(store: SnapshotDirectory): Promise<void> {
   const receiver = await store.receive({ ...metaOf(30, "c"), totalBytes: sent.length });
   await send(receiver, sent, { pieceBytes: PIECE_BYTES });
   await receiver.finish();
 }
 
-/** Fails unless the store has a snapshot as new as `reported`, and can go on. */
+/** Asserts that the store has an intact snapshot at index `reported` or later. */
 async function verifyStore(store: SnapshotDirectory, reported: Index): Promise<void> {
   const { latest } = store;
   const index = latest?.meta.lastIncludedIndex ?? 0;
@@ -73,7 +72,7 @@ describe("SnapshotDirectory on a bad disk", () => {
       machine.disk.faults.onCall = ({ kind, path, number }) => {
         isWritten ||= kind === "write";
         if (kind !== "sync" || !isWritten) return "ok";
-        // The kernel takes the pages for clean from now on, and nobody can remove the file.
+        // The kernel now marks the pages clean, and the process dies before it removes the file.
         machine.killAtCall(number + 1);
         return new FileError("EIO", path, "broken by a test");
       };

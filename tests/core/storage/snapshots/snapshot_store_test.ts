@@ -1,4 +1,4 @@
-/** What a store of snapshots promises, on files that do what they are told. */
+/** The guarantees of the snapshot store, tested on in-memory files. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, ProtocolError, StorageError } from "../../../../src/base/errors.ts";
@@ -19,12 +19,11 @@ import {
 } from "./snapshot_world.ts";
 import { fileWith } from "../../../kit/altered_runtime.ts";
 
-/** The names in the directory. */
 function names(files: MemoryFiles): string[] {
   return [...files.contents.keys()].map((path) => path.slice(SNAPSHOTS_PATH.length + 1));
 }
 
-/** A runtime on `files` that fails what `fault` says. */
+/** A runtime that calls `fault` before each file operation. `fault` throws to fail it. */
 function failing(files: MemoryFiles, fault: (kind: string, path: string) => void): Runtime {
   const { runtime } = files;
   return {

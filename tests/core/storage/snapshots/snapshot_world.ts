@@ -1,4 +1,4 @@
-/** Snapshots with a content that can be told, for tests of where they are kept. */
+/** Snapshots with predictable content, for tests of snapshot stores. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
@@ -14,23 +14,20 @@ import type { Configuration, Index } from "../../../../src/base/types.ts";
 import { configurationWith } from "../../../kit/configurations.ts";
 import { MemoryFiles } from "../memory_files.ts";
 
-/** The data directory of these tests. */
 const DATA_PATH = "/data";
 
-/** Where its snapshots lie. */
 export const SNAPSHOTS_PATH = `${DATA_PATH}/snapshots`;
 
-/** The states that were made before, in hexadecimal: crash tests compare them very often. */
+/** Caches the expected states in hexadecimal, because crash tests compare them very often. */
 const expectedStates = new Map<Index, string>();
 
-/** A configuration of one. */
 export const configuration: Configuration = configurationWith([{
   id: 1,
   address: "one:7238",
   instanceId: "ab".repeat(16),
 }]);
 
-/** What a snapshot of `index` covers; `name` is one hexadecimal digit. */
+/** Metadata for a snapshot at `index`. `name` is one hexadecimal digit, repeated as its id. */
 export function metaOf(index: Index, name = "a"): SnapshotMeta {
   return {
     snapshotId: name.repeat(32),
@@ -43,7 +40,7 @@ export function metaOf(index: Index, name = "a"): SnapshotMeta {
   };
 }
 
-/** A state in chunks of different lengths, which follows from `index`; one chunk below 10. */
+/** A state derived from `index`, in chunks of varying length. */
 export function stateOf(index: Index, chunkCount = index < 10 ? 1 : 8): Uint8Array[] {
   const prng = new Prng(`state ${index}`);
   return Array.from(
@@ -52,18 +49,15 @@ export function stateOf(index: Index, chunkCount = index < 10 ? 1 : 8): Uint8Arr
   );
 }
 
-/** Opens the snapshots at the usual place. */
 export function openStore(runtime: Runtime): Promise<SnapshotDirectory> {
   return SnapshotDirectory.open(runtime, DATA_PATH);
 }
 
-/** Opens a store on a new in-memory file system. */
 export async function openEmptyStore(): Promise<{ files: MemoryFiles; store: SnapshotDirectory }> {
   const files = new MemoryFiles();
   return { files, store: await openStore(files.runtime) };
 }
 
-/** Writes the snapshot of `index`. */
 export function writeSnapshot(
   store: SnapshotStore,
   index: Index,
@@ -72,19 +66,17 @@ export function writeSnapshot(
   return store.write(metaOf(index, name), stateOf(index)[Symbol.iterator]());
 }
 
-/** All bytes that `chunks` yield, in hexadecimal. */
 export async function joinHex(chunks: AsyncIterable<Uint8Array>): Promise<string> {
   let text = "";
   for await (const chunk of chunks) text += hex(chunk);
   return text;
 }
 
-/** Bytes in hexadecimal. */
 export function hex(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("hex");
 }
 
-/** Fails unless the store can read back the snapshot of `index`. */
+/** Asserts that the store reads back the expected snapshot for `index`. */
 export async function verifySnapshot(
   store: SnapshotStore,
   snapshot: StoredSnapshot,
@@ -97,7 +89,6 @@ export async function verifySnapshot(
   assert.equal(await joinHex(store.state(snapshot)), state);
 }
 
-/** The bytes of a snapshot's file. */
 export async function fileOf(store: SnapshotStore, snapshot: StoredSnapshot): Promise<Uint8Array> {
   const reader = await store.openReader(snapshot);
   const bytes = await reader.read(0, snapshot.totalBytes);
@@ -105,7 +96,7 @@ export async function fileOf(store: SnapshotStore, snapshot: StoredSnapshot): Pr
   return bytes;
 }
 
-/** Sends the rest of a file to a receiver, in pieces of `pieceBytes`, at most `piecesMax`. */
+/** Sends the rest of a file in chunks of `pieceBytes`, and stops after `piecesMax` chunks. */
 export async function send(
   receiver: SnapshotReceiver,
   bytes: Uint8Array,
@@ -117,7 +108,6 @@ export async function send(
   }
 }
 
-/** Sends the rest of a file to a receiver and completes the reception. */
 export async function sendAndFinish(receiver: SnapshotReceiver, bytes: Uint8Array): Promise<void> {
   await send(receiver, bytes);
   await receiver.finish();

@@ -1,4 +1,4 @@
-/** What is read and written by hand is the same that the tables of the messages say. */
+/** The hand-written fast path must agree with the table-driven codec. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";

@@ -1,9 +1,8 @@
-/** Which memory a builder writes into, and what it leaves alone. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ByteBuilder } from "../../../../src/core/wire/format/byte_builder.ts";
 
-/** A stream that keeps what it got and is done with it at once, or not. */
+/** A stream that records writes. `isDone` means that it releases the bytes immediately. */
 function sink(isDone: boolean, onWrite: () => void = () => {}) {
   const written: Uint8Array[] = [];
   const write = (bytes: Uint8Array): boolean => {

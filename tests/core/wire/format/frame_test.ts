@@ -20,7 +20,7 @@ function drain(decoder: FrameDecoder): Uint8Array[] {
   return frames;
 }
 
-/** What the decoder says to these first bytes of a connection. */
+/** The decoder's error message for a connection that starts with these bytes, or "accepted". */
 function refusal(...first: readonly number[]): string {
   const decoder = new FrameDecoder();
   decoder.push(Uint8Array.from(first));

@@ -23,7 +23,7 @@ import {
   peerMessages,
 } from "../wire_samples.ts";
 
-/** Counts how often single bytes of `bytes` are read: a measure of work that is no time. */
+/** Counts the reads of single bytes, to measure work without depending on time. */
 function counted(bytes: Uint8Array): { readonly bytes: Uint8Array; readonly reads: () => number } {
   let count = 0;
   const proxy = new Proxy(bytes, {
@@ -47,7 +47,7 @@ function segment(...halves: readonly (readonly [low: number, high: number])[]): 
   return bytes;
 }
 
-/** A pointer to a struct `offset` words behind the pointer. */
+/** A pointer to a struct that starts `offset` words after the pointer. */
 function struct(offset: number, dataWords: number, pointers: number): [number, number] {
   return [offset << 2, dataWords | (pointers << 16)];
 }
@@ -63,7 +63,7 @@ const COMPOSITE = 7;
 
 const READS_MAX = 400;
 
-/** Refuses the segment and returns why; every refusal reads little of it. */
+/** Returns the check's error message, or "accepted". Asserts that a rejection reads few bytes. */
 function refusal(bytes: Uint8Array, layout: StructLayout): string {
   const counter = counted(bytes);
   try {
@@ -76,7 +76,7 @@ function refusal(bytes: Uint8Array, layout: StructLayout): string {
   return "accepted";
 }
 
-/** Refuses a StatusResponse whose list of members is at the end of the given words. */
+/** Checks a StatusAnswer whose member list pointer is the first of the given words. */
 function statusWithMembers(...rest: readonly [number, number][]): string {
   const envelope = [struct(0, 2, 1), [0, 7], [1, 0]] as [number, number][];
   const bytes = segment(...envelope, struct(0, 0, 6), [0, 0], [0, 0], [0, 0], ...rest);
@@ -106,7 +106,7 @@ test("checkMessage refuses lists of nothing with 2^29 − 1 elements (DESIGN §5
       /Invalid field "members"/,
     );
   }
-  // One element of no words, repeated 2^30 - 1 times.
+  // An element of zero words, repeated 2^30 - 1 times.
   const tag: [number, number] = [((2 ** 30 - 1) << 2) >>> 0, 0];
   const empty = statusWithMembers(list(2, COMPOSITE, 0), [0, 0], [0, 0], tag);
   assert.match(empty, /its elements are shorter than a "StatusMember"/);
@@ -128,7 +128,7 @@ test("checkMessage refuses elements that do not fill their list, or are shorter 
 });
 
 test("checkMessage refuses pointers that share words, which multiply work (DESIGN §5)", () => {
-  // Three lists of members in one place: each word may be reached once.
+  // Two member lists point to the same words.
   const tag: [number, number] = [1 << 2, 1 | (2 << 16)];
   const once = list(2, COMPOSITE, 3);
   const twice = list(1, COMPOSITE, 3);

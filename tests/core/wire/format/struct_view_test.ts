@@ -1,4 +1,4 @@
-/** Messages that are read in place, in layouts that this build does not write. */
+/** Reads messages in place, in layouts that this build does not write. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { putUint32 } from "../../../../src/base/bytes.ts";
@@ -12,7 +12,7 @@ import { clientMessages, encodeClient } from "../wire_samples.ts";
 
 const { STATUS_ANSWER } = ClientMessage_Which;
 
-/** A frame of these words behind the segment table; each is its low and its high half. */
+/** A frame with these words after the segment table. Each word is given as two 32-bit halves. */
 function frameOf(...words: readonly (readonly [low: number, high: number])[]): Uint8Array {
   const frame = new Uint8Array(8 + 8 * words.length);
   putUint32(frame, 4, words.length);
@@ -44,13 +44,13 @@ describe("StructView", () => {
     assert.deepEqual([answer.nodeId, answer.role, answer.term], [3, "leader", 0]);
     assert.deepEqual([answer.leaderAddress, answer.clusterId, answer.joint], ["", "", false]);
     assert.deepEqual([answer.members, answer.notes, answer.promotions], [[], [], []]);
-    // The struct is not there at all.
+    // The struct pointer is null.
     const none = frameOf([0, 2 | (1 << 16)], [0, STATUS_ANSWER], [7, 0], [0, 0]);
     assert.deepEqual({ ...answer, nodeId: 0, role: "follower" }, decodeSealed(none));
   });
 
   it("follows pointers in any order, and passes over what a newer build added", () => {
-    // Four words of data where two are known, and the struct in front of the root.
+    // The root has four data words, of which two are known. The nested struct precedes the root.
     const root = viewFramed(
       frameOf(
         ...[[5 << 2, 4 | (1 << 16)], [3, 0], [2, 0], [0, 0], [0, 0], [0, 0]] as const,

@@ -1,4 +1,4 @@
-/** What is written are the bytes that capnp-ts makes of the same calls, in the same order. */
+/** StructWriter must produce the same bytes as capnp-ts does for the same sequence of calls. */
 import { Message } from "capnp-ts";
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -62,7 +62,7 @@ describe("StructWriter", () => {
       buildFlat(clientErrorAnswerLayout, (struct) => {
         struct.texts(2, Array.from({ length: 1_000 }, () => "x".repeat(characters)));
       });
-    // There are zeros behind each text where the next message has its own.
+    // The second message has text where the first has zero padding, so stale bytes would show.
     const first = long(994);
     long(1007);
     let allocatedBytes = 0;

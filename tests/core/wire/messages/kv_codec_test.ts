@@ -1,6 +1,6 @@
 /**
- * The bytes of the commands and results whose structs are shorter than the schema's, fixed. Answers
- * are replicated state: a node that writes others deviates from those of older builds.
+ * Pins the bytes of commands and results whose structs are shorter than in the schema. Results are
+ * replicated state, so a node that encodes them differently diverges from older builds.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";

@@ -1,4 +1,3 @@
-/** What a program reads of a status says "none" in one way, whatever it is that is not there. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nodeStatusOf } from "../../../../src/core/wire/messages/node_status.ts";

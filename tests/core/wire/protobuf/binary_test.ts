@@ -1,6 +1,6 @@
 /**
- * The binary form of Protocol Buffers. What is right was written by Google's implementation for
- * Python: tests/testdata/etcd/messages.json has messages of random content, as it encodes them.
+ * The Protocol Buffers binary format. The reference is tests/testdata/etcd/messages.json: random
+ * messages encoded by Google's Python implementation.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -96,7 +96,7 @@ describe("protobuf binary", () => {
   });
 
   it("goes past fields of every layout that it does not know", () => {
-    // Fields 100 to 104: an integer, 8 bytes, some bytes, a group with one in it, 4 bytes.
+    // Fields 100 to 104: varint, fixed64, length-delimited, nested groups, fixed32.
     const unknown = "a00605" + "a9060102030405060708" + "b206027878" + "bb0608050b0cbc06" +
       "c50601020304";
     assert.equal(decodeMessage(RangeRequest, bytesOfHex(`${unknown}1802`)).limit, 2);
@@ -129,7 +129,7 @@ describe("protobuf binary", () => {
       });
     }
     assert.throws(() => decodeMessage(TxnRequest, deep), /more than 100 messages deep/);
-    // A filter is a byte here.
+    // Each filter takes one byte here.
     const many = new Uint8Array(4 + MESSAGE_ITEMS_MAX + 1);
     many.set(bytesOfHex("2a818010"));
     assert.throws(() => decodeMessage(WatchCreateRequest, many), /more than 262144 items/);

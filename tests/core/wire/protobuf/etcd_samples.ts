@@ -1,6 +1,6 @@
 /**
- * Messages of etcd's API as Google's implementation of Protocol Buffers for Python writes them:
- * `tests/testdata/etcd/messages.json` has the type, the bytes and the JSON of each.
+ * Messages of the etcd API, encoded by Google's Python implementation of Protocol Buffers.
+ * `tests/testdata/etcd/messages.json` has the type, bytes and JSON of each.
  */
 import { readFileSync } from "node:fs";
 import * as cluster from "../../../../src/core/wire/etcd/cluster_messages.ts";
@@ -23,18 +23,15 @@ const stored = JSON.parse(readFileSync(file, "utf8")) as {
   json: unknown;
 }[];
 
-/** All of them. */
 export const etcdSamples: readonly EtcdSample[] = stored.map((sample) => ({
   ...sample,
   type: types[sample.type]!,
 }));
 
-/** The bytes of a text of hexadecimal digits. */
 export function bytesOfHex(hex: string): Uint8Array {
   return Uint8Array.from(hex.match(/../g) ?? [], (pair) => parseInt(pair, 16));
 }
 
-/** The digits of bytes. */
 export function hexOf(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
