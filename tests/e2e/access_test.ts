@@ -1,4 +1,4 @@
-/** Who may do what, by roles and by rules, on the command line. */
+/** Access control by roles and rules, tested through the command line. */
 import { deepEqual, match } from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { request } from "node:https";
@@ -8,7 +8,7 @@ import { findFreePorts } from "./kit/free_ports.ts";
 import { type Answer, assertExit, errorOf, runRaft } from "./kit/run_raft.ts";
 import { itWithCluster } from "./kit/test_cluster.ts";
 
-/** Posts to the JSON gateway of a node for etcd's clients; returns the status and the answer. */
+/** Posts to a node's etcd JSON gateway, and returns the status and the response body. */
 function post(directory: string, port: number, path: string, body: unknown): Promise<unknown[]> {
   const read = (name: string): string => readFileSync(join(directory, name), "utf8");
   const tls = { ca: read("ca.crt"), cert: read("client.crt"), key: read("client.key") };
@@ -53,7 +53,7 @@ describe("access", () => {
     match(denied.fix.join(), /raft access allow report read PREFIX/);
     assertExit(await as("root", "get other"), 3);
 
-    // The same for clients of etcd, and what concerns no key is open to all of them.
+    // The same rules apply to etcd clients. Requests that involve no key are open to all of them.
     const asked = async (path: string, body: unknown): Promise<unknown[]> =>
       await post(directoryOf("web"), port, `/v3/${path}`, body);
     deepEqual((await asked("kv/put", { key: btoa("web/1") }))[0], 200);

@@ -1,4 +1,4 @@
-/** Nodes of the binary that have the same command but for their ports, with certificates. */
+/** Runs nodes of the binary whose command lines differ only in ports and data directories. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
@@ -14,7 +14,7 @@ import { Workbench } from "./kit/workbench.ts";
 
 const SERVICES = ["listen", "http", "etcd"] as const;
 
-/** Three machines on loopback, which a file names. */
+/** Three simulated machines on loopback, listed in a discovery file. */
 class Machines {
   readonly bench = new Workbench();
   readonly running: OwnProcess[] = [];
@@ -40,7 +40,7 @@ class Machines {
     return this.running[at] = this.bench.start(`${at}`, all, plainVariables);
   }
 
-  /** What a line prints that has to succeed. */
+  /** Runs a `raft` command, asserts that it succeeds, and returns its standard output. */
   async says(line: string): Promise<string> {
     const environment = { ...plainVariables, RAFT_ENDPOINTS: this.endpoints.join(",") };
     const answer = await runRaft(line.split(" "), { folder: this.bench.folder, environment });
@@ -48,7 +48,7 @@ class Machines {
     return answer.stdout;
   }
 
-  /** The status of a page; null where nobody answers. */
+  /** The HTTP status of a page, or null if the node is unreachable. */
   page(at: number, path: string): Promise<number | null> {
     return fetch(`http://127.0.0.1:${this.port(at, "http")}${path}`)
       .then((answer) => answer.text().then(() => answer.status), () => null);
@@ -68,7 +68,7 @@ class Machines {
     await eventually({ what: `${pattern} in the log`, look });
   }
 
-  /** Changes bytes of what a node has stored first. */
+  /** Corrupts a few bytes in the node's first log segment. */
   damage(at: number): void {
     const folder = this.bench.path(`data-${at}/log`);
     const path = `${folder}/${readdirSync(folder).sort((a, b) => a < b ? -1 : 1)[0]}`;
@@ -96,7 +96,7 @@ async function withCertificates(machines: Machines): Promise<void> {
   const tls = { directory: bench.path("tls/ann") };
   using client = new RaftClient({ endpoints, tls, timeoutMs: PATIENCE_MS });
   const store = new KeyValueClient(client);
-  // With a rule, a node may no more than its certificate proves.
+  // Once an access rule exists, a node has only the rights that its certificate proves.
   await machines.says("access allow ann write a --tls-dir tls/ann");
   for (let count = 0; count < 10; count += 1) await store.put("a", "kept");
   await machines.says("wait healthy --voters 3 --tls-dir tls/ann");
@@ -145,7 +145,7 @@ async function withHeir(machines: Machines): Promise<void> {
   }
   assert.match(await machines.says("leave 3"), /node 4 replaces it as a voter/);
   await machines.says("wait healthy --voters 3");
-  // Without a leader nothing is repaired: the process lives, and is not ready.
+  // Repair needs a leader. Without one, the process stays alive but is not ready.
   await Promise.all(machines.running.map((one) => one.kill()));
   machines.damage(0);
   machines.start(0, []);

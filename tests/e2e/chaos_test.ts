@@ -1,11 +1,11 @@
-/** Nothing is lost while members change, leadership moves and nodes crash, all at the same time. */
+/** No write is lost during concurrent membership changes, leadership transfers and crashes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { SEED as seed, valuesOf } from "../kit/slice.ts";
 import { runChaos } from "./kit/chaos.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 
-/** How often something is done; `scripts/chaos.ts` does more of all of this. */
+/** The count for a full or a reduced test run. `scripts/chaos.ts` uses higher counts. */
 const times = (whole: number, slice: number): number => valuesOf({ whole, slice }).numRuns;
 
 describe("chaos", () => {

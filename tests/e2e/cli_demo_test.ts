@@ -13,7 +13,7 @@ import { answerOf, documentOf, patientVariables, raftCommand, startRaft } from "
 
 const skip = process.platform === "linux" ? needsTool("script") : "needs script(1) of Linux";
 
-/** The pids of nodes that a demo with this TMPDIR started, by what Linux knows of processes. */
+/** The pids of the nodes that a demo with this TMPDIR started, read from /proc. */
 function nodesIn(directory: string): number[] {
   if (!existsSync("/proc/self/cmdline")) return [];
   return readdirSync("/proc").filter((name) => /^\d+$/.test(name)).map(Number).filter((pid) => {
@@ -26,7 +26,6 @@ function nodesIn(directory: string): number[] {
   });
 }
 
-/** Whether a process with this id lives. */
 function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0);
@@ -40,12 +39,12 @@ describe("raft demo", () => {
   let directory: string;
   const children: OwnProcess[] = [];
 
-  /** Nobody else's: two demos that begin at the same time may choose the same free ports. */
+  /** Reserved ports, because two demos that start together may pick the same free ones. */
   let place: readonly string[] = [];
 
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "raft-e2e-demo-"));
-    // The nodes of one lie in steps of ten.
+    // The ports of a demo's nodes are 10 apart.
     place = ["--port", String((await findFreePorts(40))[0])];
   });
 
@@ -115,14 +114,14 @@ describe("raft demo", () => {
 
   it("leaves nothing behind when it is killed, not even a node that stands still", async () => {
     const child = demo(["--headless"]);
-    // Its guard has heard of all nodes by then; in the moment after their start it may not have.
+    // After the election, the demo's cleanup process knows all nodes. Earlier it may not.
     const hasLeader = () => {
       const output = Buffer.concat(child.output.stdout);
       assert.ok(child.isRunning, `The demo has ended, and said:\n${output}`);
       return output.includes("2. elect") || null;
     };
     await eventually({ what: "the nodes of the demo to have a leader", look: hasLeader });
-    // So that its story kills and starts none of them meanwhile.
+    // Pause the demo so that it does not kill or start nodes meanwhile.
     child.signal("SIGSTOP");
     const pids = nodesIn(directory);
     assert.ok(pids.length > 0);

@@ -57,7 +57,7 @@ describe("raft start", () => {
     assert.ok(first.isRunning && existsSync(file));
 
     await first.kill();
-    // Refused as another id's: so this one never becomes ready.
+    // The directory belongs to another id, so this node never becomes ready.
     assertExit(await runRaft([...again, "--id", "2", "--listen", address]), 8);
     assert.ok(!existsSync(file));
     assert.equal((await node("--id", "1", "--cluster", "other").ended).code, 8, bench.log("node"));

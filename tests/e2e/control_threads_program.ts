@@ -1,4 +1,4 @@
-/** Calls fcntl of Linux by the threads that are made for macOS, and prints what came of it. */
+/** Calls Linux's fcntl through the threads that are meant for macOS, and prints the results. */
 import { openSync } from "node:fs";
 import process from "node:process";
 import { promisify } from "node:util";
@@ -12,7 +12,7 @@ const NO_DESCRIPTOR = 1_000_000;
 
 const threads = new ControlThreads({ path: "libc.so.6", errnoFunction: "__errno_location" });
 const descriptor = openSync(process.argv[2]!, "w");
-// More than there are threads, and each has to get its own answer.
+// There are more calls than threads, and each call must get its own result.
 const codes = await Promise.all(
   Array.from({ length: SYNC_THREADS_MAX }).flatMap(() => [
     threads.control(descriptor, F_GETFD),
@@ -26,5 +26,5 @@ const outcomes = await Promise.allSettled([
   sync(NO_DESCRIPTOR),
   new ControlThreads({ path: "libnone.so", errnoFunction: "none" }).control(descriptor, F_GETFD),
 ]);
-// Threads at rest let the process end.
+// Idle threads must not keep the process alive.
 console.log(JSON.stringify({ codes, outcomes: outcomes.map(({ status }) => status) }));

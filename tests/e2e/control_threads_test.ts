@@ -1,4 +1,4 @@
-/** The threads by which Bun syncs on macOS run in a compiled binary, with the calls of Linux. */
+/** Runs the threads that sync files on macOS under Bun, in a compiled binary with Linux calls. */
 import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
 import process from "node:process";

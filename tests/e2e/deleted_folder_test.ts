@@ -1,4 +1,3 @@
-/** The binary in a working directory that was deleted. */
 import assert from "node:assert/strict";
 import process from "node:process";
 import { describe } from "node:test";
@@ -16,7 +15,7 @@ describe("raft in a deleted folder", () => {
       const locked = await inDeleted("raft lock deploy -- raft put version 2 && raft get version");
       assertExit(locked, 0);
       assert.match(locked.stdout, /2$/);
-      // Beside the binary there is a file of this name, and "." is a directory.
+      // These paths would exist if they were resolved against the binary's directory.
       for (
         const line of ["raft put key @raft", "raft log info .", "raft start --id 1 --bootstrap"]
       ) {

@@ -1,4 +1,4 @@
-/** What was acknowledged survives a crash of every node at once. */
+/** Acknowledged writes survive a simultaneous crash of all nodes. */
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,15 +10,15 @@ import { runKillAll } from "./kit/kill_all.ts";
 import { documentOf, startRaft } from "./kit/run_raft.ts";
 import { itWithCluster, type TestCluster } from "./kit/test_cluster.ts";
 
-/** As many writes as a bench has acknowledged before the next one begins, and before the kill. */
+/** The number of acknowledged writes before the second bench starts, and again before the kill. */
 const PUTS = 1_000;
 const KEYS = "100000";
 
-/** The lines `KEY INDEX` of a file of acknowledged writes: the last index of each key. */
+/** Parses the `KEY INDEX` lines of acknowledged writes, and returns each key's highest index. */
 function readAcknowledged(path: string): Map<string, number> {
   const indexes = new Map<string, number>();
   if (!existsSync(path)) return indexes;
-  // What follows the last line end was cut off by the death of its writer.
+  // Drop the text after the last newline, because the writer may have been killed mid-line.
   const lines = readFileSync(path, "utf8").split("\n").slice(0, -1);
   for (const line of lines) {
     const [key = "", index] = line.split(" ");
@@ -27,12 +27,11 @@ function readAcknowledged(path: string): Map<string, number> {
   return indexes;
 }
 
-/** How many writes such a file holds. */
 function countAcknowledged(path: string): number {
   return existsSync(path) ? readFileSync(path, "utf8").split("\n").length - 1 : 0;
 }
 
-/** Two benches and a client of the library write; then all nodes die at once, and start again. */
+/** Two benches and a library client write. Then all nodes are killed at once and restarted. */
 async function killUnderBench(cluster: TestCluster): Promise<void> {
   await cluster.start();
   const path = join(cluster.folder, "acknowledged");
@@ -70,7 +69,7 @@ async function killUnderBench(cluster: TestCluster): Promise<void> {
   for (const [key, index] of acknowledged) {
     const item = found.get(key);
     assert(item !== undefined, `${key}, acknowledged at index ${index}, is lost`);
-    // A later write whose answer was on its way may be there; an earlier one may not.
+    // A later write whose response was in flight may be present. An earlier write must not be.
     assert(item.revision >= index, `${key} is of ${item.revision}, acknowledged at ${index}`);
     assert.equal(item.text, "v".repeat(128));
   }
@@ -80,7 +79,7 @@ async function killUnderBench(cluster: TestCluster): Promise<void> {
   await cluster.caughtUp();
 }
 
-/** Kills all nodes again and again, at moments that a seed chooses; see `scripts/kill_all.ts`. */
+/** Kills all nodes repeatedly, at times derived from a seed. See `scripts/kill_all.ts`. */
 async function killAgain(): Promise<void> {
   const { numRuns: rounds, seed } = valuesOf({ whole: 8, slice: 1 });
   const report = await runKillAll({

@@ -8,7 +8,7 @@ import { findFreePorts } from "./kit/free_ports.ts";
 import { assertExit, errorOf, runRaft } from "./kit/run_raft.ts";
 import { describeCluster, itWithCluster } from "./kit/test_cluster.ts";
 
-/** `raft start` on the data of node 1, with other flags, listening somewhere else. */
+/** Runs `raft start` on an existing data directory, with the given flags and a new port. */
 async function startOn(dataPath: string, flags: readonly string[]) {
   const [port] = await findFreePorts(1);
   return await runRaft([
@@ -17,7 +17,7 @@ async function startOn(dataPath: string, flags: readonly string[]) {
   ]);
 }
 
-/** The files below a directory, each with a digest of what it holds. */
+/** Maps each file under a directory to the digest of its contents. */
 function contentsOf(path: string): Record<string, string> {
   const names = readdirSync(path, { recursive: true }).map(String);
   const files = names.filter((name) => statSync(join(path, name)).isFile());

@@ -1,6 +1,6 @@
 /**
- * The npm package etcd3 as its users use it: `etcd_client.mjs HOST:PORT,…`. Runs on Node, for which
- * that client is made. Ends with 0 where the servers did what etcd does.
+ * Exercises the npm package etcd3, on Node. Usage: `etcd_client.mjs HOST:PORT,…`. Exits with code 0
+ * if the servers behave like etcd.
  */
 import { Etcd3, EtcdLockFailedError } from "etcd3";
 import assert from "node:assert/strict";
@@ -9,10 +9,10 @@ import process from "node:process";
 
 const hosts = process.argv[2].split(",");
 const client = new Etcd3({ hosts });
-/** Somebody else, at the last of the servers. */
+/** A second client, connected only to the last server. */
 const other = new Etcd3({ hosts: hosts.at(-1) });
 
-// Some programs ask for this first: there are none.
+// Some programs list the roles at startup.
 assert.deepEqual(await client.getRoles(), []);
 
 // Keys
@@ -71,5 +71,5 @@ await campaign.resign();
 
 client.close();
 other.close();
-// Of a lease that is gone etcd3 may leave a timer for the third part of its time.
+// After a lease ends, etcd3 may leave a timer running for a third of the TTL.
 process.exit();

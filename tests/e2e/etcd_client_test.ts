@@ -1,4 +1,3 @@
-/** A client of etcd from npm, on nodes that serve such clients. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,6 +1,6 @@
 /**
- * The programs of examples/ as whoever copied them has them: beside the installed package, each as
- * three processes, of which one runs on Node, one on Deno and one on Bun.
+ * Runs the programs of examples/ against the installed package. Each example runs as three
+ * processes: one on Node, one on Deno and one on Bun.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -25,13 +25,12 @@ const limit = { timeout: TEST_TIMEOUT_MS };
 const services = ["counter.ts", "cron.ts", "groups.ts", "http_service.ts", "job_queue/worker.ts"];
 const compiled = compileForNode(project.path, services);
 
-/** Runs an example in the process with this id: each on another runtime. */
+/** Returns the command for an example. The id selects the runtime. */
 function commandOf(id: number, example: string): readonly string[] {
   if (id === 1) return ["node", join(compiled, example.replace(/ts$/, "js"))];
   return [...runners[id === 2 ? "Deno" : "Bun"], example];
 }
 
-/** One process of an example. */
 class Program {
   static #count = 0;
   readonly #logPath = join(project.path, `${Program.#count++}.log`);
@@ -44,24 +43,22 @@ class Program {
     this.#process = new OwnProcess({ command, folder: project.path, logPath, environment });
   }
 
-  /** Starts the process with this id. */
   static start(id: number, [example = "", ...words]: readonly string[]): Program {
     return new Program([...commandOf(id, example), ...words]);
   }
 
-  /** Everything that it has printed. */
   get printed(): string {
     return readFileSync(this.#logPath, "utf8");
   }
 
-  /** Types a line, and waits for the line that answers it. */
+  /** Writes a line to standard input and returns the next line of output. */
   async answer(line: string): Promise<string> {
     this.#process.write(`${line}\n`);
     const [answer] = await this.prints(/.*\n/);
     return answer.trim();
   }
 
-  /** Waits until it prints something that it had not when this was last called. */
+  /** Waits for matching output after the end of the previous match. */
   async prints(pattern: RegExp): Promise<RegExpExecArray> {
     const found = await eventually({
       what: String(pattern),
@@ -75,30 +72,28 @@ class Program {
     return found;
   }
 
-  /** Kills it as a crash would. */
   kill(): Promise<void> {
     return this.#process.kill();
   }
 
-  /** Asks it to end, as a supervisor does. */
+  /** Sends SIGTERM and waits for a clean exit. */
   stop(): Promise<string> {
     this.#process.signal("SIGTERM");
     return this.ends();
   }
 
-  /** Waits until it ends well; returns what it has printed. */
+  /** Waits for exit code 0 and returns the output. */
   async ends(): Promise<string> {
     assert.deepEqual(await this.#process.ended, { code: 0, signal: null }, this.printed);
     return this.printed;
   }
 }
 
-/** The addresses of three nodes that are to be started. */
 async function chooseNodes(): Promise<string[]> {
   return (await findFreePorts(3)).map((port) => `127.0.0.1:${port}`);
 }
 
-/** A web site that never answers the first request for `/first`. */
+/** Starts a web site that never responds to the first request for `/first`. */
 async function startSite() {
   const asked = new Set<string>();
   const answered = new Set<string>();

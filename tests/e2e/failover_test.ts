@@ -1,6 +1,5 @@
 /**
- * A leader whose process ends under load: nothing is lost, the others go on, and watches tell each
- * change once and in order. How long all of that may take is tested on virtual time:
+ * Stops or kills the leader under load. Failover times are tested on virtual time, in
  * tests/tools/cli/commands/start/start_command_test.ts and tests/client/former_leader_test.ts.
  */
 import assert from "node:assert/strict";
@@ -13,10 +12,9 @@ import { patientVariables, startRaft } from "./kit/run_raft.ts";
 import { describeCluster } from "./kit/test_cluster.ts";
 import { assertStopped } from "./kit/test_node.ts";
 
-/** Enough to have some under way at any moment. */
+/** Enough load to keep some writes in flight at all times. */
 const WRITES = { count: 8, pauseMs: 20 };
 
-/** Resolves when so many more writes were acknowledged. */
 async function growth(writer: KeyWriter, count: number): Promise<void> {
   const goal = writer.acknowledged.size + count;
   await eventually({
@@ -25,7 +23,7 @@ async function growth(writer: KeyWriter, count: number): Promise<void> {
   });
 }
 
-/** What the watches told, one after another: revisions and keys. */
+/** Returns the revision and key of each change that a watch printed, in order. */
 function changesOf({ output }: OwnProcess): string[] {
   const lines = Buffer.concat(output.stdout).toString().trimEnd().split("\n");
   return lines.map((line) => JSON.parse(line)).map(({ revision, key }) => `${revision} ${key}`);
@@ -39,7 +37,7 @@ describeCluster({ name: "failover" }, (clusterIt) => {
       const { store } = await cluster.client();
       const { revision: from } = await store.put("kill/begin", "now");
       const words = ["watch", "--prefix", "kill/", "--from", `${from}`, "--until", "kill/end=here"];
-      // Each begins at another node, and one at the leader.
+      // Each watch starts on a different node, so one starts on the leader.
       const watches = cluster.nodes.map(({ address }) =>
         startRaft([...words, "-o", "json", "--endpoints", address], {
           environment: { ...cluster.variables, ...patientVariables },
@@ -93,7 +91,7 @@ describeCluster({ name: "failover" }, (clusterIt) => {
     },
   );
 
-  // The last one: what is removed stays away.
+  // This test must run last, because the removed node cannot rejoin.
   clusterIt("goes on without a node that is removed, which ends", async (cluster) => {
     const node = cluster.node(3);
     await cluster.document(["member", "remove", "3"]);
@@ -103,7 +101,7 @@ describeCluster({ name: "failover" }, (clusterIt) => {
   });
 });
 
-/** What is there of the test with watches, in the order in which it was written, once each. */
+/** Returns the revision and name of each key under `kill/`, sorted by revision. */
 async function changesIn(store: KeyValueClient): Promise<string[]> {
   const there: { readonly revision: number; readonly key: string }[] = [];
   for await (const { key, revision } of store.items("kill/", { withValues: false })) {

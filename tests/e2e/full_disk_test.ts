@@ -1,7 +1,4 @@
-/**
- * Full disks: a command that finds no room is refused as not applied, everything else goes on, and
- * with room the cluster goes on by itself. And directories that cannot be written at a start.
- */
+/** Tests disks that are full, out of inodes or read-only. */
 import assert from "node:assert/strict";
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -14,19 +11,18 @@ import { itWithCluster, type TestCluster } from "./kit/test_cluster.ts";
 import { Workbench } from "./kit/workbench.ts";
 
 const SEGMENT_BYTES = 2 ** 20;
-/** Sixteen of them are a segment. */
+/** Sixteen values fill one segment. */
 const VALUE = "v".repeat(64 * 1024);
 const FLAGS = ["--segment-bytes", `${SEGMENT_BYTES / 2 ** 20}MiB`];
-/** More puts than all reserves together hold. */
+/** More puts than all reserved disk space can hold. */
 const PUTS_MAX = 400;
 
-/** What became of puts: the keys that were acknowledged, and why the last one was not. */
 interface Load {
   readonly acknowledged: string[];
   refusal: RaftError | null;
 }
 
-/** Puts values until one is refused, or so many are written. */
+/** Puts values until one is refused or `count` are written. */
 async function load(cluster: TestCluster, prefix: string, count = PUTS_MAX): Promise<Load> {
   const { store } = await cluster.client();
   const result: Load = { acknowledged: [], refusal: null };
@@ -49,7 +45,7 @@ async function assertHeld(cluster: TestCluster, keys: readonly string[]): Promis
   assert.deepEqual(keys.filter((key) => !held.has(key)), [], "acknowledged and lost");
 }
 
-/** Puts values until the segments have grown to their size; waits for the next of each node. */
+/** Grows the segments to full size, then waits until each node has preallocated the next one. */
 async function use(cluster: TestCluster): Promise<void> {
   const { refusal } = await load(cluster, "first", 16);
   assert.equal(refusal, null);
@@ -63,7 +59,7 @@ async function use(cluster: TestCluster): Promise<void> {
   });
 }
 
-/** A test of a cluster in use whose nodes have disks of their own. */
+/** Defines a test on a running cluster in which each node has its own small disk. */
 function itOnDisks(
   name: string,
   body: (cluster: TestCluster, disks: ReadonlyMap<number, SmallDisk>) => Promise<void>,
@@ -92,7 +88,7 @@ describe("a full disk", () => {
   itOnDisks("of the leader: it hands over, and every write is served", async (cluster, disks) => {
     const leader = await cluster.leader();
     disks.get(leader.id)!.fill();
-    // Enough that the leader needs a further segment, and the one after it.
+    // These writes make the leader need two more segments.
     const { acknowledged, refusal } = await load(cluster, "leader", 60);
     assert.equal(refusal, null, "a voter with room takes over");
     assert.notEqual((await cluster.leader()).id, leader.id);
@@ -135,7 +131,7 @@ describe("a full disk", () => {
     assert.match(refused.message, /node \d is out of disk space/);
     assert.match(refused.why.join(), /ENOSPC/);
     assert.match(refused.fix.join(), /free space on the disk of node \d/);
-    // At a rate the first put counts however late it is answered.
+    // With --rate, the first put is counted however late its response arrives.
     const measured = await cluster.run(["bench", "put", "--rate", "1", "--for", "1s"]);
     assertExit(measured, 10);
     assert.ok(cluster.nodes.every((node) => node.isRunning), "nobody ends for it");

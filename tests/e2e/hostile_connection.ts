@@ -1,5 +1,5 @@
 /**
- * A connection to a node on which a test says whatever it likes.
+ * A raw connection on which a test can send arbitrary bytes to a node.
  *
  * @module
  */
@@ -16,26 +16,24 @@ import { FORMAT_MAX } from "../../src/base/types.ts";
 import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
 import { plainHello } from "../kit/plain_messages.ts";
 
-/** What a client says that knows nothing of the cluster. */
+/** The handshake of a client that knows nothing about the cluster. */
 export const clientHello: Hello = { ...plainHello, formatMax: FORMAT_MAX };
 
-/** A message of a client as bytes. */
 function clientBytes(message: ClientMessage): Uint8Array {
   const builder = new ByteBuilder();
   writeClientMessage(builder, message);
   return builder.take();
 }
 
-/** A hello as bytes, of a peer or a client: the two look the same. */
+/** Encodes a handshake message. Peers and clients use the same encoding. */
 export function helloBytes(hello: Hello): Uint8Array {
   return clientBytes({ type: "hello", hello });
 }
 
-/** A raw connection. */
 export class HostileConnection {
-  /** `HOST:PORT` of this end, as the node's log names it. */
+  /** The local `HOST:PORT`, as it appears in the node's log. */
   readonly localAddress: string;
-  /** Resolves when the node has closed it. */
+  /** Resolves when the connection closes. */
   readonly closed: Promise<void>;
   isClosed = false;
   readonly #socket: Socket;
@@ -47,7 +45,7 @@ export class HostileConnection {
     this.#socket = socket;
     this.localAddress = `127.0.0.1:${socket.localPort}`;
     socket.on("data", (chunk) => this.#receive(chunk));
-    // A reset is an end as good as another.
+    // A reset counts as a normal close.
     socket.on("error", () => {});
     this.closed = new Promise((resolve) => {
       socket.once("close", () => {
@@ -58,7 +56,6 @@ export class HostileConnection {
     });
   }
 
-  /** Dials a node. */
   static open(address: string): Promise<HostileConnection> {
     const [host, port] = address.split(":");
     const socket = connect({ host: host!, port: Number(port) });
@@ -71,22 +68,19 @@ export class HostileConnection {
     });
   }
 
-  /** Sends bytes. */
   write(bytes: Uint8Array | string): void {
     this.#socket.write(bytes);
   }
 
-  /** Ends what this side sends. */
+  /** Closes only the sending side. */
   end(): void {
     this.#socket.end();
   }
 
-  /** Closes at once. */
   destroy(): void {
     this.#socket.destroy();
   }
 
-  /** The next message of the node. */
   async nextMessage(): Promise<ClientMessage> {
     while (this.#messages.length === 0) {
       assert.ok(!this.isClosed, "the node closed the connection");
@@ -95,7 +89,6 @@ export class HostileConnection {
     return this.#messages.shift()!;
   }
 
-  /** Says hello, and returns the answer. */
   async greet(hello: Hello): Promise<HelloReply> {
     this.write(helloBytes(hello));
     const message = await this.nextMessage();

@@ -1,6 +1,6 @@
 /**
- * The binary must not run code or take settings from the folder that it is started in, which may
- * belong to somebody else: Bun's own habits are switched off when it is compiled.
+ * The binary must not load code or settings from its working directory, which another user may own.
+ * Bun does both by default, so the build disables that.
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -31,7 +31,6 @@ describe("raft in a hostile directory", () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  /** Runs `raft version` in the folder, with settings in the environment if any. */
   function version(settings: Record<string, string> = {}): string {
     const env = { ...process.env, ...settings };
     const result = spawnSync(binary, ["version"], { cwd: folder, encoding: "utf8", env });

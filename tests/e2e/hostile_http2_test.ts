@@ -1,6 +1,6 @@
 /**
- * The port for etcd's clients in the hands of strangers who speak HTTP/2: whatever they do, the
- * node lives in bounded memory, serves the others, and says why it has refused.
+ * Sends hostile HTTP/2 traffic to the etcd port. The node must keep its memory bounded, serve other
+ * clients and log why it refused.
  */
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
@@ -19,9 +19,9 @@ import { findFreePorts } from "./kit/free_ports.ts";
 import { describeCluster } from "./kit/test_cluster.ts";
 import { assertServes, residentBytes } from "./kit/node_checks.ts";
 
-/** What the memory of the node may grow by, all attacks together. */
+/** Limit on the node's memory growth over all attacks. */
 const GROWTH_BYTES_MAX = 300 * 2 ** 20;
-/** More than it takes. */
+/** More than the node accepts before it disconnects. */
 const ATTACK_BYTES = 32 * 2 ** 20;
 
 const [port] = await findFreePorts(1) as [number];
@@ -29,17 +29,17 @@ const { headers, continuation, data, ping, settings, resetStream } = FrameType;
 const request = blockOf(callHeaders("/etcdserverpb.KV/Range"));
 const begin = (id: number) => frameOf(headers, id, request, Flag.endHeaders);
 
-/** Dials, and says hello with these settings. */
+/** Connects and sends the HTTP/2 preface with these settings. */
 async function open(...settingsOfClient: Uint8Array[]): Promise<Socket> {
   const socket = connect({ host: "127.0.0.1", port });
-  // A reset is an end as good as another.
+  // A reset counts as a normal close.
   socket.on("error", () => {});
   await new Promise((resolve) => socket.once("connect", resolve));
   socket.write(joinBytes([PREFACE, frameOf(settings, 0, joinBytes(settingsOfClient))]));
   return socket;
 }
 
-/** Sends what `next` returns, and more of it, until the node ends the connection. */
+/** Repeatedly sends the result of `next` until the node closes the connection. */
 async function flood(socket: Socket, next: (round: number) => Uint8Array): Promise<void> {
   let isOver = false;
   const over = new Promise<void>((resolve) => {
@@ -97,7 +97,7 @@ describeCluster(options, (clusterIt) => {
     await store.put("large", new Uint8Array(2 ** 20));
     raft.close();
     const sockets: Socket[] = [];
-    // More answers than the node holds for a client, and streams that never go on.
+    // Request more data than the node buffers for one client, and leave streams unfinished.
     const range = frameOf(
       data,
       0,

@@ -1,7 +1,7 @@
 /**
- * The port of a node in the hands of strangers: whatever they send, their connection alone ends,
- * with a log line, and the process lives on in bounded memory. Which reason is given for each kind
- * of bytes and of hellos that lie depends on time, and is tested on virtual time: tests/server/node/port.
+ * Sends hostile input to a node's port. The node must close only that connection, log a line and
+ * keep its memory bounded. The exact reasons depend on timing, so tests/server/node/port checks
+ * them on virtual time.
  */
 import assert from "node:assert/strict";
 import { connect as connectTls } from "node:tls";
@@ -13,7 +13,7 @@ import { eventually } from "./kit/eventually.ts";
 import { describeCluster } from "./kit/test_cluster.ts";
 import { assertServes, residentBytes } from "./kit/node_checks.ts";
 
-/** What the memory of a node may grow by, all attacks together: garbage that waits for its end. */
+/** Limit on the node's memory growth over all attacks, including uncollected garbage. */
 const GROWTH_BYTES_MAX = 160 * 1024 * 1024;
 
 const FUZZED_CONNECTIONS = 100;

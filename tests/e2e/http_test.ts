@@ -1,4 +1,3 @@
-/** The pages of `raft start --http`, of the binary. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import * as net from "node:net";
@@ -143,7 +142,7 @@ describe("raft start --http", () => {
     assert.equal((await liveView(await shown("ann", ["reader"]), "https")).events, null);
     assert.deepEqual((await liveView(operator, "https")).changes, []);
     assert.deepEqual((await liveView(await shown("ann"), "https")).changes, []);
-    // From the first rule on nobody but operators reads what none allows.
+    // Once an access rule exists, only operators can read keys that no rule allows.
     const own = await authority.client(bench.path("ann"), "ann", { units: ["operator"] });
     const words = ["access", "allow", "bob", "read", "web/", "-e", address, "--tls-dir", own];
     assertExit(await runRaft(words), 0);

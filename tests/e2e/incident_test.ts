@@ -1,4 +1,4 @@
-/** The incident of a leader that was killed: it names nobody, and runs again as it was. */
+/** The incident file of a killed leader must contain no identifying data, and must replay. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { hostname } from "node:os";
@@ -47,7 +47,7 @@ describe("an incident", () => {
     });
     const killed = nodes[leader.id - 1]!;
     const rawPath = join(killed.dataPath, "black_box");
-    // It is planted where it could be found.
+    // Wait until the flight recorder contains the name. Otherwise the test would prove nothing.
     await eventually({
       what: "the cluster's name in the black box",
       look: () => readFileSync(rawPath).includes(CLUSTER) || null,
@@ -68,7 +68,8 @@ describe("an incident", () => {
       for (const secret of ["planted", "localhost", "127.0.0.1", basename(folder), ...ids]) {
         assert.ok(!text.includes(secret), `it has ${secret}`);
       }
-      // Any number may be that of a port by chance, and a machine may be called as a word is.
+      // Search only strings, because a number may equal a port by chance. The host name may be an
+      // ordinary word, so match it only as part of an address.
       const texts = new Set(text.match(/"[^"]*"/g));
       const words = [...texts].filter((one) => !/^"0{24}/.test(one)).join();
       for (const secret of [...ports, `"${hostname()}:`]) {

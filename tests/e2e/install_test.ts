@@ -1,4 +1,4 @@
-/** `install.sh`, as people run it: with the shells and tools that there are, from a server. */
+/** Runs `install.sh` against a local server, with each available shell and download tool. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -26,7 +26,7 @@ import { mountSkip, SmallDisk } from "./kit/small_disk.ts";
 const script = join(import.meta.dirname!, "../../scripts/release/install.sh");
 const target = `linux-${process.arch}`;
 
-/** It fetches by one of them. */
+/** The script needs only one of these tools. */
 const fetchSkip = needsTool("curl") && needsTool("wget");
 
 describe("install.sh", () => {
@@ -35,7 +35,7 @@ describe("install.sh", () => {
   const to = join(folder, "a place/bin");
   const raft = join(to, "raft");
 
-  /** Answers in place of a file of the release. */
+  /** Handlers that override the response for a release file. */
   let instead: Record<string, (response: ServerResponse) => void> = {};
   const server = createServer(({ url = "" }, response) => {
     const name = url.slice(1);
@@ -46,7 +46,7 @@ describe("install.sh", () => {
   });
   let from = "";
 
-  /** Puts a raft into the release that says its version; returns the name of its archive. */
+  /** Adds a fake `raft` that prints its version to the release. Returns the archive name. */
   function release(version: string, says = `echo raft ${version}`): string {
     const name = `raft-${version}-${target}`;
     mkdirSync(join(folder, name));
@@ -66,7 +66,7 @@ describe("install.sh", () => {
     return spawn(program, [...before, script, ...words], {
       stdio: ["ignore", "pipe", "pipe"],
       env: { ...process.env, ...env },
-      // A group of its own, which Ctrl-C reaches as a whole.
+      // Use a separate process group, so that a test can signal all of it like Ctrl-C.
       detached: true,
     });
   }
@@ -81,7 +81,7 @@ describe("install.sh", () => {
     return { code, output, errors };
   }
 
-  /** Nothing but the raft that was there is there, and it is as it was. */
+  /** Asserts that the destination contains only the old, unchanged binary. */
   function assertOldStays(): void {
     assert.equal(spawnSync(raft, { encoding: "utf8" }).stdout, "old\n");
     assert.deepEqual(readdirSync(to), ["raft"]);
@@ -221,14 +221,14 @@ describe("install.sh", () => {
     { skip: fetchSkip },
     async () => {
       release("1.0.0");
-      // The system's own folder, in which not even root can make files.
+      // Not even root can create files in /proc.
       await assertRefused(/Cannot write to \/proc/, ["--to", "/proc"]);
       await assertRefused(/Cannot create /, ["--to", join(raft, "below")]);
       await assertRefused(/Unknown argument --form/, ["--form", "x"]);
       await assertRefused(/--to needs a value/, ["--to", ""]);
       mkdirSync(join(folder, "taken/raft"), { recursive: true });
       await assertRefused(/raft is a directory/, ["--to", join(folder, "taken")]);
-      // Whoever is not root gets it at home.
+      // For a user other than root, the default destination is under HOME.
       writeFileSync(join(folder, "id"), "#!/bin/sh\necho 1000\n", { mode: 0o755 });
       const env = { PATH: `${folder}:${process.env.PATH}`, HOME: "" };
       const homeless = start(["--from", from], { env });

@@ -1,9 +1,9 @@
 /**
- * The manifests of ops/kubernetes, played on one machine: each pod is a process with the words and
- * variables that it would get. Only its names, ports and volume are others.
+ * Runs the manifests of ops/kubernetes on one machine. Each pod is a process with the manifest's
+ * arguments and variables. Only host names, ports and the volume differ.
  *
- * A pod's name becomes `localhost:PORT`. The headless service's name becomes a file with the
- * IP address and port of each scheduled pod, which discovery reads again like a DNS name.
+ * A pod's name becomes `localhost:PORT`. The headless service's name becomes a file with the IP
+ * address and port of each scheduled pod, which discovery rereads like a DNS name.
  */
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -22,7 +22,7 @@ import { Workbench } from "./kit/workbench.ts";
 
 const NAMESPACE = "shop";
 
-/** The objects of the manifests, by their kinds. */
+/** Returns the objects of the manifests, by kind. */
 function readManifests(): Record<string, Json> {
   const { Bun } = globalThis as unknown as { Bun: { YAML: { parse(text: string): Json[] } } };
   const text = readFileSync(new URL("../../ops/kubernetes/raft.yaml", import.meta.url), "utf8");
@@ -61,7 +61,7 @@ const LISTED_ENV: readonly Json[] = container.env.map((variable: Json) =>
     : variable
 );
 
-/** The variables of a pod, as the kubelet makes them. */
+/** Expands a pod's variables as the kubelet does. */
 function variablesOf(ordinal: number, env: readonly Json[]): Record<string, string> {
   const fields: Record<string, string> = {
     "metadata.namespace": NAMESPACE,
@@ -77,10 +77,10 @@ function variablesOf(ordinal: number, env: readonly Json[]): Record<string, stri
   return variables;
 }
 
-/** The pods of the StatefulSet, on ports of loopback. */
+/** The pods of the StatefulSet, on loopback ports. */
 class Pods {
   readonly bench = new Workbench();
-  /** The variables of the pods that are started from now on. */
+  /** The variables for pods that start later. */
   env: readonly Json[] = container.env;
   readonly #ports: readonly number[];
   readonly #running = new Map<number, OwnProcess>();
@@ -95,7 +95,7 @@ class Pods {
     return new Pods(await findFreePorts(scaledOrdinals.length * container.ports.length));
   }
 
-  /** Where a port of a pod is here. */
+  /** Maps a container port to its local address. */
   address(ordinal: number, port: number): string {
     const at = container.ports.findIndex((one: Json) => one.containerPort === port);
     assert.notEqual(at, -1, `the container has no port ${port}`);
@@ -131,7 +131,7 @@ class Pods {
     assert.equal(await this.#probe(ordinal, container.livenessProbe), 200);
   }
 
-  /** Runs its hook, and ends it. */
+  /** Runs the pod's preStop hook and then terminates the pod. */
   async stop(ordinal: number): Promise<void> {
     const [program, ...words] = container.lifecycle.preStop.exec.command;
     assert.equal(program, "raft");
@@ -181,22 +181,22 @@ class Pods {
         .replace(podName, (_, pod, port) => this.name(Number(pod), Number(port)))
         .replace(/^0\.0\.0\.0:(\d+)$/, (_, port) => this.address(ordinal, Number(port)))
         .replace(container.volumeMounts[0].mountPath, this.bench.path(`volume-${ordinal}`));
-      // Nothing is to be dialed, listened on or written outside of this test.
+      // The pod must not use any address or path outside this test.
       if (name.startsWith("RAFT_")) {
         assert.doesNotMatch(here, /(?<!127\.0\.0\.1|localhost):\d/, name);
       }
       if (name === "RAFT_DATA") assert.ok(here.startsWith(this.bench.folder), "not in the volume");
       return [name, here];
     });
-    // The timeout of the manifests, not that of other tests.
+    // Use the election timeout of the manifests, not that of other tests.
     return { ...plainVariables, RAFT_ELECTION_TIMEOUT: "", ...Object.fromEntries(variables) };
   }
 }
 
-/** A test does not wait for a minute. */
+/** Replaces a lost node after 3 s instead of a minute. */
 const HASTY_ENV: readonly Json[] = [...container.env, { name: "RAFT_REPLACE_AFTER", value: "3s" }];
 
-/** The variables of the first pods and of those that follow, and who has which id in the end. */
+/** Rolling updates: the variables before and after, and the expected final member ids. */
 const ROLLS = [{
   name: "start one pod after the other, and roll without a failed write, also over a lost volume",
   first: HASTY_ENV,
@@ -258,7 +258,7 @@ describe("the manifests for Kubernetes", () => {
         assert.deepEqual([...writer.refused, ...writer.unknown], []);
         await writer.assertKept(store);
         const { members } = await client.members();
-        // On a slow machine a newcomer is given up before it has started, and asks for another id.
+        // On a slow machine a joining node may be evicted before it starts, and gets a higher id.
         assert.deepEqual(members.map(({ id, voter }) => voter && Math.min(id, 4)), roll.ids);
         assert.deepEqual(
           new Set(members.map(({ address }) => address)),

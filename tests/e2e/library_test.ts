@@ -1,4 +1,4 @@
-/** The library as an application uses it: everything here comes from mod.ts. */
+/** Tests the library through its public API in mod.ts. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -25,29 +25,26 @@ import { findFreePorts } from "./kit/free_ports.ts";
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const bytes = (content: string) => new TextEncoder().encode(content);
 
-/** A state machine of an application: a list of lines. */
+/** An application state machine that stores a list of lines. */
 class Journal implements StateMachine {
   readonly contexts: ApplyContext[] = [];
   #lines: string[] = [];
 
-  /** Appends a line; answers with its number. */
+  /** Appends a line and returns its number. */
   apply(command: Uint8Array, context: ApplyContext): Uint8Array {
     this.contexts.push({ ...context });
     this.#lines.push(text(command));
     return bytes(String(this.#lines.length));
   }
 
-  /** Answers with everything. */
   query(_query: Uint8Array): Uint8Array {
     return bytes(this.#lines.join("\n"));
   }
 
-  /** The lines as one piece. */
   takeSnapshot(): Iterator<Uint8Array, void> {
     return [bytes(JSON.stringify(this.#lines))].values() as Iterator<Uint8Array, void>;
   }
 
-  /** Replaces the lines. */
   async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
     let json = "";
     for await (const chunk of chunks) json += text(chunk);
@@ -55,7 +52,6 @@ class Journal implements StateMachine {
   }
 }
 
-/** Runs `body` with a folder of its own. */
 async function withFolder(body: (folder: string) => Promise<void>): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), "raft-library-"));
   try {
@@ -65,7 +61,7 @@ async function withFolder(body: (folder: string) => Promise<void>): Promise<void
   }
 }
 
-/** Nodes of one application, all in this process. */
+/** A cluster whose nodes all run in this process. */
 class JournalCluster {
   readonly rafts = new Map<number, Raft>();
   readonly journals = new Map<number, Journal>();
@@ -89,21 +85,20 @@ class JournalCluster {
       listen: { host: "127.0.0.1", port: this.#ports[id - 1]! },
       formation: { kind: "peers", peers },
       stateMachine: journal,
-      // A machine that stands still for a moment is to elect nobody.
+      // A long timeout keeps a stalled machine from causing an election.
       electionTimeoutMs: 10_000,
     });
     this.rafts.set(id, raft);
     this.journals.set(id, journal);
   }
 
-  /** Starts all, and waits until all know the leader. */
+  /** Starts all stopped nodes and waits until every node knows the leader. */
   async startAll(): Promise<void> {
     const ids = this.#ports.map((_, i) => i + 1).filter((id) => !this.rafts.has(id));
     await Promise.all(ids.map((id) => this.start(id)));
     await Promise.all([...this.rafts.values()].map((raft) => raft.ready("leader")));
   }
 
-  /** The node that leads. */
   leader(): Promise<Raft> {
     return eventually({
       what: "a leader",
@@ -111,13 +106,12 @@ class JournalCluster {
     });
   }
 
-  /** A node that follows. */
   async follower(): Promise<Raft> {
     const leader = await this.leader();
     return [...this.rafts.values()].find((raft) => raft !== leader)!;
   }
 
-  /** Proposes a line to whoever leads; again where it was not applied. */
+  /** Proposes a line to the leader, and retries if it was not applied. */
   async append(line: string): Promise<number> {
     const outcome = await eventually({
       what: `"${line}" to be applied`,
@@ -133,19 +127,17 @@ class JournalCluster {
     return Number(text(outcome.result));
   }
 
-  /** Stops a node in good order. */
   async stop(id: number): Promise<void> {
     await this.rafts.get(id)?.stop();
     this.rafts.delete(id);
   }
 
-  /** Stops all. */
   async stopAll(): Promise<void> {
     await Promise.all([...this.rafts.keys()].map((id) => this.stop(id)));
   }
 }
 
-/** Runs `body` with a cluster of three that has a leader. */
+/** Runs `body` with a three-node cluster that has a leader. */
 function withCluster(body: (cluster: JournalCluster) => Promise<void>): Promise<void> {
   return withFolder(async (folder) => {
     const ports = await findFreePorts(3);

@@ -1,4 +1,4 @@
-/** What one client may take of a node: the binary refuses the rest, and says what and why. */
+/** Tests the per-client limits and their error messages. */
 import assert from "node:assert/strict";
 import { RefusedError } from "../../mod.ts";
 import { clientHello, HostileConnection } from "./hostile_connection.ts";
@@ -10,7 +10,7 @@ const flags = [
   ...["--sessions-per-client", "1", "--leases-per-client", "2"],
 ];
 
-/** A command line that has to be refused for good, with nothing applied. */
+/** Asserts that a command is refused and not applied. Returns the message and its fixes. */
 async function refused(cluster: TestCluster, words: readonly string[]): Promise<string> {
   const answer = await cluster.run([...words, "-o", "json"]);
   const { exit, applied, message, fix } = errorOf(answer);
@@ -18,14 +18,14 @@ async function refused(cluster: TestCluster, words: readonly string[]): Promise<
   return [message, ...fix].join("\n");
 }
 
-/** How often the log of the node says that a limit was met. */
+/** Counts the log lines which report that this limit was reached. */
 function saidOf(cluster: TestCluster, limit: string): number {
   return cluster.node(1).log.split("\n").filter((line) =>
     line.includes("reached a limit") && line.includes(limit)
   ).length;
 }
 
-// Without certificates, by which a client would be known in place of its address.
+// Disable TLS, so that a client is identified by its address and not by its certificate.
 const options = { name: "a node with limits for a client", nodeCount: 1, flags, isPlain: true };
 describeCluster(options, (clusterIt) => {
   clusterIt("grants no lease too many, until one is gone", async (cluster) => {

@@ -1,7 +1,4 @@
-/**
- * The live page in a real browser, on a demo whose nodes are killed, paused and cut off: one
- * cluster for all of it.
- */
+/** Opens the live page in a real browser, on a demo whose nodes are killed, paused and isolated. */
 import { Buffer } from "node:buffer";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,7 +11,7 @@ import { startRaft } from "./kit/run_raft.ts";
 describeInBrowser("the live page of raft demo", (test) => {
   test("shows at once what becomes of the nodes", async (browser) => {
     const directory = mkdtempSync(join(tmpdir(), "raft-e2e-page-"));
-    // Another test has a demo on the usual ports. The nodes of one lie in steps of ten.
+    // Another test's demo uses the default ports. A demo spaces its nodes ten ports apart.
     const [port] = await findFreePorts(40);
     const words = ["demo", "--script", "-", "--port", String(port)];
     const demo = startRaft(words, { environment: { TMPDIR: directory } });
@@ -22,7 +19,7 @@ describeInBrowser("the live page of raft demo", (test) => {
       const look = () => pattern.exec(Buffer.concat(demo.output.stdout).toString());
       return eventually({ what: String(pattern), look });
     };
-    // The link comes before the story, and works from then on.
+    // The demo prints a working link before the rest of its output.
     const [link] = await said(/http:\S+(?=\n)/);
     const { page, close } = await openLink(browser, link);
     await said(/shrink .*\n/);
@@ -33,11 +30,11 @@ describeInBrowser("the live page of raft demo", (test) => {
     };
     const isWell = /Healthy: node.\d is the leader/;
     const leader = /\d/.exec(await headline(isWell))![0];
-    // The token of the link opens what is not for everybody.
+    // The token in the link unlocks the restricted sections.
     await page.getByRole("heading", { name: "Events", exact: true }).waitFor();
     await page.getByRole("heading", { name: "Changed keys" }).waitFor();
 
-    // By its id: on a busy machine another one may lead by now.
+    // Select the node by id, because on a busy machine the leader may have changed.
     demo.write(`kill ${leader}\n`);
     await headline(new RegExp(`Node (?!${leader})\\d is the leader, but node ${leader} is down`));
     demo.write(`restart ${leader}\n`);

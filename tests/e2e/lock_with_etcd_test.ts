@@ -1,6 +1,6 @@
 /**
- * Locks and elections that programs of two kinds want: this one's own, and etcdctl. None is lost
- * where the machine stands still: each lives for an hour.
+ * `raft` and etcdctl compete for the same locks and elections. The TTL is one hour, so that no lock
+ * expires on a stalled machine.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -17,7 +17,7 @@ const skip = needsTool("etcdctl");
 const [port] = await findFreePorts(1);
 const etcd = `127.0.0.1:${port}`;
 
-/** Of each kind. */
+/** The number of workers for each of the two programs. */
 const WORKERS = 3;
 
 function startEtcdctl(...words: readonly string[]): OwnProcess {

@@ -1,7 +1,4 @@
-/**
- * One cluster of nodes on Node, Deno and Bun: they understand each other on the wire, and each
- * reads what another has written to disk.
- */
+/** Checks that nodes on Node, Deno and Bun have compatible wire and disk formats. */
 import { buildSync } from "esbuild";
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -23,13 +20,12 @@ import { tlsOption } from "./kit/tls_everywhere.ts";
 const here = dirname(fileURLToPath(import.meta.url));
 const root = dirname(dirname(here));
 
-/** The program itself, where it is there: what a script starts would outlive it. */
+/** Prefer the real Deno binary: killing the wrapper script would leave its child running. */
 const denoProgram = join(root, "node_modules", "deno", "deno");
 
 const source = join(here, "source_node.ts");
 const NODE_PROGRAM = "source_node.mjs";
 
-/** What starts a program on each runtime. */
 const runtimes = {
   node: ["node"],
   deno: [existsSync(denoProgram) ? denoProgram : "deno", "run", "-A", "--quiet"],
@@ -40,7 +36,7 @@ type RuntimeName = keyof typeof runtimes;
 
 const runtimeNames = ["node", "deno", "bun"] as const;
 
-/** Compiles the program for Node: `tsx` would do so at each start, for seconds. */
+/** Compiles the program once, because `tsx` would take seconds at every start. */
 function compileForNode(folder: string): void {
   buildSync({
     entryPoints: [source],
@@ -49,7 +45,7 @@ function compileForNode(folder: string): void {
     platform: "node",
     format: "esm",
     logLevel: "error",
-    // Some libraries ask for Node's modules as CommonJS does.
+    // Some libraries load Node's modules with `require`.
     banner: {
       js: 'import { createRequire } from "node:module"; ' +
         "const require = createRequire(import.meta.url);",
@@ -57,7 +53,7 @@ function compileForNode(folder: string): void {
   });
 }
 
-/** A data directory, and the process that runs on it now. */
+/** A data directory and the process that currently uses it. */
 class MixedNode {
   readonly id: number;
   readonly address: string;
@@ -76,13 +72,13 @@ class MixedNode {
     this.runtimeName = options.runtime;
   }
 
-  /** What it has logged, over all its starts. */
+  /** The log of all runs of this node. */
   get log(): string {
     const path = join(this.#folder, `${this.id}.log`);
     return existsSync(path) ? readFileSync(path, "utf8") : "";
   }
 
-  /** Starts it on a runtime, and waits until it listens. */
+  /** Starts the node on a runtime and waits until it listens. */
   async start(runtimeName: RuntimeName): Promise<void> {
     const readyPath = join(this.#folder, `${this.id}.ready`);
     rmSync(readyPath, { force: true });
@@ -107,7 +103,6 @@ class MixedNode {
     });
   }
 
-  /** Kills it as a crash would. */
   async kill(): Promise<void> {
     await this.#process?.kill();
   }
@@ -123,7 +118,7 @@ describe("a cluster of nodes on Node, Deno and Bun", () => {
   });
   const skip = missing === undefined ? false : `needs ${missing}`;
 
-  /** Resolves when every node runs on `expected` and has what is committed. */
+  /** Waits until every node runs on its `expected` runtime and has applied all commits. */
   async function caughtUp(expected: readonly RuntimeName[]): Promise<void> {
     await eventually({
       what: `all nodes to have caught up on ${expected.join(", ")}`,
@@ -168,17 +163,15 @@ describe("a cluster of nodes on Node, Deno and Bun", () => {
     rmSync(folder, { recursive: true, force: true });
   }, { timeout: TEST_TIMEOUT_MS });
 
-  /** Every writer so far: what it was told must stay true. */
+  /** All writers so far. Their acknowledged writes must survive later tests too. */
   const writers: KeyWriter[] = [];
 
-  /** Writes keys until the writer is stopped. */
   function startWriter(prefix: string): KeyWriter {
     const writer = new KeyWriter(new KeyValueClient(raft!), { prefix, count: 4 });
     writers.push(writer);
     return writer;
   }
 
-  /** Resolves when so many more writes were acknowledged. */
   async function acknowledges(writer: KeyWriter, count: number): Promise<void> {
     const wanted = writer.acknowledged.size + count;
     await eventually({
@@ -187,7 +180,6 @@ describe("a cluster of nodes on Node, Deno and Bun", () => {
     });
   }
 
-  /** Requires everything that was ever acknowledged. */
   async function assertKept(): Promise<void> {
     const store = new KeyValueClient(raft!);
     for (const writer of writers) await writer.assertKept(store);

@@ -1,4 +1,4 @@
-/** A node that may open few files: it refuses connections before its files run out. */
+/** A node must refuse connections before it runs out of file descriptors. */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { HostileConnection } from "./hostile_connection.ts";
@@ -6,11 +6,11 @@ import { eventually } from "./kit/eventually.ts";
 import { assertExit } from "./kit/run_raft.ts";
 import { itWithCluster } from "./kit/test_cluster.ts";
 
-/** Of these, a node takes a half for connections, and a quarter of that for peers. */
+/** A node uses half of the limit for connections, and a quarter of that half for peers. */
 const OPEN_FILES_MAX = 64;
 const CONNECTIONS = 2 * OPEN_FILES_MAX;
 
-/** Runs what follows with this limit, in the same process. */
+/** A wrapper that sets the limit and then replaces itself with the command. */
 const prefix = ["sh", "-c", `ulimit -n ${OPEN_FILES_MAX}; exec "$@"`, "sh"];
 
 describe("a node that may open few files", () => {
@@ -23,7 +23,7 @@ describe("a node that may open few files", () => {
     const dialed = await Promise.allSettled(
       Array.from({ length: CONNECTIONS }, () => HostileConnection.open(node!.address)),
     );
-    // Those that are closed at once may never learn that they were connected.
+    // A connection that the node closes immediately may appear as a failed dial.
     const connections = dialed.flatMap((end) => end.status === "fulfilled" ? [end.value] : []);
     const closed = () =>
       CONNECTIONS - connections.length + connections.filter(({ isClosed }) => isClosed).length;

@@ -1,4 +1,4 @@
-/** What operators do to the nodes of a cluster that runs: each test leaves it whole. */
+/** Operator tasks on a running cluster. Each test leaves the cluster healthy. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -8,7 +8,7 @@ import { assertExit, documentOf, type Json, runRaft, startRaft } from "./kit/run
 import { describeCluster } from "./kit/test_cluster.ts";
 import type { TestNode } from "./kit/test_node.ts";
 
-/** Flips a bit of a value in the log of a node that does not run. */
+/** Flips a bit of a value in the log of a stopped node. */
 function damage(node: TestNode, value: string): void {
   const folder = `${node.dataPath}/log`;
   for (const name of readdirSync(folder)) {
@@ -35,7 +35,7 @@ describeCluster({ name: "a cluster of three nodes" }, (clusterIt) => {
       return eventually({ what, look });
     };
     try {
-      // Of its stop it tells alone, and only who listens then.
+      // Only the node itself reports its stop, so the stream must be connected first.
       await told("its start", ({ event, node }) => event === "started" && node === former.id);
       await former.stop();
       await told("its stop", ({ event, node }) => event === "stopping" && node === former.id);

@@ -1,4 +1,4 @@
-/** A command ends with its deadline, also where what it waits for is never closed. */
+/** A command must exit at its deadline, even if its connection never closes. */
 import assert from "node:assert/strict";
 import { createServer, type Socket } from "node:net";
 import { it } from "node:test";

@@ -37,7 +37,7 @@ console.log(await store.getText("greeting"));
 await raft.stop();
 `;
 
-/** Prints which globals an import changes; lazy ones are there after a first look. */
+/** Prints the globals that an import changes. The first scan initializes lazy globals. */
 const globals = `
 const look = () => {
   const seen = new Map();
@@ -64,7 +64,7 @@ const names = new Set([...before.keys(), ...after.keys()]);
 console.log([...names].filter((name) => !Object.is(before.get(name), after.get(name))).join());
 `;
 
-/** Prints the names that `import` and `require` do not give alike, and where a class is from. */
+/** Prints exports that differ between `import` and `require`, and the module format in use. */
 const bothWays = `
 import { createRequire } from "node:module";
 const require = createRequire(import.meta.url);
@@ -104,7 +104,7 @@ export const others = [simulate, logContract];
 const project = await createProject();
 const folder = project.path;
 
-/** Runs a command in `cwd`; returns what it printed, and fails the test where it fails. */
+/** Runs a command that must succeed, and returns its output. */
 function run(cwd: string, [program = "", ...words]: readonly string[]): string {
   const ended = spawnSync(program, words, { cwd, encoding: "utf8" });
   const printed = `${ended.stdout}${ended.stderr}${ended.error ?? ""}`;
@@ -137,7 +137,7 @@ function bundledSources(name: string): string[] {
     .map((comment) => comment.slice("// ".length));
 }
 
-/** Writes what the compiler is to do; returns where. */
+/** Writes a tsconfig file and returns its path. */
 function writeProject(
   name: string,
   project: { readonly compilerOptions: object; readonly files?: readonly string[] },
@@ -244,7 +244,7 @@ describe("the npm package", () => {
     assert.ok(!/\bwarning\b/i.test(printed), printed);
   });
 
-  /** A project with the typed program, for one way to find modules. */
+  /** Writes a tsconfig file for the typed program with one module resolution mode. */
   function writeTyped(module: string, moduleResolution: string, checks: object): string {
     return writeProject(`${moduleResolution}.json`, {
       files: [moduleResolution === "node16" ? "typed.cts" : "typed.ts"],
@@ -262,9 +262,9 @@ describe("the npm package", () => {
   it("has declarations for its examples, and however modules are found", () => {
     copyExamples(join(folder, "examples"));
     const projects = [
-      // Our own declarations are checked here alone.
+      // Only this project checks the package's own declaration files.
       writeTyped("nodenext", "nodenext", { skipDefaultLibCheck: true }),
-      // Here CommonJS cannot have the types of ES modules.
+      // In this mode, CommonJS cannot import the types of ES modules.
       writeTyped("node16", "node16", { skipLibCheck: true }),
       writeTyped("esnext", "bundler", { skipLibCheck: true }),
       writeProject("examples/tsconfig.json", {

@@ -1,7 +1,6 @@
 /**
- * Programs that commands run. One that runs with a lock ends, with all that it has started, when
- * the lock is taken away or its holder is killed; no lock ends here by time, for each lives for an
- * hour. What time does to locks is in tests/tools/cli/commands/lock/held_lock_test.ts.
+ * Tests the child programs of `raft watch` and `raft lock`. No lock expires here, because the TTL
+ * is one hour. For expiry, see tests/tools/cli/commands/lock/held_lock_test.ts.
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -13,17 +12,17 @@ import type { OwnProcess } from "./kit/own_process.ts";
 import { assertExit, patientVariables, runRaft, startRaft } from "./kit/run_raft.ts";
 import { describeCluster, type TestCluster } from "./kit/test_cluster.ts";
 
-/** Works on, as does a program that it has started, in a process group of its own. */
+/** A long-running script that starts a child in a separate process group. */
 const WORK = "timeout 600 sleep 600 & echo at work; sleep 600";
 
-/** How a command ends whose lock or lease was lost. */
+/** The exit code of a command that lost its lock or lease. */
 const LOST_EXIT = 123;
 
 function lockLine(cluster: TestCluster, ...words: readonly string[]): string[] {
   return ["lock", "--ttl", "1h", "--endpoints", cluster.endpoints[0]!, ...words];
 }
 
-/** A program at work with a lock. Its output ends with the last process that could write to it. */
+/** Runs a script under a lock. `ended` resolves only after all its descendants have exited. */
 async function worker(cluster: TestCluster, name: string, work: string): Promise<OwnProcess> {
   const holder = startRaft(lockLine(cluster, name, "--", "sh", "-c", work));
   await eventually({ what: "somebody at work", look: () => holder.output.stdout[0] ?? null });
@@ -82,7 +81,7 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
   clusterIt("hold a lock through a pipe, and give it back by closing that", async (cluster) => {
     const holder = startRaft(lockLine(cluster, "pipe"));
     await eventually({ what: "the lock", look: () => holder.output.stdout[0] ?? null });
-    // A pipe that ends is somebody who needs it no more.
+    // Closing the pipe releases the lock.
     holder.endInput();
     assert.equal((await holder.ended).code, 0);
     assert.deepEqual(await lockPlaces((await cluster.client()).store, "pipe"), []);

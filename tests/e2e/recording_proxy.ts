@@ -1,30 +1,26 @@
 /**
- * A TCP proxy that keeps what passes.
+ * A TCP proxy that records all traffic.
  *
  * @module
  */
 import { Buffer } from "node:buffer";
 import { connect, createServer, type Server, type Socket } from "node:net";
 
-/** One connection that was dialed through the proxy. */
 export interface RecordedConnection {
-  /** What the dialer sent, and what the listener answered. */
+  /** The bytes in each direction, from the dialer's point of view. */
   readonly sent: Buffer[];
   readonly answered: Buffer[];
 }
 
-/** Stands in front of a node. */
 export class RecordingProxy {
   readonly connections: RecordedConnection[] = [];
   readonly #sockets = new Set<Socket>();
   readonly #server: Server;
 
-  /** Creates a proxy for `targetPort`. */
   constructor(targetPort: number) {
     this.#server = createServer((dialer) => this.#accept(dialer, targetPort));
   }
 
-  /** Listens on a port of this machine. */
   listen(port: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#server.once("error", reject);
@@ -32,7 +28,6 @@ export class RecordingProxy {
     });
   }
 
-  /** Ends everything. */
   close(): void {
     this.#server.close();
     for (const socket of this.#sockets) socket.destroy();

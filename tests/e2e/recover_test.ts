@@ -7,16 +7,16 @@ import { findFreePorts } from "./kit/free_ports.ts";
 import { type Answer, assertExit, documentOf, patientVariables, runRaft } from "./kit/run_raft.ts";
 import { Workbench } from "./kit/workbench.ts";
 
-/** Nobody is to lose leadership, also not while the machine stands still. */
+/** A long election timeout keeps the leader in place even if the machine stalls. */
 const PATIENT = ["--heartbeat", "300ms", "--election-timeout", "60s"];
-/** Of nodes that begin a new cluster with an old state: they wait for one before they lead. */
+/** A short election timeout, because a recovered node waits that long before it leads. */
 const QUICK = ["--heartbeat", "300ms", "--election-timeout", "1s"];
 
 describe("two of three nodes destroyed", () => {
   let bench: Workbench;
   let ports: readonly number[];
 
-  /** Runs a command line that has to succeed. */
+  /** Runs a command that must succeed. */
   async function run(...words: string[]): Promise<Answer> {
     const environment = { RAFT_ENDPOINTS: `127.0.0.1:${ports[0]}`, ...patientVariables };
     const answer = await runRaft(words, { folder: bench.folder, environment });
@@ -24,7 +24,7 @@ describe("two of three nodes destroyed", () => {
     return answer;
   }
 
-  /** Loses nodes 2 and 3; the id of the cluster that they had with node 1. */
+  /** Creates a cluster, destroys nodes 2 and 3, and returns the cluster id. */
   async function lose(): Promise<string> {
     const peers = ports.map((port, i) => `${i + 1}=127.0.0.1:${port}`).join(",");
     const nodes = [1, 2, 3].map((id) =>
@@ -33,7 +33,7 @@ describe("two of three nodes destroyed", () => {
       ])
     );
     await run("wait", "healthy", "--voters", "3");
-    // A leader has voted for itself, and has on its own disk what it acknowledges.
+    // Make node 1 the leader, so that its disk has its own vote and every acknowledged write.
     await run("transfer", "1");
     await run("put", "greeting", "hello");
     await Promise.all(nodes.map((node) => node.kill()));
@@ -81,7 +81,7 @@ describe("two of three nodes destroyed", () => {
       const status = documentOf(await run("status", "-o", "json"));
       assert.match(status.clusterId, /^[0-9a-f]{32}$/);
       assert.notEqual(status.clusterId, clusterId);
-      // One that was thought lost comes back with its disk.
+      // A node that was presumed lost returns with its old data.
       const [elsewhere] = await findFreePorts(1);
       const id = ["--id", "2", "--data", "gone-2", "--listen", `127.0.0.1:${elsewhere}`];
       const late = bench.start("late", [...id, ...QUICK]);

@@ -1,4 +1,4 @@
-/** A service goes on with what root has done in its directory, or says what mends it. */
+/** After root works in a service's directory, the service must still start, or print a fix. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import * as fs from "node:fs";
@@ -32,12 +32,14 @@ function asRoot(name: string, body: () => Promise<void>): void {
   it(name, { skip: needsRoot() || needsTool("setpriv"), timeout: TEST_TIMEOUT_MS }, body);
 }
 
-/** Without the certificates of the tests, which are root's. */
+/** Runs without TLS, because the test certificates belong to root. */
 function run(words: readonly string[], options: RunOptions = {}): Promise<Answer> {
   return runRaft(words, { ...options, environment: plainVariables });
 }
 
-/** The program as the service runs it: a copy, for the repository may be closed to that user. */
+/**
+ * Runs `raft` as the service user, from a copy, as that user may not be able to read the checkout.
+ */
 function serviceCommand(): string[] {
   fs.chmodSync(bench.folder, 0o755);
   const [program, ...words] = raftCommand;
@@ -52,7 +54,7 @@ function serviceFolder(name: string): string {
   return bench.path(name);
 }
 
-/** The names below a folder that are not the service's. */
+/** Lists the paths under a folder that the service user does not own. */
 function foreignNames(folder: string): string[] {
   return (fs.readdirSync(folder, { recursive: true }) as string[]).filter((name) => {
     const { uid, gid } = fs.lstatSync(join(folder, name));
@@ -67,7 +69,7 @@ function startWords(data: string): string[] {
   return ["start", "--id", "1", "--data", data, "--listen", address, "--bootstrap"];
 }
 
-/** Runs a node until it leads and `meanwhile` is done. */
+/** Runs a node until it is the leader and `meanwhile` has finished. */
 async function runNode(
   data: string,
   { command = raftCommand, meanwhile }: {
@@ -87,7 +89,7 @@ async function runNode(
   assertExit(await answerOf(node, words), 0);
 }
 
-/** Has the service refused, types the command that it prints, and has it run. */
+/** Checks that the start fails, runs the printed fix, and checks that the start succeeds. */
 async function mend(data: string): Promise<{ message: string; fix: string[] }> {
   const command = serviceCommand();
   const error = errorOf(

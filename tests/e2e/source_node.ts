@@ -1,6 +1,6 @@
 /**
- * A node from source, on whatever runtime executes this file:
- * `source_node.ts NODE_ID ADDRESS DATA_PATH READY_PATH ID=ADDRESS,…`. It ends with its input.
+ * Runs a node from source on the current runtime, until its standard input ends. Usage:
+ * `source_node.ts NODE_ID ADDRESS DATA_PATH READY_PATH ID=ADDRESS,…`.
  */
 import { writeFileSync } from "node:fs";
 import process from "node:process";

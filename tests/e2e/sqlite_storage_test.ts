@@ -1,6 +1,6 @@
 /**
- * The example that keeps everything of a node in SQLite, beside the installed package. Node 20 has
- * no SQLite of its own, so it has one in WebAssembly here; Deno and Bun bring theirs.
+ * Runs the SQLite storage example against the installed package. Deno and Bun have SQLite built in.
+ * Node 20 does not, so it uses a WebAssembly build.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -32,14 +32,14 @@ const suites = [
 
 const node = { name: "Node", command: ["node", join(compiled, "node.js")] };
 const successions = [
-  // A killed Node leaves a lock that the next one must not mind.
+  // A killed Node process leaves a stale lock, which must not block the next one.
   [node, node],
   [node, { name: "Deno", command: [...runners.Deno, "node.ts"] }],
   [{ name: "Bun", command: [...runners.Bun, "node.ts"] }, node],
 ] as const;
 const limit = { timeout: TEST_TIMEOUT_MS };
 
-/** A disk in memory, where there is one: the suites sync thousands of times. */
+/** Uses a RAM disk if available, because the suites sync thousands of times. */
 const environment = { ...process.env, ...(existsSync("/dev/shm") ? { TMPDIR: "/dev/shm" } : {}) };
 
 describe("the example sqlite_storage", () => {
@@ -51,7 +51,7 @@ describe("the example sqlite_storage", () => {
       const { code } = await ended;
       const printed = Buffer.concat([...output.stdout, ...output.stderr]).toString();
       assert.equal(code, 0, printed);
-      // A runner that finds no tests is content.
+      // A runner that finds no tests also exits with code 0.
       assert.match(printed, /SqliteLog/);
     });
   }
@@ -67,13 +67,13 @@ describe("the example sqlite_storage", () => {
           what: `${name} to count`,
           look: () => {
             assert.ok(node.isRunning, Buffer.concat(node.output.stderr).toString());
-            // Behind a snapshot, which is taken every 100 entries.
+            // Count past the first snapshot, which is taken after 100 entries.
             return counted().length >= 120 || null;
           },
         });
         await node.kill();
         const first = Number(counted()[0]);
-        // What was counted last may not have been printed any more.
+        // The process may have been killed before it printed its last count.
         assert.ok(first === last + 1 || first === last + 2, `${name} begins at ${first}`);
         last = Number(counted().at(-1));
       }

@@ -1,4 +1,4 @@
-/** `raft start --state-machine`: what a user has written, imported by the binary. */
+/** Tests user-written state machines that the binary imports. */
 import assert from "node:assert/strict";
 import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -11,7 +11,7 @@ import { Workbench } from "./kit/workbench.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
-/** Imports a type, a file beside it, and a package. */
+/** Imports a type, a sibling file and a package. */
 const BANK = `import type { StateMachine } from "raft";
 import Accounts from "./accounts.ts";
 import { holiday } from "calendar";
@@ -73,7 +73,7 @@ describe("raft start --state-machine", () => {
       'export default class extends A { apply(): never { throw new Error("rust"); } }';
     writeFileSync(bench.path("rusty.ts"), text);
     const node = await start("rusty.ts");
-    // Nobody is left who could tell what became of it, so this would go on asking.
+    // No node survives to report the outcome, so this command would keep retrying.
     const proposal = startRaft(["propose", "0 ann 10", "-e", address]);
     assert.deepEqual(await node.ended, { code: 1, signal: null });
     await proposal.kill();

@@ -1,4 +1,4 @@
-/** A disk that fails, or hangs: the node says so and ends, and the others go on. */
+/** Uses strace to make a node's disk fail or hang. */
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,14 +12,14 @@ import type { TestNode } from "./kit/test_node.ts";
 
 const CALLS = "fdatasync,fsync";
 
-/** Whether a process runs no code any more: it is gone, or a zombie. */
+/** Whether the process has exited or is a zombie. */
 function hasEnded(pid: number): boolean {
   const path = `/proc/${pid}/stat`;
   // PID (NAME) STATE …
   return !existsSync(path) || /\) [ZX] /.test(readFileSync(path, "utf8"));
 }
 
-/** Starts a node whose reads of one file fail, to its end. */
+/** Runs a node until it exits, with all reads of one file failing. */
 function startUnreadable(node: TestNode, file: string): Promise<Answer> {
   const words = ["start", "--id", String(node.id), "--data", node.dataPath];
   const inject = ["-e", "trace=pread64", "-e", "inject=pread64:error=EIO"];
@@ -42,7 +42,7 @@ describeCluster({ name: "strace: a disk that fails or hangs", skip: straceSkip }
         await trace.detach();
 
         assert.deepEqual(ending, { code: 9, signal: null }, node.log);
-        // A node that started a moment ago may first note anew what it has promised.
+        // A node that has just started may first rewrite its identity file.
         const file = /error: .*Cannot sync ".*(\.segment|identity\.new)": .*EIO.*exit 9/;
         assert.match(node.log, file);
         assert.match(node.log, /fix: .*disk/);
@@ -124,8 +124,8 @@ describeCluster(
         look: () => /Stopping/.test(node.log) || null,
       });
       node.signal("SIGTERM");
-      // The thread that hangs keeps the dead process in the table until strace lets it go. Had the
-      // second signal no effect, the stop would end by itself, with another code.
+      // The hung thread keeps the dead process in the process table until strace releases it. If
+      // the second signal had no effect, the node would exit later with a different code.
       await eventually({ what: "the node to end", look: () => hasEnded(node.process.pid) || null });
       await trace.abandon();
       const ending = await node.process.ended;

@@ -1,4 +1,4 @@
-/** An answer leaves for the client only after the entry is on the disks of a majority. */
+/** A client must get its response only after the entry is durable on a majority. */
 import assert from "node:assert/strict";
 import { documentOf } from "./kit/run_raft.ts";
 import { Strace, straceSkip, type SystemCall } from "./kit/strace.ts";
@@ -10,12 +10,12 @@ const KEY = "traced-key";
 const CALLS = "fdatasync,fsync,write,writev,pwrite64,pwritev,sendto,sendmsg";
 const sends = new Set(["sendto", "sendmsg", "write", "writev"]);
 
-/** The descriptor of a call and what it is, such as `9</data/1/log/1.segment>`. */
+/** Returns a call's descriptor with its path, such as `9</data/1/log/1.segment>`. */
 function descriptorOf(call: SystemCall): string {
   return /^\d+<[^>]*>+/.exec(call.arguments)?.[0] ?? "";
 }
 
-/** When the segment with this value was durable on a node, in seconds; Infinity where never. */
+/** Returns the time, in seconds, at which this value was durable on a node, or Infinity. */
 function durableAt(calls: readonly SystemCall[], value: string): number {
   const written = calls.find((call) =>
     /^pwrite/.test(call.name) && call.arguments.includes(value) &&
@@ -36,7 +36,7 @@ describeCluster({ name: "strace: order", isPlain: true, skip: straceSkip }, (clu
     );
     const values = Array.from({ length: PUTS }, () => crypto.randomUUID());
     for (const [number, value] of values.entries()) {
-      // The answer holds the value that was replaced: bytes to know it by.
+      // The response contains the previous value, which identifies it in the trace.
       const words = ["put", KEY, value, "--previous", "-o", "json"];
       const { previous } = documentOf(await cluster.run(words));
       assert.equal(previous?.value, values[number - 1]);
@@ -44,7 +44,7 @@ describeCluster({ name: "strace: order", isPlain: true, skip: straceSkip }, (clu
     await Promise.all(traces.map((trace) => trace.detach()));
 
     const calls = traces.map((trace) => trace.calls);
-    // The leader answers, or another node for it where the client found the leader slow.
+    // Search all nodes: another node may respond if the client found the leader slow.
     const sent = calls.flat().filter(({ name }) => sends.has(name))
       .sort((one, other) => one.startSeconds - other.startSeconds);
     for (const [number, value] of values.entries()) {

@@ -1,6 +1,6 @@
 /**
- * Who may not come in is told why, and so is the operator of the node: with exit code 8. And what
- * a node makes of new certificates when it is told of them.
+ * A rejected client exits with code 8, and both the client and the node report the reason. Also
+ * tests certificate reloading on SIGHUP.
  */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";

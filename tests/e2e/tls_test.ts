@@ -1,7 +1,6 @@
 /**
- * Nodes that prove who they are: who is refused, and that a cluster serves on while its
- * certificates are replaced, and while it is moved to TLS and back. The nodes run in this process;
- * those of the binary are in tls_refusals_test.ts.
+ * Tests mutual TLS: rejections, certificate rotation, and migration to and from TLS. The nodes run
+ * in this process. For the binary, see tls_refusals_test.ts.
  */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -23,17 +22,15 @@ import { assertExit, runRaft } from "./kit/run_raft.ts";
 const IDS = [1, 2, 3];
 const SEGMENT_BYTES = 64 * 1024;
 
-/** How a node is started, besides who it is. */
 type Start = Pick<StartOptions, "tls" | "tlsOptional" | "formation" | "listen" | "dataPath">;
 
-/** Three nodes whose certificates the test makes. */
+/** Three nodes with certificates from a test CA. */
 class SecuredCluster {
   readonly folder = mkdtempSync(join(tmpdir(), "raft-tls-"));
   readonly authority: TestAuthority;
   readonly addresses: readonly string[];
   readonly #nodes = new Map<number, Raft>();
   readonly #clients: RaftClient[] = [];
-  /** What nodes have logged. */
   log = "";
 
   private constructor(authority: TestAuthority, ports: readonly number[]) {
@@ -49,7 +46,7 @@ class SecuredCluster {
     return this.#nodes.get(id)!;
   }
 
-  /** Starts a node; whoever is not one of the three has other options. */
+  /** The defaults suit nodes 1 to 3. Other nodes must override them in `options`. */
   #start(id: number, options: Partial<Start>): Promise<Raft> {
     const note = (message: string, fields = {}): void => {
       this.log += `node ${id}: ${message} ${JSON.stringify(fields).replaceAll('\\"', '"')}\n`;
@@ -61,7 +58,7 @@ class SecuredCluster {
       dataPath: join(this.folder, String(id)),
       listen: this.addresses[id - 1]!,
       formation: { kind: "peers", peers },
-      // No machine that stands still elects anybody of whom the test does not know.
+      // A long timeout keeps a stalled machine from causing an election.
       electionTimeoutMs: 10_000,
       segmentBytes: SEGMENT_BYTES,
       logger,
@@ -69,13 +66,13 @@ class SecuredCluster {
     });
   }
 
-  /** Starts one of the three, once more where it runs. */
+  /** Starts or restarts one of the three nodes. */
   async start(id: number, options: Partial<Start> = {}): Promise<void> {
     await this.#nodes.get(id)?.stop();
     this.#nodes.set(id, await this.#start(id, options));
   }
 
-  /** Why a node ends that is started so. */
+  /** Starts a node that must fail, and returns its error message. */
   async failure(id: number, options: Partial<Start>): Promise<string> {
     try {
       await using node = await this.#start(id, options);
@@ -91,14 +88,14 @@ class SecuredCluster {
     }
   }
 
-  /** Has a node look at its certificate; it does so by itself, too, and may have been first. */
+  /** Reloads a node's certificate and waits for a log line. The node may reload it first. */
   async logs(id: number, line: string): Promise<void> {
     await this.node(id).renewCertificate().catch(() => {});
     const logged = `node ${id}: ${line}`;
     await eventually({ what: logged, look: () => this.log.includes(logged) || null });
   }
 
-  /** A certificate for a node, which is made anew. */
+  /** Issues a new certificate for a node. */
   async certificate(
     id: number,
     order: Partial<CertificateOrder> = {},
@@ -108,7 +105,7 @@ class SecuredCluster {
     return { tls: { directory: await this.authority.node(path, id, ordered) } };
   }
 
-  /** A client with the certificate in this directory; without one it speaks plainly. */
+  /** Returns a client that uses this TLS directory, or plaintext if none is given. */
   store(directory?: string): KeyValueClient {
     const tls = directory === undefined ? {} : { tls: { directory } };
     const client = new RaftClient({ endpoints: this.addresses, timeoutMs: PATIENCE_MS, ...tls });
@@ -116,7 +113,7 @@ class SecuredCluster {
     return new KeyValueClient(client);
   }
 
-  /** Writes, with a certificate of this name or plainly. */
+  /** Starts a writer that uses a certificate with this name, or plaintext if none is given. */
   async writer(prefix: string, name?: string): Promise<[KeyWriter, KeyValueClient]> {
     const store = this.store(
       name === undefined ? undefined : await this.authority.client(join(this.folder, name), name),
@@ -132,7 +129,7 @@ class SecuredCluster {
   }
 }
 
-/** Fails unless every write was applied, and is there. */
+/** Asserts that every write was applied and is still stored. */
 async function assertAllKept(writer: KeyWriter, store: KeyValueClient): Promise<void> {
   await writer.stop();
   assert.deepEqual([writer.refused.size, writer.unknown.size], [0, 0], "every write was applied");
@@ -153,7 +150,7 @@ describe("a cluster with TLS", () => {
 
   after(() => cluster.dispose(), { timeout });
 
-  /** Where a further node runs, with a directory of its own. */
+  /** Returns start options for an extra node with its own port and directory. */
   async function elsewhere(id: number) {
     const [port] = await findFreePorts(1);
     const address = `127.0.0.1:${port}`;
@@ -259,12 +256,12 @@ describe("a cluster with TLS", () => {
     for (const id of IDS) {
       await cluster.certificate(id, { toDays: 30 });
       await cluster.logs(id, "Loaded a new certificate");
-      // The key of another certificate: nothing that can be used, and no reason to stop.
+      // Install a key that does not match. The node must reject it and keep running.
       const { key } = await cluster.authority.issue({ name: `node-${id}` });
       writeFileSync(join(cluster.folder, `node-${id}`, "node.key"), key);
       await cluster.logs(id, "Cannot use the new certificate");
     }
-    // Connections from now on see it, and those of before live on.
+    // Both new and existing connections must work.
     await cluster.writer("after it/", "bob").then(([another, its]) => assertAllKept(another, its));
     await assertAllKept(writer, store);
   });

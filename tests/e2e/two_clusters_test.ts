@@ -1,4 +1,4 @@
-/** A node of the binary that has a cluster of its own, and is told to join another one. */
+/** A logger for the in-process nodes of the other clusters. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe } from "node:test";

@@ -1,6 +1,6 @@
 /**
- * What nodes and clients say to each other, captured between them, as the `capnp` tool reads it:
- * any Cap'n Proto implementation can take part.
+ * Captures peer and client traffic and decodes it with the `capnp` tool, to show that any Cap'n
+ * Proto implementation can read the protocol.
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -27,7 +27,7 @@ const skip = needsTool("capnp");
 
 const PUTS = 100;
 
-/** The whole frames in what was captured; the last one may have been cut. */
+/** Returns the complete frames of a capture. The last frame may be truncated. */
 function framesOf(chunks: readonly Buffer[]): Uint8Array[] {
   const decoder = new FrameDecoder();
   const frames: Uint8Array[] = [];
@@ -38,13 +38,12 @@ function framesOf(chunks: readonly Buffer[]): Uint8Array[] {
   return frames;
 }
 
-/** A message as the tool prints it. */
 interface DecodedMessage {
   readonly kind: string;
   readonly text: string;
 }
 
-/** Decodes a stream of messages with the `capnp` tool and nothing of ours. */
+/** Decodes messages using only the `capnp` tool. */
 function capnpDecode(
   root: "PeerMessage" | "ClientMessage",
   frames: Uint8Array[],
@@ -60,21 +59,20 @@ function capnpDecode(
   const lines = result.stdout.toString().split("\n").filter((line) => line !== "");
   assert.equal(lines.length, frames.length, `${lines.length} of ${frames.length} messages`);
   return lines.map((text) => {
-    // (checksum = 1, term = 2, KIND = …): requestId in place of term for clients.
+    // Format: (checksum = 1, term = 2, KIND = …). Client messages have requestId for term.
     const kind = /^\(checksum = \d+, (?:term|requestId) = \d+, (\w+) = /.exec(text)?.[1];
     assert.ok(kind !== undefined, `no kind in: ${text.slice(0, 200)}`);
     return { kind, text };
   });
 }
 
-/** How many messages there are of each kind. */
 function countKinds(messages: readonly { readonly kind: string }[]): Map<string, number> {
   const counts = new Map<string, number>();
   for (const { kind } of messages) counts.set(kind, (counts.get(kind) ?? 0) + 1);
   return counts;
 }
 
-/** What went both ways on a connection. */
+/** The frames in both directions of a connection. */
 interface Conversation {
   readonly sent: Uint8Array[];
   readonly answered: Uint8Array[];
@@ -107,7 +105,7 @@ describe("captured traffic", () => {
     );
     await Promise.all(nodes.map((node) => node.start()));
     await work(addresses);
-    // What the nodes say goes on for ever; what is captured by now is enough.
+    // The nodes never stop sending, so use what has been captured so far.
     const talks = proxies.flatMap(({ connections }) => connections).map((connection) => ({
       sent: framesOf(connection.sent),
       answered: framesOf(connection.answered),
@@ -123,7 +121,7 @@ describe("captured traffic", () => {
     rmSync(folder, { recursive: true, force: true });
   }, { timeout: TEST_TIMEOUT_MS });
 
-  /** Writes, reads at every node, large and small; the leader fails once. */
+  /** Makes small and large writes, kills the leader once, and reads from every node. */
   async function work(addresses: string[]): Promise<void> {
     const runtime = await detectRuntime();
     const raft = new RaftClient(runtime, { endpoints: addresses, timeoutMs: PATIENCE_MS });
@@ -181,7 +179,7 @@ describe("captured traffic", () => {
     const counts = countKinds(messages);
     const count = (kind: string) => counts.get(kind) ?? 0;
     const described = JSON.stringify([...counts]);
-    // Two elections: each a round of pre-votes and one of votes.
+    // Each of the two elections has a pre-vote round and a vote round.
     const votes = messages.filter(({ kind }) => kind === "requestVoteRequest");
     assert.ok(votes.some(({ text }) => text.includes("preVote = true")), described);
     assert.ok(votes.some(({ text }) => text.includes("preVote = false")), described);
@@ -194,7 +192,7 @@ describe("captured traffic", () => {
       (sum, { text }) => sum + Number(/entryCount = (\d+)/.exec(text)?.[1] ?? 0),
       0,
     );
-    // Every entry goes to two followers; the one that was killed gets some of them later.
+    // Every entry goes to two followers. The killed node receives some of them later.
     assert.ok(entries >= 2 * PUTS, `${entries} entries were sent`);
   });
 
@@ -208,7 +206,7 @@ describe("captured traffic", () => {
       const types = answered.map((frame) => decodeClientMessage(frame).type);
       assert.deepEqual(answers.map(({ kind }) => kind), types);
       assert.equal(said[0]!.kind, "hello");
-      // While a large request arrives, answers to none show that the node is there.
+      // While a large request arrives, the node sends keepalive responses with requestId 0.
       const isAnswer = ({ kind, text }: { kind: string; text: string }) =>
         kind === "helloReply" || !text.includes("requestId = 0");
       const count = answers.filter(isAnswer).length;

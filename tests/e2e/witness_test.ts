@@ -5,7 +5,7 @@ import process from "node:process";
 import { assertExit } from "./kit/run_raft.ts";
 import { itWithCluster } from "./kit/test_cluster.ts";
 
-// A server that has just started waits an election timeout before it stands.
+// A server that has just started waits one election timeout before it campaigns.
 const variables = { RAFT_ELECTION_TIMEOUT: "500ms", RAFT_HEARTBEAT: "50ms" };
 
 itWithCluster(
@@ -20,7 +20,7 @@ itWithCluster(
     ]);
     assertExit(await cluster.run(["wait", "healthy", "--voters", "3"]), 0);
     if (process.platform === "linux") {
-      // A server keeps freed memory for a while, which a witness has not to spare.
+      // Servers tune the allocator to retain freed memory. A witness must not, to stay small.
       assert.doesNotMatch(readFileSync(`/proc/${witness.process.pid}/environ`, "utf8"), /MIMALLOC/);
     }
     const { store } = await cluster.client();

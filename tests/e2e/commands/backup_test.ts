@@ -64,14 +64,14 @@ describe("raft snapshot restore", () => {
       const { clusterId, formerClusterId } = documentOf(restored);
       assert.equal(formerClusterId, saved.clusterId);
       assert.notEqual(clusterId, formerClusterId);
-      // A node that begins with an old state waits for an election timeout before it leads.
+      // A node that starts from existing state waits one election timeout before it leads.
       bench.start("new", [...node, "--listen", address, "--election-timeout", "1s"]);
       const print = ["export", "--prefix", prefix, "--field", "key"];
       const there = (await runRaft([...print, "-e", address])).stdout;
       assert.equal(there, (await runRaft([...print, "--snapshot", file])).stdout);
       const keys = new Set(there.split("\n"));
       assert.deepEqual(before.filter((key) => !keys.has(key)), []);
-      // Whoever has heard of what came behind the backup has to read anew.
+      // A watcher that saw revisions newer than the backup must read the state again.
       const from = ["--from", String(saved.index + 2), "-e", address];
       assertExit(await runRaft(["watch", "--prefix", prefix, ...from]), 3);
     } finally {

@@ -1,4 +1,4 @@
-/** `raft bench`, with as few operations as show that it measures. */
+/** Runs `raft bench` with just enough operations to show that it measures. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe } from "node:test";

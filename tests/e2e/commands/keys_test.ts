@@ -1,4 +1,4 @@
-/** What goes between processes byte by byte, and what a command does when nobody reads it. */
+/** Commands pass binary data unchanged, and handle a closed output pipe. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { writeFileSync } from "node:fs";
@@ -7,7 +7,7 @@ import { describe } from "node:test";
 import { assertExit, runRaft } from "../kit/run_raft.ts";
 import { itWithKeys } from "../kit/shared_cluster.ts";
 
-/** More than pipes and sockets hold. */
+/** Larger than the buffers of pipes and sockets. */
 const LARGE = Uint8Array.from({ length: 1 << 20 }, (_, n) => (n * 7919) >>> 3);
 
 describe("raft put, get, incr", () => {
@@ -24,7 +24,7 @@ describe("raft put, get, incr", () => {
 
   itWithKeys("keep every byte of words and lines that are not UTF-8", async (place) => {
     const { cluster, prefix } = place;
-    // The word "start" has the binary begin anew, which must not change the others.
+    // The argument "start" makes the binary re-execute itself. Other arguments must not change.
     const answer = await cluster.shell(
       `e=$(printf '${prefix}caf\\351') && raft -q put "$e" "$e" && ` +
         `raft put "$(printf '${prefix}caf\\350')" start && raft get "$e" && ` +
@@ -54,7 +54,7 @@ describe("raft put, get, incr", () => {
       const said = refused.stdout + refused.stderr;
       assert.match(said, /belongs to cluster \\"e2e\\", not \\"other\\"/);
     }
-    // Who starts nodes in a shell may have exported it for that.
+    // A user may have exported RAFT_CLUSTER only to start nodes from this shell.
     const environment = { ...cluster.variables, RAFT_CLUSTER: "other" };
     const words = ["put", key, "second", "--if-absent", "-e", cluster.endpoints.join(",")];
     assertExit(await runRaft(words, { environment }), 0);
@@ -79,7 +79,7 @@ describe("a command whose reader goes away", () => {
     const { stdout, stderr } = await cluster.shell(
       `set -o pipefail; ${followers.join(" & ")} & wait -n %1; echo $?; wait`,
     );
-    // What was waited for has not come.
+    // The watch ends before it reaches its count, so it exits with 141 (SIGPIPE).
     assert.match(stdout, /141/);
     assert.equal(stderr, "");
   });

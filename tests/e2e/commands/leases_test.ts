@@ -1,4 +1,3 @@
-/** Leases by the command line, as a script of a shell uses them. */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { assertExit } from "../kit/run_raft.ts";

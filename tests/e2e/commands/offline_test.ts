@@ -1,4 +1,4 @@
-/** The offline commands on the directory of a node that is written to and compacts its log. */
+/** Runs the offline commands on the directory of a node that is writing and compacting its log. */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { KeyWriter } from "../kit/key_writer.ts";

@@ -1,4 +1,4 @@
-/** Exit codes of commands that find nothing, reach nobody, or are not understood. */
+/** Exit codes for a missing key, invalid usage and an unreachable cluster. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
@@ -7,7 +7,7 @@ import { findFreePorts } from "../kit/free_ports.ts";
 import { assertExit, documentOf, errorOf, runRaft } from "../kit/run_raft.ts";
 import { itWithKeys } from "../kit/shared_cluster.ts";
 
-/** An address on this machine where nobody listens. */
+/** A local address with no listener. */
 async function deadAddress(): Promise<string> {
   return `127.0.0.1:${(await findFreePorts(1))[0]}`;
 }
@@ -59,7 +59,7 @@ describe("outcome: a command line that cannot be understood", () => {
 describe("outcome: a cluster that cannot be reached", () => {
   it("is exit 5, and nothing was applied", async () => {
     const address = await deadAddress();
-    // However soon the deadline is, each endpoint is tried once.
+    // Each endpoint is tried once, however short the timeout is.
     const words = ["-o", "json", "-t", "100ms", "-e", address];
     for (const line of ["put key value", "get key", "status", "member ls"]) {
       const answer = await runRaft([...line.split(" "), ...words]);

@@ -1,6 +1,6 @@
 /**
- * Certificates of any kind, also such as no authority would make: expired, for other names, without
- * a cluster.
+ * Creates test certificates, including invalid ones: expired, for other hosts, or without a cluster
+ * name.
  *
  * @module
  */
@@ -21,44 +21,39 @@ import { join } from "node:path";
 const CURVE = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const DAY_MS = 86_400_000;
 
-/** What a certificate says. */
 export interface CertificateOrder {
   /** The common name. */
   readonly name: string;
-  /** The cluster; none unless given. */
+  /** The cluster name. Default: none. */
   readonly organization?: string;
-  /** The organizational units; none unless given. */
   readonly units?: readonly string[];
-  /** Where it is valid: on this machine unless given. */
+  /** Host names and IP addresses. Default: loopback. */
   readonly hosts?: readonly string[];
-  /** Whether it is for a node; for a client unless given. */
+  /** True for a node certificate. Default: false. */
   readonly isForServers?: boolean;
-  /** Whether it is for dialing as well; it is unless given. */
+  /** Whether client authentication is allowed. Default: true. */
   readonly isForClients?: boolean;
-  /** Days from now; from yesterday for a year unless given. */
+  /** Validity in days from now. Default: -1 to 365. */
   readonly fromDays?: number;
   readonly toDays?: number;
 }
 
-/** What an authority says. */
 export interface AuthorityOrder {
   readonly name?: string;
-  /** Days from now; ten years unless given. */
+  /** Days from now. Default: ten years. */
   readonly toDays?: number;
-  /** Whose key it has; a new one unless given. */
+  /** The CA whose key is reused. Default: a new key. */
   readonly renews?: TestAuthority;
 }
 
-/** What an authority below another one says. */
 export interface IntermediateOrder {
   readonly name?: string;
-  /** Days from now; yesterday unless given. */
+  /** Days from now. Default: -1. */
   readonly fromDays?: number;
-  /** That it may sign others unless given. */
+  /** By default, the extensions allow it to sign certificates. */
   readonly extensions?: readonly Extension[];
 }
 
-/** What differs between the certificates that an authority signs. */
 interface Signed {
   readonly subject: string | Record<string, string[]>[];
   readonly fromDays: number;
@@ -66,18 +61,17 @@ interface Signed {
   readonly extensions: Extension[];
 }
 
-/** The texts of a certificate. */
+/** PEM texts. */
 export interface CertificateTexts {
   readonly ca: string;
   readonly certificate: string;
   readonly key: string;
 }
 
-/** An authority that makes whatever a test wants. */
 export class TestAuthority {
   readonly #keys: CryptoKeyPair;
   readonly #certificate: X509Certificate;
-  /** Of one between: the authority that has signed it. */
+  /** The signing CA, if this one is an intermediate CA. */
   readonly #root: TestAuthority | null;
 
   private constructor(
@@ -90,7 +84,6 @@ export class TestAuthority {
     this.#certificate = certificate;
   }
 
-  /** Makes an authority. */
   static async create(
     { name = "test CA", toDays = 3650, renews }: AuthorityOrder = {},
   ): Promise<TestAuthority> {
@@ -106,12 +99,12 @@ export class TestAuthority {
     return new TestAuthority(keys, certificate);
   }
 
-  /** Its certificate, PEM. */
+  /** The CA certificate in PEM format. */
   get ca(): string {
     return this.#certificate.toString("pem");
   }
 
-  /** Makes an authority below this one, which is valid for so many days. */
+  /** Creates an intermediate CA that expires in `toDays` days. */
   async intermediate(toDays: number, order: IntermediateOrder = {}): Promise<TestAuthority> {
     const { name = "test intermediate", fromDays = -1 } = order;
     const { extensions = [new BasicConstraintsExtension(true, undefined, true)] } = order;
@@ -125,7 +118,6 @@ export class TestAuthority {
     return new TestAuthority(keys, certificate, this);
   }
 
-  /** Makes a certificate. */
   async issue(order: CertificateOrder): Promise<CertificateTexts> {
     const { name, organization, hosts = ["localhost", "127.0.0.1"], isForServers = false } = order;
     const { fromDays = -1, toDays = 365, units = [], isForClients = true } = order;
@@ -157,7 +149,6 @@ export class TestAuthority {
     return { ca: this.#root.ca, certificate: `${own}\n${signer}`, key };
   }
 
-  /** Signs the public one of these keys, for the time between two days from now. */
   #sign(keys: CryptoKeyPair, { fromDays, toDays, ...content }: Signed): Promise<X509Certificate> {
     return X509CertificateGenerator.create({
       ...content,
@@ -170,19 +161,18 @@ export class TestAuthority {
     });
   }
 
-  /** Writes the directory of a node; its certificate has the name of the node unless told. */
+  /** Writes a node's TLS directory. The common name defaults to `node-ID`. */
   async node(path: string, id: number, order: Partial<CertificateOrder> = {}): Promise<string> {
     const texts = await this.issue({ name: `node-${id}`, isForServers: true, ...order });
     return writeCredentials(path, "node", texts);
   }
 
-  /** Writes the directory of a client. */
   async client(path: string, name: string, order: Partial<CertificateOrder> = {}): Promise<string> {
     return writeCredentials(path, "client", await this.issue({ name, ...order }));
   }
 }
 
-/** Writes what `--tls-dir` wants; each file replaces what was there by a rename. */
+/** Writes the files for `--tls-dir`. Each file is replaced atomically. */
 function writeCredentials(
   path: string,
   holder: "node" | "client",

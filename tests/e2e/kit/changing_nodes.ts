@@ -5,20 +5,19 @@ import { findFreePorts } from "./free_ports.ts";
 import { type Answer, documentOf, type Json, runRaft } from "./run_raft.ts";
 import { TestNode } from "./test_node.ts";
 
-/** Followers learn soon what is new; how long elections wait is said for all tests. */
+/** Short heartbeats update followers quickly. run_raft.ts sets the election timeout. */
 const TIMING = ["--heartbeat", "50ms"];
 
-/** How it begins. */
 export interface ChangingNodesOptions {
-  /** The voters at the beginning; their ids follow each other from 1 on. */
+  /** The number of initial voters. Their ids start at 1. */
   readonly voters: number;
-  /** The nodes that are to join; their ids go on. */
+  /** The number of nodes that join later. They get the next ids. */
   readonly joining: number;
-  /** More flags of every `raft start`. */
+  /** Extra flags for every `raft start`. */
   readonly flags: readonly string[];
 }
 
-/** Nodes of one cluster, of which some are members from the beginning and others join later. */
+/** The nodes of a cluster: initial members and nodes that join later. */
 export class ChangingNodes {
   readonly folder: string;
   readonly nodes: readonly TestNode[];
@@ -28,7 +27,7 @@ export class ChangingNodes {
     this.nodes = nodes;
   }
 
-  /** Makes the nodes; none runs. */
+  /** Creates the nodes without starting them. */
   static async create({ voters, joining, flags }: ChangingNodesOptions): Promise<ChangingNodes> {
     const folder = mkdtempSync(join(tmpdir(), "raft-e2e-"));
     const ports = await findFreePorts(voters + joining);
@@ -47,32 +46,30 @@ export class ChangingNodes {
     return new ChangingNodes(folder, nodes);
   }
 
-  /** Every address, also of nodes that do not run. */
+  /** Includes nodes that are not running. */
   get endpoints(): string[] {
     return this.nodes.map(({ address }) => address);
   }
 
-  /** The node with this id. */
   node(id: number): TestNode {
     return this.nodes[id - 1]!;
   }
 
-  /** Runs a command line against all nodes, with the answer as JSON. */
+  /** Runs a command against all nodes, with JSON output. */
   run(words: readonly string[]): Promise<Answer> {
     return runRaft([...words, "--endpoints", this.endpoints.join(","), "-o", "json"]);
   }
 
-  /** The document of a command line that has to succeed. */
+  /** Runs a command that must succeed and returns its parsed output. */
   async document(words: readonly string[]): Promise<Json> {
     return documentOf(await this.run(words));
   }
 
-  /** How often the nodes have logged a line with this text, all of them together. */
+  /** Counts the occurrences of this text in the logs of all nodes. */
   countLines(text: string): number {
     return this.nodes.reduce((sum, { log }) => sum + log.split(text).length - 1, 0);
   }
 
-  /** Keeps the logs in a folder, which is made where it is missing. */
   copyLogs(path: string): void {
     mkdirSync(path, { recursive: true });
     for (const { id, logPath } of this.nodes) {
@@ -80,7 +77,6 @@ export class ChangingNodes {
     }
   }
 
-  /** Prints the last lines of every log. */
   showLogs(lines = 40): void {
     for (const { id, log } of this.nodes) {
       const last = log.trimEnd().split("\n").slice(-lines);
@@ -88,7 +84,6 @@ export class ChangingNodes {
     }
   }
 
-  /** Ends every process and removes the folder. */
   async dispose(): Promise<void> {
     await Promise.all(this.nodes.filter(({ isRunning }) => isRunning).map((node) => node.kill()));
     rmSync(this.folder, { recursive: true, force: true });

@@ -1,9 +1,9 @@
 /**
- * A cluster whose members change, whose leadership moves and whose nodes crash, all at the same
- * time and under load; in the end everything that was acknowledged must be there, at every node.
+ * Changes membership, transfers leadership and kills nodes concurrently, under load. At the end,
+ * every node must have every acknowledged write.
  *
- * What is done, to whom and in which order follows from a seed. How it meets what the cluster does
- * at that moment does not: these are real processes.
+ * The seed determines the actions, their targets and their order. The nodes are real processes, so
+ * the timing is not reproducible.
  *
  * @module
  */
@@ -18,81 +18,73 @@ import { tlsOption } from "./tls_everywhere.ts";
 
 const VOTERS = 3;
 const RETRY_PAUSE_MS = 250;
-/** What is lost with a node that is killed is not sent again by itself, so nobody waits long. */
+/** A short timeout, because a request lost with a killed node is not resent automatically. */
 const TRIED = ["--timeout", "10s"];
-/** So many writes are acknowledged from one crash to the next, at least. */
+/** The minimum number of acknowledged writes between two crashes. */
 const WRITES_A_CRASH = 20;
 /**
- * Who was down or joins shall need a snapshot: of the entries that one covers few stay in the log,
- * which forgets whole segments only.
+ * Keeps the log short, so that restarted and joining nodes need a snapshot. Segments are small
+ * because compaction deletes only whole segments.
  */
 const COMPACTION = ["--trailing-entries", "10", "--segment-bytes", "64KiB"];
-/** Exit codes of what may succeed later: not in time, no quorum, unknown outcome, refused. */
+/** Exit codes worth a retry: timeout, no quorum, unknown outcome, refused. */
 const RETRIED_EXITS = [4, 5, 6, 7, 10];
 const REMOVED_EXIT = 8;
 const NOT_FOUND_EXIT = 3;
 
-/** How much is done. */
 export interface ChaosOptions {
   readonly seed: string;
-  /** So many nodes join, and as many others are removed: 1 or 2. */
+  /** The number of nodes that join, and also the number removed: 1 or 2. */
   readonly joining: number;
-  /** Leadership moves so often. */
   readonly transfers: number;
-  /** At least so many crashes. */
+  /** The minimum number of crashes. */
   readonly kills: number;
-  /** From one crash to the next. */
   readonly killEveryMs: number;
-  /** It goes on for at least so long. */
+  /** The minimum duration of the run. */
   readonly leastMs: number;
   /** Entries between two snapshots of a node. */
   readonly snapshotEvery: number;
-  /** It goes on until so many snapshots of a leader replaced the state of a node that runs. */
+  /** The run continues until the nodes have installed this many snapshots from a leader. */
   readonly installations: number;
-  /** Writes under way at the same time. */
+  /** The number of concurrent writes. */
   readonly writes: number;
   /** How long each client pauses between two writes. */
   readonly pauseMs: number;
-  /** A folder for the logs of the nodes; they are removed with the cluster unless given. */
+  /** A folder to copy the node logs to. Without it, the logs are deleted. */
   readonly logsPath?: string;
-  /** Told what happens. */
   readonly say?: (line: string) => void;
 }
 
-/** What happened. */
 export interface ChaosReport {
   readonly seconds: number;
-  /** Processes that ended by SIGKILL. */
   readonly kills: number;
-  /** `raft transfer` that succeeded. */
+  /** Successful `raft transfer` commands. */
   readonly transfers: number;
-  /** How often a node has begun to lead, whatever the reason. */
+  /** How often a node became leader, for any reason. */
   readonly elections: number;
-  /** As the logs of the nodes tell. */
   readonly snapshots: {
     readonly taken: number;
     readonly sent: number;
     readonly installed: number;
   };
-  /** What the library's clients were told of their puts, and of their increments. */
+  /** Outcomes of the library clients' puts and increments. */
   readonly writes: Outcomes;
   readonly increments: Outcomes;
-  /** How often `raft put` ended with each exit code. */
+  /** The number of `raft put` commands for each exit code. */
   readonly puts: Readonly<Record<number, number>>;
-  /** How often a command about members or leadership ended with an exit code and was repeated. */
+  /** Retries of membership and leadership commands, by command and exit code. */
   readonly repeated: Readonly<Record<string, number>>;
 }
 
-/** One run. */
 class Chaos {
   readonly #options: ChaosOptions;
   readonly #cluster: ChangingNodes;
-  /** Who crashes is drawn apart from the rest, for both go on at the same time. */
+  /** Crashes have their own random stream, because they run concurrently with the steps. */
   readonly #killDraws: Prng;
   readonly #draws: Prng;
-  /** The nodes that may crash. */
+  /** The nodes that may be killed. */
   readonly #mortal = new Set<number>();
-  /** The node that is down for a moment, or coming back. */
+  /** Resolves when the most recently killed node has restarted. */
   #restart: Promise<void> = Promise.resolve();
   readonly #repeated: Record<string, number> = {};
   #kills = 0;
@@ -130,7 +122,7 @@ class Chaos {
     }
   }
 
-  /** Nodes that join shall need a snapshot: the beginning of the log must be gone. */
+  /** Waits for log compaction, so that joining nodes need a snapshot. */
   async #growPastSnapshot(clients: ChaosClients): Promise<void> {
     await eventually({
       what: "snapshots before the first node joins",
@@ -153,8 +145,6 @@ class Chaos {
     this.#options.say?.(`${seconds.padStart(6)} s  ${line}`);
   }
 
-  // What is done in turn.
-
   async #takeSteps(): Promise<void> {
     const steps = this.#plan();
     const { leastMs } = this.#options;
@@ -165,7 +155,7 @@ class Chaos {
     }
   }
 
-  /** The joins, the removals, and the transfers before, between and after them. */
+  /** Returns the joins and then the removals, with transfers spread among them. */
   #plan(): (() => Promise<void>)[] {
     const joining = Array.from({ length: this.#options.joining }, (_, at) => VOTERS + 1 + at);
     const changes = [
@@ -191,11 +181,11 @@ class Chaos {
     this.#say(`node ${id} votes`);
   }
 
-  /** Removes one of the first nodes, whoever leads. */
+  /** Removes a random initial member, which may be the leader. */
   async #remove(): Promise<void> {
     const first = [...this.#mortal].filter((id) => id <= VOTERS);
     const id = first[this.#draws.range(0, first.length - 1)]!;
-    // From now on it is not started again: it stops by itself when it learns of its removal.
+    // Stop killing and restarting this node. It exits when it learns of its removal.
     this.#mortal.delete(id);
     await this.#restart;
     this.#say(`node ${id} is to leave`);
@@ -228,7 +218,7 @@ class Chaos {
     }
   }
 
-  /** Runs a command until it ends with one of these codes; what was answered in the end. */
+  /** Retries a command until it exits with one of these codes. Returns its JSON output. */
   async #repeat(words: readonly string[], exits: readonly number[]): Promise<Json> {
     const deadlineMs = performance.now() + PATIENCE_MS;
     for (;;) {
@@ -254,12 +244,9 @@ class Chaos {
     this.#say(`again: ${command}: ${JSON.parse(stderr).error.message}`);
   }
 
-  // What goes on all the time.
-
   /**
-   * Kills one node after the other, and starts each again before the next one, sometimes at once:
-   * never are two of them down by our hands, so a quorum is missing for no longer than an election
-   * and a start take. On a machine that needs a second for that, clients have to get on in between.
+   * Kills and restarts one node at a time, so the quorum is lost for at most one election and one
+   * start. After each crash it waits for writes, so that clients progress even on a slow machine.
    */
   async #crash(clients: ChaosClients): Promise<void> {
     const { killEveryMs, leastMs } = this.#options;
@@ -297,8 +284,6 @@ class Chaos {
       performance.now() - this.#startMs >= leastMs;
   }
 
-  // The end.
-
   async #check(clients: ChaosClients): Promise<void> {
     const ids = [...this.#mortal].sort((a, b) => a - b);
     const words = ["wait", "healthy", "--voters", String(ids.length)];
@@ -327,10 +312,10 @@ class Chaos {
 }
 
 /**
- * Runs it with a cluster of its own, and shows the logs where it fails.
+ * Runs a chaos test on a new cluster. Prints the node logs on failure.
  *
- * @throws {AssertionError} If an acknowledged write is lost, a client saw something that is no
- * outcome, or the cluster does not come to do what it was asked for.
+ * @throws {AssertionError} If an acknowledged write is lost, a client sees an unexpected error, or
+ * a requested change does not complete.
  */
 export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
   const flags = ["--snapshot-every", String(options.snapshotEvery), ...COMPACTION];

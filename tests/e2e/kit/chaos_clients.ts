@@ -1,7 +1,7 @@
 /**
- * The clients of a chaos run: they write all the time, keep what they were told, and compare it in
- * the end with what is there. A client that is told anything but applied, not applied or unknown
- * fails the run.
+ * The clients of a chaos run. They write continuously, record each outcome and finally compare the
+ * outcomes with the stored data. Any outcome other than applied, not applied or unknown fails the
+ * run.
  *
  * @module
  */
@@ -17,45 +17,43 @@ const COMMAND_PREFIX = "command/";
 const COUNTER_PREFIX = "counter/";
 const COUNTERS = 2;
 const OVERWRITTEN_KEY = "overwritten";
-/** A command line costs as much as many writes, so it pauses so many times longer. */
+/** A CLI process costs as much as many writes, so its pause is this many times longer. */
 const COMMAND_PAUSES = 50;
-/** Exit codes of a put: applied; no node reached or no quorum, so not applied; unknown. */
+/** Allowed exit codes: 0 applied, 5 and 6 not applied (unreachable, no quorum), 7 unknown. */
 const PUT_EXITS = [0, 5, 6, 7];
 
-/** What clients were told of their writes. */
 export interface Outcomes {
   readonly applied: number;
   readonly notApplied: number;
   readonly unknown: number;
 }
 
-/** A key that one client increments; every increment that counts does so once. */
+/** A key that one client increments. Each applied increment must count exactly once. */
 interface Counter {
   readonly key: string;
-  /** The last value that the client was told. */
+  /** The last value that the client received. */
   value: number;
   applied: number;
   notApplied: number;
   unknown: number;
 }
 
-/** Clients of one cluster. */
 export class ChaosClients {
-  /** How often `raft put` ended with each exit code. */
+  /** The number of `raft put` commands for each exit code. */
   readonly exits: Record<number, number> = {};
   readonly #cluster: ChangingNodes;
   readonly #store: KeyValueClient;
   readonly #pauseMs: number;
   readonly #writer: KeyWriter;
   readonly #counters: Counter[] = [];
-  /** What `raft put` wrote, with its revision. */
+  /** The revision of each key that `raft put` wrote. */
   readonly #put = new Map<string, number>();
   readonly #refused = new Set<string>();
   readonly #work: Promise<void>[] = [];
   #isStopping = false;
   #failure: unknown = null;
 
-  /** Starts all of them; of the library's writer so many writes are under way at any time. */
+  /** Starts all clients. `writes` is the number of concurrent library writes. */
   constructor(
     cluster: ChangingNodes,
     store: KeyValueClient,
@@ -79,12 +77,10 @@ export class ChaosClients {
     }
   }
 
-  /** How many writes of the library's writer were acknowledged. */
   get acknowledged(): number {
     return this.#writer.acknowledged.size;
   }
 
-  /** What the library's clients were told. */
   get outcomes(): { readonly writes: Outcomes; readonly increments: Outcomes } {
     const { acknowledged, refused, unknown } = this.#writer;
     const sum = (name: "applied" | "notApplied" | "unknown") =>
@@ -103,14 +99,14 @@ export class ChaosClients {
     };
   }
 
-  /** Starts nothing more; resolves when what is under way has its outcome. */
+  /** Stops writing and waits for the writes in flight. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await Promise.all([this.#writer.stop(), ...this.#work]);
     if (this.#failure !== null) throw this.#failure;
   }
 
-  /** Fails unless linearizable reads through this node find everything as the clients were told. */
+  /** Asserts that linearizable reads through this node match the recorded outcomes. */
   async assertKept(endpoint: string): Promise<void> {
     await this.#writer.assertKept(this.#store, endpoint);
     const found = new Map<string, number>();
@@ -138,7 +134,7 @@ export class ChaosClients {
     );
   }
 
-  /** Puts with the command line, one after the other; its exit codes are the outcomes. */
+  /** Runs `raft put` in a loop. The exit code gives the outcome. */
   async #runCommands(): Promise<void> {
     for (let number = 0; !this.#isStopping; number += 1) {
       const key = `${COMMAND_PREFIX}${number}`;
@@ -153,8 +149,8 @@ export class ChaosClients {
   }
 
   /**
-   * Writes one key again and again, with values of one length, and is told each time what it held:
-   * the value before, or one whose outcome was not known.
+   * Overwrites one key in a loop, with values of equal length. Each put must return the last
+   * acknowledged value, or a later value whose outcome was unknown.
    */
   async #overwrite(): Promise<void> {
     let possible = [""];
@@ -180,7 +176,6 @@ export class ChaosClients {
     }
   }
 
-  /** Increments a key, one after the other. */
   async #increment(counter: Counter): Promise<void> {
     while (!this.#isStopping) {
       try {

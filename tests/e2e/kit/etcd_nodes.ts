@@ -1,6 +1,5 @@
 /**
- * A cluster for clients of etcd, without certificates: a node for each port on which those clients
- * are to be served.
+ * A cluster without TLS that serves the etcd API, with one node for each given port.
  *
  * @module
  */
@@ -12,14 +11,13 @@ import { OwnProcess } from "./own_process.ts";
 import { cleanEnvironment, raftCommand } from "./run_raft.ts";
 import { plainVariables } from "./tls_everywhere.ts";
 
-/** A node as etcd's clients see it. */
 export interface EtcdNode {
-  /** Where it serves them: HOST:PORT. */
+  /** The `HOST:PORT` of the etcd API. */
   readonly endpoint: string;
   readonly process: OwnProcess;
 }
 
-/** Starts the nodes; their data and logs go into `folder`, and they end with this process. */
+/** Starts the nodes, with data and logs in `folder`. They exit when this process exits. */
 export async function startEtcdNodes(
   folder: string,
   ports: readonly (number | string)[],
@@ -42,7 +40,7 @@ export async function startEtcdNodes(
   });
 }
 
-/** Kills the node that leads, as a crash would; resolves to where it served etcd's clients. */
+/** Kills the leader and returns its etcd endpoint. */
 export async function killLeader(nodes: readonly EtcdNode[]): Promise<string> {
   for (const { endpoint, process: node } of nodes) {
     const answer = await fetch(`http://${endpoint}/v3/maintenance/status`, {
@@ -57,7 +55,7 @@ export async function killLeader(nodes: readonly EtcdNode[]): Promise<string> {
   assert.fail("No node leads");
 }
 
-/** Resolves when this server, a node or etcd itself, has a leader. */
+/** Waits until the server, which may also be a real etcd, has a leader. */
 export async function healthy(endpoint: string): Promise<void> {
   await eventually({
     what: `${endpoint} to be healthy`,

@@ -1,27 +1,26 @@
-/** How long a condition may take before its test fails: a brake, for the machine may be busy. */
+/** The default timeout of a wait. It is long because the machine may be busy. */
 export const PATIENCE_MS = 300_000;
 
-/** The limit of a whole test; a wait that runs out says more than this one does. */
+/** The timeout of a whole test. A wait expires first, because its error is more specific. */
 export const TEST_TIMEOUT_MS = 590_000;
 
 const PAUSE_MS = 25;
 
-/** What to wait for. */
 export interface Wait<T> {
-  /** In words, for the message of a failure: `a leader`. */
+  /** Describes the condition in the failure message, such as `a leader`. */
   readonly what: string;
-  /** Looks once; null means "not yet". What it throws fails the test. */
+  /** Checks once and returns null for "not yet". An exception fails the test. */
   readonly look: () => Promise<T | null> | T | null;
-  /** {@linkcode PATIENCE_MS} unless told. */
+  /** Default: `PATIENCE_MS`. */
   readonly withinMs?: number;
 }
 
-/** Resolves after a time that is itself part of what is tested, never to let something happen. */
+/** Sleeps. Use it only if the delay is part of the test, never to wait for a condition. */
 export function elapse(milliseconds: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
-/** Looks again and again until something is there; fails the test where it never comes. */
+/** Polls until the result is not null. Throws on timeout. */
 export async function eventually<T>({ what, look, withinMs }: Wait<T>): Promise<T> {
   const limitMs = withinMs ?? PATIENCE_MS;
   const deadlineMs = performance.now() + limitMs;

@@ -2,23 +2,23 @@ import { createServer, type Server } from "node:net";
 import process from "node:process";
 
 /**
- * Below the ports that the kernel gives to outgoing connections: the port of a node that is down
- * for a moment must not be taken by a peer that dials.
+ * Below the ephemeral port range, so that an outgoing connection cannot take the port of a node
+ * that is restarting.
  */
 const PORT_FIRST = 20_000;
 const PORTS_A_BLOCK = 100;
 const BLOCKS = 120;
 
-/** Where this process looks first: the gate gives each file another number. */
+/** The first block to try. The test runner gives each file a different number. */
 let nextBlock = Number(process.env["TEST_PORT_BLOCK"] ?? process.pid) % BLOCKS;
 
-/** What is left of the block that this process holds. */
+/** The unused ports of this process's current block. */
 let ports: number[] = [];
 
-/** Those who ask at the same time are served one after the other. */
+/** Serializes concurrent calls. */
 let turn: Promise<unknown> = Promise.resolve();
 
-/** Listens on a port; null where somebody else does. */
+/** Returns null if the port is in use. */
 function listenOn(port: number): Promise<Server | null> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -28,8 +28,8 @@ function listenOn(port: number): Promise<Server | null> {
 }
 
 /**
- * The ports of a block that no other process has: who has one listens on its first port for as long
- * as it lives. That a port is free says little, for a node may be about to listen there.
+ * Reserves a block of ports by listening on its first port until this process exits. Finding a port
+ * free is not enough, because another test's node may be about to use it.
  */
 async function claimBlock(): Promise<number[]> {
   for (let tried = 0; tried < BLOCKS; tried += 1) {
@@ -55,11 +55,7 @@ async function take(count: number): Promise<number[]> {
   return taken;
 }
 
-/**
- * Ports on 127.0.0.1 that nobody listens on. None is given twice, also not by another process.
- *
- * @param count How many.
- */
+/** Returns free ports on 127.0.0.1. No port is returned twice, even across processes. */
 export function findFreePorts(count: number): Promise<number[]> {
   const found = turn.then(() => take(count));
   turn = found.catch(() => {});

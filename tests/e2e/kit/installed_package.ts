@@ -1,6 +1,6 @@
 /**
- * The npm package as its users have it: packed, and installed outside the checkout. Packing takes
- * most of the time of the tests that need it, so the gate does it once for all of them.
+ * Packs the npm package and installs it outside the checkout. Packing is slow, so the test runner
+ * does it once for all tests.
  *
  * @module
  */
@@ -17,23 +17,23 @@ const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
 
 const modules = join(root, "node_modules");
 
-/** What people run a program with: `npx tsx`, `deno run -A` and `bun`. */
+/** The equivalents of `npx tsx`, `deno run -A` and `bun`. */
 export const runners = {
   Node: ["node", "--import", pathToFileURL(join(modules, "tsx/dist/loader.mjs")).href],
   Deno: [join(modules, ".bin/deno"), "run", "-A"],
   Bun: [join(modules, ".bin/bun")],
 } as const;
 
-/** A folder of one test, where `import "raft"` finds the installed package. */
+/** A test's folder, in which `import "raft"` resolves to the installed package. */
 export interface Project {
   readonly path: string;
-  /** The folder above it, whose `node_modules` has the package. */
+  /** The parent folder, whose `node_modules` contains the package. */
   readonly installedIn: string;
-  /** Removes the folder, and the package where no gate installed it. */
+  /** Removes the folder, and also the package unless it is shared. */
   remove(): void;
 }
 
-/** Makes a folder in which the package is installed; by hand that takes half a minute. */
+/** Creates a project. Without the test runner's shared package, this takes about 30 s. */
 export async function createProject(): Promise<Project> {
   const shared = process.env["INSTALLED_PACKAGE"];
   const installedIn = shared ?? mkdtempSync(join(tmpdir(), "raft-package-"));
@@ -48,18 +48,18 @@ export async function createProject(): Promise<Project> {
   return { path, installedIn, remove };
 }
 
-/** Copies the examples into a folder, with what their first lines say to install. */
+/** Copies the examples and their dependency into a folder. */
 export function copyExamples(folder: string): void {
   cpSync(join(root, "examples"), folder, { recursive: true });
   cpSync(join(modules, "node-cron"), join(folder, "node_modules/node-cron"), { recursive: true });
 }
 
 /**
- * Compiles programs for Node, as `tsx` would at each start: that takes it longer than most tests.
+ * Compiles programs for Node once, because `tsx` would take seconds at every start.
  *
- * @param folder Where the programs are, and with them what they import.
- * @param programs Their paths in it.
- * @returns The folder with each `NAME.ts` as `NAME.js`.
+ * @param folder Contains the programs and their imports.
+ * @param programs Paths relative to `folder`.
+ * @returns The folder that has a `NAME.js` for each `NAME.ts`.
  */
 export function compileForNode(folder: string, programs: readonly string[]): string {
   const outdir = join(folder, "compiled");

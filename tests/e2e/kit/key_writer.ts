@@ -2,33 +2,26 @@ import assert from "node:assert/strict";
 import { type KeyValueClient, RaftError } from "../../../mod.ts";
 import { elapse, PATIENCE_MS } from "./eventually.ts";
 
-/** What the cluster said of a write. */
 interface Acknowledged {
   readonly value: string;
   readonly revision: number;
 }
 
-/** How it writes. */
 export interface KeyWriterOptions {
-  /** What all keys begin with. */
   readonly prefix: string;
-  /** So many write at the same time. */
+  /** The number of concurrent writers. */
   readonly count: number;
-  /**
-   * How long each pauses between two writes, where they are to go on but not to be many: they would
-   * take the processor from what is tested.
-   */
+  /** Each writer's pause between writes, which leaves CPU time for the code under test. */
   readonly pauseMs?: number;
 }
 
 const decoder = new TextDecoder();
 
 /**
- * Writes keys, each once and with a value of its own, until it is stopped, and records what the
- * cluster said of each. Afterwards `assertKept` compares all of it with what is there.
+ * Writes unique keys and values until it is stopped, and records each outcome. `assertKept` then
+ * compares the outcomes with the stored data.
  */
 export class KeyWriter {
-  /** The writes that were answered, by key. */
   readonly acknowledged = new Map<string, Acknowledged>();
   /** The keys of writes that were refused as not applied. */
   readonly refused = new Set<string>();
@@ -40,7 +33,7 @@ export class KeyWriter {
   #workers: Promise<void>[] = [];
   #isStopping = false;
 
-  /** Starts at once. */
+  /** Starts writing immediately. */
   constructor(store: KeyValueClient, { prefix, count, pauseMs = 0 }: KeyWriterOptions) {
     this.#store = store;
     this.#prefix = prefix;
@@ -48,16 +41,16 @@ export class KeyWriter {
     this.#workers = Array.from({ length: count }, (_, worker) => this.#work(worker));
   }
 
-  /** Starts no more writes; resolves when those under way have their outcome. */
+  /** Stops writing and waits for the writes in flight. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await Promise.all(this.#workers);
   }
 
   /**
-   * Fails unless every write is as the cluster said: acknowledged ones there, refused ones not.
+   * Asserts that acknowledged writes exist and refused writes do not.
    *
-   * @param endpoint The node to ask; whoever leads unless given.
+   * @param endpoint The node to read from. Default: the leader.
    */
   async assertKept(store: KeyValueClient, endpoint?: string): Promise<void> {
     const found = new Map<string, Acknowledged>();
@@ -84,7 +77,7 @@ export class KeyWriter {
         this.acknowledged.set(key, { value, revision });
       } catch (error) {
         if (!(error instanceof RaftError)) throw error;
-        // The test is over, and closed the client.
+        // The test has finished and closed the client.
         if (error.code === "shutdown") return;
         (error.applied === "no" ? this.refused : this.unknown).add(key);
       }

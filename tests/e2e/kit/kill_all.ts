@@ -1,9 +1,8 @@
 /**
- * SIGKILL of all nodes at once, again and again, under full load; after each the nodes start from
- * what they had made durable, and everything that was acknowledged must be there.
+ * Repeatedly kills all nodes at once under full load. After each restart, every acknowledged write
+ * must exist.
  *
- * How many writes are acknowledged before a kill follows from a seed; what the nodes do at that
- * moment does not.
+ * The seed determines the number of writes before each kill, but not the timing of the nodes.
  *
  * @module
  */
@@ -12,37 +11,33 @@ import { eventually } from "./eventually.ts";
 import { KeyWriter } from "./key_writer.ts";
 import { TestCluster } from "./test_cluster.ts";
 
-/** Small, so that kills meet snapshots, segments that begin and logs that are cut. */
+/** Small limits, so that kills hit snapshots, segment rollovers and log compaction. */
 const FLAGS = ["--snapshot-every", "5000", "--segment-bytes", "256KiB", "--trailing-entries", "50"];
-/** What was written in every such round is looked at again in the end. */
+/** The keys of every Nth round are kept and checked again at the end. */
 const KEPT_EVERY_ROUNDS = 10;
 
-/** How much is done. */
 export interface KillAllOptions {
   readonly seed: string;
   readonly rounds: number;
-  /** Writes under way at the same time. */
+  /** The number of concurrent writes. */
   readonly writes: number;
-  /** At most so many are acknowledged in a round before the kill. */
+  /** Upper bound on the acknowledged writes that a round waits for before the kill. */
   readonly acknowledgedMax: number;
-  /** Told what happens. */
   readonly say?: (line: string) => void;
 }
 
-/** What clients were told, over all rounds. */
+/** Totals over all rounds. */
 export interface KillAllReport {
   readonly rounds: number;
   readonly acknowledged: number;
   readonly refused: number;
   readonly unknown: number;
-  /** From the start of the processes until all of them listen; sorted, a round each. */
+  /** The time until all restarted nodes listen, for each round, sorted. */
   readonly startMs: readonly number[];
-  /** As the logs of the nodes tell. */
   readonly snapshotsTaken: number;
   readonly tornTails: number;
 }
 
-/** Kills and starts a cluster of its own, and fails where anything acknowledged is lost. */
 export async function runKillAll(options: KillAllOptions): Promise<KillAllReport> {
   const { seed, rounds, writes, acknowledgedMax, say } = options;
   const cluster = await TestCluster.create({ flags: FLAGS });

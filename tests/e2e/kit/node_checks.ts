@@ -4,13 +4,11 @@ import { readFileSync } from "node:fs";
 import type { TestCluster } from "./test_cluster.ts";
 import type { TestNode } from "./test_node.ts";
 
-/** The resident memory of a node. */
 export function residentBytes(node: TestNode): number {
   const status = readFileSync(`/proc/${node.process.pid}/status`, "utf8");
   return 1024 * Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)![1]);
 }
 
-/** Requires that a put works. */
 export async function assertServes(cluster: TestCluster): Promise<void> {
   const { raft, store } = await cluster.client();
   const value = crypto.randomUUID();

@@ -9,7 +9,7 @@ const AF_UNIX = 1;
 const SOCK_DGRAM = 2;
 const MSG_DONTWAIT = 0x40;
 
-/** The socket on which a service manager listens to its services; on Bun, on Linux. */
+/** The service manager's end of the sd_notify socket. Works only with Bun on Linux. */
 export class NotifySocket {
   readonly path: string;
   readonly #descriptor: number;
@@ -26,7 +26,6 @@ export class NotifySocket {
     this.#close = functions.close;
   }
 
-  /** Listens at `path`. */
   static async bind(path: string): Promise<NotifySocket> {
     const [socket, bind, receive, close] = await Promise.all([
       loadBunFunction("socket", ["int", "int", "int"]),
@@ -40,7 +39,7 @@ export class NotifySocket {
     return new NotifySocket(path, { descriptor, receive: receive!, close: close! });
   }
 
-  /** What is said next. */
+  /** Waits for the next notification. */
   next(): Promise<string> {
     const buffer = new Uint8Array(4096);
     return eventually({
@@ -52,7 +51,6 @@ export class NotifySocket {
     });
   }
 
-  /** Stops to listen. */
   close(): void {
     this.#close(this.#descriptor);
   }

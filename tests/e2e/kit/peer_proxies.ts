@@ -1,6 +1,6 @@
 /**
- * A network between the nodes that can be cut: every node is reached by a proxy, which knows by the
- * first message of a connection who dials.
+ * Simulates network partitions. Each node is behind a proxy, which identifies the dialer by the
+ * first message of a connection.
  *
  * @module
  */
@@ -8,26 +8,23 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { FrameDecoder } from "../../../src/core/wire/format/frame.ts";
 import { decodeHelloFrame } from "../../../src/core/wire/messages/hello_codec.ts";
 
-/** What a connection with TLS begins with; a frame begins with 0. */
+/** The first byte of a TLS connection. A plaintext frame starts with 0. */
 const TLS_HANDSHAKE = 0x16;
 
-/** A node behind a proxy. */
 export interface ProxyTarget {
   readonly id: number;
-  /** The port of the proxy. */
   readonly proxyPort: number;
   /** The port that the node listens on. */
   readonly port: number;
 }
 
-/** One connection by a proxy. */
 class ProxiedConnection {
   readonly #dialer: Socket;
   readonly #target: ProxyTarget;
-  /** Cuts the first message from what arrives, for it names the dialer. */
+  /** Decodes the first message, which identifies the dialer. */
   readonly #decoder = new FrameDecoder();
   readonly #arrived: Uint8Array[] = [];
-  /** 0 for a client, and for whoever encrypts; null before it has said who it is. */
+  /** 0 for a client or a TLS connection. Null until the first message arrives. */
   #dialerId: number | null = null;
   #node: Socket | null = null;
 
@@ -38,7 +35,7 @@ class ProxiedConnection {
     dialer.on("close", () => this.destroy());
   }
 
-  /** Waits for the first message, then forwards unless `isHeld` says otherwise. */
+  /** Waits for the first message, then forwards unless `isHeld` returns true. */
   start(isHeld: (connection: ProxiedConnection) => boolean): void {
     this.#dialer.on("data", (chunk: Uint8Array) => {
       if (this.#node !== null) {
@@ -65,20 +62,18 @@ class ProxiedConnection {
     return this.#dialerId === id || this.#target.id === id;
   }
 
-  /** Delivers nothing more, in both directions; what is sent meanwhile arrives later. */
+  /** Pauses delivery in both directions. Data is delayed, not dropped. */
   hold(): void {
     this.#dialer.pause();
     this.#node?.pause();
   }
 
-  /** Delivers again. */
   release(): void {
     this.#dialer.resume();
     if (this.#node !== null) this.#node.resume();
     else if (this.#dialerId !== null) this.#forward();
   }
 
-  /** Ends both sides. */
   destroy(): void {
     this.#dialer.destroy();
     this.#node?.destroy();
@@ -94,13 +89,11 @@ class ProxiedConnection {
   }
 }
 
-/** A proxy for every node. */
 export class PeerProxies {
   readonly #servers: Server[] = [];
   readonly #connections = new Set<ProxiedConnection>();
   #isolatedId: number | null = null;
 
-  /** Starts to listen; nobody is cut off. */
   static async start(targets: readonly ProxyTarget[]): Promise<PeerProxies> {
     const proxies = new PeerProxies();
     await Promise.all(targets.map((target) => proxies.#listen(target)));
@@ -108,21 +101,18 @@ export class PeerProxies {
   }
 
   /**
-   * Cuts a node off from everybody who reaches it, or is reached by it, by a proxy. A client still
-   * reaches it at the address that it listens on.
+   * Holds all proxied connections to and from a node. Clients can still reach its listen address.
    */
   isolate(id: number): void {
     this.#isolatedId = id;
     for (const connection of this.#connections) if (connection.isOf(id)) connection.hold();
   }
 
-  /** Ends the isolation. */
   heal(): void {
     this.#isolatedId = null;
     for (const connection of this.#connections) connection.release();
   }
 
-  /** Ends every connection and listens no more. */
   close(): void {
     for (const server of this.#servers) server.close();
     for (const connection of this.#connections) connection.destroy();

@@ -1,5 +1,5 @@
 /**
- * The program under test as a client: one command line, and everything that it answered.
+ * Runs `raft` commands and collects their results.
  *
  * @module
  */
@@ -15,65 +15,61 @@ import { tlsVariables } from "./tls_everywhere.ts";
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
 
 /**
- * The command that starts the program: the compiled binary, or what E2E_RAFT_COMMAND says, such as
- * `node_modules/.bin/bun cli.ts`.
+ * The compiled binary, or the value of E2E_RAFT_COMMAND, such as `node_modules/.bin/bun cli.ts`.
  */
 export const raftCommand: readonly string[] = process.env["E2E_RAFT_COMMAND"]?.split(" ") ??
   [join(root, "dist", "raft")];
 
 /**
- * Nodes wait so long before they replace a leader that they do not hear, unless a flag says less: a
- * machine that stands still for a moment elects nobody of whom the test does not know. Where the
- * process of a leader is gone, or it hands over, nobody waits for it. And a stop takes the time
- * that it needs.
+ * The long election timeout keeps a stalled machine from causing unexpected elections. It does not
+ * delay failover after a leader exits or transfers leadership. The long stop timeout lets every
+ * shutdown finish.
  */
 const timing = { RAFT_ELECTION_TIMEOUT: "10s", RAFT_STOP_TIMEOUT: `${PATIENCE_MS}ms` };
 
-/** The environment without what would change what the program does. */
+/** Returns the test environment, without inherited variables that would affect `raft`. */
 export function cleanEnvironment(): Record<string, string | undefined> {
   const kept = Object.entries(process.env)
     .filter(([name]) => !/^(?:RAFT_|BUN_|NODE_|FORCE_COLOR)/.test(name));
   return { ...Object.fromEntries(kept), NO_COLOR: "1", ...timing, ...tlsVariables };
 }
 
-/** What a command line answered. */
 export interface Answer {
   readonly words: readonly string[];
   readonly exit: number | null;
   readonly signal: string | null;
   readonly stdout: string;
-  /** The same as it came, also where it is no text. */
+  /** The raw bytes of `stdout`, which may not be text. */
   readonly stdoutBytes: Uint8Array;
   readonly stderr: string;
   readonly elapsedMs: number;
 }
 
-/** A document of `-o json`; the tests know its fields. */
+/** The parsed output of `-o json`. */
 // deno-lint-ignore no-explicit-any
 export type Json = any;
 
-/** What a command line runs with. */
 export interface RunOptions {
-  /** What it reads; nothing unless told. */
+  /** Standard input. Default: empty. */
   readonly input?: string | Uint8Array;
-  /** The folder that it works in. */
+  /** The working directory. */
   readonly folder?: string;
-  /** Variables on top of the clean environment. */
+  /** Variables added to the clean environment. */
   readonly environment?: Readonly<Record<string, string>>;
-  /** Another program than the one under test. */
+  /** A program to run instead of `raft`. */
   readonly command?: readonly string[];
 }
 
-/** Commands that end when they have an answer. On a busy machine that may take a while. */
+/** Commands that wait for a response. They get a long timeout, as the machine may be busy. */
 const PATIENT = new RegExp(
   "^(?:put|get|del|incr|ls|txn|import|export|shell|bench|propose|query|quota|history|access|" +
     "lease|wait|transfer|member|drain|undrain|snapshot|leader|status|health)$",
 );
 
-/** For shells that run such commands. */
+/** The long timeout, also for shells that run these commands. */
 export const patientVariables = { RAFT_TIMEOUT: `${PATIENCE_MS}ms` };
 
-/** Starts a command line without waiting for it; `input` stays open and empty. */
+/** Starts a command without waiting for it. Its standard input stays open. */
 export function startRaft(
   words: readonly string[],
   { folder, environment, command = raftCommand }: Omit<RunOptions, "input"> = {},
@@ -89,14 +85,14 @@ export function startRaft(
   });
 }
 
-/** Runs a command line to its end, whatever that is. */
+/** Runs a command until it exits, with any exit code. */
 export function runRaft(words: readonly string[], options: RunOptions = {}): Promise<Answer> {
   const child = startRaft(words, options);
   child.endInput(options.input);
   return answerOf(child, words);
 }
 
-/** What a process that runs with these words has answered in the end. */
+/** Waits until the process exits and returns its result. */
 export async function answerOf(child: OwnProcess, words: readonly string[]): Promise<Answer> {
   const startMs = performance.now();
   const { code, signal } = await child.ended;
@@ -112,24 +108,22 @@ export async function answerOf(child: OwnProcess, words: readonly string[]): Pro
   };
 }
 
-/** An answer as lines, for messages of failures. */
 export function describeAnswer({ words, exit, signal, stdout, stderr, elapsedMs }: Answer): string {
   const ended = `exit ${exit ?? signal} after ${Math.round(elapsedMs)} ms`;
   return `raft ${words.join(" ")}: ${ended}\n${stdout}${stderr}`;
 }
 
-/** Fails unless the command line ended with this code. */
 export function assertExit(answer: Answer, exit: number): void {
   assert.equal(answer.exit, exit, describeAnswer(answer));
 }
 
-/** The document on standard output of a command line that has to succeed. */
+/** Asserts that the command succeeded and returns its parsed standard output. */
 export function documentOf(answer: Answer): Json {
   assertExit(answer, 0);
   return JSON.parse(answer.stdout);
 }
 
-/** The `error` of the document on standard error of a command line that has to fail. */
+/** Asserts that the command failed and returns the JSON `error` from standard error. */
 export function errorOf(answer: Answer): Json {
   assert.notEqual(answer.exit, 0, describeAnswer(answer));
   assert.equal(answer.stdout, "", `An error is not data:\n${describeAnswer(answer)}`);

@@ -1,16 +1,7 @@
 /**
- * One running cluster for all test files of a process that only read and write keys, each test
- * under a prefix of its own. The first test starts it, and it ends with the process. It has one
- * node, which shows the same as three, and which nobody deposes.
- *
- * @example
- * ```ts ignore
- * describe("raft get", () => {
- *   itWithKeys("prints what was put", async ({ cluster, prefix }) => {
- *     assertExit(await cluster.run(["put", `${prefix}key`, "value"]), 0);
- *   });
- * });
- * ```
+ * A cluster shared by all tests in a process that only read and write keys, each under its own
+ * prefix. The first test starts it, and it stops with the process. It has a single node, so the
+ * leader never changes.
  *
  * @module
  */
@@ -21,24 +12,23 @@ import { it } from "node:test";
 import { TEST_TIMEOUT_MS } from "./eventually.ts";
 import { TestCluster } from "./test_cluster.ts";
 
-/** What a test may do with a cluster that others use as well: ask it. */
+/** The methods that are safe to call on a shared cluster. */
 type SharedCluster = Pick<
   TestCluster,
   "client" | "document" | "endpoints" | "feed" | "run" | "shell" | "variables"
 >;
 
-/** What a test is given. */
 export interface KeyPlace {
   readonly cluster: SharedCluster;
-  /** Whatever begins with it is this test's alone, be it a key or the name of a lock. */
+  /** Keys and lock names with this prefix belong to this test only. */
   readonly prefix: string;
   /** An empty folder. */
   readonly folder: string;
-  /** The directory of the node, for commands that read it beside the node. */
+  /** The node's data directory, for commands that read it while the node runs. */
   readonly dataPath: string;
 }
 
-/** Segments that a few writes fill, so that the log is compacted. */
+/** Small segments, so that a few writes cause log compaction. */
 const flags = ["--segment-bytes", "64KiB", "--trailing-entries", "10"];
 
 let shared: Promise<TestCluster> | null = null;
@@ -52,19 +42,19 @@ async function startCluster(): Promise<TestCluster> {
 }
 
 /**
- * Has a folder removed when this process is gone, however it ended: by a process that waits for the
- * end of its input. The nodes wait for theirs, and may write until then.
+ * Removes a folder after this process exits for any reason, using a helper that waits for the end
+ * of its input. The helper retries, because the nodes may still be writing.
  */
 function removeAtEnd(folder: string): void {
   const script = 'cat; until rm -rf "$0"; do sleep 0.1; done';
   const stdio = ["pipe", "ignore", "ignore"] as const;
-  // In a group of its own, which Ctrl-C does not reach.
+  // Use a separate process group, which Ctrl-C does not reach.
   spawn("sh", ["-c", script, folder], { stdio: [...stdio], detached: true }).unref();
 }
 
 /**
- * A test that reads and writes keys in the cluster that this process shares. It may grant leases
- * and take locks; the nodes, the members and what concerns every key it leaves alone.
+ * Defines a test on the shared cluster. The test may use keys, leases and locks, but must not
+ * change nodes, membership or anything that affects all keys.
  */
 export function itWithKeys(name: string, body: (place: KeyPlace) => Promise<void>): void {
   it(name, { timeout: TEST_TIMEOUT_MS }, async () => {

@@ -1,5 +1,5 @@
 /**
- * Small disks of their own for nodes: ext4 in a file, mounted where the node has its data.
+ * Small ext4 disks, each in an image file that is mounted at a node's data directory.
  *
  * @module
  */
@@ -23,7 +23,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { needsTool, sayNeed } from "../../kit/tools.ts";
 
-/** Room that nobody counts on is taken in ever smaller pieces. */
+/** The disk is filled with ever smaller writes, so that no space is left. */
 const PIECES_BYTES = [1024 * 1024, 64 * 1024, 4096, 512];
 
 function run(command: string, ...words: string[]): string | null {
@@ -38,11 +38,10 @@ function check(failure: string | null): void {
 
 interface SmallDiskOptions {
   readonly mebibytes: number;
-  /** Whether it has a journal and blocks of 4 KiB, as people's disks do. */
+  /** Whether the disk has a journal and 4 KiB blocks, like a typical disk. */
   readonly isOrdinary?: boolean;
 }
 
-/** A mounted disk. */
 export class SmallDisk {
   readonly #path: string;
 
@@ -50,7 +49,7 @@ export class SmallDisk {
     this.#path = path;
   }
 
-  /** Makes a disk in the file `PATH.image`, and mounts it at `path`; or says why it cannot. */
+  /** Creates `PATH.image` and mounts it at `path`. Returns an error message on failure. */
   static tryMount(
     path: string,
     { mebibytes, isOrdinary = false }: SmallDiskOptions,
@@ -59,24 +58,22 @@ export class SmallDisk {
     writeFileSync(image, "");
     truncateSync(image, mebibytes * 1024 * 1024);
     mkdirSync(path, { recursive: true });
-    // Nothing is kept back for a privileged user, who may run the tests.
-    // Few inodes are soon taken.
+    // Reserve no blocks for root, who may run the tests. Few inodes are quick to exhaust.
     const scant = ["-m", "0", "-N", "128", "-O", "^has_journal"];
-    // What the kernel would prepare later would count as written.
+    // Disable lazy initialization, whose later writes would distort the counters.
     const ordinary = ["-b", "4096", "-E", "lazy_itable_init=0,lazy_journal_init=0"];
     const made = run("mkfs.ext4", "-q", ...(isOrdinary ? ordinary : scant), image);
     const mounted = made ?? run("mount", "-o", "loop", image, path);
     return mounted === null ? new SmallDisk(path) : mounted;
   }
 
-  /** Mounts a disk that must be possible. */
   static mount(path: string, options: SmallDiskOptions): SmallDisk {
     const disk = SmallDisk.tryMount(path, options);
     assert(typeof disk !== "string", `Cannot mount a disk: ${disk}`);
     return disk;
   }
 
-  /** What its device has done: the file system's own writes count too. */
+  /** Block device statistics, which include the file system's own writes. */
   get counters(): { readonly writtenBytes: number; readonly flushes: number } {
     const { dev } = statSync(this.#path);
     const device = `${(dev >> 8) & 0xfff}:${(dev & 0xff) | ((dev >> 12) & 0xfff00)}`;
@@ -84,7 +81,6 @@ export class SmallDisk {
     return { writtenBytes: Number(fields[6]) * 512, flushes: Number(fields[15]) };
   }
 
-  /** Takes every byte that is free. */
   fill(): void {
     const ballast = openSync(this.#ballast, "a");
     try {
@@ -97,24 +93,23 @@ export class SmallDisk {
     }
   }
 
-  /** Takes every inode that is free, and no byte to speak of. */
+  /** Uses up all free inodes, but almost no space. */
   takeInodes(): void {
     mkdirSync(this.#ballast);
     const { ffree } = statfsSync(this.#path);
     for (let name = 0; name < ffree; name += 1) writeFileSync(join(this.#ballast, `${name}`), "");
   }
 
-  /** Gives it back. */
+  /** Undoes `fill` or `takeInodes`. */
   free(): void {
     rmSync(this.#ballast, { recursive: true });
   }
 
-  /** Allows no more writes. */
   makeReadOnly(): void {
     check(run("mount", "-o", "remount,ro", this.#path));
   }
 
-  /** Ends it; who uses it must have ended before. */
+  /** All processes that use the disk must have exited. */
   unmount(): void {
     check(run("umount", this.#path));
   }
@@ -124,7 +119,7 @@ export class SmallDisk {
   }
 }
 
-/** Writes as much of `piece` as there is room for; whether that was all. */
+/** Returns false if `chunk` did not fit completely. */
 function isWritten(descriptor: number, piece: Uint8Array): boolean {
   try {
     return writeSync(descriptor, piece) === piece.length;
@@ -134,7 +129,7 @@ function isWritten(descriptor: number, piece: Uint8Array): boolean {
   }
 }
 
-/** Why tests that mount a disk are skipped, or false. */
+/** The reason to skip tests that mount a disk, or false. */
 export const mountSkip: string | false = (() => {
   const missing = needsTool("mkfs.ext4", "mount", "umount");
   if (missing !== false) return missing;

@@ -1,8 +1,8 @@
 /**
- * strace(1) on nodes that run: to see system calls with their times, or to make them fail.
+ * Attaches strace(1) to running nodes, to time system calls or to make them fail.
  *
- * The clock of the times is the same for all processes, and a traced thread stands still while its
- * call is noted: a call that ended before another began in these notes did so in fact.
+ * All processes share one clock, and a thread is paused while its call is recorded. So the order of
+ * calls in the traces is their real order.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import { eventually } from "./eventually.ts";
 import { OwnProcess } from "./own_process.ts";
 import type { TestNode } from "./test_node.ts";
 
-/** Why tests that need strace are skipped, or false. */
+/** The reason to skip tests that need strace, or false. */
 export const straceSkip: string | false = (() => {
   const missing = needsTool("strace");
   if (missing !== false) return missing;
@@ -26,19 +26,17 @@ export const straceSkip: string | false = (() => {
 /** A system call that returned. */
 export interface SystemCall {
   readonly name: string;
-  /** Its arguments as strace prints them, descriptors with what they are. */
+  /** The arguments as strace prints them. Descriptors include their path or socket. */
   readonly arguments: string;
   readonly result: number;
-  /** When it began and ended, in seconds. */
   readonly startSeconds: number;
   readonly endSeconds: number;
 }
 
-/** What to trace. */
 export interface StraceOptions {
   /** The system calls, such as `fdatasync,write`. */
   readonly calls: string;
-  /** What is done to them, such as `fdatasync:error=EIO`. */
+  /** The fault to inject, such as `fdatasync:error=EIO`. */
   readonly inject?: string;
 }
 
@@ -49,7 +47,7 @@ let count = 0;
 
 /** A running trace of all threads of a node. */
 export class Strace {
-  /** The files of the threads are this path, a dot and the id of the thread. */
+  /** Each thread's trace is in the file `PATH.THREAD_ID`. */
   readonly #path: string;
   readonly #process: OwnProcess;
 
@@ -80,18 +78,18 @@ export class Strace {
     return new Strace(path, process);
   }
 
-  /** Lets the node go on untraced; where it has ended, waits for the rest of the notes. */
+  /** Stops tracing and waits until the trace is completely written. */
   async detach(): Promise<void> {
     this.#process.signal("SIGINT");
     await this.#process.ended;
   }
 
-  /** Ends the trace also where it delays a call, and may lose its last notes. */
+  /** Kills strace, even while it delays a call. The end of the trace may be lost. */
   async abandon(): Promise<void> {
     await this.#process.kill();
   }
 
-  /** The calls that returned, by their beginning; complete once the trace has ended. */
+  /** The calls that returned, sorted by start time. Complete only after tracing ends. */
   get calls(): SystemCall[] {
     const folder = dirname(this.#path);
     const prefix = `${basename(this.#path)}.`;

@@ -1,14 +1,6 @@
 /**
- * Clusters of real nodes on loopback ports, in a temporary folder, cleaned up whatever happens.
- *
- * @example
- * ```ts ignore
- * describeCluster({ name: "a cluster", nodeCount: 3 }, (clusterIt) => {
- *   clusterIt("answers", async (cluster) => {
- *     assertExit(await cluster.run(["put", "key", "value"]), 0);
- *   });
- * });
- * ```
+ * Clusters of real node processes on loopback ports, in a temporary folder. Define tests with
+ * `describeCluster` or `itWithCluster`, which always clean up.
  *
  * @module
  */
@@ -35,40 +27,34 @@ import { plainVariables, tlsOption } from "./tls_everywhere.ts";
 
 const LOG_LINES_SHOWN_MAX = 30;
 
-/** How long one of several questions after the same may take. */
+/** The timeout of each attempt while polling the cluster. */
 const ASK_MS = 30_000;
 
-/** Nodes of tests: at rest, heartbeats are what they take of the processor. */
+/** Slow heartbeats, which reduce the CPU use of idle nodes. */
 const calmVariables = { RAFT_HEARTBEAT: "300ms" };
 
-/** How a cluster is made. */
 export interface ClusterOptions {
-  /** 3 unless told. */
+  /** Default: 3. */
   readonly nodeCount?: number;
-  /** More flags of every `raft start`. */
+  /** Extra flags for every `raft start`. */
   readonly flags?: readonly string[];
-  /** Variables of every node. */
+  /** Environment variables for every node. */
   readonly variables?: Readonly<Record<string, string>>;
-  /** What the command line of every node begins with. */
+  /** A wrapper command for every node. */
   readonly prefix?: readonly string[];
-  /**
-   * Whether the nodes reach each other by proxies, see `isolate`. They read who dials, so such a
-   * cluster is plain.
-   */
+  /** Connects the nodes through proxies, for `isolate`. Implies `isPlain`. */
   readonly isProxied?: boolean;
-  /** Whether it speaks plainly also where all tests use TLS: the test looks at the bytes. */
+  /** Disables TLS even with `E2E_TLS=1`, for tests that inspect the bytes. */
   readonly isPlain?: boolean;
 }
 
-/** The library's client, and its store. */
 interface TestClient {
   readonly raft: RaftClient;
   readonly store: KeyValueClient;
 }
 
-/** A cluster of processes. */
 export class TestCluster {
-  /** The folder with the nodes' files; a test may put its own there. */
+  /** Contains the nodes' files. A test may add its own. */
   readonly folder: string;
   readonly nodes: readonly TestNode[];
   readonly #proxies: PeerProxies | null;
@@ -89,7 +75,7 @@ export class TestCluster {
     this.#isPlain = isPlain;
   }
 
-  /** Makes a cluster of which no node runs. */
+  /** Creates a cluster without starting its nodes. */
   static async create(options: ClusterOptions = {}): Promise<TestCluster> {
     const { nodeCount = 3, flags = [], variables, prefix = [], isProxied = false } = options;
     const isPlain = options.isPlain ?? isProxied;
@@ -116,43 +102,40 @@ export class TestCluster {
     return new TestCluster(folder, { nodes, proxies, isPlain });
   }
 
-  /** What a command needs besides, to be understood by the nodes. */
+  /** The environment variables that a command needs to connect. */
   get variables(): Readonly<Record<string, string>> {
     return this.#isPlain ? plainVariables : {};
   }
 
-  /** Every address. */
   get endpoints(): string[] {
     return this.nodes.map(({ address }) => address);
   }
 
-  /** The node with this id. */
   node(id: number): TestNode {
     const node = this.nodes.find((candidate) => candidate.id === id);
     assert(node !== undefined, `there is no node ${id}`);
     return node;
   }
 
-  /** Every node but this one. */
   others(node: TestNode): TestNode[] {
     return this.nodes.filter(({ id }) => id !== node.id);
   }
 
-  /** Starts every node that does not run, and waits until one leads. */
+  /** Starts all stopped nodes and waits for a leader. */
   async start(): Promise<void> {
     const down = this.nodes.filter((node) => !node.isRunning);
     await Promise.all(down.map((node) => node.start()));
     await this.leader();
   }
 
-  /** Runs a command line against all nodes, or those that are named. */
+  /** Runs a command against the given endpoints, by default all nodes. */
   run(words: readonly string[], endpoints = this.endpoints): Promise<Answer> {
     return runRaft([...words, "--endpoints", endpoints.join(",")], {
       environment: this.variables,
     });
   }
 
-  /** Runs a command line against all nodes that reads `input`. */
+  /** Runs a command against all nodes, with `input` as standard input. */
   feed(input: string | Uint8Array, words: readonly string[]): Promise<Answer> {
     return runRaft([...words, "--endpoints", this.endpoints.join(",")], {
       input,
@@ -161,10 +144,9 @@ export class TestCluster {
   }
 
   /**
-   * Runs a script of bash in which `raft` is the program under test and asks this cluster.
+   * Runs a bash script in which `raft` is the program under test and uses this cluster.
    *
-   * @param script Its standard input is empty.
-   * @param folder Where it runs; that of the tests unless told.
+   * @param folder The working directory. Default: that of the tests.
    */
   shell(script: string, folder?: string): Promise<Answer> {
     const programs = join(this.folder, "bin");
@@ -183,20 +165,19 @@ export class TestCluster {
     return runRaft(["-c", script], { command: ["bash"], environment, ...place });
   }
 
-  /** The document of a command line that has to succeed. */
+  /** Runs a command that must succeed and returns its parsed JSON output. */
   async document(words: readonly string[]): Promise<Json> {
     return documentOf(await this.run([...words, "-o", "json"]));
   }
 
-  /** The document of `raft status`. */
   status(): Promise<Json> {
     return this.document(["status"]);
   }
 
   /**
-   * The leader, as soon as there is one that a quorum has confirmed.
+   * Waits for a leader that a quorum has confirmed.
    *
-   * @param former A node that does not count.
+   * @param former A previous leader to ignore.
    */
   async leader(former?: TestNode): Promise<TestNode> {
     const id = await this.#ask(
@@ -204,7 +185,7 @@ export class TestCluster {
       async ({ raft, store }) => {
         const leader = await raft.leader();
         if (leader.id === former?.id) return null;
-        // Only a leader that reaches a quorum can answer a read.
+        // Only a leader that reaches a quorum can serve a read.
         await store.get("no-such-key");
         return leader.id;
       },
@@ -213,9 +194,8 @@ export class TestCluster {
   }
 
   /**
-   * Has this node lead. Who leads first is a matter of who formed last, and wherever the machine
-   * stands still for an election timeout another one is elected: so a test that needs a certain
-   * leader asks for it, again where it must, and has to hold if that one is deposed later.
+   * Transfers leadership to this node. A stalled machine can cause an election at any time, so the
+   * test must still pass if the node loses leadership later.
    */
   async lead(node: TestNode): Promise<void> {
     await this.#ask(`node ${node.id} to lead`, async ({ raft }) => {
@@ -225,7 +205,7 @@ export class TestCluster {
     });
   }
 
-  /** Resolves when all nodes answer and have everything that is committed. */
+  /** Waits until all nodes are reachable and have all committed entries. */
   async caughtUp(): Promise<void> {
     await this.#ask("every node to have what is committed", async ({ raft }) => {
       const { address } = await raft.leader();
@@ -235,21 +215,18 @@ export class TestCluster {
     });
   }
 
-  /**
-   * Asks again and again until there is an answer: by a client of this process, for each command
-   * line would take more of the processor than the nodes do.
-   */
+  /** Polls with an in-process client, because CLI commands would use more CPU than the nodes. */
   async #ask<T>(what: string, question: (client: TestClient) => Promise<T | null>): Promise<T> {
     const client = await this.#connect(this.endpoints, ASK_MS);
     try {
-      // What a cluster in trouble refuses is asked again.
+      // Retry on errors, because the cluster may be temporarily unavailable.
       return await eventually({ what, look: () => question(client).catch(() => null) });
     } finally {
       client.raft.close();
     }
   }
 
-  /** The library's client in this process; closed with the cluster. */
+  /** Returns an in-process client, which is closed with the cluster. */
   async client(endpoints = this.endpoints): Promise<TestClient> {
     const client = await this.#connect(endpoints, PATIENCE_MS);
     this.#clients.push(client.raft);
@@ -265,18 +242,16 @@ export class TestCluster {
     return { raft, store: new KeyValueClient(raft) };
   }
 
-  /** Cuts a node off from the others; only clients that know where it listens reach it. */
+  /** Partitions a node from its peers. Clients can still reach its listen address. */
   isolate(node: TestNode): void {
     assert(this.#proxies !== null, "the cluster has no proxies");
     this.#proxies.isolate(node.id);
   }
 
-  /** Lets all nodes reach each other again. */
   heal(): void {
     this.#proxies?.heal();
   }
 
-  /** Prints the last lines of every log. */
   showLogs(): void {
     for (const { id, log } of this.nodes) {
       const lines = log.trimEnd().split("\n").slice(-LOG_LINES_SHOWN_MAX);
@@ -284,7 +259,6 @@ export class TestCluster {
     }
   }
 
-  /** Ends every process and removes the folder. */
   async dispose(): Promise<void> {
     for (const client of this.#clients) client.close();
     const running = this.nodes.filter((node) => node.isRunning);
@@ -294,22 +268,18 @@ export class TestCluster {
   }
 }
 
-/** A test that is given the cluster. */
 export type ClusterIt = (name: string, body: (cluster: TestCluster) => Promise<void>) => void;
 
 /**
- * A group of tests that share a running cluster, one after the other. Every test leaves it as it
- * found it: all nodes run. Shows the logs of the nodes where a test fails.
- *
- * @param options The name of the group, and the cluster.
- * @param register Registers the tests.
+ * Defines a group of tests that run in sequence on one running cluster. Each test must leave all
+ * nodes running. Prints the node logs if a test fails.
  */
 export function describeCluster(
   options: ClusterOptions & { readonly name: string; readonly skip?: string | false },
   register: (clusterIt: ClusterIt) => void,
 ): void {
   const { skip = false } = options;
-  // The tests are skipped one by one: of a group that is skipped as a whole Bun reports nothing.
+  // Skip each test separately, because Bun does not report a skipped group.
   describe(options.name, () => {
     let cluster: TestCluster | null = null;
 
@@ -318,7 +288,7 @@ export function describeCluster(
       const created = await TestCluster.create({ variables: calmVariables, ...options });
       try {
         await showingLogs(created, () => created.start());
-        // Where it does not start, the tests fail at once.
+        // If the start fails, `cluster` stays null and the tests fail immediately.
         cluster = created;
       } finally {
         if (cluster === null) await created.dispose();
@@ -344,12 +314,7 @@ export function describeCluster(
   });
 }
 
-/**
- * A test with a cluster of its own, of which no node runs when the test begins.
- *
- * @param options The name of the test, and the cluster.
- * @param body The test.
- */
+/** Defines a test with its own cluster. The test must start the nodes. */
 export function itWithCluster(
   options: ClusterOptions & { readonly name: string; readonly skip?: string | false },
   body: (cluster: TestCluster) => Promise<void>,
@@ -365,7 +330,6 @@ export function itWithCluster(
   });
 }
 
-/** Runs `body`, and prints the logs of the nodes where it fails. */
 async function showingLogs(
   cluster: TestCluster,
   body: (cluster: TestCluster) => Promise<void>,

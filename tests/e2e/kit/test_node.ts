@@ -6,32 +6,31 @@ import { type Ending, OwnProcess, type SignalName } from "./own_process.ts";
 import { cleanEnvironment, raftCommand } from "./run_raft.ts";
 import { tlsVariablesOf } from "./tls_everywhere.ts";
 
-/** Fails unless a node has ended in good order, after SIGTERM or SIGINT. */
+/** Asserts that a node exited cleanly after SIGTERM or SIGINT. */
 export function assertStopped(ending: Ending, log: string): void {
   assert.deepEqual(ending, { code: 0, signal: null }, log);
 }
 
-/** What a node is. */
 export interface TestNodeOptions {
   readonly id: number;
   readonly address: string;
-  /** The folder of the test; the node's files are `ID`, `ID.log` and `ID.ready` in it. */
+  /** Contains the node's files: `ID`, `ID.log` and `ID.ready`. */
   readonly folder: string;
-  /** Flags of `raft start` besides id, data and where to listen. */
+  /** Flags for `raft start`, other than the id, data directory and listen address. */
   readonly flags: readonly string[];
-  /** What the command line begins with, such as words that limit what the process may have. */
+  /** A wrapper command, for example one that sets resource limits. */
   readonly prefix?: readonly string[];
-  /** Variables on top of the clean environment. */
+  /** Variables added to the clean environment. */
   readonly variables?: Readonly<Record<string, string>>;
 }
 
-/** A node of a test: `raft start` as a process that can be stopped, killed and started again. */
+/** A `raft start` process that a test can stop, kill and restart. */
 export class TestNode {
   readonly id: number;
   readonly address: string;
   readonly dataPath: string;
   readonly logPath: string;
-  /** The program that it is started with from now on. */
+  /** The program to use for future starts. */
   command: readonly string[] = raftCommand;
   readonly #readyPath: string;
   readonly #flags: readonly string[];
@@ -39,7 +38,6 @@ export class TestNode {
   readonly #variables: Readonly<Record<string, string>>;
   #process: OwnProcess | null = null;
 
-  /** Creates a node that does not run. */
   constructor({ id, address, folder, flags, prefix = [], variables = {} }: TestNodeOptions) {
     this.id = id;
     this.address = address;
@@ -51,23 +49,23 @@ export class TestNode {
     this.#variables = variables;
   }
 
-  /** The process of its last start. */
+  /** The most recently started process. */
   get process(): OwnProcess {
     assert(this.#process !== null, `node ${this.id} was never started`);
     return this.#process;
   }
 
-  /** Whether its process exists, be it stopped or not. */
+  /** True until the process exits, even while it is paused by SIGSTOP. */
   get isRunning(): boolean {
     return this.#process?.isRunning ?? false;
   }
 
-  /** Everything that it has logged, over all its starts. */
+  /** The log of all runs of this node. */
   get log(): string {
     return existsSync(this.logPath) ? readFileSync(this.logPath, "utf8") : "";
   }
 
-  /** Starts it with more flags than it always has, and does not wait. */
+  /** Starts the node with these extra flags, without waiting. */
   spawn(flags: readonly string[] = []): OwnProcess {
     return this.#spawn(["--listen", this.address, ...this.#flags, ...flags]);
   }
@@ -89,7 +87,7 @@ export class TestNode {
     return this.#process;
   }
 
-  /** Resolves when it listens; fails the test where it ends instead. */
+  /** Waits until the node listens. Fails if it exits first. */
   async ready(): Promise<void> {
     await eventually({
       what: `node ${this.id} to be ready`,
@@ -100,29 +98,27 @@ export class TestNode {
     });
   }
 
-  /** Starts it and waits until it listens. */
+  /** Starts the node and waits until it listens. */
   async start(flags: readonly string[] = []): Promise<void> {
     this.spawn(flags);
     await this.ready();
   }
 
-  /** Starts it with its id, its data directory and these flags alone; waits until it listens. */
+  /** Like `start`, but omits the listen address and the flags given to the constructor. */
   async startAgain(flags: readonly string[] = []): Promise<void> {
     this.#spawn(flags);
     await this.ready();
   }
 
-  /** Kills it as a crash would. */
   async kill(): Promise<void> {
     await this.process.kill();
   }
 
-  /** Sends it a signal. */
   signal(name: SignalName): void {
     this.process.signal(name);
   }
 
-  /** Stops it in good order. */
+  /** Stops the node gracefully. */
   stop(): Promise<Ending> {
     this.signal("SIGTERM");
     return this.process.ended;

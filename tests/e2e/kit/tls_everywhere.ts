@@ -1,6 +1,6 @@
 /**
- * With `E2E_TLS=1` every node and every command of the tests proves who it is: the certificates are
- * made once a process, and found by the environment. Whoever means to speak plainly says so.
+ * With `E2E_TLS=1`, all nodes and commands use mutual TLS unless a test opts out. The certificates
+ * are created once per process and passed through the environment.
  *
  * @module
  */
@@ -17,20 +17,20 @@ const OWN_CERTIFICATES = 9;
 
 const directory = process.env["E2E_TLS"] === "1" ? await makeCertificates() : null;
 
-/** Variables that have a command use TLS where the tests do. */
+/** Variables that make a command use TLS if `E2E_TLS=1`. */
 export const tlsVariables: Readonly<Record<string, string>> = directory === null
   ? {}
   : { RAFT_TLS_DIR: directory };
 
-/** Variables that have a command speak plainly, whatever the tests do. */
+/** Variables that disable TLS for a command. */
 export const plainVariables: Readonly<Record<string, string>> = { RAFT_TLS_DIR: "" };
 
-/** The same for a program that uses the library. */
+/** The equivalent of `tlsVariables` for the library. */
 export const tlsOption: { readonly tls?: { readonly directory: string } } = directory === null
   ? {}
   : { tls: { directory } };
 
-/** The variables of a node, which has a certificate of its own. */
+/** Variables that select a node's own certificate. */
 export function tlsVariablesOf(id: number): Readonly<Record<string, string>> {
   if (directory === null || id > OWN_CERTIFICATES) return tlsVariables;
   return { RAFT_TLS_DIR: join(directory, String(id)) };
@@ -39,7 +39,7 @@ export function tlsVariablesOf(id: number): Readonly<Record<string, string>> {
 async function makeCertificates(): Promise<string> {
   const made = mkdtempSync(join(tmpdir(), "raft-e2e-tls-"));
   process.once("exit", () => rmSync(made, { recursive: true, force: true }));
-  // Loaded where it is needed alone: it is a third of what a test file loads.
+  // Import lazily, because this module is a third of all that a test file loads.
   const { TestAuthority } = await import("./certificates.ts");
   const authority = await TestAuthority.create();
   await authority.client(made, "tests");

@@ -4,20 +4,16 @@ import { join } from "node:path";
 import { OwnProcess } from "./own_process.ts";
 import { cleanEnvironment, raftCommand } from "./run_raft.ts";
 
-/** A folder and the nodes that a test started in it, each with words of its own. */
+/** A temporary folder in which a test starts nodes with arbitrary arguments. */
 export class Workbench {
   readonly folder = mkdtempSync(join(tmpdir(), "raft-e2e-"));
   readonly #processes: OwnProcess[] = [];
 
-  /** A path in the folder. */
   path(name: string): string {
     return join(this.folder, name);
   }
 
-  /**
-   * Starts `raft start` with these words in the folder; `name` names its log, and `variables` are
-   * added to its environment.
-   */
+  /** Runs `raft start` in the folder, with its log in `NAME.log`. */
   start(
     name: string,
     words: readonly string[],
@@ -33,13 +29,11 @@ export class Workbench {
     return process;
   }
 
-  /** What the nodes of this name have logged. */
   log(name: string): string {
     const path = this.path(`${name}.log`);
     return existsSync(path) ? readFileSync(path, "utf8") : "";
   }
 
-  /** Kills what runs and removes the folder. */
   async dispose(): Promise<void> {
     await Promise.all(this.#processes.map((process) => process.kill()));
     rmSync(this.folder, { recursive: true, force: true });
