@@ -1,5 +1,5 @@
 /**
- * Certificates: those that the other side of a connection shows, and files that people give.
+ * Fuzz targets for peer certificates and certificate files.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { readPeerCertificate } from "../../src/base/runtime/shared/peer_certific
 import { readPem } from "../../src/core/transport/pem_file.ts";
 import type { Target } from "./fuzzer.ts";
 
-/** A certificate for `node-2` with names, addresses and uses; nobody has its key. */
+/** A certificate for `node-2` with names, addresses and key usages. Its key was discarded. */
 const sample = Buffer.from(
   "MIICMDCCAdWgAwIBAgIUA4UPI/TYhPHl6zlM4SqiKrs56R8wCgYIKoZIzj0EAwIwQjENMAsGA1UECgwEcHJv" +
     "ZDEPMA0GA1UECwwGd3JpdGVyMQ8wDQYDVQQLDAZyZWFkZXIxDzANBgNVBAMMBm5vZGUtMjAgFw0yNjEyMjIw" +

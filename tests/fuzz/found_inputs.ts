@@ -1,28 +1,28 @@
 /**
- * Inputs that a decoder once did not bear, as small as they became. What scripts/fuzz.ts finds is
- * added here, with a word on what was wrong.
+ * Minimized regression inputs for the decoders. Add each input that scripts/fuzz.ts finds, with a
+ * comment on what is wrong with it.
  *
  * @module
  */
 
-/** The name of a target, and an input for it in base64. */
+/** Pairs of a target name and a base64 input. */
 export const foundInputs: readonly (readonly [target: string, input: string])[] = [
-  // A watch answer that names a request beyond 2^53.
+  // A watch response whose request id is above 2^53.
   [
     "client-message",
     "AAAAAAoAAAAAAAAAAgABADNx8uYVAAAACQAAAAAAAAAAAAAAAQACAAMAAAAAAAAABQAAAIIAAAAJAAAA" +
     "OgAAADEVAAAACQABAIYMsTEVAAAACQABAIYMsQ==",
   ],
-  // Text that is no base64, where base64 is announced.
+  // Invalid base64 in a field that is declared as base64.
   ["transaction-json", "eyJ0aGVuIjpbeyJnZXQiOiI9Iiwia2V5RW5jb2RpbmciOiJiYXNlNjQifV19"],
-  // A field that every object has.
+  // The property `constructor`, which every object inherits.
   ["field-path", "Y29uc3RydWN0b3I="],
-  // A segment whose header says that it begins at index 0.
+  // A segment whose header has a first index of 0.
   [
     "log-segment",
     "cmFmdC1sb2cBAAAAAkXc39pjriusraeaJl1DoO4w+AAAAAAAAAAAAAAAAAAAAAAAAAAAAAEAAAAAAAE=",
   ],
-  // A certificate with an address of 15 bytes, as an authority may well sign it.
+  // A certificate with a 15-byte IP address, which a CA might sign.
   [
     "peer-certificate",
     "MCIwIKMeMBwwGgYDVR0RBBMwEYcPAAECAwQFBgcICQoLDA0O",

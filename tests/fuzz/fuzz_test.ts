@@ -1,7 +1,4 @@
-/**
- * Every decoder of ours that bytes from outside reach, with inputs that are nearly right. `npm run
- * fuzz` goes on for as long as told.
- */
+/** Fuzzes every decoder that reads external input. Use `npm run fuzz` for longer runs. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
@@ -11,7 +8,7 @@ import { foundInputs } from "./found_inputs.ts";
 import { fuzz, Fuzzer, type Target } from "./fuzzer.ts";
 import { targets } from "./targets.ts";
 
-/** A decoder with a mistake: it trusts what the input says of itself. */
+/** A decoder with a deliberate bug. */
 const careless: Target = {
   name: "careless",
   samples: () => [Uint8Array.of(0, 1, 2, 3, 4, 5, 6, 7)],

@@ -1,13 +1,10 @@
 /**
- * Feeds decoders with inputs that are nearly right, and says what is wrong with what they do.
+ * A mutation fuzzer for decoders. The seed, target name and input number determine each input, on
+ * every runtime.
  *
- * Each input follows from the seed, the name of the target and its number, on every runtime alike:
- * those three are all that is needed to have it again.
- *
- * A decoder returns, or throws an error that it may throw. It allocates no more than the input
- * accounts for, and what it made of the input survives being written and read again. Time is not
- * measured: whoever runs long enough to disturb is found by the time-out of the test, or by
- * scripts/fuzz.ts, which names the slowest input.
+ * A decoder must return or throw one of its declared errors. Its allocations must be proportional
+ * to the input, and its result must survive a round trip. Time is not checked here: the test
+ * timeout catches slow decoders, and scripts/fuzz.ts reports the slowest input.
  *
  * @module
  */
@@ -16,53 +13,52 @@ import { joinBytes } from "../../src/base/bytes.ts";
 import { Prng } from "../../src/tools/simulator/prng.ts";
 import { type Ingredients, mutate } from "./mutate.ts";
 
-/** The class of an error. */
 // deno-lint-ignore no-explicit-any
 type ErrorClass = abstract new (...values: any[]) => Error;
 
-/** A decoder, and what is known of it. */
+/** A decoder to fuzz. */
 export interface Target {
   /** In kebab-case, unique. */
   readonly name: string;
-  /** Well-formed inputs, which it reads without an error. */
+  /** Valid inputs, which must decode without an error. */
   readonly samples: () => readonly Uint8Array[] | Promise<readonly Uint8Array[]>;
-  /** What means something in a text. */
+  /** Dictionary tokens for text formats. */
   readonly words?: readonly string[];
-  /** Makes lengths and checksums right that a change has made wrong; most inputs go through it. */
+  /** Fixes the lengths and checksums that a mutation broke. Applied to most inputs. */
   readonly repair?: (input: Uint8Array) => Uint8Array;
-  /** Reads an input as the product does. */
+  /** Decodes an input as the product does. */
   readonly read: (input: Uint8Array) => unknown;
-  /** Writes again what was read. */
+  /** Encodes a decoded value, for the round-trip check. */
   readonly write?: (value: never) => Uint8Array;
-  /** What it throws at inputs that it does not take. */
+  /** The errors that the decoder may throw for invalid input. */
   readonly refusals: readonly ErrorClass[];
-  /** How many inputs a test gives it where others get one; 1 unless given, less for a slow one. */
+  /** Multiplies the number of inputs. Default: 1. Use less for a slow decoder. */
   readonly share?: number;
-  /** What it allocates whatever the input, in bytes; little unless given. */
+  /** The bytes that it may allocate regardless of the input. Default: `FIXED_BYTES`. */
   readonly fixedBytes?: number;
 }
 
-/** An input that a decoder does not bear. */
+/** An input on which a decoder fails. */
 export interface Fault {
   readonly target: string;
   readonly seed: number;
   readonly number: number;
-  /** As small as it was made. */
+  /** The minimized input. */
   readonly input: Uint8Array;
   readonly error: Error;
 }
 
-/** What a decoder may allocate for each byte of the input, and besides. */
+/** A decoder may allocate this much per input byte, plus a fixed amount. */
 const BYTES_A_BYTE = 64;
 const FIXED_BYTES = 64 * 1024;
 
-/** How often a failing input is tried again to make it smaller. */
+/** The maximum number of attempts to minimize a failing input. */
 const SHRINK_TRIES_MAX = 3_000;
 
-/** How many inputs in a hundred are left as wrong as they became. */
+/** The fraction of inputs that skip `repair`. */
 const UNREPAIRED_SHARE = 0.15;
 
-/** Counts the bytes that typed arrays are made of. */
+/** Counts the bytes allocated by `new Uint8Array(length)`. */
 class Meter {
   readonly #original: Uint8ArrayConstructor = globalThis.Uint8Array;
   bytes = 0;
@@ -82,7 +78,6 @@ class Meter {
   }
 }
 
-/** Tries inputs on one target. */
 export class Fuzzer {
   readonly target: Target;
   readonly #ingredients: Ingredients;
@@ -95,7 +90,7 @@ export class Fuzzer {
     this.#ingredients = { samples, words };
   }
 
-  /** Makes sure that the samples are well-formed. */
+  /** Throws if one of the target's samples is invalid. */
   static async create(target: Target): Promise<Fuzzer> {
     const samples = await target.samples();
     const fuzzer = new Fuzzer(target, samples);
@@ -106,7 +101,6 @@ export class Fuzzer {
     return fuzzer;
   }
 
-  /** An input, by its number. */
   input(seed: number, number: number): Uint8Array {
     const prng = new Prng(`${seed}/${this.target.name}/${number}`);
     const input = mutate(prng, this.#ingredients);
@@ -132,7 +126,7 @@ export class Fuzzer {
     return null;
   }
 
-  /** What is wrong with what the decoder does with this input, or null. */
+  /** Runs the decoder on one input. Returns the failure, or null. */
   async try(input: Uint8Array, { isSample = false } = {}): Promise<Error | null> {
     const { read, write, refusals } = this.target;
     const copy = input.slice();
@@ -165,7 +159,7 @@ export class Fuzzer {
     assert.ok(bytes <= bytesMax, `${input.length} bytes make it allocate ${bytes}`);
   }
 
-  /** Leaves out what is not needed for the same error, as long as there is any. */
+  /** Removes bytes from the input as long as it still causes the same error. */
   async #shrink(input: Uint8Array, error: Error): Promise<Pick<Fault, "input" | "error">> {
     let smallest = { input, error };
     let tries = 0;
@@ -193,11 +187,9 @@ export class Fuzzer {
 }
 
 /**
- * Tries the first inputs of a seed; throws what is wrong, and how to have it again.
+ * Fuzzes a target. On failure, throws an error that includes the command to reproduce it.
  *
- * @param target The decoder.
- * @param seed What the inputs come from.
- * @param inputs How many a target of share 1 gets.
+ * @param inputs The number of inputs, before it is multiplied by the target's `share`.
  */
 export async function fuzz(target: Target, seed: number, inputs: number): Promise<void> {
   const fuzzer = await Fuzzer.create(target);
@@ -209,7 +201,7 @@ export async function fuzz(target: Target, seed: number, inputs: number): Promis
   throw new Error(`${target.name}: ${error.message}\n${again}`, { cause: error });
 }
 
-/** What errors of one cause have in common: the words without the numbers. */
+/** Identifies an error by its name and message, ignoring numbers and quoted text. */
 function kindOf({ name, message }: Error): string {
   return `${name}: ${message.split("\n")[0]!.replace(/\d+/g, "N").replace(/"[^"]*"/g, "W")}`;
 }

@@ -1,8 +1,4 @@
-/**
- * What clients of etcd send: requests of HTTP, and messages in two forms.
- *
- * @module
- */
+/** Fuzz targets for the input of etcd clients: HTTP/1 requests, protobuf and protobuf JSON. */
 import assert from "node:assert/strict";
 import { ProtocolError } from "../../src/base/errors.ts";
 import {
@@ -26,7 +22,7 @@ import type { MessageType } from "../../src/core/wire/protobuf/message_type.ts";
 import { bytesOf } from "../core/wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
 
-/** A transaction with a field of every kind that requests have, two levels deep. */
+/** A transaction, nested two levels deep, with every field type that requests use. */
 const transaction = {
   compare: [
     { key: bytesOf("a"), target: "MOD", result: "LESS", modRevision: 2 ** 40 },
@@ -58,7 +54,6 @@ const requests = [
   "0123456789\r\n0\r\nLast: one\r\n\r\n",
 ];
 
-/** Reads requests that come in pieces of so many bytes. */
 function readRequests(input: Uint8Array, pieceBytes: number): RequestPart[] {
   const reader = new RequestReader();
   const parts: RequestPart[] = [];
@@ -70,14 +65,13 @@ function readRequests(input: Uint8Array, pieceBytes: number): RequestPart[] {
 }
 
 const [key, value] = [bytesOf("key"), bytesOf("value")];
-/** Puts a key where its revision is 300, else reads it. */
 const hotTransaction = {
   compare: [{ target: "MOD", key, modRevision: 300 }],
   success: [{ requestPut: { key, value } }],
   failure: [{ requestRange: { key } }],
 } as const;
 
-/** Reads requests by hand, and finds in them what the tables find. */
+/** Checks that the fast-path decoders agree with the table-driven decoder. */
 function readHotRequests(input: Uint8Array): void {
   const isSame = <Value>(type: MessageType<Value>, read: Value | null): void => {
     if (read !== null) assert.deepEqual(read, decodeMessage(type, input));

@@ -1,8 +1,4 @@
-/**
- * HTTP/2 as clients of gRPC speak it: header blocks, and whole connections.
- *
- * @module
- */
+/** Fuzz targets for HTTP/2 as gRPC clients use it: header blocks and entire connections. */
 import assert from "node:assert/strict";
 import { joinBytes } from "../../src/base/bytes.ts";
 import { Flag, FrameType, PREFACE } from "../../src/server/gateways/http/http2/frames.ts";
@@ -37,7 +33,7 @@ function headerBlocks(): Uint8Array[] {
   });
 }
 
-/** The same headers, written out. */
+/** Encodes the headers as HPACK literals, without compression. */
 function writeHeaders({ fields }: HeaderList): Uint8Array {
   const text = (value: string): Uint8Array[] => [
     Uint8Array.from(integer(0, 7, value.length)),
@@ -81,7 +77,7 @@ const conversations: readonly (readonly Uint8Array[])[] = [
 ];
 const hello = joinBytes([PREFACE, frameOf(settings, 0)]);
 
-/** Begins like HTTP/2, and has no frame that is too long. */
+/** Restores the connection preface and shortens frames that are too long. */
 function repairFrames(input: Uint8Array): Uint8Array {
   const bytes = joinBytes([hello, input.subarray(hello.length)]);
   for (let at = hello.length; at + 9 <= bytes.length;) {
@@ -96,7 +92,7 @@ function repairFrames(input: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** What a node has heard and said when bytes come in such chunks; it answers with what it heard. */
+/** Feeds the input in chunks to a server that echoes it. Returns what it received and sent. */
 async function converse(input: Uint8Array, chunkBytes: number): Promise<unknown> {
   const peer = new Http2Peer();
   for (let at = 0; at < input.length; at += chunkBytes) {
@@ -131,7 +127,7 @@ export const httpTargets: readonly Target[] = [
     name: "http2",
     samples: () => conversations.map((frames) => joinBytes([hello, ...frames])),
     repair: repairFrames,
-    // However the bytes are cut, they say the same.
+    // The result must not depend on the chunk boundaries.
     read: async (input) => {
       const whole = await converse(input, Math.max(1, input.length));
       assert.deepEqual(await converse(input, 7), whole);

@@ -1,8 +1,4 @@
-/**
- * What black boxes and the files of incidents hold.
- *
- * @module
- */
+/** Fuzz targets for flight recorder data and incident files. */
 import { Packer, unpack } from "../../src/core/black_box/packing.ts";
 import { findSections, Pages } from "../../src/core/black_box/pages.ts";
 import { joinBytes } from "../../src/base/bytes.ts";

@@ -1,8 +1,6 @@
 /**
- * What a node does with commands, queries, watches and snapshots of any content, and a client with
- * any answer. A command is applied by every node: one that made it throw would stop the cluster.
- *
- * @module
+ * Fuzz targets for commands, queries, watches, snapshots and responses. Every node applies each
+ * command, so a command that throws would stop the entire cluster.
  */
 import assert from "node:assert/strict";
 import { getUint32, joinBytes, putUint32 } from "../../src/base/bytes.ts";
@@ -36,7 +34,7 @@ import { kvCommands, kvQueries, kvResults, kvWatches } from "../core/wire/wire_s
 import type { Target } from "./fuzzer.ts";
 import { drawAll } from "../core/state_machine/async_chunks.ts";
 
-/** A store behind its gate, as a node has them, in the newest format. */
+/** A store behind a `CommandGate`, as in a node, in the newest format. */
 class Replica {
   readonly store = new KeyValueStore();
   readonly gate = new CommandGate(this.store);
@@ -47,7 +45,7 @@ class Replica {
     this.gate.useFormat(FORMAT_MAX);
   }
 
-  /** Does with a payload what a leader does: what it would not take never gets into the log. */
+  /** Validates the payload as a leader does, and applies it only if it is accepted. */
   propose(payload: Uint8Array): void {
     const id = payload.subarray(0, COMMAND_ID_BYTES);
     if (this.gate.refusal(id, payload.subarray(COMMAND_ID_BYTES)) !== null) return;
@@ -63,7 +61,7 @@ class Replica {
   static async restore(snapshot: Uint8Array): Promise<Replica> {
     const replica = new Replica();
     await replica.gate.restoreSnapshot(inChunks(snapshot), { format: FORMAT_MAX });
-    // The log goes on behind the snapshot, as the header of its file says.
+    // Continue the log after the snapshot. A node reads this index from the file header.
     const history = decodeKvResult(replica.gate.query(encodeKvQuery({ type: "history" })));
     if (history.type === "history") replica.#index = history.revision;
     replica.#nowMs = 2 ** 50;
@@ -77,7 +75,7 @@ async function* inChunks(bytes: Uint8Array): AsyncGenerator<Uint8Array, void> {
   }
 }
 
-/** Payloads one behind the other, each with its length before it. */
+/** Concatenates the payloads, each with a 16-bit length prefix. */
 function joinPayloads(payloads: readonly Uint8Array[]): Uint8Array {
   return Uint8Array.from(payloads.flatMap((payload) => [
     payload.length & 0xff,
@@ -101,7 +99,7 @@ const plainPayloads = kvCommands.map((command, i) =>
 );
 const put = encodeKvCommand(kvCommands[0]!);
 
-/** A session that does something; it has the number of its first entry. */
+/** The lifecycle of one session. The session's number is the index of its first entry. */
 const sessionPayloads = [
   encodeCommandPayload(makeOpenSessionId(new Uint8Array(8)), encodeOpenSession(60_000)),
   ...[1, 2, 2].map((sequence) =>
@@ -126,14 +124,13 @@ const stories = [
   ...plainPayloads.map((payload) => [payload]),
 ].map(joinPayloads);
 
-/** A replica to which a story has happened. */
 function replicaOf(story: Uint8Array): Replica {
   const replica = new Replica();
   for (const payload of splitPayloads(story)) replica.propose(payload);
   return replica;
 }
 
-/** Makes lengths, numbers and checksums of the frames of a snapshot right. */
+/** Repairs the lengths, sequence numbers and checksums of the snapshot's frames. */
 function repairSnapshot(input: Uint8Array): Uint8Array {
   const snapshot = input.slice();
   let number = 0;
@@ -152,7 +149,7 @@ function repairSnapshot(input: Uint8Array): Uint8Array {
   return snapshot;
 }
 
-/** A cluster that answers everything with the same bytes. */
+/** A client that receives `result` as the response to every request. */
 function answering(result: Uint8Array): KeyValueClient {
   const commandId = requestId(0);
   const proposer: Proposer = {
@@ -162,7 +159,6 @@ function answering(result: Uint8Array): KeyValueClient {
   return new KeyValueClient(proposer);
 }
 
-/** What a program may ask for. */
 const requests: readonly ((store: KeyValueClient) => Promise<unknown>)[] = [
   (store) => store.getItem("key"),
   (store) => store.getItem("key", { revision: 3 }),
@@ -177,7 +173,7 @@ const requests: readonly ((store: KeyValueClient) => Promise<unknown>)[] = [
   (store) => store.transaction({ then: [{ put: "key", value: "value" }, { get: "key" }] }),
 ];
 
-/** Fixed, for no query changes it. */
+/** Shared by all runs, because queries do not modify it. */
 const queried = replicaOf(stories[0]!);
 
 export const machineTargets: readonly Target[] = [

@@ -1,24 +1,21 @@
 /**
- * Changes well-formed inputs a little, as far as a seed says: what comes out still gets past the
- * first checks of a decoder, and is wrong somewhere behind them.
- *
- * @module
+ * Makes small seeded changes to valid inputs. The result usually passes a decoder's first checks
+ * and is invalid further on.
  */
 import { putUint32, putUint64 } from "../../src/base/bytes.ts";
 import type { Prng } from "../../src/tools/simulator/prng.ts";
 
-/** No input is longer: time that grows with the square of the length shows by then. */
+/** Large enough to reveal quadratic running time. */
 const INPUT_BYTES_MAX: number = 64 * 1024;
 
-/** What an input is made of. */
 export interface Ingredients {
-  /** At least one. */
+  /** Must not be empty. */
   readonly samples: readonly Uint8Array[];
-  /** What means something to the decoder of a text. */
+  /** Tokens that are significant to a text decoder. */
   readonly words: readonly Uint8Array[];
 }
 
-/** Numbers at which something ends: of a type, of a length, of what a pointer may reach. */
+/** Boundary values of integer types, lengths and pointer ranges. */
 const EDGES: readonly number[] = [
   ...[0, 1, 2, 3, 4, 7, 8, 15, 16, 127, 128, 255, 256, 0x7fff, 0x8000, 0xffff, 0x10000],
   ...[0xffffff, 0x1000000, 0x1fffffff, 0x7fffffff, 0x80000000, 0xfffffffe, 0xffffffff],
@@ -27,20 +24,19 @@ const EDGES: readonly number[] = [
 
 type Change = (bytes: Uint8Array, prng: Prng, ingredients: Ingredients) => Uint8Array;
 
-/** An offset, in half of all cases one at which a word of 8 bytes begins. */
+/** A random offset. Half of the time it is aligned to 8 bytes. */
 function offsetIn(prng: Prng, end: number): number {
   const offset = prng.range(0, end);
   return prng.chance(0.5) ? offset & ~7 : offset;
 }
 
-/** A part of `bytes`, mostly a short one. */
+/** A random slice of `bytes`, usually a short one. */
 function partOf(prng: Prng, bytes: Uint8Array): Uint8Array {
   const start = offsetIn(prng, bytes.length);
   const length = prng.range(0, prng.chance(0.7) ? 16 : bytes.length);
   return bytes.subarray(start, start + length);
 }
 
-/** `bytes` with `part` in place of what is between two offsets. */
 function replaced(
   bytes: Uint8Array,
   { start, end, part }: { readonly start: number; readonly end: number; readonly part: Uint8Array },
@@ -52,14 +48,14 @@ function replaced(
   return changed;
 }
 
-/** `bytes` with `part` anywhere, in half of all cases over what was there. */
+/** Inserts `part` at a random offset or, half of the time, overwrites the bytes there. */
 function placed(bytes: Uint8Array, prng: Prng, part: Uint8Array): Uint8Array {
   const start = offsetIn(prng, bytes.length);
   const end = prng.chance(0.5) ? start : Math.min(bytes.length, start + part.length);
   return replaced(bytes, { start, end, part });
 }
 
-/** Writes into the bytes, where there are so many. */
+/** Calls `write` with a random offset, unless the input is shorter than `width`. */
 function written(
   bytes: Uint8Array,
   { prng, width }: { readonly prng: Prng; readonly width: number },
@@ -70,17 +66,17 @@ function written(
 }
 
 const changes: readonly Change[] = [
-  // A bit.
+  // Flip a bit.
   (bytes, prng) => written(bytes, { prng, width: 1 }, (at) => bytes[at]! ^= 1 << prng.range(0, 7)),
-  // A byte.
+  // Replace a byte.
   (bytes, prng) => written(bytes, { prng, width: 1 }, (at) => bytes[at] = prng.range(0, 255)),
-  // A number of 4 or 8 bytes at an edge, or near to what it was.
+  // Write a boundary value of 4 or 8 bytes, or change a byte slightly.
   (bytes, prng) =>
     written(bytes, { prng, width: 4 }, (at) => putUint32(bytes, at, prng.pick(EDGES))),
   (bytes, prng) =>
     written(bytes, { prng, width: 8 }, (at) => putUint64(bytes, at, prng.pick(EDGES))),
   (bytes, prng) => written(bytes, { prng, width: 1 }, (at) => bytes[at]! += prng.range(0, 16) - 8),
-  // A part is gone, is there twice, or very often.
+  // Delete, duplicate or repeat a slice.
   (bytes, prng) => {
     const start = offsetIn(prng, bytes.length);
     const end = start + partOf(prng, bytes.subarray(start)).length;
@@ -93,23 +89,22 @@ const changes: readonly Change[] = [
     const length = Math.min(part.length * times, INPUT_BYTES_MAX);
     return placed(bytes, prng, Uint8Array.from({ length }, (_, i) => part[i % part.length]!));
   },
-  // The end is missing.
+  // Truncate.
   (bytes, prng) => bytes.subarray(0, offsetIn(prng, bytes.length)),
-  // Something of another sample, or all of its end.
+  // Splice in a slice or the tail of another sample.
   (bytes, prng, { samples }) => placed(bytes, prng, partOf(prng, prng.pick(samples))),
   (bytes, prng, { samples }) => {
     const start = offsetIn(prng, bytes.length);
     return replaced(bytes, { start, end: bytes.length, part: prng.pick(samples).subarray(start) });
   },
-  // Something that means something.
+  // Insert a token.
   (bytes, prng, { words }) => words.length === 0 ? bytes : placed(bytes, prng, prng.pick(words)),
 ];
 
-/** The next input: a sample, changed once or a few times. */
 export function mutate(prng: Prng, ingredients: Ingredients): Uint8Array {
   let bytes = prng.pick(ingredients.samples).slice();
   do {
-    // A change may have left a view of a sample, which the next one must not write to.
+    // Copy the result, because it may be a view of a sample, which must not be modified.
     bytes = prng.pick(changes)(bytes, prng, ingredients).slice(0, INPUT_BYTES_MAX);
   } while (prng.chance(0.6));
   return bytes;

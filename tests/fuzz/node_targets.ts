@@ -1,8 +1,6 @@
 /**
- * A whole node, in a simulated world, with a stranger at its port: whatever a client sends, the
- * node lives, and serves the others.
- *
- * @module
+ * Fuzz targets for a simulated node and a client. Whatever one client sends, the node must keep
+ * running and serve the other clients.
  */
 import assert from "node:assert/strict";
 import { getUint32, joinBytes } from "../../src/base/bytes.ts";
@@ -34,10 +32,9 @@ import { peerFrames, repairFrame } from "./wire_targets.ts";
 
 const PORT = 7238;
 
-/** How long a client waits for an answer. */
 const CLIENT_PATIENCE_MS = 500;
 
-/** How long the node has for what came, in milliseconds of virtual time. */
+/** Virtual time that the node gets to process the input. */
 const WORK_MS = 300;
 
 const clientHello = encodeClient({
@@ -59,7 +56,7 @@ const clientHello = encodeClient({
 });
 const put = encodeKvCommand(kvCommands[0]!);
 
-/** Makes each frame of a stream right. */
+/** Repairs the length and checksum of each frame. */
 function repairStream(input: Uint8Array): Uint8Array {
   const frames: Uint8Array[] = [];
   for (let start = 0; start + 24 <= input.length;) {
@@ -71,7 +68,7 @@ function repairStream(input: Uint8Array): Uint8Array {
   return joinBytes(frames);
 }
 
-/** Sends bytes to the first node of a cluster, and looks at what becomes of it. */
+/** Sends the input to node 1, and throws any defect that results. */
 async function feed(world: ClusterWorld, input: Uint8Array): Promise<void> {
   const { scheduler } = world.world;
   const { network } = world.world.addMachine("stranger").boot();
@@ -82,13 +79,13 @@ async function feed(world: ClusterWorld, input: Uint8Array): Promise<void> {
   stream.write(input);
   await scheduler.run({ untilMs: scheduler.nowMs + WORK_MS });
   for (const defect of world.cluster.defects) {
-    // Nodes believe each other: that a state differs, and that the last term there is has begun.
+    // Nodes trust their peers, so forged messages may corrupt state or exhaust the terms.
     const isBelieved = defect instanceof PropertyViolation || String(defect).includes(`${2 ** 53}`);
     if (!isBelieved) throw defect;
   }
 }
 
-/** Takes the third node away, and says hello in its name. */
+/** Kills node 3 and returns a handshake with its identity. */
 function helloOfThird(world: ClusterWorld): Uint8Array {
   const third = world.node(3);
   const { clusterId, address } = third.running!;
@@ -99,7 +96,7 @@ function helloOfThird(world: ClusterWorld): Uint8Array {
   return encodePeerMessage({ type: "hello", hello: value });
 }
 
-/** What clients ask for, but for other members: without them nobody could serve. */
+/** Membership changes are excluded, because they could leave the cluster without a quorum. */
 const requestTypes = [
   ...["propose", "query", "status", "triggerSnapshot", "openSnapshot", "readSnapshot"],
   ...["watch", "cancelWatch", "events", "readBlackBox", "transferLeadership"],
@@ -109,7 +106,7 @@ const commandId = new Uint8Array(16).fill(1);
 
 const conversations: readonly (readonly ClientMessage[])[] = [
   requests,
-  // The last one is none that clients send.
+  // The last message is a response, which a client never sends.
   [...requests.slice(0, 2), clientMessages.find(({ type }) => type === "statusAnswer")!],
   kvCommands.map((command, i) => ({
     type: "propose",
@@ -133,14 +130,14 @@ const conversations: readonly (readonly ClientMessage[])[] = [
   })),
 ];
 
-/** What nodes answer, to the first requests of a connection. */
+/** Responses to the first three requests of a connection. */
 const answers = clientMessages.flatMap((message) =>
   /answer|snapshot(Opened|Data)/i.test(message.type)
     ? [1, 2, 3].map((requestId) => encodeClient({ ...message, requestId } as ClientMessage))
     : []
 );
 
-/** Has a client ask a node that answers everything with the same bytes. */
+/** Runs a client against a node that responds to every request with `input`. */
 async function answerWith(input: Uint8Array): Promise<void> {
   const cluster = await ScriptedCluster.start(1);
   cluster.node(1).script = ({ stream }) => {

@@ -1,8 +1,6 @@
 /**
- * Files that a node or an operator reads: a disk may damage them, and a backup or a data directory
- * may come from anybody. Checksums are made right, so that what is behind them is reached as well.
- *
- * @module
+ * Fuzz targets for files, which may be corrupt or come from an untrusted source. Checksums are
+ * repaired so that the input also reaches the code after the checksum tests.
  */
 import { getUint32, putUint32, putUint64 } from "../../src/base/bytes.ts";
 import { decodeEntry } from "../../src/tools/cli/commands/log/command_decoding.ts";
@@ -55,14 +53,13 @@ const HARD_STATE_PATH = `${DATA_PATH}/hard-state`;
 const SEGMENT_PATH = `${DATA_PATH}/log/${"1".padStart(20, "0")}.segment`;
 const BACKUP_PATH = "backup.snapshot";
 
-/** A disk with this one file. */
 function diskWith(path: string, bytes: Uint8Array): MemoryFiles {
   const files = new MemoryFiles();
   files.contents.set(path, bytes.slice());
   return files;
 }
 
-/** Makes the header of a checked message right, and the checksums in it; returns its end. */
+/** Repairs the length and checksums of a checked message. Returns its end offset. */
 function repairChecked(file: Uint8Array, start = 0): number {
   const messageStart = start + CHECKED_HEADER_BYTES;
   if (file.length < messageStart) return file.length;
@@ -74,7 +71,7 @@ function repairChecked(file: Uint8Array, start = 0): number {
   return end;
 }
 
-/** Makes the chain of the parts of a snapshot right. */
+/** Repairs the part numbers, trailer and checksum chain of a snapshot file. */
 function repairBackup(input: Uint8Array): Uint8Array {
   const file = input.slice();
   let start = repairChecked(file);
@@ -96,7 +93,6 @@ function repairBackup(input: Uint8Array): Uint8Array {
   return file;
 }
 
-/** Makes the checksums of records right. */
 function repairRecords(input: Uint8Array): Uint8Array {
   const bytes = input.slice();
   for (let start = 0; start + recordBytes(0) <= bytes.length;) {
@@ -107,7 +103,7 @@ function repairRecords(input: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** Makes the checksums of a segment and its units right, and the chain of them. */
+/** Repairs the checksum chain of a segment and its units. */
 function repairSegment(input: Uint8Array): Uint8Array {
   const file = input.slice();
   if (file.length < SEGMENT_HEADER_BYTES) return file;
@@ -137,7 +133,7 @@ function repairSegment(input: Uint8Array): Uint8Array {
   return file;
 }
 
-/** The segments of small logs of many shapes, without the zeros behind what was written. */
+/** Segments of small logs of many shapes, without most of their trailing zeros. */
 async function sampleSegments(): Promise<Uint8Array[]> {
   const shapes = await buildShapes();
   return shapes.flatMap(({ files, segments }) => {
@@ -172,7 +168,7 @@ export const storageTargets: readonly Target[] = [
       const file = new Uint8Array(SHAPE_SEGMENT_BYTES);
       file.set(input.subarray(0, file.length));
       const { runtime } = diskWith(SEGMENT_PATH, file);
-      // What is wrong with it is listed, and is no error.
+      // Verification must report damage in its result and must not throw.
       await verifyDirectory(runtime, DATA_PATH, { isThorough: true });
       await recoverLog(runtime, { directory: `${DATA_PATH}/log`, mode: "read" });
     },

@@ -1,8 +1,4 @@
-/**
- * Every decoder of ours that bytes from outside reach.
- *
- * @module
- */
+/** Every decoder that handles external input. */
 import type { Target } from "./fuzzer.ts";
 import { certificateTargets } from "./certificate_targets.ts";
 import { gatewayTargets } from "./gateway_targets.ts";
@@ -14,7 +10,7 @@ import { storageTargets } from "./storage_targets.ts";
 import { textTargets } from "./text_targets.ts";
 import { wireTargets } from "./wire_targets.ts";
 
-/** All of them; names are unique. */
+/** Target names must be unique. */
 export const targets: readonly Target[] = [
   ...wireTargets,
   ...machineTargets,

@@ -1,8 +1,4 @@
-/**
- * What people and programs write: files, lines, arguments. Whatever is wrong in it, they are told.
- *
- * @module
- */
+/** Fuzz targets for text files, lines and arguments. Invalid input must cause a clean error. */
 import assert from "node:assert/strict";
 import { parseEntries } from "../../src/server/autopilot/discovery.ts";
 import { parseCredentials } from "../../src/server/backup/s3_credentials.ts";
@@ -50,13 +46,13 @@ const decoder = new TextDecoder();
 
 const refusals = [UsageError];
 
-/** What means something in JSON, and in objects of JavaScript. */
+/** Tokens that are significant in JSON or as JavaScript property names. */
 const jsonWords = [
   ...['"', "{", "}", "[", "]", ":", ",", "null", "true", "-1", "1e999", "0.5", "9007199254740993"],
   ...['"\\ud800"', '"\\u0000"', '"__proto__"', '"constructor"', '"base64"', '"====",', "\ufeff"],
 ];
 
-/** Characters that some text takes for something else. */
+/** Tokens that are special in at least one text format. */
 const textWords = [
   ...["\n", "\r\n", "\0", "\t", " ", '"', "'", "\\", "#", "=", ",", ":", "--", "-", "%", "[", "]"],
   ...[
@@ -76,7 +72,6 @@ async function* inChunks(bytes: Uint8Array): AsyncGenerator<Uint8Array, void> {
   for (let start = 0; start < bytes.length; start += 50) yield bytes.subarray(start, start + 50);
 }
 
-/** A target that reads a text, of which these are samples. */
 function textTarget(
   name: string,
   samples: readonly string[],
@@ -93,7 +88,7 @@ function textTarget(
   };
 }
 
-/** An answer, as `--field` looks into it. */
+/** A response for `--field` to select from. */
 const document: JsonObject = {
   leader: { id: 1, address: "127.0.0.1:7238" },
   members: [{ id: 1, address: "127.0.0.1:7238" }],

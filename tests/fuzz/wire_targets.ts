@@ -1,8 +1,4 @@
-/**
- * What arrives on connections, and what a client and a node make of each other's bytes.
- *
- * @module
- */
+/** Fuzz targets for the wire protocol and the key-value encodings. */
 import assert from "node:assert/strict";
 import { getUint32, putUint32 } from "../../src/base/bytes.ts";
 import { ProtocolError } from "../../src/base/errors.ts";
@@ -50,7 +46,7 @@ import type { Target } from "./fuzzer.ts";
 
 const refusals = [ProtocolError];
 
-/** Whole words, as many as the segment table says, and the checksum of them. */
+/** Aligns the frame to 8-byte words, and repairs its segment table and checksum. */
 export function repairFrame(input: Uint8Array): Uint8Array {
   const words = Math.max(2, Math.floor((input.length - FRAME_HEADER_BYTES) / 8));
   const frame = new Uint8Array(FRAME_HEADER_BYTES + 8 * words);
@@ -61,7 +57,7 @@ export function repairFrame(input: Uint8Array): Uint8Array {
   return frame;
 }
 
-/** Computes the checksum of a frame anew, wherever its root struct is. */
+/** Recomputes the checksum of a frame, even if its root struct is at an unusual offset. */
 function seal(frame: Uint8Array): void {
   let offset: number;
   try {
@@ -74,20 +70,19 @@ function seal(frame: Uint8Array): void {
   putUint32(frame, offset, 0);
   sealFrame(frame);
   if (offset === CHECKSUM_OFFSET) return;
-  // It was computed with what the message has at the usual place, and belongs elsewhere.
+  // `sealFrame` wrote the checksum at the usual offset. Move it to the root struct.
   const checksum = getUint32(frame, CHECKSUM_OFFSET);
   putUint32(frame, CHECKSUM_OFFSET, before);
   putUint32(frame, offset, checksum);
 }
 
 const clientFrames = [...clientMessages, ...spareMessages].map(encodeClient);
-/** What nodes say to each other. */
 export const peerFrames = [
   ...peerMessages.map((message) => encodePeerMessage(message)),
   encodePeerMessage(appendEntries(2), [records(42, [bytesOf("a"), bytesOf("b")])]),
 ];
 
-/** The frames in a stream that arrives in chunks of `chunkBytes`; what it throws ends them. */
+/** Decodes a stream in chunks. If decoding fails, the last element is the error message. */
 function framesOf(stream: Uint8Array, chunkBytes: number): (Uint8Array | string)[] {
   const decoder = new FrameDecoder();
   const frames: (Uint8Array | string)[] = [];
@@ -103,12 +98,12 @@ function framesOf(stream: Uint8Array, chunkBytes: number): (Uint8Array | string)
   return frames;
 }
 
-/** Without a frame around them: whole words are all that they need. */
+/** Unframed messages only need to be a multiple of 8 bytes. */
 function wholeWords(input: Uint8Array): Uint8Array {
   return input.subarray(0, input.length & ~7);
 }
 
-/** The result in the bytes; of a key that was not found nothing else is said. */
+/** Clears the other fields if the key was not found, because they are not encoded then. */
 function readResult(input: Uint8Array): KvResult {
   const result = decodeKvResult(input);
   if (result.type !== "get" || result.found) return result;
@@ -120,7 +115,7 @@ export const wireTargets: readonly Target[] = [
   {
     name: "stream",
     samples: () => [Uint8Array.from(clientFrames.flatMap((frame) => [...frame]))],
-    // However the bytes are cut, they hold the same frames.
+    // The frames must not depend on the chunk boundaries.
     read: (input) => {
       const frames = framesOf(input, Math.max(1, input.length));
       for (const chunkBytes of [7, 100]) assert.deepEqual(framesOf(input, chunkBytes), frames);
