@@ -1,14 +1,13 @@
-/** Runtimes that differ from a given one in a single respect. */
+/** Wrappers that override one part of a runtime. */
 import type { File, FileSystem, Network, Runtime } from "../../src/base/runtime/runtime.ts";
 
-/** The same runtime, which dials as `connect` says. */
 export function dialingBy(runtime: Runtime, connect: Network["connect"]): Runtime {
   const { name, version, clock, random, files, network } = runtime;
   const listen: Network["listen"] = (options) => network.listen(options);
   return { name, version, clock, random, files, network: { listen, connect } };
 }
 
-/** The same files, each of them as `alter` makes it when it is opened. */
+/** Wraps a file system so that every opened file is passed through `alter`. */
 export function openingBy(files: FileSystem, alter: (file: File) => File): FileSystem {
   return {
     open: async (path, mode) => alter(await files.open(path, mode)),
@@ -24,7 +23,6 @@ export function openingBy(files: FileSystem, alter: (file: File) => File): FileS
   };
 }
 
-/** The same file, but for some of its methods. */
 export function fileWith(file: File, own: Partial<File>): File {
   return {
     path: file.path,

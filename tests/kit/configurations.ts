@@ -1,4 +1,3 @@
-/** Cluster configurations for tests. */
 import type { Configuration } from "../../src/base/types.ts";
 
 /** A configuration of format 1 that has these voters and no other members. */

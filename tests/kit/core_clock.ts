@@ -1,9 +1,6 @@
 /**
- * Lets the timers of a cluster of cores run out by themselves, on a clock that only a test moves.
- *
- * One tick delivers what was on its way, completes what the disks owe and fires what is due.
- *
- * @module
+ * A manual clock that fires the timers of a cluster of cores. Each tick delivers the messages in
+ * flight, completes pending disk work and fires the timers that are due.
  */
 import { assert } from "../../src/base/assert.ts";
 import type { Timer } from "../../src/core/consensus/input.ts";
@@ -12,10 +9,9 @@ import type { NodeId } from "../../src/base/types.ts";
 import type { CoreCluster } from "../../src/tools/simulator/cores/cluster.ts";
 import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
 
-/** One election timeout. */
 export const ELECTION_TIMEOUT_TICKS = 20;
 
-/** What a driver would wait for each timer. */
+/** The timer durations that a real driver would use. */
 const durationTicks: Record<Timer, number> = {
   election: ELECTION_TIMEOUT_TICKS,
   leaderContact: ELECTION_TIMEOUT_TICKS,
@@ -32,26 +28,24 @@ interface Deadline {
   readonly tick: number;
 }
 
-/** The clock of a cluster. */
 export class CoreClock {
-  /** How many ticks have passed. */
+  /** Elapsed ticks. */
   now = 0;
-  /** How many ticks a disk takes; 1 where nothing is set. */
+  /** Ticks per disk sync, by node. The default is 1. */
   readonly diskTicks = new Map<NodeId, number>();
   readonly #cluster: CoreCluster;
   readonly #prng: Prng;
   readonly #deadlines = new Map<NodeId, Map<Timer, Deadline>>();
-  /** How many turns in succession a node has had since somebody led it. */
+  /** How often each node's succession timer has fired since the node last had a leader. */
   readonly #turns = new Map<NodeId, number>();
 
-  /** Creates the clock; `prng` draws the jitter of elections. */
+  /** `prng` provides the election jitter. */
   constructor(cluster: CoreCluster, prng: Prng) {
     this.#cluster = cluster;
     this.#prng = prng;
     for (const id of cluster.nodes.keys()) this.#deadlines.set(id, new Map());
   }
 
-  /** Lets one tick pass. */
   tick(): void {
     this.now += 1;
     this.#cluster.deliver();
@@ -72,11 +66,7 @@ export class CoreClock {
     }
   }
 
-  /**
-   * Lets ticks pass until `condition` holds.
-   *
-   * @returns How many it took.
-   */
+  /** Ticks until `condition` holds, and returns the number of ticks. */
   runUntil(condition: () => boolean, options: { readonly ticksMax: number; what: string }): number {
     const start = this.now;
     while (!condition()) {
@@ -90,7 +80,6 @@ export class CoreClock {
     return this.now - start;
   }
 
-  /** Lets this many ticks pass. */
   run(ticks: number): void {
     for (let passed = 0; passed < ticks; passed += 1) this.tick();
   }
@@ -115,7 +104,7 @@ export class CoreClock {
     const ticks = durationTicks[timer];
     if (timer === "succession") return ticks * node.id * 2 ** (this.#turns.get(node.id) ?? 0);
     if (timer !== "election") return ticks;
-    // Between one and two election timeouts, as input.ts says; a witness stands last.
+    // One to two election timeouts, as input.ts specifies. A witness campaigns last.
     return this.#prng.range(ticks, 2 * ticks) + (node.isWitness ? ticks : 0);
   }
 }

@@ -1,8 +1,4 @@
-/**
- * A single core among peers that exist in the test's messages only.
- *
- * @module
- */
+/** A single core under test. The test plays its peers by sending messages. */
 import { assert } from "../../src/base/assert.ts";
 import type { Role } from "../../src/core/consensus/effects.ts";
 import type { Message } from "../../src/core/consensus/messages.ts";
@@ -11,17 +7,16 @@ import { configurationOf, entriesOfTerms } from "../../src/tools/simulator/cores
 import { accepted, vote } from "./core_messages.ts";
 import { CoreNode, type CoreNodeOptions } from "../../src/tools/simulator/cores/node.ts";
 
-/** What a {@linkcode loneNode} starts with. */
 export interface LoneNodeOptions extends Partial<Omit<CoreNodeOptions, "storage">> {
-  /** The terms of its log. */
+  /** The term of each log entry. */
   readonly terms?: readonly Term[];
-  /** The last term of the log unless told. */
+  /** Defaults to the term of the last entry. */
   readonly currentTerm?: Term;
   readonly votedFor?: NodeId;
   readonly voters?: readonly NodeId[];
 }
 
-/** Starts node 1 of the voters 1, 2 and 3, unless told otherwise, as a follower. */
+/** Starts a follower, by default node 1 of the voters 1, 2 and 3. */
 export function loneNode(options: LoneNodeOptions = {}): CoreNode {
   const { terms = [], voters = [1, 2, 3], votedFor = 0, ...rest } = options;
   const configuration: Configuration = rest.configuration ?? configurationOf(voters);
@@ -34,14 +29,14 @@ export function loneNode(options: LoneNodeOptions = {}): CoreNode {
   });
 }
 
-/** Starts node 1 and lets it win the election of its next term; its no-op is not acknowledged. */
+/** Starts node 1 and elects it in its next term. Its no-op is not acknowledged yet. */
 export function loneLeader(options: LoneNodeOptions = {}): CoreNode {
   const node = loneNode(options);
   lead(node);
   return node;
 }
 
-/** Lets a node win an election by the votes of the nodes 2 to 5. */
+/** Elects the node with votes from nodes 2 to 5. */
 export function lead(node: CoreNode): void {
   node.fire("election");
   const term = node.core.term + 1;
@@ -67,23 +62,21 @@ export function nodesOfEveryRole(): CoreNode[] {
   return nodes;
 }
 
-/** What a node does in its term. */
 export function roleOf(node: CoreNode): Role {
   return node.core.status().role;
 }
 
-/** Acknowledges the whole log of a leader in the name of these nodes. */
 export function acknowledgeAll(node: CoreNode, from: readonly NodeId[]): void {
   const { term, lastIndex: matchIndex } = node.core;
   for (const id of from) node.receive(id, accepted({ term, matchIndex }));
 }
 
-/** Takes what left the node for one peer. */
+/** Drains the outgoing messages and returns those for one peer. */
 export function sentTo(node: CoreNode, to: NodeId): Message[] {
   return node.takeOutgoing().filter((one) => one.to === to).map((one) => one.message);
 }
 
-/** Takes what left the node; it must be one message, whose fields the test wants to see. */
+/** Drains the outgoing messages and asserts that there is exactly one, of this type. */
 export function onlyAnswer<Type extends Message["type"]>(
   node: CoreNode,
   type: Type,
@@ -95,7 +88,7 @@ export function onlyAnswer<Type extends Message["type"]>(
   return message as Message & { readonly type: Type };
 }
 
-/** A leader whose no-op the nodes 2 and 3 have acknowledged, and that has nothing to send. */
+/** A leader with no outgoing messages, whose no-op nodes 2 and 3 have acknowledged. */
 export function readyLeader(options: LoneNodeOptions = {}): CoreNode {
   const node = loneLeader(options);
   acknowledgeAll(node, [2, 3]);

@@ -1,8 +1,4 @@
-/**
- * Messages for tests of the consensus core: what a test does not name has the plainest value.
- *
- * @module
- */
+/** Message builders for consensus tests. Omitted fields get neutral defaults. */
 import type {
   AppendEntriesAccepted,
   AppendEntriesRejected,
@@ -20,10 +16,9 @@ import {
   sliceOf,
 } from "../../src/tools/simulator/cores/log.ts";
 
-/** Fields of a message without its type. */
 type Fields<Message> = Partial<Omit<Message, "type" | "accepted">>;
 
-/** A candidate with an empty log asks for a vote. */
+/** By default, the candidate's log is empty. */
 export function requestVote(fields: Fields<RequestVoteRequest> = {}): RequestVoteRequest {
   return {
     type: "requestVoteRequest",
@@ -36,17 +31,16 @@ export function requestVote(fields: Fields<RequestVoteRequest> = {}): RequestVot
   };
 }
 
-/** A voter grants its vote. */
 export function vote(fields: Fields<RequestVoteResponse> = {}): RequestVoteResponse {
   return { type: "requestVoteResponse", term: 1, voteGranted: true, preVote: false, ...fields };
 }
 
-/** A leader's heartbeat at the start of the log; with `terms` or `slice`, entries. */
+/** A heartbeat at the start of the log, unless `terms` or `slice` adds entries. */
 export function appendEntries(
   fields: Fields<AppendEntriesRequest> & {
     /** The terms of the entries, the first at prevLogIndex + 1. */
     readonly terms?: readonly Term[];
-    /** The entries themselves. */
+    /** Explicit entries, used instead of `terms`. */
     readonly slice?: readonly CoreEntry[];
   } = {},
 ): AppendEntriesRequest {
@@ -68,7 +62,6 @@ export function appendEntries(
   };
 }
 
-/** A follower acknowledges. */
 export function accepted(fields: Fields<AppendEntriesAccepted> = {}): AppendEntriesAccepted {
   return {
     type: "appendEntriesResponse",
@@ -84,7 +77,6 @@ export function accepted(fields: Fields<AppendEntriesAccepted> = {}): AppendEntr
   };
 }
 
-/** A follower's log does not match. */
 export function rejected(fields: Fields<AppendEntriesRejected> = {}): AppendEntriesRejected {
   return {
     type: "appendEntriesResponse",
@@ -101,7 +93,7 @@ export function rejected(fields: Fields<AppendEntriesRejected> = {}): AppendEntr
   };
 }
 
-/** A leader sends this snapshot, in one piece. */
+/** Sends the snapshot in a single chunk. */
 export function installSnapshot(
   snapshot: CoreSnapshot,
   fields: Fields<InstallSnapshotRequest> = {},
@@ -122,7 +114,6 @@ export function installSnapshot(
   };
 }
 
-/** A follower has installed a snapshot. */
 export function installed(
   fields: Fields<InstallSnapshotResponse> = {},
 ): InstallSnapshotResponse {

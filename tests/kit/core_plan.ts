@@ -1,22 +1,16 @@
 /**
- * What one seed of the simulator of bare cores is like: the seed decides it, as simulation_plan.ts
- * does for whole clusters.
- *
- * @module
+ * Derives the settings of a core simulation from its seed, as simulation_plan.ts does for clusters.
  */
 import { Prng } from "../../src/tools/simulator/prng.ts";
 import type { CoreRunOptions } from "./core_run.ts";
 
-/** How many random steps a seed takes. */
 const STEPS = 1500;
 
-/** And one with a witness, where some of them let time pass. */
+/** Fewer steps with a witness, because some steps run many ticks. */
 const WITNESS_STEPS = 600;
 
-/** What may be given in place of what the seed draws. */
 export type CorePlanOverrides = Partial<Omit<CoreRunOptions, "seed">>;
 
-/** The settings of a seed. */
 export function drawCorePlan(
   seed: number | string,
   overrides: CorePlanOverrides = {},
@@ -35,7 +29,7 @@ export function drawCorePlan(
   };
 }
 
-/** Two or four servers and a witness; or three, which become two and a witness, and back. */
+/** A witness with two or four servers, or with three servers and membership changes. */
 function drawWitnessPlan(seed: number | string): CoreRunOptions {
   const prng = new Prng(seed).fork("witness plan");
   const nodes = prng.pick([2, 2, 3, 4, 4]);

@@ -1,8 +1,6 @@
 /**
- * Thousands of random steps of a cluster of cores, from one seed, with every safety property
- * checked after each; then the faults stop, and the cluster must work again.
- *
- * @module
+ * Runs seeded random steps on a cluster of cores and checks every safety property after each step.
+ * Then the faults stop, and the cluster must recover.
  */
 import { assert } from "../../src/base/assert.ts";
 import type { Timer } from "../../src/core/consensus/input.ts";
@@ -24,51 +22,50 @@ import { configurationOf } from "../../src/tools/simulator/cores/log.ts";
 import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
 import { witnessMembers, type WitnessReport, WitnessRun } from "./core_witness_run.ts";
 
-/** How long a healed cluster may take; an election seldom needs more than two rounds. */
+/** Time limit for recovery. An election rarely needs more than two rounds. */
 const RECOVERY_TICKS_MAX = 20 * ELECTION_TIMEOUT_TICKS;
 
 type Weighted<Choice> = readonly (readonly [weight: number, choice: Choice])[];
 
-/** The settings of a {@linkcode runCores}. */
 export interface CoreRunOptions {
   readonly seed: number | string;
   readonly nodes: number;
   readonly steps: number;
   /**
-   * `connections`: messages between two nodes keep their order, and are lost with their connection
-   * only, as over TCP. `datagrams`: they are reordered, repeated and lost one by one.
+   * `connections`: like TCP, messages stay in order and are lost only if the connection breaks.
+   * `datagrams`: each message may be reordered, duplicated or lost.
    */
   readonly network: "connections" | "datagrams";
-  /** Members come and go: two more nodes wait to be added, and any may be removed or demoted. */
+  /** Enables membership changes, with two extra nodes that can be added. */
   readonly members?: boolean;
-  /** Among those changes are spares, and members that give up their votes. */
+  /** The membership changes also add spares and suspend voters. */
   readonly spares?: boolean;
-  /** Those that are removed come back on empty directories, while messages are long under way. */
+  /** Removed nodes rejoin with empty data directories while old messages are still in flight. */
   readonly replacements?: boolean;
   /** Nodes take snapshots and compact their logs, so that followers need snapshots. */
   readonly snapshots?: boolean;
-  /** There is a witness besides the nodes, which are its servers: see core_witness_run.ts. */
+  /** Adds a witness, which `nodes` does not count. See core_witness_run.ts. */
   readonly witness?: boolean;
 }
 
-/** What a run did, so that a test can tell that it did something. */
+/** Counters that let a test check that the run exercised something. */
 export interface CoreRunReport extends Partial<WitnessReport> {
   readonly terms: number;
   readonly committed: number;
   readonly crashes: number;
-  /** Transfers of leadership after which another node led. */
+  /** Successful leadership transfers. */
   readonly transfers: number;
   readonly readsServed: number;
   /** How many times a snapshot replaced a log. */
   readonly installations: number;
-  /** How many members came back on another data directory. */
+  /** How many members rejoined with a new data directory. */
   readonly replacements: number;
   /** How many configurations were committed. */
   readonly configurations: number;
   readonly recoveryTicks: number;
 }
 
-/** Runs one seed; throws an assertion where a property breaks, with the trace in its message. */
+/** Runs one seed. If a property is violated, the error message includes the trace. */
 export function runCores(options: CoreRunOptions): CoreRunReport {
   const run = new CoreRun(options);
   try {
@@ -96,7 +93,7 @@ const timerWeights: Record<Timer, number> = {
   transfer: 1,
 };
 
-/** Nodes beyond the first voters, in a run in which the members change. */
+/** Extra nodes that membership changes can add. */
 const SPARE_NODES = 2;
 
 const memberActions: readonly MemberAction[] = [
@@ -114,15 +111,14 @@ class CoreRun {
   readonly cluster: CoreCluster;
   readonly #options: CoreRunOptions;
   readonly #prng: Prng;
-  /** Nodes with effects that were not performed. */
+  /** Nodes whose effects have not been performed yet. */
   readonly #pending = new Set<CoreNode>();
   readonly #actions: Weighted<() => void>;
   readonly #witness: WitnessRun | null;
   #crashes = 0;
   #replacements = 0;
-  /** Pairs "FROM>TO" whose messages take long. */
   readonly #slow = new Set<string>();
-  /** How much goes wrong differs from run to run. */
+  /** Scales the fault weights. It differs between seeds. */
   readonly #faultRate: number;
 
   constructor(options: CoreRunOptions) {
@@ -153,7 +149,7 @@ class CoreRun {
       restart: (node) => this.#restart(node),
       perform: () => this.#perform(),
     });
-    // With a witness its own run changes the members.
+    // If there is a witness, `WitnessRun` makes the membership changes.
     const { members = false, replacements = false } = this.#witness === null ? options : {};
     this.#actions = [
       [60, () => this.#deliver()],
@@ -213,7 +209,7 @@ class CoreRun {
     };
   }
 
-  /** No more faults: within some election timeouts everything works at every node. */
+  /** Stops all faults and checks that every member recovers. Returns the ticks that it took. */
   #recover(): number {
     const { cluster } = this;
     cluster.note(() => "the faults stop");
@@ -225,7 +221,7 @@ class CoreRun {
     this.#pending.clear();
     const clock = new CoreClock(cluster, this.#prng.fork("recovery"));
     const ticksMax = RECOVERY_TICKS_MAX;
-    // What is on its way arrives, and with it perhaps the request to stand for election.
+    // Deliver the messages in flight first, because a TimeoutNow may be among them.
     clock.tick();
     clock.runUntil(() => cluster.leader !== null && this.#allFollow(cluster.leader), {
       ticksMax,
@@ -248,11 +244,11 @@ class CoreRun {
     return clock.now;
   }
 
-  /** Every member follows, and no change of the members is under way that may end leadership. */
+  /** True if every member follows `leader`, and nothing in progress could depose it. */
   #allFollow(leader: CoreNode): boolean {
-    // A leader that hands over takes no commands.
+    // A leader rejects commands during a leadership transfer.
     if (leader.core.status().transferTarget !== null) return false;
-    // What it asked for before it gave up is still on its way.
+    // A TimeoutNow from an aborted transfer may still be in flight.
     if (this.cluster.inFlight.some(({ message }) => message.type === "timeoutNow")) return false;
     const { latest, committed } = leader.core.membership;
     const { configuration } = latest;
@@ -267,10 +263,10 @@ class CoreRun {
     });
   }
 
-  /** A datagram that carried a read may be lost for ever; a connection that breaks is told. */
+  /** Checks that all reads finished. Datagrams are exempt, because their loss is not reported. */
   #checkReads(members: ReadonlySet<CoreNode>): void {
     if (this.#options.network === "datagrams") return;
-    // Who is no member may wait for a leader that does not know it.
+    // A non-member may wait forever for a leader that does not know it.
     const readNames = this.cluster.checker.readNames.filter((name) =>
       members.has(this.cluster.node(Number(name.split("/")[0])))
     );
@@ -286,7 +282,7 @@ class CoreRun {
     return choices[0]![1];
   }
 
-  /** Several inputs may be stepped before their effects are performed as one record. */
+  /** Sometimes defers the effects, so that those of several inputs are performed together. */
   #settle(node: CoreNode): void {
     if (this.#prng.chance(0.8)) {
       this.#pending.delete(node);
@@ -330,7 +326,7 @@ class CoreRun {
   #fetch(): void {
     const node = this.#pickUp((one) => one.fetches.length > 0);
     if (node === null) return;
-    // An entry that the core has appended is in the log once its effects are performed.
+    // An appended entry reaches the log only after the effects are performed.
     node.perform();
     this.#pending.delete(node);
     if (node.fetches.length === 0) return;
@@ -339,12 +335,12 @@ class CoreRun {
     this.#settle(node);
   }
 
-  /** Takes a snapshot, and removes some of what it covers: all, or as much as harms nobody. */
+  /** Takes a snapshot and compacts the log, up to the snapshot or to `compactableIndex`. */
   #compact(): void {
     const node = this.#pickUp((one) => one.appliedIndex > one.baseIndex);
     if (node === null) return;
     if (node.isWitness) {
-      // A server's driver goes beyond what its core allows; that of a witness does not.
+      // A server's driver may compact beyond `compactableIndex`. A witness's driver never does.
       node.perform();
       if (node.core.compactableIndex <= node.baseIndex) return;
     }
@@ -409,7 +405,7 @@ class CoreRun {
     this.#settle(node);
   }
 
-  /** Leadership is to go to any node, or to the one that is furthest. */
+  /** Transfers leadership to a random node or, with null, to the most up-to-date one. */
   #transfer(): void {
     const node = this.#pickUp((one) => one.core.isLeader || this.#prng.chance(0.1));
     if (node === null) return;
@@ -418,7 +414,7 @@ class CoreRun {
     this.#settle(node);
   }
 
-  /** A sync takes longer than a driver waits. */
+  /** Simulates a sync that exceeds the driver's timeout. */
   #stall(): void {
     const node = this.#pickUp((one) => one.unsyncedCount > 0);
     if (node === null) return;
@@ -426,7 +422,7 @@ class CoreRun {
     this.#settle(node);
   }
 
-  /** One to three changes at once, of any nodes; whatever is not possible is refused. */
+  /** Requests one to three random changes at once. The core rejects invalid ones. */
   #changeMembers(): void {
     const node = this.#pickUp((one) => one.core.isLeader);
     if (node === null) return;
@@ -440,7 +436,7 @@ class CoreRun {
     this.#settle(node);
   }
 
-  /** A voter that the leader does not hear gives up its vote; it may be running nevertheless. */
+  /** Suspends a voter that the leader considers unreachable. It may still be running. */
   #suspend(): void {
     const leader = this.#pickUp((one) => one.core.isLeader);
     const silent = leader?.core.configuration.voters.find(({ id }) => !leader.core.isUp(id));
@@ -450,7 +446,7 @@ class CoreRun {
     this.#settle(leader);
   }
 
-  /** Removes some members at once, whatever quorum is left. */
+  /** Force-removes one or two members, even if that loses the quorum. */
   #remove(): void {
     const leader = this.#pickUp((one) => one.core.isLeader);
     if (leader === null) return;
@@ -462,9 +458,9 @@ class CoreRun {
     this.#settle(leader);
   }
 
-  /** One that was removed forgets everything; what it said may be under way still. */
+  /** Wipes a removed node. Its old messages may still be in flight. */
   #startAnew(): void {
-    // A configuration that takes it in again is in a log once its effects are performed.
+    // Perform pending effects first, because they may append a configuration that re-adds it.
     this.#perform();
     const gone = [...this.cluster.nodes.values()].filter((node) =>
       node.log.length > 0 && !this.cluster.isNeeded(node)
@@ -476,7 +472,7 @@ class CoreRun {
     this.#replacements += 1;
   }
 
-  /** A node that is no member is added, as what it is now. */
+  /** Adds a non-member with its current instance id. */
   #takeIn(): void {
     const leader = this.#pickUp((one) => one.core.isLeader);
     if (leader === null) return;
@@ -496,7 +492,6 @@ class CoreRun {
     return action.startsWith("add") || action === "suspend" ? { ...change, instanceId } : change;
   }
 
-  /** Messages from one node to another take long for a while. */
   #slowDown(): void {
     const [from, to] = this.#pair();
     if (this.#prng.chance(0.5)) this.#slow.clear();
@@ -514,7 +509,7 @@ class CoreRun {
     if (this.cluster.inFlight.length % 4 === 0) this.cluster.notifyGone(a, [b]);
   }
 
-  /** Messages between two nodes are lost from now on, among datagrams perhaps one way only. */
+  /** Cuts the link between two nodes. With datagrams, the cut may be one-way. */
   #cut(): void {
     const [a, b] = this.#pair();
     if (this.#options.network === "datagrams" && this.#prng.chance(0.5)) {
@@ -525,7 +520,7 @@ class CoreRun {
     this.cluster.cut(a, b);
   }
 
-  /** Over connections, both ends of a new one are told that what was sent before may be lost. */
+  /** With connections, both ends are notified that earlier messages may have been lost. */
   #heal(): void {
     const pairs = [...this.cluster.cuts].map((cut) => cut.split(">").map(Number));
     this.cluster.heal();
@@ -553,14 +548,13 @@ class CoreRun {
 
   #restart(node: CoreNode): void {
     this.cluster.restart(node.id);
-    // A connection does not outlive either end.
+    // A restart breaks all connections of the node.
     for (const peer of this.cluster.nodes.keys()) {
       if (peer !== node.id) this.cluster.disconnect(node.id, peer);
     }
   }
 }
 
-/** Messages that keep their order with this one. */
 function samePair(one: InFlight): (other: InFlight) => boolean {
   return (other) => other.from === one.from && other.to === one.to;
 }

@@ -1,14 +1,10 @@
-/**
- * Clusters of cores with a witness, in the states from which its tests begin.
- *
- * @module
- */
+/** Starting states for tests of a cluster of cores with a witness. */
 import { votingServers } from "../../src/core/consensus/witness_quorum.ts";
 import { CoreCluster } from "../../src/tools/simulator/cores/cluster.ts";
 import { configurationWithWitness } from "../../src/tools/simulator/cores/log.ts";
 import type { NodeId } from "../../src/base/types.ts";
 
-/** The servers from 1 on, then the witness, then nodes to spare; 1 leads, and the witness rests. */
+/** Node 1 leads and the witness is idle. Ids go to the servers, the witness, then extra nodes. */
 export function restingWitness(servers = 2, spares = 0): CoreCluster {
   const ids = Array.from({ length: servers }, (_, position) => position + 1);
   const configuration = configurationWithWitness(ids, servers + 1);
@@ -18,7 +14,7 @@ export function restingWitness(servers = 2, spares = 0): CoreCluster {
   return cluster;
 }
 
-/** Two servers of which 2 has crashed, and the witness 3, which has committed "a" in its place. */
+/** Server 2 has crashed. Server 1 has committed "a" with the active witness, node 3. */
 export function calledWitness(): CoreCluster {
   const cluster = restingWitness();
   stop(cluster, 2);
@@ -26,14 +22,14 @@ export function calledWitness(): CoreCluster {
   return cluster;
 }
 
-/** A node crashes, and the others see its connections end. */
+/** Crashes a node and closes its connections. */
 export function stop(cluster: CoreCluster, id: NodeId): void {
   cluster.crash(id);
   for (const other of cluster.nodes.keys()) if (other !== id) cluster.disconnect(id, other);
   cluster.stabilize();
 }
 
-/** Proposes commands at the leader and lets all settle; returns whether they are committed. */
+/** Proposes the commands and runs until the cluster is stable. Returns true if they committed. */
 export function write(cluster: CoreCluster, ...payloads: string[]): boolean {
   const leader = cluster.leader!;
   const index = cluster.propose(leader.id, ...payloads);
@@ -41,7 +37,7 @@ export function write(cluster: CoreCluster, ...payloads: string[]): boolean {
   return leader.core.commitIndex >= index;
 }
 
-/** A heartbeat of the leader, and then its quorum check. */
+/** Fires the leader's heartbeat, then its quorum check. */
 export function passTimeout(cluster: CoreCluster): void {
   const leader = cluster.leader!;
   cluster.heartbeat(leader.id);
@@ -49,7 +45,7 @@ export function passTimeout(cluster: CoreCluster): void {
   cluster.stabilize();
 }
 
-/** The payloads of the entries that a node holds behind its base. */
+/** The payloads of the node's entries after its base index. */
 export function heldBy(cluster: CoreCluster, id: NodeId): string[] {
   const { log, baseIndex } = cluster.node(id);
   return log.slice(baseIndex).map(({ payload }) => payload);

@@ -1,8 +1,6 @@
 /**
- * The operator of a random run with a witness: changes the members, destroys nodes with their disks
- * where the others are a quorum, and has others take their places.
- *
- * @module
+ * Simulates the operator in a random run with a witness. It changes the membership, destroys nodes
+ * and their disks if a quorum remains, and replaces them.
  */
 import { allMembers, hasQuorum, memberOf } from "../../src/core/consensus/quorum.ts";
 import { votingServers } from "../../src/core/consensus/witness_quorum.ts";
@@ -11,31 +9,30 @@ import type { CoreNode } from "../../src/tools/simulator/cores/node.ts";
 import type { Prng } from "../../src/tools/simulator/prng.ts";
 import type { Configuration, InstanceId, MemberChange } from "../../src/base/types.ts";
 
-/** Every method wants all effects performed before, and performs its own. */
+/** The caller must perform all pending effects before each call. Methods perform their own. */
 export class WitnessOperator {
-  /** How many nodes came back on another data directory. */
+  /** How many nodes rejoined with a new data directory. */
   replacements = 0;
   readonly #cluster: CoreCluster;
   readonly #prng: Prng;
   readonly #witness: CoreNode;
-  /** The data directories that wait to take the places of those that are destroyed. */
+  /** The new data directory for each destroyed node that is not replaced yet. */
   readonly #successors = new Map<CoreNode, InstanceId>();
 
-  /** Operates a cluster of which one node is a witness. */
+  /** The cluster must have a witness. */
   constructor(cluster: CoreCluster, prng: Prng) {
     this.#cluster = cluster;
     this.#prng = prng;
     this.#witness = [...cluster.nodes.values()].find(({ isWitness }) => isWitness)!;
   }
 
-  /** Whether a node is destroyed, and nobody runs in its place. */
   get isMourning(): boolean {
     return this.#successors.size > 0;
   }
 
-  /** Asks for one or two changes; whatever is not possible is refused. */
+  /** Requests one or two random changes. The core rejects invalid ones. */
   change(leader: CoreNode): void {
-    // What is forced could make the cluster depend on one that never comes back.
+    // A forced change could make the quorum depend on a destroyed node.
     if (this.isMourning) return this.replace();
     const nodes = this.#prng.shuffle([...this.#cluster.nodes.values()]);
     const changes = nodes.slice(0, this.#prng.pick([1, 1, 2])).flatMap((node) =>
@@ -46,7 +43,7 @@ export class WitnessOperator {
     leader.run({ type: "changeMembership", changes, force, isDrain, source: null });
   }
 
-  /** Asks for the next change on the way to an even number of servers and the witness. */
+  /** Requests the next change towards an even number of servers plus the witness. */
   makeEven(leader: CoreNode): void {
     const { configuration } = leader.core;
     const servers = votingServers(configuration).map(({ id }) => id);
@@ -66,10 +63,8 @@ export class WitnessOperator {
   }
 
   /**
-   * Destroys a voter where the others are a quorum whatever comes of the changes
-   * under way. That is any, or a server that has the most.
-   *
-   * @returns Whether there was one.
+   * Destroys a voter if the others form a quorum in every configuration that may still commit.
+   * "furthest" picks the server with the longest log. Returns false if no voter qualifies.
    */
   destroy(which: "any" | "furthest"): boolean {
     const cluster = this.#cluster;
@@ -77,7 +72,7 @@ export class WitnessOperator {
     const victims = this.#prng.shuffle([...cluster.nodes.values()]).filter((node) =>
       !node.isDestroyed &&
       configurations.every((one) =>
-        // A learner might be made a voter by what it has said before.
+        // Skip learners, because an earlier acknowledgement could still get one promoted.
         one.voters.some(({ id }) => id === node.id) &&
         hasQuorum(one, (id) => id !== node.id && !cluster.node(id).isDestroyed)
       )
@@ -88,7 +83,7 @@ export class WitnessOperator {
     if (victim === undefined) return false;
     cluster.destroy(victim.id);
     this.#successors.set(victim, cluster.newDirectory());
-    // A machine that loses its power closes no connection.
+    // A machine that loses power does not close its connections.
     if (this.#prng.chance(0.5)) return true;
     const peers = [...cluster.nodes.keys()].filter((id) => id !== victim.id);
     for (const peer of peers) cluster.disconnect(victim.id, peer);
@@ -96,12 +91,12 @@ export class WitnessOperator {
     return true;
   }
 
-  /** Goes one step towards another node in the place of each that is destroyed. */
+  /** Advances the replacement of each destroyed node by one step. */
   replace(): void {
     const cluster = this.#cluster;
     for (const [node, instanceId] of this.#successors) {
       const { id, isWitness } = node;
-      // It listens only once the change that takes it in is committed.
+      // The replacement starts only after its rejoin, or the removal, has committed.
       if (cluster.checker.hasRejoined(id, instanceId) || !cluster.isNeeded(node)) {
         this.#successors.delete(node);
         cluster.startEmpty(id, instanceId);
@@ -137,7 +132,7 @@ export class WitnessOperator {
     return memberChange({ action: isWitness ? "addWitness" : "add", id, instanceId });
   }
 
-  /** The committed one, and the later ones that are in a log or on their way to one. */
+  /** The committed configuration, plus later ones that are in a log or in flight. */
   #possibleConfigurations(): Configuration[] {
     const { checker, nodes, inFlight } = this.#cluster;
     const { length: committed } = checker.committed;

@@ -1,10 +1,7 @@
 /**
- * What a witness adds to a random run of cores (core_run.ts). Time passes now and then, for only so
- * does a witness come to rest or fill up, and faults are aimed at the moments at which its part
- * changes. In the end a voter is destroyed with its disk, of five perhaps two, and writes must
- * go on.
- *
- * @module
+ * Extends a random run (core_run.ts) with a witness. Time passes occasionally, so that the witness
+ * can become idle or full, and faults are aimed at its state transitions. At the end, one or two
+ * voters are destroyed with their disks, and writes must continue.
  */
 import { assert } from "../../src/base/assert.ts";
 import { allMembers, isVoter } from "../../src/core/consensus/quorum.ts";
@@ -17,42 +14,43 @@ import { type Configuration, WITNESS_FORMAT } from "../../src/base/types.ts";
 import { CoreClock, ELECTION_TIMEOUT_TICKS } from "./core_clock.ts";
 import { WitnessOperator } from "./core_witness_operator.ts";
 
-/** How long a healed cluster may take for one thing; a disk may have a long way to catch up. */
+/** Time limit for each recovery step. A node may have many entries to catch up on. */
 const PROGRESS_TICKS_MAX = 30 * ELECTION_TIMEOUT_TICKS;
 
-/** While time passes, a command is proposed every so many ticks. */
+/** Ticks between proposals while time passes. */
 const PROPOSAL_TICKS = 5;
 
-/** When the part of the witness changes, or a server is elected and has committed nothing yet. */
+/** A state transition of the witness, or the election of a server that has committed nothing. */
 type Moment = "called" | "rested" | "promoted" | "full" | "led" | "elected";
 
-/** How often a run met each moment while there were faults, and what else it did. */
+/** How often each transition occurred during the fault phase, and other counters. */
 export interface WitnessReport extends Record<Moment, number> {
   replacements: number;
-  /** Nodes that were destroyed in the end, before the others had recovered or after. */
+  /** Nodes destroyed at the end of the run, before or after the others recovered. */
   destroyedAtOnce: number;
   destroyedLater: number;
 }
 
-/** What of a run decides its members. */
 interface WitnessPlan {
-  /** The servers that vote at first. */
+  /** The number of initial voting servers. */
   readonly nodes: number;
   readonly members?: boolean;
   readonly replacements?: boolean;
 }
 
-/** The plan, and the moves that every run has. */
+/** The plan, and callbacks into the main run. */
 interface WitnessRunOptions extends WitnessPlan {
   readonly prng: Prng;
   readonly crash: (node: CoreNode) => void;
   readonly restart: (node: CoreNode) => void;
   readonly heal: () => void;
-  /** Performs the effects that wait. */
+  /** Performs pending effects. */
   readonly perform: () => void;
 }
 
-/** The servers, the witness, and a server to spare. Beside three it may have to join first. */
+/**
+ * The servers, the witness and maybe an extra node. With three servers the witness may join later.
+ */
 export function witnessMembers({ nodes, members }: WitnessPlan, prng: Prng): CoreClusterOptions {
   const servers = Array.from({ length: nodes }, (_, position) => position + 1);
   const witness = nodes + 1;
@@ -62,9 +60,8 @@ export function witnessMembers({ nodes, members }: WitnessPlan, prng: Prng): Cor
   return { nodes: witness + (members === true ? 1 : 0), configuration, witness };
 }
 
-/** The witness's part of one run. */
 export class WitnessRun {
-  /** What is done at random, besides what every run does. */
+  /** Random actions in addition to those of the main run. */
   readonly actions: readonly (readonly [weight: number, action: () => void])[];
   readonly #cluster: CoreCluster;
   readonly #options: WitnessRunOptions;
@@ -72,13 +69,13 @@ export class WitnessRun {
   readonly #clock: CoreClock;
   readonly #operator: WitnessOperator;
   readonly #witness: CoreNode;
-  /** How many entries the witness has room for. */
+  /** How many entries the witness can store. */
   readonly #room: number;
-  /** How likely a fault is at a moment. */
+  /** The probability of a fault at each transition. */
   readonly #aim: number;
   /**
-   * The members are left alone unless a leader knows of no commit at all: one that has a change in
-   * its log and does not know that it is committed begins no other, for that reason alone.
+   * Change the membership only while the leader's commit index is 0. This tests that a leader
+   * starts no change until it knows that the previous change in its log is committed.
    */
   readonly #changesLate: boolean;
   readonly #counts = {
@@ -91,12 +88,12 @@ export class WitnessRun {
     destroyedAtOnce: 0,
     destroyedLater: 0,
   };
-  /** What was seen last of the leader. */
+  /** The leader's status at the last check. */
   #seen = { term: 0, isCalled: false, isFull: false, hasVote: true };
-  /** The core of the witness that was told last that it is full. */
+  /** The witness core that was last notified that its storage is full. */
   #toldFull: unknown = null;
 
-  /** Prepares the run of a cluster that was made of {@linkcode witnessMembers}. */
+  /** The cluster must have been created from {@linkcode witnessMembers}. */
   constructor(cluster: CoreCluster, options: WitnessRunOptions) {
     const { prng } = options;
     this.#cluster = cluster;
@@ -128,12 +125,11 @@ export class WitnessRun {
     ];
   }
 
-  /** What the run has done. */
   get report(): WitnessReport {
     return { ...this.#counts, replacements: this.#operator.replacements };
   }
 
-  /** After each step: tells the witness of its room, and may strike. Returns whether it did. */
+  /** Runs after each step. Returns true if it injected a fault at a transition. */
   watch(): boolean {
     this.#tellRoom();
     this.#pester();
@@ -147,13 +143,13 @@ export class WitnessRun {
     return true;
   }
 
-  /** No more faults but the loss of disks; returns how many ticks it took to get over it. */
+  /** Stops the faults, destroys voters and checks that writes continue. Returns the ticks taken. */
   finish(): number {
     this.#options.perform();
     if (this.#prng.chance(0.3)) this.#leaveBehind();
     const start = this.#clock.now;
     this.#cluster.note(() => "the faults stop");
-    // Before those who lag have caught up, where the changes under way allow it.
+    // Destroy before lagging nodes catch up, if pending membership changes allow it.
     if (this.#prng.chance(0.7)) this.#counts.destroyedAtOnce = this.#destroy();
     this.#bringBack();
     if (this.#counts.destroyedAtOnce === 0) {
@@ -162,13 +158,13 @@ export class WitnessRun {
       assert(this.#counts.destroyedLater > 0, "progress: the cluster can spare no voter");
     }
     this.#write();
-    // A leader that calls the witness only when it is elected, or one that has to do without it.
+    // Write again later, to catch a leader that activates the witness only when it is elected.
     this.#runUntil("an election timeout passes", (ticks) => ticks > ELECTION_TIMEOUT_TICKS);
     this.#write();
     return this.#clock.now - start;
   }
 
-  /** Half of the servers are cut off, one after the other, while writes go on. */
+  /** Isolates up to half of the servers, one at a time, while writes continue. */
   #leaveBehind(): void {
     this.#bringBack();
     for (let left = Math.floor(this.#options.nodes / 2); left > 0; left -= 1) {
@@ -200,7 +196,9 @@ export class WitnessRun {
     return isCalled ? "called" : "rested";
   }
 
-  /** Wants of a leader what it must not do: a witness, or one that knows too little yet. */
+  /**
+   * Sends requests that a witness leader, or a leader with a stale commit index, must not serve.
+   */
   #pester(): void {
     const cluster = this.#cluster;
     const { leader } = cluster;
@@ -211,7 +209,7 @@ export class WitnessRun {
     this.#options.perform();
     if (isUnaware) this.#changeMembers();
     if (!leader.isWitness) return;
-    // As if who is asked to stand were unfit to.
+    // Simulate a transfer target that cannot campaign.
     cluster.drop(({ from, message }) => from === leader.id && message.type === "timeoutNow");
     const server = this.#anyServer();
     if (server.isUp) cluster.read(server.id);
@@ -220,15 +218,15 @@ export class WitnessRun {
   #strike(moment: Moment): void {
     const { leader } = this.#cluster;
     if (leader === null) return;
-    // It does not know yet what the witness has, and calls it with a base.
+    // The new leader does not know the witness's log yet, and activates it with a base.
     if (moment === "elected" && this.#prng.chance(0.7)) return this.#standStill(leader, 1);
-    // One leaves as another comes back: who comes has missed something.
+    // Restore the others as one node fails, so that the quorum depends on a lagging node.
     if (this.#prng.chance(0.5)) this.#bringBack();
     const other = this.#prng.pick([leader, this.#witness, this.#anyServer(), this.#anyServer()]);
     this.#sendAway(other);
   }
 
-  /** A leader stands still for some election timeouts, and loses the servers meanwhile. */
+  /** Pauses the leader for some election timeouts and disconnects it from the servers. */
   #standStill(leader: CoreNode, timeouts: number): void {
     for (let passed = 0; passed < timeouts; passed += 1) leader.fire("quorum");
     for (const { id, isWitness } of this.#cluster.nodes.values()) {
@@ -236,7 +234,7 @@ export class WitnessRun {
     }
   }
 
-  /** While the witness stands in, all forget who leads, and perhaps it what is committed. */
+  /** Deposes the leader while the witness is active. A restart may reset its commit index too. */
   #depose(): void {
     const { leader } = this.#cluster;
     if (leader?.core.status().witness?.isCalled !== true) return;
@@ -246,7 +244,7 @@ export class WitnessRun {
     this.#options.restart(this.#witness);
   }
 
-  /** All that run start again, and know of no commit. */
+  /** Restarts all running nodes, which resets their commit indexes. */
   #cutPower(): void {
     const nodes = this.#cluster.nodesUp;
     for (const node of nodes) this.#options.crash(node);
@@ -267,7 +265,7 @@ export class WitnessRun {
     return this.#prng.pick([...this.#cluster.nodes.values()].filter((node) => !node.isWitness));
   }
 
-  /** A node crashes, for a moment or for longer, or is cut off from the servers or from all. */
+  /** Crashes or restarts the node, or cuts it off from the servers or from all nodes. */
   #sendAway(node: CoreNode): void {
     if (!node.isUp) return;
     const cluster = this.#cluster;
@@ -289,7 +287,7 @@ export class WitnessRun {
     }
   }
 
-  /** Whatever is broken stays so; random steps go on where a fault has struck. */
+  /** Runs the clock without healing anything. Stops early if a fault is injected. */
   #passTime(): void {
     for (let ticks = this.#prng.range(1, 2 * ELECTION_TIMEOUT_TICKS); ticks > 0; ticks -= 1) {
       this.#propose();
@@ -314,7 +312,7 @@ export class WitnessRun {
     witness.run({ type: "storageRoom", isFull });
   }
 
-  /** Lets time pass under load. */
+  /** Runs the clock while proposing commands. */
   #runUntil(what: string, condition: (ticks: number) => boolean): void {
     const start = this.#clock.now;
     this.#clock.runUntil(() => {
@@ -324,7 +322,7 @@ export class WitnessRun {
     }, { ticksMax: PROGRESS_TICKS_MAX, what });
   }
 
-  /** Everybody is back, has the vote that is due, and the witness has one. */
+  /** Runs until destroyed nodes are replaced, promotions are done and the witness is a voter. */
   #recover(): void {
     const { checker } = this.#cluster;
     const hasVote = (one: Configuration): boolean =>
@@ -334,13 +332,13 @@ export class WitnessRun {
       this.#operator.replace();
       if (!this.#isSettled()) return false;
       if (hasVote(checker.configuration!)) return true;
-      // Its last answer may be from before a fault.
+      // The witness's last response may predate a fault, so wait for a new one.
       this.#runUntil("it is heard", (ticks) => ticks > ELECTION_TIMEOUT_TICKS && this.#isSettled());
       const before = checker.configuration!;
       const index = checker.committed.length;
       this.#operator.makeEven(this.#cluster.leader!);
       this.#runUntil("the change of the members ends", () => this.#isSettled());
-      // It has long known that it is a member: the servers are never even without it.
+      // The witness knows that it is a member, so it must vote exactly if the server count is even.
       const made = checker.committed.slice(index).flatMap((entry) => entry.configuration ?? []);
       assert(
         before.witness === undefined || made.every((one) => hasVote(one) === isEven(one)),

@@ -1,4 +1,4 @@
-/** How much an exhaustive test has tried, as a line that the gate shows at its end. */
+/** Reports the coverage of an exhaustive test. The test suite's summary repeats the line. */
 
 /** Prints "counted: NAME: 12 calls, 3 states". */
 export function printCounts(name: string, counts: Readonly<Record<string, number>>): void {

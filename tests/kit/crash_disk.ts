@@ -1,11 +1,8 @@
 /**
- * A disk for crash points: the files of the simulator (simulated_namespace.ts) without its clock.
- * Calls take effect at once and in their order, and whoever wants is told before and after each
- * effect, and in the middle of a write: the instants at which the machine may stop. At each of them
- * the disk can be forked, as it is or after a loss of power, so that what follows is tried on the
- * fork and nothing has to be run again up to there.
- *
- * @module
+ * A disk for crash-point tests, built on simulated_namespace.ts without a clock. Calls take effect
+ * immediately and in order. A callback runs before and after each effect, and in the middle of each
+ * write. The callback can fork the disk, so a test can crash the fork without rerunning the
+ * operation up to that point.
  */
 import { assert } from "../../src/base/assert.ts";
 import {
@@ -22,65 +19,60 @@ import type { DiskCallKind } from "../../src/tools/simulator/world/simulated_dis
 import type { SimulatedInode } from "../../src/tools/simulator/world/simulated_inode.ts";
 import { SimulatedNamespace } from "../../src/tools/simulator/world/simulated_namespace.ts";
 
-/** A kernel takes what is written a page at a time. */
+/** The kernel processes a write one page at a time. */
 const PAGE_BYTES = 4096;
 
-/** A moment at which the machine may stop. */
 export interface CrashInstant {
   readonly kind: DiskCallKind;
   readonly path: string;
-  /** What has become of the call: nothing, some of it, or all. */
   readonly progress: "not done" | "half done" | "done";
 }
 
 export class CrashDisk {
-  /** Told of each instant, while the call waits. */
+  /** Called synchronously at each crash point. */
   onInstant: ((instant: CrashInstant) => void) | null = null;
   readonly #names: SimulatedNamespace;
   #changeCount = 0;
 
-  /** Creates an empty disk. */
   constructor(names: SimulatedNamespace = new SimulatedNamespace(new Prng("crash disk"))) {
     this.#names = names;
   }
 
-  /** Grows whenever the disk changes: equal ones say that nothing did. */
+  /** Increases with every change to the disk. */
   get changeCount(): number {
     return this.#changeCount;
   }
 
-  /** How many changes of names are not durable. */
+  /** The number of directory changes that are not durable yet. */
   get unsyncedNames(): number {
     return this.#names.unsyncedCount;
   }
 
-  /** A copy that goes its own way. */
   fork(): CrashDisk {
     return new CrashDisk(this.#names.fork());
   }
 
-  /** Takes away what is not durable, as far as `loss` says. */
+  /** Discards the unsynced changes that `loss` selects. */
   losePower(loss: PowerLoss): void {
     this.#names.losePower(loss);
     this.#changeCount += 1;
   }
 
-  /** A text that is equal for two disks that behave alike from now on. */
+  /** A fingerprint. Two disks with the same fingerprint behave identically from now on. */
   describe(): string {
     return this.#names.fingerprint();
   }
 
-  /** The content of a file as a process would read it, or null where there is none. */
+  /** The file's content as a process would read it, or null if the file does not exist. */
   content(path: string): Uint8Array | null {
     return this.#names.content(path);
   }
 
-  /** The names in a directory. */
   list(path: string): string[] {
     return this.#names.list(path);
   }
 
-  /** A process on this disk: its clock stands still, and its randomness follows from `seed`. */
+  /** Creates a runtime on this disk, with a frozen clock and seeded randomness. */
   boot(seed: string): Runtime {
     const clock: Clock = {
       nowMs: () => 0,
@@ -133,7 +125,7 @@ export class CrashDisk {
     return result;
   }
 
-  /** One directory after the other, as `mkdir -p` does. */
+  /** Creates one level at a time, like `mkdir -p`. */
   async #makeDirectory(path: string): Promise<void> {
     const parts = path.split("/").filter((part) => part !== "");
     const kind = "makeDirectory";
@@ -186,9 +178,9 @@ export class CrashDisk {
   }
 
   /**
-   * A kernel takes a write from its beginning on, by whole pages or whole parts, and may be stopped
-   * behind each: by the end of the process, or as the disk is full. One adapter gives it the
-   * first part last (system_files.ts), so that the others may be there without it.
+   * The kernel writes from the start, by pages or parts. A killed process or a full disk can stop
+   * it after any of them. One adapter (system_files.ts) writes the first part last, so the other
+   * parts can also exist without the first.
    */
   #write({ inode, path, parts, position }: {
     readonly inode: SimulatedInode;
@@ -217,7 +209,7 @@ export class CrashDisk {
     this.onInstant?.({ kind: "write", path, progress: "done" });
   }
 
-  /** Shows the file without the first of `parts`, and leaves it as it was. */
+  /** Exposes a crash point with all parts written but the first, then restores the file. */
   #writeFirstPartLast({ inode, parts, position, halfDone }: {
     readonly inode: SimulatedInode;
     readonly parts: readonly Uint8Array[];

@@ -1,17 +1,15 @@
 /**
- * Every crash of an operation, and of every recovery from it.
+ * Tests every crash point of an operation and of the recoveries that follow.
  *
- * The operation is run once. At each instant of each of its calls to the disk (not done, half done,
- * done) the disk is forked as a crash may leave it: as it is, for the death of the process alone,
- * and as each loss of power may leave it (power_losses.ts). On each fork recovery is run, which
- * has instants of its own, whose forks are recovered in their turn, until no new state of the disk
- * appears. A state that was seen before is not tried again, but must keep each promise that leads
- * to it.
+ * The operation runs once. Before, during and after each disk call, the disk is forked: unchanged
+ * for a killed process, and once for each power loss (power_losses.ts). Recovery runs on each fork
+ * and is crashed in the same way, until no new disk state appears. Each state is recovered only
+ * once, but it must satisfy the guarantee of every crash that leads to it.
  *
- * What is checked at each state:
- * - recovery ends, and finds what was promised at the instant of the first crash;
- * - what it has found is durable when it ends: after a loss of power it is found again, exactly;
- * - the operator can go on: what is changed after the recovery is durable as well.
+ * Checks for each state:
+ * - Recovery completes and finds what was guaranteed at the first crash.
+ * - The recovered data is durable: it is identical after another power loss.
+ * - Changes made after the recovery are durable too.
  *
  * @module
  */
@@ -20,71 +18,65 @@ import type { Runtime } from "../../src/base/runtime/runtime.ts";
 import { CrashDisk, type CrashInstant } from "./crash_disk.ts";
 import { LOSE_ALL, powerLosses, type SectorSets } from "./power_losses.ts";
 
-/** More states than this are taken for a recovery that never comes to rest. */
+/** More states than this mean that recovery does not converge. */
 const STATES_MAX = 200_000;
 
-/** Something that changes files, and how a crash in the middle of it is recovered from. */
+/** An operation that changes files, and its crash recovery. */
 export interface CrashOperation {
   readonly name: string;
-  /** Makes what is there before; durable when it resolves. */
+  /** Creates the initial files. They must be durable when it resolves. */
   readonly prepare?: (runtime: Runtime) => Promise<void>;
   /**
-   * Does it. `promise` says, whenever it is asked, what may be found after a crash at that moment.
+   * Runs the operation. It must first register a callback that describes what recovery may find
+   * after a crash at the time of the callback.
    */
   readonly run: (runtime: Runtime, promise: (ask: () => string) => void) => Promise<void>;
-  /**
-   * Opens what is there as the next process does. When it resolves the process would begin its
-   * work; the function that it resolves to reads everything and tells it in a text.
-   */
+  /** Runs startup recovery. Resolves to a function that reads all data and describes it. */
   readonly recover: (runtime: Runtime) => Promise<() => Promise<string>>;
-  /** Fails unless `promise` allows what was found. */
+  /** Throws unless the guarantee allows what recovery found. */
   readonly check: (found: string, promise: string) => void;
-  /** Opens what is there, changes it durably, and tells what must be found from then on. */
+  /** Opens the files and makes a durable change. Returns what recovery must find afterwards. */
   readonly goOn: (runtime: Runtime) => Promise<string>;
 }
 
-/** How much was tried. */
 export interface CrashCounts {
-  /** The calls of the operation to the disk. */
+  /** Disk calls made by the operation. */
   calls: number;
-  /** The instants of the operation and of all recoveries, at each of which it was crashed. */
+  /** Crash points of the operation and of all recoveries. */
   instants: number;
-  /** The crashes: one for the process, and one for each loss of power that was tried. */
+  /** At each crash point: one process kill, plus one for each power loss. */
   crashes: number;
-  /** The different states of the disk that they left, each of which was recovered. */
+  /** Distinct disk states, each of which was recovered. */
   states: number;
-  /** The most crashes in a row before a state that was not seen before. */
+  /** The longest sequence of crashes that produced a new state. */
   crashesInARow: number;
 }
 
-/** A state of the disk. */
 interface State {
   readonly disk: CrashDisk;
   readonly depth: number;
-  /** How it came about, for messages. */
+  /** The crashes that led to this state, for error messages. */
   readonly trail: string;
-  /** What must be found in it. */
+  /** The guarantees that recovery from this state must satisfy. */
   readonly promises: Set<string>;
-  /** The states that a crash of its recovery leaves. */
+  /** The states that result from crashing the recovery. */
   readonly next: Set<State>;
-  /** What a crash leaves while the disk is like this; null before it was tried. */
+  /** The states that a crash in this state can produce. Null until computed. */
   crashed: readonly State[] | null;
-  /** What recovery found; null before it was run. */
+  /** What recovery found. Null until it has run. */
   found: string | null;
-  /** Whether a recovery has ended in it, so that somebody goes on from here. */
+  /** "wanted" if a recovery ended in this state, so that further writes must be tested. */
   goOn: "no" | "wanted" | "done";
 }
 
-/** A promise that exactly this is found. */
+/** Prefix of a guarantee that requires an exact match. */
 const EXACTLY = "exactly: ";
 
-/** How far to go. */
 export interface CrashOptions {
-  /** How many crashes in a row: 1 crashes the operation only, 2 its recovery as well. */
+  /** Maximum consecutive crashes: 1 crashes only the operation, 2 also its recovery. */
   readonly crashesMax: number;
 }
 
-/** Tries every crash. */
 export async function exploreCrashes(
   operation: CrashOperation,
   options: CrashOptions = { crashesMax: 2 },
@@ -127,12 +119,12 @@ class CrashExplorer {
     await run(disk.boot("operation"), (ask) => promise = ask);
     disk.onInstant = null;
     for (const state of watch(null)) this.#promise(state, promise());
-    // States are appended while they are walked through: fewest crashes first.
+    // Breadth-first search: new states are appended during the iteration.
     for (const state of this.#waiting) await this.#recover(state);
     return this.#counts;
   }
 
-  /** Returns what forks the disk at an instant, or at the end, as every crash may leave it. */
+  /** Returns a function that forks the disk for every possible crash. Null means at the end. */
   #watch(
     { disk, depth, trail }: { disk: CrashDisk; depth: number; trail: string },
   ): (instant: CrashInstant | null) => readonly State[] {
@@ -144,7 +136,7 @@ class CrashExplorer {
         const where = instant === null
           ? "at its end"
           : `at ${instant.kind} "${instant.path}" (${instant.progress})`;
-        // What is left of half a write is left of the whole one as well, some time.
+        // Few sector sets suffice for a partial write, because the complete write covers the rest.
         const sets = depth === 1 && instant?.progress !== "half done" ? "many" : "few";
         forks = this.#fork(disk, { depth, sets, trail: `${trail}\n  crash ${where}: ` });
         forkedAt = disk.changeCount;
@@ -169,7 +161,7 @@ class CrashExplorer {
     return killed.crashed;
   }
 
-  /** The state that a disk is in, a new one or one that was seen before. */
+  /** Returns the disk's state, and queues it for recovery if it is new. */
   #stateOf(disk: CrashDisk, { depth, trail }: { depth: number; trail: string }): State {
     const key = disk.describe();
     const known = this.#states.get(key);
@@ -192,7 +184,7 @@ class CrashExplorer {
     return state;
   }
 
-  /** Notes that something was promised of a state, and of those that come of it. */
+  /** Adds a guarantee to a state and to all states derived from it. */
   #promise(first: State, promise: string): void {
     const waiting = [first];
     for (let state = waiting.pop(); state !== undefined; state = waiting.pop()) {
@@ -250,7 +242,7 @@ class CrashExplorer {
     }
   }
 
-  /** Goes on where recovery has ended, and looks whether that stays. */
+  /** Makes a change after recovery and checks that it survives a power loss. */
   async #goOn(state: State): Promise<void> {
     const { goOn, recover } = this.#operation;
     if (state.goOn !== "wanted" || state.found === null) return;

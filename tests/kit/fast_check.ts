@@ -1,9 +1,4 @@
-/**
- * fast-check with the seed of the slice. By itself it draws a seed for each property, so that a
- * gate which failed could not be repeated.
- *
- * @module
- */
+/** fast-check with the slice's seed. Its default random seed would make failures unrepeatable. */
 import fc from "fast-check";
 import { SEED } from "./slice.ts";
 

@@ -1,8 +1,7 @@
-/** A clock for tests of what sets timers. */
 import assert from "node:assert/strict";
 import type { Clock } from "../../src/base/runtime/runtime.ts";
 
-/** More timers than that in one stretch of time are one that never ends. */
+/** More timers than this in one advance indicate an endless loop. */
 const TIMERS_IN_A_PASS_MAX = 100_000;
 
 interface SetTimer {
@@ -10,7 +9,7 @@ interface SetTimer {
   readonly dueMs: number;
 }
 
-/** A clock whose timers fire when a test moves it on. */
+/** A clock that fires timers only when the test advances it. */
 export class HandClock implements Clock {
   atMs = 0;
   /** How many timers were ever set. */
@@ -40,7 +39,7 @@ export class HandClock implements Clock {
     this.atMs = toMs;
   }
 
-  /** Takes out the timers that are due until `toMs`, and moves time to each in turn. */
+  /** Removes and yields the timers that are due by `toMs`, advancing the time to each. */
   *dueUntil(toMs: number): Generator<() => void, void> {
     for (let fired = 0;; fired += 1) {
       const [next] = [...this.timers].sort((a, b) => a.dueMs - b.dueMs);

@@ -1,5 +1,5 @@
-/** How simulated worlds of tests let promises settle: exactly, or by hops where they must. */
+/** Detects how to drain microtasks: exactly if the runtime can, otherwise by repeated awaits. */
 import { detectMicrotaskDrain } from "../../src/base/runtime/detect.ts";
 
-/** An option of a simulated world. */
+/** Pass this as an option to `SimulatedWorld`. */
 export const drain = await detectMicrotaskDrain();

@@ -1,11 +1,8 @@
-/**
- * What is said where nothing is special. Tests change the fields that they are about, and a field
- * that a message gets later is added here.
- */
+/** Default messages. Tests override the fields they need. Add new message fields here. */
 import type { RaftStatus } from "../../src/core/driver/requests/requests.ts";
 import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
 
-/** The hello of a client that knows nothing of the cluster. */
+/** The handshake of a client that knows nothing about the cluster. */
 export const plainHello: Hello = {
   protocolMin: 1,
   protocolMax: 1,
@@ -22,7 +19,7 @@ export const plainHello: Hello = {
   holdsFormat: false,
 };
 
-/** Node 1 accepts a hello. */
+/** Node 1 accepts a handshake. */
 export const plainReply: HelloReply = {
   refusal: "none",
   reason: "",
@@ -39,7 +36,7 @@ export const plainReply: HelloReply = {
   holdsFormat: false,
 };
 
-/** Node 1 leads a cluster of which nothing is known. */
+/** Node 1 is the leader. The member list is empty. */
 export const plainStatus: RaftStatus = {
   nodeId: 1,
   role: "leader",

@@ -1,48 +1,42 @@
 /**
- * Every loss of power that a test tries on one disk: which of the changes of names that are not
- * durable are kept, and which of the sectors.
+ * Enumerates the outcomes of a power loss: which unsynced directory changes and sectors survive.
  *
- * Of a few changes every set is tried. Of many, those that tell most: none, all, one alone, all but
- * one, the first of them, the last of them, every other one.
- *
- * @module
+ * For a few changes, every subset is tried. For more, only typical subsets are: none, all, one, all
+ * but one, a prefix, the second half and every other change.
  */
 import type { FileLoss, PowerLoss } from "../../src/tools/simulator/world/power_loss.ts";
 import type { CrashDisk } from "./crash_disk.ts";
 
-/** Of so many changes every set is tried. */
+/** Up to this many changes, every subset is tried. */
 const ALL_SETS_MAX = 4;
 
-/** Which of some changes are kept. */
+/** Selects the changes that survive. */
 interface Pattern {
   readonly name: string;
   readonly keeps: (at: number) => boolean;
 }
 
-/** How many sets of sectors are tried: the names are tried in all in either case. */
+/** How many subsets of sectors to try. It does not affect directory changes. */
 export type SectorSets = "many" | "few";
 
-/** A disk after a loss of power. */
 export interface PowerLossOutcome {
-  /** What was kept, for messages. */
+  /** Describes what survived, for error messages. */
   readonly name: string;
   readonly disk: CrashDisk;
 }
 
-/** What the files of a disk have that is not durable. */
 interface UnsyncedContent {
   sectors: number;
-  /** Whether a file may have one size or another. */
+  /** True if a file has an unsynced size change. */
   hasSizes: boolean;
 }
 
-/** Loses everything that is not durable. */
 export const LOSE_ALL: PowerLoss = {
   names: () => () => false,
   file: () => ({ keepsSector: () => false, size: (sizes) => sizes[0]! }),
 };
 
-/** The disks that a loss of power may leave of `disk`, which stays as it is. */
+/** Yields a fork for each outcome. Does not modify `disk`. */
 export function* powerLosses(
   disk: CrashDisk,
   sectorSets: SectorSets,
@@ -65,7 +59,7 @@ export function* powerLosses(
   }
 }
 
-/** What is there to be lost of the files that are left with these names. */
+/** Counts the unsynced content of the files that survive under the pattern `names`. */
 function countContent(disk: CrashDisk, names: Pattern): UnsyncedContent {
   const content: UnsyncedContent = { sectors: 0, hasSizes: false };
   const file: FileLoss = {
@@ -100,13 +94,12 @@ function lossOf({ names, sectors, size }: {
   return { names: () => counter(names), file: () => file };
 }
 
-/** Asks the pattern for one change after the other. */
+/** Returns a function that applies the pattern to the next change on each call. */
 function counter({ keeps }: Pattern): () => boolean {
   let at = 0;
   return () => keeps(at++);
 }
 
-/** The sets that are tried of `count` changes. */
 function patterns(count: number): Pattern[] {
   if (count <= ALL_SETS_MAX) {
     return Array.from({ length: 2 ** count }, (_, set) => ({
@@ -130,7 +123,7 @@ function patterns(count: number): Pattern[] {
   ];
 }
 
-/** The sets that are tried of `count` sectors after the first crash. */
+/** The reduced set of patterns, used for later crashes and partial writes. */
 function fewPatterns(count: number): Pattern[] {
   if (count <= 1) return patterns(count);
   const half = Math.ceil(count / 2);

@@ -1,15 +1,13 @@
 /**
- * Other programs on the runtime that runs a test.
- *
- * For Node a program is compiled once, with all that it imports: `tsx` does so in each process,
- * which takes longer than the program itself.
+ * Runs other programs on the current runtime. For Node, each program is bundled once, because `tsx`
+ * would recompile it in every process, which takes longer than running it.
  */
 import { rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
-/** From here the packages are found that the programs import. */
+/** Inside node_modules, so that the bundles can resolve their package imports. */
 const folder = fileURLToPath(
   new URL(`../../node_modules/.cache/raft-tests/${process.pid}`, import.meta.url),
 );
@@ -17,7 +15,7 @@ const isNode = !("deno" in process.versions) && !("bun" in process.versions);
 const compiler = isNode ? await import("esbuild") : null;
 const compiled = new Map<string, string>();
 
-/** The program as JavaScript, which is removed when this process ends. */
+/** Bundles the program. The output is deleted when this process exits. */
 function compile(file: string): string {
   const known = compiled.get(file);
   if (known !== undefined) return known;
@@ -41,7 +39,7 @@ function compile(file: string): string {
   return outfile;
 }
 
-/** How the runtime that runs this test runs another file: a program and its first arguments. */
+/** The command line that runs `file` on the current runtime. */
 export function runtimeCommand(file: string): [program: string, ...words: string[]] {
   if ("deno" in process.versions) return [process.execPath, "run", "-A", "--no-check", file];
   if ("bun" in process.versions) return [process.execPath, file];

@@ -1,8 +1,7 @@
-/** Waiting for promises in a simulated world, whose time passes only while it runs. */
 import assert from "node:assert/strict";
 import type { SimulatedWorld } from "../../src/tools/simulator/world/simulated_runtime.ts";
 
-/** Runs the world until a promise is settled, and hands on its outcome. */
+/** Runs the simulation until the promise settles. Virtual time does not advance otherwise. */
 export async function settle<T>(
   world: SimulatedWorld,
   promise: Promise<T>,

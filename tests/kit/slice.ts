@@ -23,8 +23,8 @@ const [SHARD = 0, SHARDS = 1] = process.env["TEST_SHARD"]?.split("/").map(Number
 export const SEED: number = (SLICE ?? ROUND) + 1;
 
 /**
- * Those of the cases that are tried here: in a slice one in `oneIn`, and at least one. With a prime
- * number slices come by all cases in as many commits, also where only every tenth is tested.
+ * Returns all cases or, in a slice, one in `oneIn` and at least one. Use a prime, so that `oneIn`
+ * tested commits cover all cases even if only every tenth commit is tested.
  *
  * @example
  * ```ts ignore
@@ -40,55 +40,49 @@ export function sliceOf<Case>(
   return cases.filter((_, at) => at % parts === SLICE % parts);
 }
 
-/**
- * The whole numbers from 1 on, or one in `oneIn` of them: for a test that crashes each call in turn
- * until there are no more.
- */
+/** Counts up from 1 without end. In a slice, yields only one number in `oneIn`. */
 export function* numbersOf({ oneIn }: { readonly oneIn: number }): Generator<number, never> {
   const [first, step] = SLICE === null ? [1, 1] : [1 + SLICE % oneIn, oneIn];
   for (let number = first;; number += step) yield number;
 }
 
-/** How many random runs are the whole, and how many a slice. */
+/** The number of random runs in the full suite and in a slice. */
 export interface Runs {
   readonly whole: number;
   readonly slice: number;
 }
 
-/** The runs of bare cores, each of some hundredths of a second. */
+/** Simulations of cores only. Each takes tens of milliseconds. */
 export const CORE_SEEDS: Runs = { whole: 10_000, slice: 200 };
 
-/** Those with a witness, which take about as long. */
+/** Core simulations with a witness. They take about as long. */
 export const WITNESS_CORE_SEEDS: Runs = { whole: 2_000, slice: 30 };
 
-/** The runs of whole clusters. */
 export const CLUSTER_SEEDS: Runs = { whole: 2_000, slice: 30 };
 
-/** Those that have a witness. */
 export const WITNESS_SEEDS: Runs = { whole: 200, slice: 3 };
 
-/** How much virtual time each of those takes. */
+/** Virtual duration of each cluster simulation. */
 export const CLUSTER_MS = 20_000;
 
 /** The seeds of the health simulation. Each takes about 0.2 CPU-seconds with its replays. */
 export const HEALTH_SEEDS: Runs = { whole: 200, slice: 1 };
 
-/** The rolling deployments, each of a second or two. */
+/** Rolling deployments. Each takes one or two seconds. */
 export const DEPLOYMENT_SEEDS: Runs = { whole: 200, slice: 1 };
 
-/** The seeds of the disaster simulation. */
 export const DISASTER_SEEDS: Runs = { whole: 200, slice: 3 };
 
-/** Those that do not wait, which take half as long. */
+/** Rolling deployments that do not wait between nodes. They take half as long. */
 export const HASTY_SEEDS: Runs = { whole: 50, slice: 1 };
 
-/** The runs of clusters that go through releases of a state machine, each of some tenths. */
+/** State machine upgrades. Each takes a few hundred milliseconds. */
 export const RELEASE_SEEDS: Runs = { whole: 126, slice: 3 };
 
-/** The runs of clusters whose incidents are saved and run again, each of a second or two. */
+/** Simulations that save and replay incidents. Each takes one or two seconds. */
 export const INCIDENT_SEEDS: Runs = { whole: 100, slice: 1 };
 
-/** The inputs that each decoder gets. */
+/** Fuzz inputs per decoder. */
 export const DECODER_INPUTS: Runs = { whole: 4_000, slice: 100 };
 
 /** The seeds of this slice or round. Slice 0 and round 0 begin with seed 1. */
@@ -99,7 +93,7 @@ export function seedsOf({ whole, slice }: Runs): number[] {
     .filter((_, at) => at % SHARDS === SHARD);
 }
 
-/** The settings of a property: how many values are tried, and the seed that they come from. */
+/** The fast-check parameters for this slice or round. */
 export function valuesOf(runs: Runs): { readonly numRuns: number; readonly seed: number } {
   return { numRuns: SLICE === null ? runs.whole : runs.slice, seed: SEED };
 }

@@ -1,12 +1,10 @@
 /**
- * Programs that some tests need and not every machine has. They are looked for in the PATH alone,
- * so whoever changes it hides them.
- *
- * Each test that needs one is skipped by itself: of a group that is skipped Bun reports nothing.
+ * Finds optional programs that some tests need. Only PATH is searched, so changing PATH hides them.
+ * Skip each test individually, because Bun does not report the tests of a skipped group.
  *
  * @example
  * ```ts ignore
- * it("is what capnp reads", { skip: needsTool("capnp") }, () => {});
+ * it("matches the output of capnp", { skip: needsTool("capnp") }, () => {});
  * ```
  *
  * @module
@@ -15,7 +13,6 @@ import { accessSync, constants, statSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import process from "node:process";
 
-/** Whether this is a file that may be run. */
 function isProgram(path: string): boolean {
   try {
     accessSync(path, constants.X_OK);
@@ -25,16 +22,13 @@ function isProgram(path: string): boolean {
   }
 }
 
-/** Where a program is; null where it is missing. */
+/** The path of a program, or null if it is missing. */
 export function findTool(name: string): string | null {
   const folders = (process.env["PATH"] ?? "").split(delimiter).filter((folder) => folder !== "");
   return folders.map((folder) => join(folder, name)).find(isProgram) ?? null;
 }
 
-/**
- * Where a browser of the Chromium family is, by TEST_CHROMIUM or the names that systems give
- * it; null where it is missing.
- */
+/** The path of Chromium or Chrome, from TEST_CHROMIUM or PATH. Null if it is missing. */
 export function findChromium(): string | null {
   const names = ["chromium", "chromium-browser", "google-chrome"];
   const path = process.env["TEST_CHROMIUM"] ||
@@ -43,23 +37,20 @@ export function findChromium(): string | null {
   return path ?? null;
 }
 
-/**
- * The reason for skipping a test that needs `what`. It is also printed, because the reports of Bun
- * and Deno have no reasons.
- */
+/** Returns a skip reason. Also prints it, because Bun and Deno omit reasons from reports. */
 export function sayNeed(what: string): string {
   const reason = `needs ${what}`;
   console.error(reason);
   return reason;
 }
 
-/** Why a test that needs these programs is skipped; false where they are all there. */
+/** A skip reason if any of the programs is missing, otherwise false. */
 export function needsTool(...names: readonly string[]): string | false {
   const missing = names.filter((name) => findTool(name) === null);
   return missing.length > 0 && sayNeed(missing.join(" and "));
 }
 
-/** Why a test that gives files to another user is skipped; false for root. */
+/** A skip reason unless the process runs as root, which changing a file's owner requires. */
 export function needsRoot(): string | false {
   return process.geteuid?.() !== 0 && sayNeed("root");
 }
