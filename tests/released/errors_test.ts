@@ -1,4 +1,4 @@
-/** A program as users of the first release wrote them: see node_and_client_test.ts. */
+/** Compatibility with the first release. See node_and_client_test.ts. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import {
@@ -30,7 +30,7 @@ import {
   UnreachableError,
 } from "raft";
 
-/** An error of the program's own, which its callers treat like those of the library. */
+/** An application-defined error that callers handle like the library's errors. */
 class QuotaError extends RaftError {
   override readonly name = "QuotaError";
   readonly code = "quota";
@@ -39,7 +39,7 @@ class QuotaError extends RaftError {
 
 const cause = new Error("The cause");
 
-/** Every error of a request: its class, how it is made, its code, and what may be concluded. */
+/** Each request error with its expected `name`, `code` and `applied`. */
 const requestErrors: readonly [RaftError, string, string, "no" | "yes" | "unknown"][] = [
   [new NotLeaderError(2, "127.0.0.1:7238"), "NotLeaderError", "not_leader", "no"],
   [new NotLeaderError(null, null), "NotLeaderError", "not_leader", "no"],

@@ -1,4 +1,4 @@
-/** A program as users of the first release wrote them: see node_and_client_test.ts. */
+/** Compatibility with the first release. See node_and_client_test.ts. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -25,11 +25,10 @@ import {
   startNode,
 } from "raft";
 
-/** What a client answers to a proposal; the first release did not export the name. */
+/** The first release did not export these result types. */
 type Outcome = Awaited<ReturnType<Proposer["propose"]>>;
 type Answer = Awaited<ReturnType<Proposer["query"]>>;
 
-/** The built-in store, which counts what is applied to it. */
 class CountingStore extends KeyValueStore {
   applied = 0;
 
@@ -52,7 +51,7 @@ class CountingStore extends KeyValueStore {
   }
 }
 
-/** Speaks to the cluster through another one, and notes what goes by. */
+/** Forwards requests to another proposer and records their kinds. */
 class Recorder implements Proposer {
   readonly seen: string[] = [];
   readonly #inner: Proposer;
@@ -80,7 +79,6 @@ class Recorder implements Proposer {
 const text = (bytes: Uint8Array | undefined): string => new TextDecoder().decode(bytes);
 const bytes = (content: string): Uint8Array => new TextEncoder().encode(content);
 
-/** Writes, reads and removes keys. */
 async function useKeys(store: KeyValueClient): Promise<void> {
   const put = await store.put("color", "red");
   const applied: AppliedCommand = put;
@@ -145,7 +143,6 @@ async function useKeys(store: KeyValueClient): Promise<void> {
   assert.equal((await store.deletePrefix("vis")).count, 1);
 }
 
-/** Keeps keys by a lease. */
 async function useLeases(store: KeyValueClient): Promise<void> {
   const lease: LeaseOutcome = await store.grantLease(600_000);
   assert.deepEqual([lease.ttlMs, lease.keyCount, lease.id], [600_000, 0, lease.revision]);

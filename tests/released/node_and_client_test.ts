@@ -1,8 +1,6 @@
 /**
- * A program as users of the first release wrote them: it goes on working with every later one.
- * Nothing in this folder is changed to suit the library, and deprecated names are used on purpose.
- *
- * This file starts nodes and speaks to them, in process and from outside.
+ * Code written against the first release, which must work with every later release. Never change
+ * this folder to suit the library. Deprecated names are used on purpose.
  */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -65,7 +63,6 @@ const commandId = (): Uint8Array => crypto.getRandomValues(new Uint8Array(16)).f
 const alone: ClusterFormation = { kind: "bootstrap" };
 const limit = { timeout: 60_000 };
 
-/** Collects what a node says. */
 class Lines implements Logger {
   readonly all: string[] = [];
   debug(_message: string, _fields?: Readonly<Record<string, unknown>>): void {}
@@ -80,7 +77,7 @@ class Lines implements Logger {
   }
 }
 
-/** Every option that a node takes but those that need a part of one's own. */
+/** Sets every node option except those that need a custom implementation. */
 function optionsOf(name: string): RaftOptions {
   return {
     nodeId: 1,

@@ -1,4 +1,4 @@
-/** A state machine of 0.2.0 whose functions have further parameters of its own. */
+/** A state machine written for 0.2.0 whose methods have extra optional parameters. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { StateMachine } from "../../mod.ts";

@@ -1,4 +1,4 @@
-/** A program as users of the first release wrote them: see node_and_client_test.ts. */
+/** Compatibility with the first release. See node_and_client_test.ts. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -49,7 +49,7 @@ import {
 import { stateMachineContract } from "raft/testing/state_machine_contract";
 import { Journal } from "./journal.ts";
 
-/** Hands every call on to another machine, those that it may leave out too. */
+/** Forwards every method, including the optional ones, to another state machine. */
 class Watched implements StateMachine {
   applied = 0;
   readonly #inner: StateMachine;
@@ -104,7 +104,7 @@ class Watched implements StateMachine {
   }
 }
 
-/** Hands what a log must do on to another one, and reads the records that go by. */
+/** Forwards the required methods to another log, and verifies appended records. */
 class WatchedLog implements Log {
   readonly recovery: LogRecovery;
   readonly #inner: Log;
@@ -156,7 +156,6 @@ class WatchedLog implements Log {
   }
 }
 
-/** A hard state of one's own. */
 class MemoryHardState implements HardStateStore {
   state: HardState = { currentTerm: 0, votedFor: 0 };
 
@@ -170,7 +169,7 @@ class MemoryHardState implements HardStateStore {
   }
 }
 
-/** The runtime at hand, each part handed on by one's own, which counts files and connections. */
+/** Wraps each part of a runtime, and counts the opened files and connections. */
 function countingRuntime(inner: Runtime): { runtime: Runtime; opened: () => number } {
   let count = 0;
   const clock: Clock = {
@@ -217,7 +216,7 @@ stateMachineContract({
   queries: [new Uint8Array(0)],
 });
 
-/** A place for one log in memory, which a restart finds again. */
+/** An in-memory log that survives a simulated restart. */
 async function createLogWorld(): Promise<LogWorld> {
   const { clock } = await detectRuntime();
   let log = new MemoryLog({ clock });
@@ -239,7 +238,7 @@ logContract({
   createWorld: createLogWorld,
 });
 
-/** Where the contract of runtimes is tried; tests/base/runtime runs it. */
+/** Only checks that the types compile. tests/base/runtime runs the contract. */
 const harnessOf = (runtime: Runtime): RuntimeHarness => ({
   runtime,
   host: "127.0.0.1",

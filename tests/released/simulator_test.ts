@@ -1,4 +1,4 @@
-/** A program as users of the first release wrote them: see node_and_client_test.ts. */
+/** Compatibility with the first release. See node_and_client_test.ts. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { RaftClient, type Runtime } from "raft";
