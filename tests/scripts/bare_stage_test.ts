@@ -1,4 +1,4 @@
-/** The stage that stands for a machine with Node alone must really lack the other programs. */
+/** The stage that simulates a machine with only Node must hide the optional tools. */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-/** Benchmarks are believed by what they print, so what they make of figures is tested. */
+/** Tests the calculations behind the published benchmark figures. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { median, mediansOf } from "../../scripts/bench/figures.ts";
@@ -71,7 +71,7 @@ describe("checkWarmUp", () => {
   });
 });
 
-/** Time that passes by waiting alone. */
+/** A clock that advances only when a timer is set. */
 class WaitingClock implements Clock {
   now = 0;
   #waiting: { readonly atMs: number; readonly resolve: () => void }[] = [];
@@ -84,13 +84,13 @@ class WaitingClock implements Clock {
     return this.now;
   }
 
-  /** Resolves as soon as it is so late. */
+  /** Resolves when the clock reaches `atMs`. */
   until(atMs: number): Promise<void> {
     return new Promise((resolve) => this.#waiting.push({ atMs, resolve }));
   }
 
   setTimer(callback: () => void, delayMs: number): number {
-    // What is answered at once is answered before.
+    // Use a microtask, so that immediate responses arrive before time advances.
     queueMicrotask(() => {
       this.now += delayMs;
       const due = this.#waiting.filter(({ atMs }) => atMs <= this.now);
@@ -112,7 +112,7 @@ describe("probePauses", () => {
   it("counts a pause in every interval that it lasts, of the node that has it", async () => {
     const clock = new WaitingClock();
     const quick = { ask: (): Promise<void> => Promise.resolve(), waitedMs: () => 0 };
-    // Away from 200 to 260, and without a processor from 210 to 230.
+    // The node is paused from 200 to 260 ms, and waits for a CPU from 210 to 230 ms.
     const paused = {
       ask: (): Promise<void> => {
         const isAway = clock.now >= 200 && clock.now < 260;
@@ -131,7 +131,7 @@ describe("probePauses", () => {
     assert.deepEqual(nodes.map(({ answers }) => answers), [1_000, 1_000]);
     assert.deepEqual(nodes.map(({ mostMs }) => mostMs), [0, 60]);
     assert.deepEqual(nodes.map(({ ownMostMs }) => ownMostMs), [0, 40]);
-    // Those asked from 200 to 209 waited for more than 50.
+    // The probes sent from 200 to 209 ms waited longer than 50 ms.
     assert.deepEqual(nodes.map(({ longCount }) => longCount), [0, 10]);
     assert.equal(probe.mostMs, 0);
   });
@@ -174,7 +174,7 @@ describe("drawPlot", () => {
     });
     assert.match(svg, /a &lt; b/);
     const [, points] = /polyline points="([^"]+)"/.exec(svg)!;
-    // The plot is 548 wide from 72 on, and 252 high from 60 on; y grows downwards.
+    // The plot area is 548 by 252 and starts at (72, 60). The y coordinate grows downwards.
     assert.equal(points, "72.0,312.0 346.0,186.0 620.0,60.0");
   });
 });

@@ -1,4 +1,4 @@
-/** What `npm test` does first, in a checkout whose `npm` and `bun` only tell that they ran. */
+/** Tests the first step of `npm test`, with stubs of `npm` and `bun` that only print their call. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -21,7 +21,7 @@ describe("bootstrap", () => {
     writeFileSync(join(root, path), JSON.stringify({ packages }));
   }
 
-  /** Whether npm installs before the script runs where it has noted these packages. */
+  /** Runs the script with these packages recorded as installed. Returns true if it ran `npm ci`. */
   function installs(installed?: Record<string, unknown>): boolean {
     const note = "node_modules/.package-lock.json";
     rmSync(join(root, note), { force: true });

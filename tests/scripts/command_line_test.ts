@@ -1,4 +1,4 @@
-/** One script stands for all: what a command line means is decided in one place. */
+/** All scripts share one command-line parser, so testing one script is enough. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { describe, it } from "node:test";

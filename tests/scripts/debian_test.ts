@@ -1,4 +1,4 @@
-/** The Debian packages, around a program that only says how it was called. */
+/** Builds the Debian packages with a stub binary that prints its arguments. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -69,7 +69,7 @@ describe("The Debian packages", () => {
       const path = join(place, "raft.service");
       writeFileSync(path, serviceUnit(root));
       const { stderr } = spawnSync("systemd-analyze", ["verify", path], { encoding: "utf8" });
-      // It names lines that it does not understand; the program and its page are elsewhere.
+      // Check only for line errors, because the binary and its man page are not installed.
       assert.doesNotMatch(stderr, /raft\.service:\d+:/);
     } finally {
       rmSync(place, { recursive: true });

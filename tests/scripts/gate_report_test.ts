@@ -1,4 +1,4 @@
-/** The gate must not take a failure, a crash or a test that never ran for a success. */
+/** The test suite must never count a failure, a crash or a test that did not run as passed. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,7 +18,7 @@ import { describeTotals } from "../../scripts/test_runner/summary.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
-/** What the gate makes of test files with these texts, by their names. */
+/** Runs test files, given as a map from file name to source. */
 async function runFiles(runtime: RuntimeName, texts: Record<string, string>): Promise<StageResult> {
   const scratch = mkdtempSync(join(tmpdir(), "raft-gate-report-"));
   try {

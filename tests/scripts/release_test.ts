@@ -1,6 +1,6 @@
 /**
- * What of a release is cheap to try, in small repositories: `npm run release -- --check` makes all
- * of it twice.
+ * Fast release checks on small repositories. `npm run release -- --check` does the full build
+ * twice.
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -16,7 +16,7 @@ import { signForMacos } from "../../scripts/release/sign_for_macos.ts";
 import { whyUnready } from "../../scripts/release/why_unready.ts";
 import { needsTool } from "../kit/tools.ts";
 
-/** A repository whose version 1.2.0 may be released. */
+/** A repository that is ready to release version 1.2.0. */
 function openRepository() {
   const root = mkdtempSync(join(tmpdir(), "release_test-"));
   const git = (...words: string[]) => {
@@ -66,7 +66,7 @@ describe("A release", () => {
       using repository = openRepository();
       const folder = join(repository.root, "raft-1.2.0");
       mkdirSync(folder);
-      // The second one has its files in another order.
+      // The second run creates the files in a different order.
       for (const name of mode === 0o600 ? ["raft", "LICENSE"] : ["LICENSE", "raft"]) {
         writeFileSync(join(folder, name), name);
         chmodSync(join(folder, name), mode);
@@ -106,7 +106,7 @@ describe("A release", () => {
       file.write(name, at + 8);
       at += bytes;
     }
-    // The old signature begins here.
+    // The offset of the old signature.
     file.writeUInt32LE(9000, at - 8);
     const signed = signForMacos(file, "raft");
     const hashes = [0, 4096, 8192].map((from) =>

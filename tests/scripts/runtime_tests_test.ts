@@ -1,4 +1,4 @@
-/** What touches the runtime must run on each, however it gets there. */
+/** A test that loads runtime-specific code, even indirectly, must run on every runtime. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";

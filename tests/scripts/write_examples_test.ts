@@ -1,4 +1,4 @@
-/** An example that is not found is not tested, and nothing else would tell. */
+/** An example that the parser misses would silently go untested. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { findExamples, usesWorld } from "../../scripts/test_runner/write_examples.ts";
