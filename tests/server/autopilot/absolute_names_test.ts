@@ -5,7 +5,7 @@ import { discoverBy } from "../../../src/server/autopilot/discovery.ts";
 import { parseAddressList } from "../../../src/core/config/address.ts";
 import { UsageError } from "../../../src/core/config/usage_error.ts";
 
-/** Returns what `--find source` finds, and the hosts that reach the system if each is dialed. */
+/** Returns the addresses that `--find source` discovers, and the host names that are looked up. */
 async function discover(source: string, file = ""): Promise<[readonly string[], string[]]> {
   const asked: string[] = [];
   const lookUp = async (host: string): Promise<string[]> => {

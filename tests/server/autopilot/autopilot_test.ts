@@ -1,4 +1,4 @@
-/** How machines with one command come to a cluster and keep it, on virtual time. */
+/** Cluster bootstrap and discovery with the same command on every machine, on virtual time. */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { BOOTSTRAP_DELAY_MS, DISCOVERY_MS } from "../../../src/base/limits.ts";
@@ -9,7 +9,7 @@ import { asidesOf, commandWith, FleetWorld, idOf, stories } from "./fleet_world.
 
 const TEMPTATION_MS = 2 * BOOTSTRAP_DELAY_MS;
 
-/** Stops all machines, and starts them on these hosts: all must be who they were. */
+/** Restarts all machines on the given hosts, and checks that they keep their ids and data. */
 async function move(world: FleetWorld, hosts: readonly string[]): Promise<void> {
   const { machines } = world;
   const ids = machines.map(idOf);
@@ -112,7 +112,7 @@ describe("runAutopilot", () => {
       const second = world.add();
       first.resolver.list = [first.address];
       second.resolver.list = [second.address];
-      // The world's checkers know one cluster only.
+      // The safety checkers support only one cluster.
       world.checkersOf = () => null;
       second.start();
       await world.until(() => second.hasLeader, "the second cluster runs");

@@ -10,7 +10,7 @@ import { parseAddress } from "../../../src/core/config/address.ts";
 import { UsageError } from "../../../src/core/config/usage_error.ts";
 import { MEMBERS_MAX } from "../../../src/base/limits.ts";
 
-/** A machine at 10.0.0.2, whose names and files a test may change. */
+/** A machine at 10.0.0.2, with DNS records and files that a test can change. */
 class Machine {
   names: Record<string, string[]> = {};
   files: Record<string, string> = {};

@@ -1,8 +1,4 @@
-/**
- * A simulated fleet without faults of its own, and what an operator does to one.
- *
- * @module
- */
+/** A simulated fleet without random faults, and helpers for operator actions. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { FindOptions } from "../../../src/server/autopilot/autopilot_options.ts";
@@ -22,10 +18,10 @@ import { SEED, sliceOf } from "../../kit/slice.ts";
 
 export const REPLACE_AFTER_MS = 2_000;
 
-/** Whatever is done about a silent member is done by then. */
+/** Long enough for autopilot to finish handling an unreachable member. */
 export const LONG_MS = 3 * REPLACE_AFTER_MS;
 
-/** `--find NAME --voters 3 --self-repair`, but for what is given. */
+/** The equivalent of `--find NAME --voters 3 --self-repair`, with overrides. */
 export function commandWith(finding: Partial<FindOptions> = {}): FleetCommand {
   const all = { expect: 3, voters: 3, replaceAfterMs: REPLACE_AFTER_MS, ...finding };
   return {
@@ -35,7 +31,7 @@ export function commandWith(finding: Partial<FindOptions> = {}): FleetCommand {
   };
 }
 
-/** Tests that each run a fleet for some tenths of a second: a slice has some of them. */
+/** Registers fleet tests. Each takes a few hundred milliseconds, so a slice runs a sample. */
 export function stories(all: Readonly<Record<string, () => Promise<void>>>): void {
   for (const [name, story] of sliceOf(Object.entries(all), { oneIn: 11 })) it(name, story);
 }
@@ -45,7 +41,7 @@ export class FleetWorld extends SimulatedFleet {
     super({ seed: SEED, drain, command, dnsDelayMsMax: 100 });
   }
 
-  /** So many machines that have founded a healthy cluster, and written to it. */
+  /** Starts `count` machines, waits for a healthy cluster and writes to it. */
   static async found(count: number, finding: Partial<FindOptions> = {}): Promise<FleetWorld> {
     const world = new FleetWorld(commandWith(finding));
     for (let at = 0; at < count; at += 1) world.add().start();
@@ -61,7 +57,7 @@ export class FleetWorld extends SimulatedFleet {
     for (const [at, machine] of world.machines.entries()) {
       const named = { nodeId: at + 1, formation: { kind: "peers", peers } } as const;
       machine.command = { finding: null, repairs: true, node: { ...commandWith().node, ...named } };
-      // The checkers watch the node of a directory that has an identity.
+      // Create the identity first, because the checkers only observe nodes that have one.
       await world.work(machine, async (runtime) => {
         const options = { path: FLEET_DATA_PATH, nodeId: at + 1, segmentBytes: 64 * 1024 };
         await (await openDataDirectory(runtime, { ...options, clusterName: "fleet" })).close();
@@ -77,7 +73,6 @@ export class FleetWorld extends SimulatedFleet {
     return this.machines.find(({ node }) => node?.isLeader) ?? assert.fail("nobody leads");
   }
 
-  /** The machines of the voters that do not lead. */
   get followers(): [FleetMachine, FleetMachine, ...FleetMachine[]] {
     const voting = this.configuration!.voters.flatMap((voter) => this.machineOf(voter) ?? []);
     return voting.filter((machine) => machine !== this.leader) as [FleetMachine, FleetMachine];
@@ -103,7 +98,7 @@ export class FleetWorld extends SimulatedFleet {
     return machine;
   }
 
-  /** What a promise gives while the world runs. */
+  /** Runs the simulation until the promise settles. */
   async result<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;
     promise.then(() => isSettled = true, () => isSettled = true);
@@ -121,38 +116,37 @@ export class FleetWorld extends SimulatedFleet {
     return result;
   }
 
-  /** Fills the log so far that a byte in its first half is of what was acknowledged. */
+  /** Writes enough that the first half of the log holds acknowledged entries. */
   async write(): Promise<void> {
     const store = storeOf(this.leader.node!);
     for (let count = 0; count < 8; count += 1) await this.result(store.put("key", "kept"));
   }
 
-  /** Whether what `write` wrote is there. */
+  /** True if the data from `write` can still be read. */
   async isKept(): Promise<boolean> {
     const entry = await this.result(storeOf(this.leader.node!).get("key"));
     return entry !== null && new TextDecoder().decode(entry.value) === "kept";
   }
 
-  /** Changes a member by hand. */
   async change(action: MemberAction | "drain", machine: FleetMachine): Promise<void> {
     const change = { action: action === "drain" ? "demote" : action, id: idOf(machine) } as const;
     const options = { isDrain: action === "drain" };
     await this.result(this.leader.node!.changeMembership([change], options));
   }
 
-  /** Kills a machine, changes a byte of it, and starts it again. */
+  /** Kills a machine, corrupts one byte on its disk and restarts it. */
   rot(machine: FleetMachine, what: "log" | "identity" = "log"): void {
     machine.crash("kill");
     this.damage(machine, what);
     machine.start();
   }
 
-  /** What `raft events` has of the node of a machine, as text. */
+  /** The node's events, as `raft events` lists them, as JSON text. */
   async eventsOf({ node }: FleetMachine): Promise<string> {
     return JSON.stringify(await this.result(node!.eventsSince(0)));
   }
 
-  /** Waits until the autopilot of a machine ends, and returns with which words. */
+  /** Waits until the machine's autopilot exits. Returns "stopped" or the error message. */
   async end(machine: FleetMachine): Promise<string> {
     await this.until(() => machine.outcome !== null, "it ends");
     return machine.outcome === "stopped" ? "stopped" : machine.outcome!.message;
@@ -167,14 +161,14 @@ export function idOf({ identity }: FleetMachine): NodeId {
   return identity!.nodeId;
 }
 
-/** The folders of old files on a machine that hold any. */
+/** The machine's `replaced-…` directories that contain an identity file. */
 export function asidesOf({ machine: { disk } }: FleetMachine): string[] {
   return disk.list(FLEET_DATA_PATH).filter((name) =>
     name.startsWith("replaced-") && disk.content(`${FLEET_DATA_PATH}/${name}/identity`) !== null
   );
 }
 
-/** The reasons that a machine has logged with messages that begin so. */
+/** The `reason` fields of the machine's log messages that start with `what`. */
 export function reasonsOf({ said }: FleetMachine, what: string): string {
   return said.filter(({ message }) => message.startsWith(what))
     .map(({ fields }) => fields["reason"]).join("\n");

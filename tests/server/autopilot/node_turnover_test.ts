@@ -1,4 +1,4 @@
-/** The replacement of machines by an orchestrator: readiness of new nodes, and leave on stop. */
+/** Machine replacement by an orchestrator: readiness of new nodes, and --leave-on-stop. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
@@ -9,7 +9,7 @@ import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_mach
 import { sliceOf } from "../../kit/slice.ts";
 import { commandWith, FleetWorld, idOf } from "./fleet_world.ts";
 
-/** What the default --stop-timeout leaves for the leave and the stop. */
+/** The part of the default --stop-timeout that is available for leaving and stopping. */
 const STOP_MS = 4_500;
 
 const PATIENT = { replaceAfterMs: 600_000 };

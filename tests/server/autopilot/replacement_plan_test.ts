@@ -16,7 +16,7 @@ function membersOf(...ids: number[]): Member[] {
   return ids.map((id) => ({ id, address: `node-${id}:7238`, instanceId: `instance-${id}` }));
 }
 
-/** The plan in words, for 3 voters and the spare 4 unless given; `silent` is in milliseconds. */
+/** The plan as text, by default for 3 voters and spare 4. `silent` maps ids to downtime in ms. */
 function planOf(
   silent: Readonly<Record<number, number>>,
   changed: Partial<Configuration> = {},

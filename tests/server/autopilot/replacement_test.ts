@@ -1,4 +1,4 @@
-/** Who is replaced and who is left alone, on virtual time; deployments show the usual case. */
+/** Which members autopilot replaces, on virtual time. Deployment tests cover the usual case. */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { DeniedError } from "../../../src/base/errors.ts";
@@ -14,7 +14,7 @@ import {
   stories,
 } from "./fleet_world.ts";
 
-/** A learner does not get the vote of a dead voter, and is not removed when it is silent. */
+/** Asserts that the learner neither replaces a dead voter nor is removed when unreachable. */
 async function isLeftAlone(world: FleetWorld, learner: FleetMachine): Promise<void> {
   const before = world.configuration;
   const [dead] = world.followers;

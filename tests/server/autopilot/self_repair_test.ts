@@ -1,4 +1,4 @@
-/** What a node repairs by itself and what it leaves to a person, on virtual time. */
+/** Which damage a node repairs automatically and which needs an operator, on virtual time. */
 import assert from "node:assert/strict";
 import { describe } from "node:test";
 import { QUARANTINES_MAX, SELF_REPAIR_PAUSE_MS } from "../../../src/base/limits.ts";
@@ -27,7 +27,7 @@ function logOf({ machine: { disk } }: FleetMachine): unknown[] {
   return disk.list(folder).map((name) => [name, disk.content(`${folder}/${name}`)?.slice()]);
 }
 
-/** Damages a machine, which must end with its files as they are; returns why it did not repair. */
+/** Corrupts a machine and checks that it exits with its files intact. Returns the reason. */
 async function refusalOf(world: FleetWorld, machine: FleetMachine): Promise<string> {
   world.rot(machine);
   const before = [logOf(machine), asidesOf(machine)];
@@ -36,7 +36,7 @@ async function refusalOf(world: FleetWorld, machine: FleetMachine): Promise<stri
   return reasonsOf(machine, REFUSAL);
 }
 
-/** Damages a machine, which must come back with its id and its vote. */
+/** Corrupts a machine and checks that it rejoins as a voter with the same id. */
 async function repair(world: FleetWorld, machine: FleetMachine): Promise<void> {
   const { nodeId, instanceId } = machine.identity!;
   world.rot(machine);
@@ -231,7 +231,7 @@ describe("repairItself", () => {
     "repairs one node at a time": async () => {
       const world = await FleetWorld.found(5, { expect: 5, voters: 5, replaceAfterMs: null });
       const [first, second] = world.followers;
-      // It has given up its vote, and stays away.
+      // The first node crashes after giving up its vote, and stays down.
       first.onStep = () => first.crashAtCall = first.machine.disk.callCount + 1;
       world.rot(first);
       await world.until(() => !first.isUp, "the first begins its repair");

@@ -1,4 +1,4 @@
-/** Which dials keep an empty node from creating a cluster. */
+/** Tests which incoming connections stop an uninitialized node from bootstrapping a cluster. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { AutopilotOptions } from "../../../src/server/autopilot/autopilot_options.ts";

@@ -1,4 +1,4 @@
-/** Command lines on virtual time, whose machines have all mounted one disk at /backups. */
+/** Runs CLI commands on virtual time. All machines mount the same disk at /backups. */
 import assert from "node:assert/strict";
 import { type Backup, backupsOf } from "../../../src/server/backup/backup_names.ts";
 import type { FileSystem } from "../../../src/base/runtime/runtime.ts";
@@ -17,7 +17,7 @@ export class BackupWorld extends NodeLines {
   readonly store: SimulatedMachine = this.world.addMachine("store");
   readonly storeFiles: FileSystem = this.store.boot().files;
 
-  /** A world whose place is there, and empty. */
+  /** Creates a world with an empty backup destination. */
   static async create(seed: number): Promise<BackupWorld> {
     const world = new BackupWorld(seed);
     await world.result(world.storeFiles.makeDirectory(PLACE));
@@ -42,18 +42,17 @@ export class BackupWorld extends NodeLines {
     return super.start(line, machine);
   }
 
-  /** The names of all files at the place. */
   get names(): string[] {
     return this.store.disk.list(PLACE);
   }
 
-  /** The verified backups there, the oldest first. */
+  /** The verified backups, oldest first. */
   get backups(): Backup[] {
     return backupsOf(this.names.map((name) => ({ name, bytes: 0 })))
       .filter(({ isVerified }) => isVerified);
   }
 
-  /** Runs until there is one more. */
+  /** Runs until a new verified backup appears. */
   async nextBackup(): Promise<void> {
     const last = this.backups.at(-1)?.number ?? 0;
     for (let steps = 0; (this.backups.at(-1)?.number ?? 0) === last; steps += 1) {
@@ -62,14 +61,14 @@ export class BackupWorld extends NodeLines {
     }
   }
 
-  /** Starts three nodes, and waits until all have their votes. */
+  /** Starts three nodes and waits until all are voters. */
   async startAll(flags: string): Promise<RunningLine[]> {
     const lines = IDS.map((id) => this.startNode(id, `${PEERS} ${flags}`));
     await this.document("wait healthy --voters 3 --timeout 25s");
     return lines;
   }
 
-  /** Replaces the destination with an empty folder. The result mounts the original again. */
+  /** Replaces the destination with an empty folder. Returns a function that undoes this. */
   async unmount(): Promise<() => Promise<void>> {
     const { storeFiles: files } = this;
     const move = async (from: string, to: string): Promise<void> => {
@@ -82,7 +81,6 @@ export class BackupWorld extends NodeLines {
     return () => this.result(move(PLACE, "/hidden").then(() => move("/share", PLACE)));
   }
 
-  /** Kills all that run. */
   stopAll(): void {
     for (const id of IDS.filter((id) => this.isUp(id))) this.stopNode(id);
   }

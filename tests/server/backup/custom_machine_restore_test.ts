@@ -1,4 +1,3 @@
-/** The advice after a restore of a custom state machine, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { StateMachine } from "../../../mod.ts";

@@ -10,7 +10,7 @@ import { s3Destination } from "../../../src/server/backup/s3_place.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import { lookUpBySystem } from "../../../src/base/runtime/shared/system_look_up.ts";
 
-/** More than the file threads of Node, and of Bun on one processor. */
+/** More than the number of file I/O threads in Node, or in Bun on one CPU. */
 const BUCKETS = 8;
 
 const { clock, random, files } = await detectRuntime();

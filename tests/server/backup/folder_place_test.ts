@@ -1,4 +1,4 @@
-/** The place in a folder, on the file system of this machine. */
+/** Tests the folder backup destination on the real file system. */
 import assert from "node:assert/strict";
 import { chmodSync, chownSync, readdirSync, statSync } from "node:fs";
 import { describe, it } from "node:test";

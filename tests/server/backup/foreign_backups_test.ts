@@ -1,4 +1,4 @@
-/** Two clusters that got the same id from one list of peers, on virtual time. */
+/** Tests two clusters that derive the same id from the same peer list. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
@@ -22,7 +22,7 @@ async function startListed(
   return (await world.document("status")).clusterId;
 }
 
-/** A lost cluster with backups, and an empty one with its id. Returns the files of the lost one. */
+/** Simulates a lost cluster and an empty one with its id. Returns the lost cluster's files. */
 async function accident(
   world: BackupWorld,
   whileUnmounted: () => Promise<void> = () => Promise.resolve(),

@@ -1,4 +1,4 @@
-/** Several clusters of one name at one backup destination, on virtual time. */
+/** Tests several clusters that share a name and a backup destination. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { fileOf } from "../../../src/server/backup/backup_names.ts";
@@ -57,7 +57,7 @@ async function removeAll(world: BackupWorld, suffix: string): Promise<void> {
   }
 }
 
-/** A lost cluster, and node 2 as an empty cluster that began before the share was mounted. */
+/** Loses a cluster, then starts node 2 as an empty cluster while the share is unmounted. */
 async function accident(seed: number): Promise<[BackupWorld, real: string, empty: string]> {
   const world = await BackupWorld.create(seed);
   const real = await backUpAndStop(world, 1);

@@ -1,4 +1,3 @@
-/** `raft backup restore`, and the life of the restored cluster, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {

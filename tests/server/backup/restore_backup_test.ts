@@ -1,4 +1,3 @@
-/** The restore of a backup that was damaged after its verification. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { fileOf } from "../../../src/server/backup/backup_names.ts";

@@ -1,4 +1,3 @@
-/** Which backups are kept, and what their names say. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -39,7 +38,7 @@ function kept(backups: readonly Backup[], rule: string): Backup[] {
   return backups.filter((backup) => !expired.includes(backup));
 }
 
-/** What is left where backups are taken at these times, and each is followed by its removals. */
+/** Takes a backup and applies retention at each time. Returns the times of the kept backups. */
 function leftOf(timesMs: readonly number[], rule: string): number[] {
   const add = (left: Backup[], timeMs: number, at: number): Backup[] =>
     kept([...left, backupAt(at + 1, { timeMs })], rule);

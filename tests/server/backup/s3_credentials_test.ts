@@ -1,4 +1,3 @@
-/** Credentials files as people and tools write them. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { credentialsOf, parseCredentials } from "../../../src/server/backup/s3_credentials.ts";

@@ -1,4 +1,4 @@
-/** As much of S3 as backups need, on loopback, with faults. It checks no signature. */
+/** A loopback mock of the S3 calls that backups use, with faults. It ignores signatures. */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { createServer, type IncomingMessage } from "node:http";
@@ -11,10 +11,10 @@ export type Reply = readonly [
   headers?: Readonly<Record<string, string>>,
 ];
 
-/** A request, as `PUT part` or `GET list`. */
+/** Overrides the reply to a request. `kind` is, for example, `PUT partNumber`. */
 export type Fault = (kind: string, request: IncomingMessage) => Reply | "silent" | undefined;
 
-/** So few, that every listing has pages. */
+/** The page size is small to force pagination. */
 const PAGE_ITEMS = 2;
 
 export class S3Mock {
@@ -32,7 +32,7 @@ export class S3Mock {
     });
   });
 
-  /** Listens; resolves to its URL. */
+  /** Returns the server's URL. */
   async start(): Promise<string> {
     await new Promise<void>((resolve) => this.#server.listen(0, "127.0.0.1", resolve));
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;

@@ -1,4 +1,4 @@
-/** The place in S3, against a mock on loopback; time passes when the test says so. */
+/** Tests the S3 backup destination against a loopback mock, with a manual clock. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
@@ -41,7 +41,7 @@ function itWithStore(
     const { setTimer } = clock;
     const pausesMs: number[] = [];
     const credentials = { ...CREDENTIALS };
-    // Pauses between attempts take no time; deadlines wait for the test.
+    // Retry delays are skipped. Timeouts fire only if the test advances the clock.
     clock.setTimer = (callback, delayMs) => {
       if (delayMs < S3_TIMEOUT_MS) queueMicrotask(callback);
       if (delayMs < S3_TIMEOUT_MS) pausesMs.push(delayMs);

@@ -1,4 +1,4 @@
-/** The check for foreign backups that follows the write of a backup, on virtual time. */
+/** Tests the check for foreign backups that runs after a backup is written. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BackupKeeper } from "../../../src/server/backup/backup_keeper.ts";

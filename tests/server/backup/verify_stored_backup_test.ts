@@ -1,4 +1,3 @@
-/** `raft backup verify`, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FileError } from "../../../src/base/runtime/runtime.ts";

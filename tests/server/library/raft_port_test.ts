@@ -1,4 +1,4 @@
-/** Nodes of several clusters behind one port of a process: who is meant, and what each notices. */
+/** Tests routing and isolation between clusters that share one port. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
@@ -27,14 +27,13 @@ const IDS = [1, 2, 3];
 const PEERS = IDS.map((id) => ({ id, address: `node-${id}:${PORT}` }));
 const BOOTSTRAP: ClusterFormation = { kind: "bootstrap" };
 
-/** Machines with a port each, on which groups are started. */
+/** Machines that each have one port, on which nodes of several clusters can start. */
 class GroupsWorld extends TransportWorld {
   readonly ports: RaftPort[] = [];
-  /** What the nodes of each cluster complain of. */
+  /** Logged warnings by cluster name. */
   readonly warnings = new Map<string, string[]>();
   readonly #terminal: SimulatedRuntime = this.boot(9);
 
-  /** Opens the ports of these machines. */
   async open(ids: readonly number[], options: object = {}): Promise<this> {
     for (const id of ids) {
       const listen = `node-${id}:${PORT}`;
@@ -44,7 +43,6 @@ class GroupsWorld extends TransportWorld {
     return this;
   }
 
-  /** Starts a node of a cluster on a port. */
   start(
     port: RaftPort,
     clusterName: string,
@@ -64,7 +62,6 @@ class GroupsWorld extends TransportWorld {
     });
   }
 
-  /** A client that knows a cluster by its name alone. */
   store(clusterName: string, timeoutMs = 5_000): KeyValueClient {
     const endpoints = this.ports.map(({ address }) => address);
     const options = { runtime: this.#terminal, endpoints, clusterName, timeoutMs };
@@ -88,15 +85,15 @@ describe("RaftPort", () => {
     const shakyStore = world.store("shaky", 60_000);
 
     for (let round = 1; round <= 5; round += 1) {
-      // Who has just started keeps what it may have promised to a leader.
+      // A node that has just restarted rejects votes, because a leader may still hold a lease.
       await world.pass(2_000);
       const fallen = shaky.findIndex(({ isLeader }) => isLeader);
       const fallsAtMs = world.nowMs;
       await world.result(shaky[fallen]!.stop({ handOver: false }));
-      // Another one is not elected yet: the calm group answers as ever.
+      // The other group must respond normally while this group has no leader.
       await world.result(calmStore.put("round", String(round), { timeoutMs: 100 }));
       await world.result(shakyStore.put("round", String(-round)));
-      // Its process lives on, and says that the node is gone: nobody waits for an election timeout.
+      // The port reports that the node has stopped, so peers skip the election timeout.
       assert.ok(world.nowMs - fallsAtMs < 500, `${world.nowMs - fallsAtMs} ms without a leader`);
       const again = world.start(world.ports[fallen]!, "shaky", { kind: "existing" });
       shaky[fallen] = await world.result(again);
@@ -135,7 +132,7 @@ describe("RaftPort", () => {
       world.result(world.start(first!, "orders", BOOTSTRAP, "/another")),
       /second node of cluster "orders"/,
     );
-    // It was refused before it became the directory of that cluster.
+    // The rejected start did not assign the directory to that cluster.
     const late = world.start(first!, "late", BOOTSTRAP, "/another");
     await world.result((await world.result(late)).stop());
     await world.result(Promise.all(world.ports.map((port) => port.stop())));
@@ -221,7 +218,7 @@ describe("RaftPort", () => {
     assert.equal(await greet(former!, "blue"), "green");
     assert.equal(await greet("", "green"), "green");
     assert.equal(await greet("e".repeat(32), "green"), "green");
-    // Its group may still be starting: whoever is told more than that gives up for good.
+    // The group may still be starting, and any other rejection would stop the client's retries.
     assert.equal(await greet("e".repeat(32), "red"), "notReady");
     assert.equal(await greet("", ""), "notReady");
     await world.result(world.ports[0]!.stop());

@@ -1,4 +1,3 @@
-/** A node as a program has it: what it is asked, how long that is waited for, and what it tells. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
@@ -18,12 +17,12 @@ import { WaitingWorld } from "../node/waiting_world.ts";
 
 const ONE = Uint8Array.of(1);
 
-/** Programs with a node each, on virtual time. */
+/** Runs embedded nodes on virtual time. */
 class ProgramWorld extends WaitingWorld {
   readonly lines: string[] = [];
   readonly #machines = new Map<number, SimulatedMachine>();
 
-  /** Starts node `id` of a cluster of so many. */
+  /** Starts node `id` of a cluster of `count` nodes. */
   start(id: number, count: number, options: Partial<NodeOptions> = {}): Promise<Raft> {
     const peers = Array.from({ length: count }, (_, i) => ({
       id: i + 1,
@@ -46,7 +45,7 @@ class ProgramWorld extends WaitingWorld {
     }));
   }
 
-  /** Starts three nodes; the first of them leads. */
+  /** Starts three nodes, and returns the leader first. */
   async three(create = () => new CounterMachine()): Promise<[Raft, Raft, Raft]> {
     const rafts: Raft[] = [];
     for (const id of [1, 2, 3]) {
@@ -57,7 +56,7 @@ class ProgramWorld extends WaitingWorld {
     return [leader, ...rafts.filter((raft) => raft !== leader)] as [Raft, Raft, Raft];
   }
 
-  /** The error that a promise ends with. */
+  /** Returns the error that the promise rejects with. */
   async failure(promise: Promise<unknown>): Promise<RaftError> {
     return await this.result(promise.then(() => assert.fail("it worked"), (error) => error));
   }
@@ -101,9 +100,9 @@ describe("Raft", () => {
     const raft = await world.start(1, 1, { stateMachine: new EchoingCounter() });
     await world.result(raft.ready());
     const session = await world.result(raft.client.openSession());
-    // One buffer for all, as programs have it that encode much.
+    // All requests reuse one buffer, as high-throughput applications do.
     const buffer = Buffer.alloc(1);
-    // More than a session sends before the first is answered.
+    // This exceeds the session's limit on in-flight requests.
     const values = Array.from({ length: SESSION_RESULTS_MAX + 100 }, (_, at) => at % 250);
     const ask = (send: () => Promise<{ readonly result: Uint8Array }>) =>
       world.result(Promise.all(values.map((value) => {
@@ -196,7 +195,7 @@ describe("Raft", () => {
     assert.equal(leader.leader, null);
     const next = [second, third].find(({ isLeader }) => isLeader);
     assert.ok(next !== undefined, "a leader that stops leaves another one");
-    // Nobody is heard who could lead or confirm this command.
+    // The partition prevents both a leadership transfer and the commit of this command.
     const hosts = ["n1", "n2", "n3"];
     world.world.network.cut({ from: hosts, to: hosts });
     const command = next.propose(ONE).catch(({ applied }) => applied);

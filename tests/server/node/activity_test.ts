@@ -1,4 +1,3 @@
-/** What nodes tell of what they do, and that nothing changes whether somebody asks or not. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ActivityRecorder } from "../../../src/core/driver/activity.ts";
@@ -25,7 +24,7 @@ class ActivityWorld extends ClusterWorld {
     return activity;
   }
 
-  /** Everybody has done something for a second since somebody looked first. */
+  /** Waits for a leader, runs for one second, and then starts recording on every node. */
   async watched(): Promise<{ leader: SimulatedNode; followers: SimulatedNode[] }> {
     await this.until(() => this.cluster.leader !== null, "a leader");
     await this.pass(1_000);
@@ -75,7 +74,7 @@ describe("ActivityRecorder", () => {
     const voter = followers.find((node) => node !== elected)!;
     const votes = (node: SimulatedNode) =>
       world.activity(node).messages.filter(({ kind }) => kind === "vote");
-    // Would it be elected? Then: is it?
+    // The first message is the pre-vote, and the second is the vote.
     assert.deepEqual(votes(elected).map(({ to, agrees }) => [to, agrees]), [
       [voter.id, null],
       [voter.id, null],
@@ -100,7 +99,7 @@ describe("ActivityRecorder", () => {
     assert.deepEqual(messages.map(({ number }) => number).slice(0, 4), [1, 2, 251, 252]);
     assert.equal(messages.length, 8);
     assert.deepEqual([messages[0]?.entries, messages[0]?.firstIndex], [3, 42]);
-    // What is older than a second is over.
+    // Messages older than one second are dropped.
     clock.atMs += 400;
     assert.equal(recorder.read().messages.length, 4);
   });

@@ -1,4 +1,4 @@
-/** What a new node does to its disk before anybody uses it: counted, not timed. */
+/** Measures the initial disk writes of a new node in bytes, not in time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
@@ -25,7 +25,7 @@ describe("the work of a new node", () => {
     await settle(world, store.put("greeting", "hello"));
     assert.ok(work.fileBytes < FIRST_BYTES + MIB / 16, `${work.fileBytes} bytes`);
     await settle(world, store.put("large", new Uint8Array(MIB)));
-    // The next segment is prepared beside other work.
+    // The next segment is prepared in the background.
     await settle(world, store.put("greeting", "hello again"));
     client.close();
     await settle(world, node.stop());

@@ -1,4 +1,4 @@
-/** Clients that repeat nothing, while their node is restarted: on virtual time. */
+/** Tests clients that never retry while their node starts or stops. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ClientConnection } from "../../../src/client/connections/client_connection.ts";
@@ -27,7 +27,7 @@ const POST = 'POST /v3/kv/put HTTP/1.1\r\nHost: a\r\nContent-Length: 14\r\n\r\n{
 
 class StopWorld extends ClusterWorld {
   readonly #client: Runtime = this.world.addMachine("client").boot();
-  /** How each writer has ended. */
+  /** The final outcome of each writer. */
   readonly ends: string[] = [];
   writtenCount = 0;
 
@@ -46,7 +46,7 @@ class StopWorld extends ClusterWorld {
     return this.result(this.#client.network.connect(address));
   }
 
-  /** Writes over HTTP/1.1 until an answer says that it is the last. */
+  /** Writes over HTTP/1.1 until a response fails or closes the connection. */
   async writeJson(node: Pick<SimulatedNode, "machine">): Promise<void> {
     const stream = await this.connect(node);
     let end = "no answer";
@@ -65,7 +65,7 @@ class StopWorld extends ClusterWorld {
     ask();
   }
 
-  /** Writes on the node's own port until a command is known not to be taken, or is in doubt. */
+  /** Writes over the native protocol until a command is rejected or its outcome is unknown. */
   writeOwn({ running }: SimulatedNode): void {
     const connection = new ClientConnection(this.#client, {
       address: running!.address,

@@ -1,5 +1,5 @@
 /**
- * A simulated cluster, waiting in it, and writing to whoever leads.
+ * A simulated cluster, with helpers to wait for conditions and to write through the leader.
  *
  * @example
  * ```ts ignore
@@ -26,19 +26,17 @@ import { RaftClient } from "../../../src/client/raft_client.ts";
 
 const PATIENCE_MS = 30_000;
 
-/** What worlds of a simulated cluster extend; all nodes run from the start. */
+/** Base class for simulated cluster tests. The constructor starts all nodes. */
 export class ClusterWorld {
   readonly world: SimulatedWorld;
   readonly cluster: SimulatedCluster;
 
-  /** Starts the nodes of a cluster. */
   constructor(seed: number | string, options: Omit<SimulatedClusterOptions, "world">) {
     this.world = new SimulatedWorld({ seed, drain });
     this.cluster = new SimulatedCluster({ world: this.world, ...options });
     this.cluster.startAll();
   }
 
-  /** The node with this id. */
   node(id: NodeId): SimulatedNode {
     const node = this.cluster.nodes.find((one) => one.id === id);
     assert.ok(node !== undefined, `there is no node ${id}`);
@@ -65,7 +63,7 @@ export class ClusterWorld {
     return new KeyValueClient(new RaftClient(runtime, { endpoints, timeoutMs: 60_000 }));
   }
 
-  /** Runs until the condition holds, which it must. */
+  /** Runs until the condition holds, and fails on a timeout. */
   async until(until: () => boolean, what: string): Promise<void> {
     const { scheduler } = this.world;
     await scheduler.run({ untilMs: scheduler.nowMs + PATIENCE_MS, until });
@@ -73,7 +71,7 @@ export class ClusterWorld {
     assert.ok(until(), `in ${PATIENCE_MS} ms not: ${what}`);
   }
 
-  /** What becomes of a promise while the world runs. */
+  /** Runs until the promise settles, and returns its value or its error. */
   async settle<T>(promise: Promise<T>): Promise<T | Error> {
     let outcome: { readonly value: T | Error } | null = null;
     promise.then((value) => outcome = { value }, (error) => outcome = { value: error });
@@ -81,7 +79,7 @@ export class ClusterWorld {
     return outcome!.value;
   }
 
-  /** What a promise gives while the world runs; it must not fail. */
+  /** Like `settle`, but throws the error. */
   async result<T>(promise: Promise<T>): Promise<T> {
     const outcome = await this.settle(promise);
     if (outcome instanceof Error) throw outcome;
@@ -99,7 +97,7 @@ export class ClusterWorld {
     assert.deepEqual(this.cluster.defects, []);
   }
 
-  /** Has whoever leads take this command. */
+  /** Waits for a leader and commits the command. */
   async propose(command: Uint8Array): Promise<void> {
     await this.until(() => this.cluster.leader !== null, "a leader");
     await this.result(this.cluster.leader!.running!.raft.propose(command));

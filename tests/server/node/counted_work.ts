@@ -1,4 +1,4 @@
-/** What a program asks of its runtime, and how many bytes it copies, counted. */
+/** Counts a program's runtime calls and the bytes that it copies. */
 import type {
   ByteStream,
   Clock,
@@ -8,22 +8,18 @@ import type {
 } from "../../../src/base/runtime/runtime.ts";
 import { fileWith, openingBy } from "../../kit/altered_runtime.ts";
 
-/** What was counted. */
 export interface Work {
-  /** Writes to connections, and their bytes. */
   socketWrites: number;
   socketBytes: number;
-  /** Writes to files, and their bytes. */
   fileWrites: number;
   fileBytes: number;
   syncs: number;
   timers: number;
-  /** Calls that copy bytes from one array to another, and the bytes. */
+  /** Calls that copy bytes between arrays. */
   copies: number;
   copiedBytes: number;
 }
 
-/** Nothing yet. */
 export function noWork(): Work {
   return {
     socketWrites: 0,
@@ -37,7 +33,7 @@ export function noWork(): Work {
   };
 }
 
-/** A runtime that counts in `work` what goes through it. */
+/** Wraps a runtime so that its calls are counted in `work`. */
 export function countedRuntime(runtime: Runtime, work: Work): Runtime {
   const { name, version, random } = runtime;
   return {
@@ -50,7 +46,7 @@ export function countedRuntime(runtime: Runtime, work: Work): Runtime {
   };
 }
 
-/** Calls what is no part of the program: what it copies does not count. */
+/** Excludes copies made by `call`, which is not part of the program under test. */
 function withoutCopies<T>(work: Work, call: () => T): T {
   const { copies, copiedBytes } = work;
   const result = call();
@@ -117,7 +113,7 @@ function countedClock(clock: Clock, work: Work): Clock {
   };
 }
 
-/** Counts copies between arrays of bytes, of the whole process, while `body` runs. */
+/** Counts all byte array copies in the process while `body` runs. */
 export async function countingCopies<T>(work: Work, body: () => Promise<T>): Promise<T> {
   const prototype = Object.getPrototypeOf(Uint8Array.prototype);
   const { set, slice, copyWithin } = prototype;

@@ -1,4 +1,4 @@
-/** The leader's machine dies, so that nothing refuses and nothing answers: when writes go on. */
+/** Measures the write outage after the leader's machine dies without closing its connections. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
@@ -24,7 +24,7 @@ const SEEDS = sliceOf(Array.from({ length: 19 }, (_, at) => at + 1), { oneIn: 19
 type Shape = Omit<SimulatedClusterOptions, "world">;
 type Write = () => Promise<unknown>;
 
-/** A calm cluster with the usual timers, whose leader is about to die. */
+/** A fault-free cluster with default timers, whose leader is about to die. */
 class DeathWorld extends ClusterWorld {
   readonly #runtime = this.world.addMachine("client").boot();
 
@@ -37,7 +37,7 @@ class DeathWorld extends ClusterWorld {
       cluster.nodes.every(({ watch: { configuration } }) =>
         configuration?.voters.length === shape.nodeCount && configuration.votersOld.length === 0
       ), "all vote");
-    // The death comes anywhere between two heartbeats, and a witness rests by then.
+    // Vary the crash time within the heartbeat interval. A witness is idle by then.
     await world.pass((shape.witness ? 3_000 : 200) + seed * 37 % HEARTBEAT_MS);
     return world;
   }
@@ -46,12 +46,12 @@ class DeathWorld extends ClusterWorld {
     return this.cluster.leader!;
   }
 
-  /** The other servers, in the order of their turns. */
+  /** The other servers, in the order in which they campaign. */
   get heirs(): SimulatedNode[] {
     return this.cluster.servers.filter((node) => node !== this.leader);
   }
 
-  /** Writes by this project's client, which reaches all nodes, or one alone. */
+  /** Returns a writer that uses RaftClient. If `only` is set, it can reach only that node. */
   writer(only?: SimulatedNode): Write {
     const { cluster } = this;
     if (only !== undefined) {
@@ -65,7 +65,7 @@ class DeathWorld extends ClusterWorld {
     return async () => assert.equal((await store.increment("n")).value, count += 1, "each once");
   }
 
-  /** Writes by etcd's API at this node. */
+  /** Returns a writer that uses this node's etcd API. */
   etcdWriter({ machine }: SimulatedNode): Write {
     return async () => {
       const place = { host: machine.name, port: ETCD_PORT, timeoutMs: 1_000 };
@@ -82,7 +82,9 @@ class DeathWorld extends ClusterWorld {
     };
   }
 
-  /** The milliseconds from the leader's death to the answer to a write that begins `afterMs` in. */
+  /**
+   * Milliseconds from the leader's crash to the response to a write that starts `afterMs` later.
+   */
   async outageMs(write: Write, afterMs = 0): Promise<number> {
     await this.result(write());
     const diedMs = this.nowMs;
@@ -92,21 +94,21 @@ class DeathWorld extends ClusterWorld {
     return this.nowMs - diedMs;
   }
 
-  /** Holds that against the bound, and against the promise of those who heard the leader last. */
+  /** The lower bound is the election timeout, for which followers promise not to vote. */
   async goesOn(write: Write, afterMs = 0): Promise<void> {
     const tookMs = await this.outageMs(write, afterMs);
     const isInTime = tookMs >= ELECTION_TIMEOUT_MS && tookMs <= BOUND_MS;
     assert.ok(isInTime, `it took ${tookMs} ms with seed ${this.world.prng.seed}`);
   }
 
-  /** Has what goes from one node to another take so long. */
+  /** Sets the one-way latency between two nodes. */
   delay(from: SimulatedNode, to: SimulatedNode, delayMs: number): void {
     const latency = { minMs: delayMs, typicalMs: delayMs, tailChance: 0, tailMs: delayMs };
     this.world.network.link(from.machine.name, to.machine.name).latency = latency;
   }
 }
 
-/** A test for each seed. */
+/** Defines a test that runs once per seed. */
 function itWith(name: string, shape: Shape, test: (world: DeathWorld) => Promise<void>): void {
   it(name, async () => {
     for (const seed of SEEDS) await test(await DeathWorld.calm(seed, shape));
@@ -129,7 +131,7 @@ describe("the death of the leader's machine holds up writes for 1.3 s at most", 
     await world.result(write());
     world.cluster.crash(first!, "power_loss");
     await world.result(write());
-    // It alone gets the entry of a write that the leader takes just before it dies.
+    // Only the last follower receives the leader's final entry.
     for (const heir of [second!, third!]) {
       world.world.network.cut({ from: [leader.machine.name], to: [heir.machine.name] });
     }

@@ -1,4 +1,4 @@
-/** A node lets go of its keys before it restores a snapshot: what is seen of it meanwhile. */
+/** Tests what clients see while a node has dropped its keys to restore a snapshot. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AssertionError } from "../../../src/base/assert.ts";
@@ -17,7 +17,7 @@ import {
 } from "../../core/state_machine/key_value/watched_replica.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 
-/** A store that restores when the test lets it. */
+/** A store whose restore blocks until the test releases it. */
 class HeldStore extends KeyValueStore {
   override dropsState = true;
   held: { readonly goOn: () => void; readonly fail: (error: Error) => void } | null = null;
@@ -28,7 +28,7 @@ class HeldStore extends KeyValueStore {
   }
 }
 
-/** Three nodes, of which one is made to need a snapshot. */
+/** Three nodes, with a helper that makes one follower need a snapshot. */
 class BehindWorld extends ClusterWorld {
   constructor(createMachine?: (id: NodeId) => KeyValueStore) {
     const often = { snapshotEvery: 10, trailingEntries: 2, segmentBytes: SEGMENT_BYTES_MIN };
@@ -43,7 +43,7 @@ class BehindWorld extends ClusterWorld {
     return node;
   }
 
-  /** Writes so much without a node that it gets a snapshot next. */
+  /** Partitions a node and writes enough that it needs a snapshot to catch up. */
   async leaveBehind(node: SimulatedNode): Promise<void> {
     const [own, others] = [
       [node.machine.name],
@@ -62,7 +62,7 @@ class BehindWorld extends ClusterWorld {
   }
 }
 
-/** A follower that has dropped its state and waits, and what it said of itself before. */
+/** Returns a follower that is blocked in a restore, and its metrics from before the restore. */
 async function restoring() {
   const stores = new Map([1, 2, 3].map((id) => [id, new HeldStore()]));
   const world = new BehindWorld((id) => stores.get(id)!);
@@ -85,7 +85,7 @@ async function restoring() {
   return { world, node, store, client, watch, figures, before };
 }
 
-/** The bytes of a snapshot that is drawn to its end. */
+/** Reads a snapshot to its end. */
 function drawn(snapshot: Iterator<Uint8Array, void>): number[] {
   return [...{ [Symbol.iterator]: () => snapshot }].flatMap((chunk) => [...chunk]);
 }

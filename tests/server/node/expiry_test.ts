@@ -1,4 +1,4 @@
-/** What expires in a cluster of whole nodes: by log time, whatever the clocks of the day say. */
+/** Expiry follows log time, regardless of the wall clocks. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
@@ -6,7 +6,6 @@ import { CountingWorld, PEERS } from "../../client/counting_world.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 
-/** A cluster that serves, and what a test asks it. */
 async function start(seed: number): Promise<{ run: CountingWorld; store: KeyValueClient }> {
   const run = new CountingWorld(seed);
   await run.settle(Promise.all(PEERS.map(({ id }) => run.boot(id))));
@@ -61,7 +60,7 @@ describe("expiry", () => {
     const session = await run.settle(run.client.openSession({ sessionTimeoutMs: 8_000 }));
     const first = await run.leader();
     const others = PEERS.filter(({ id }) => id !== first.id);
-    // No quorum for much longer than the time to live: nobody may have seen it pass.
+    // Log time must not advance without a quorum, even for much longer than the TTL.
     for (const { id } of others) run.machines[id - 1]!.crash("kill");
     await run.run(60_000);
     first.machine.crash("kill");
@@ -87,7 +86,7 @@ describe("expiry", () => {
       isThere = (await run.settle(store.get("timed"))).found;
       livedMs = run.world.scheduler.nowMs - startMs;
     }
-    // A fifth of the time is forgotten at most, an election takes a second, and a look comes late.
+    // The bound allows for a fifth of the time lost in crashes, 1 s per election, and a late poll.
     assert.ok(livedMs >= 40_000 && livedMs <= 60_000, `lived ${livedMs} ms`);
     run.client.close();
   });

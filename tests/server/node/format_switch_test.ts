@@ -1,4 +1,4 @@
-/** Clusters that are upgraded node by node: when they get the next format, and who is refused. */
+/** Tests rolling upgrades: when the format is upgraded, and which nodes are rejected. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, DeniedError, RefusedError } from "../../../src/base/errors.ts";
@@ -14,11 +14,11 @@ import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const PEERS = [1, 2, 3].map((id) => ({ id, address: addressOf(id) }));
 const FOUNDING: MemberStart = { formation: { kind: "peers", peers: PEERS } };
-/** As 0.1.0. */
+/** Emulates release 0.1.0. */
 const OLDER: MemberStart = { formatMax: 1 };
 const NEWEST_TWICE = `${FORMAT_MAX},${FORMAT_MAX}`;
 
-/** Three nodes that found a cluster, each started in its own way. */
+/** Bootstraps three nodes, each with its own options. */
 async function founded(seed: string, ...ways: readonly MemberStart[]): Promise<MembershipWorld> {
   const world = new MembershipWorld(seed);
   for (const { id } of PEERS) world.start(id, { ...FOUNDING, ...ways[id - 1] });
@@ -27,11 +27,11 @@ async function founded(seed: string, ...ways: readonly MemberStart[]): Promise<M
   return world;
 }
 
-/** Starts a node again in another way, and waits until all work together. */
+/** Restarts a node with other options, and waits until all nodes apply a command. */
 async function restart(world: MembershipWorld, id: NodeId, way: MemberStart = {}): Promise<void> {
   world.start(id, way);
   await world.settled([1, 2, 3]);
-  // Long enough for every node to say hello to whoever leads now, and to apply everything.
+  // Give every node time to handshake with the current leader and to apply all entries.
   await world.pass(3_000);
   await world.works([1, 2, 3]);
 }

@@ -1,4 +1,3 @@
-/** What becomes of a lease when the nodes that know it die. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";

@@ -1,4 +1,6 @@
-/** A command that takes longer than an election: nodes go on, and nobody sees half of it. */
+/**
+ * A command that outlasts the election timeout must not cause an election or expose partial state.
+ */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
@@ -13,7 +15,7 @@ function textOf(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);
 }
 
-/** Nodes whose stores do one step at once, and whose other events take milliseconds. */
+/** Nodes whose stores run one step per event loop turn, so that long commands take many turns. */
 class SlowWorld extends ClusterWorld {
   readonly stores: Map<NodeId, KeyValueStore>;
 
@@ -34,7 +36,7 @@ class SlowWorld extends ClusterWorld {
     this.stores = stores;
   }
 
-  /** Whether a node has deleted some of the keys, and others not. */
+  /** True if the node is partway through deleting the keys. */
   isWithin(id: NodeId, changesBefore: number): boolean {
     const deleted = this.stores.get(id)!.history.end - changesBefore;
     return deleted > KEYS / 4 && deleted < KEYS / 2;
@@ -57,7 +59,7 @@ describe("a command that is applied in parts", () => {
     const { end } = world.stores.get(leader.id)!.history;
     const deleted = store.deletePrefix("key/");
     await world.until(() => world.isWithin(leader.id, end), "half of the work");
-    // Whoever asks now hears of the state before, or of that behind it.
+    // A reader now sees the state either before or after the whole command.
     assert.equal(raft.readings().keys, KEYS);
     const stale = store.list("key/", { consistency: "stale" });
     const snapshot = raft.triggerSnapshot();
@@ -80,7 +82,7 @@ describe("a watch", () => {
     await world.until(() => world.cluster.leader !== null, "a leader");
     const { raft } = world.cluster.leader!.running!;
     const store = new KeyValueClient(raft);
-    // Each entry has the changes before it forgotten.
+    // With no retention, each entry discards the history before it.
     await world.settle(store.keepHistory({ changesMax: 0, bytesMax: 0 }));
     const count = 3_000;
     for (let at = 0; at < count; at += 100) {
@@ -117,7 +119,7 @@ describe("a read that is answered in parts", () => {
     const store = new KeyValueClient(world.cluster.leader!.running!.raft);
     for (let i = 0; i < KEYS; i += 1) await world.result(store.put(`key/${i}`, "1"));
     for (const { machine } of world.cluster.nodes) machine.clock.latenessMs = 10;
-    // At each moment one of the two is there; whoever walks while they change may miss both.
+    // One of the two keys always exists, but a scan that is not atomic could miss both.
     await world.result(store.put("first", "1"));
     let isOver = false;
     const write = async (): Promise<number> => {

@@ -1,4 +1,3 @@
-/** What a node counts of its peers, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { PeerReadings } from "../../../src/core/observability/node_readings.ts";
@@ -21,7 +20,7 @@ describe("Raft.readings", () => {
     const { receivedBytes } = counted(follower!, leader);
     assert.ok(receivedBytes > 20_000 && receivedBytes <= sentBytes, `${receivedBytes} bytes`);
     assert.ok(roundTrips.count > 1, `${roundTrips.count} round trips`);
-    // Not the time until the next heartbeat is answered.
+    // A round trip must not include the wait for the next heartbeat response.
     assert.equal(roundTrips.buckets.find(({ seconds }) => seconds > 0.03)!.count, roundTrips.count);
     const otherCount = counted(leader, other!).droppedCount;
     world.cluster.crash(follower!, "kill");

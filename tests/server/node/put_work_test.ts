@@ -1,6 +1,6 @@
 /**
- * What a put costs: counted, not timed, so that a change that makes the hot path do more is seen
- * on any machine. Whole nodes, a client and a load that is the same in every run.
+ * Counts the work of a put under a deterministic load. Unlike timings, counts reveal a regression
+ * in the hot path on any machine.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -31,13 +31,13 @@ const SEEDS = [11, 17, 21, 25, 30, 31];
 interface Load {
   readonly puts: number;
   readonly inFlight: number;
-  /** With more than one, each of their puts is followed by the next at once. */
+  /** With more than one client, each put starts as soon as the previous one completes. */
   readonly clients: number;
 }
 
 /**
- * Puts so many keys, so many at a time: the next ones when the last of these is answered. Were each
- * followed by the next at once, how many share a sync would be a matter of the seed.
+ * Writes in waves of `inFlight` puts. Without waves, the number of puts that share a sync would
+ * depend on the seed.
  */
 async function putAll(store: KeyValueClient, { puts, inFlight }: Load): Promise<void> {
   for (let first = 0; first < puts; first += inFlight) {
@@ -49,7 +49,7 @@ async function putAll(store: KeyValueClient, { puts, inFlight }: Load): Promise<
   }
 }
 
-/** Each client keeps its part of the puts under way, whatever becomes of the others. */
+/** Each client keeps its share of the puts in flight, independently of the others. */
 async function putSteadily(stores: readonly KeyValueClient[], load: Load): Promise<void> {
   const keysEach = load.puts / load.inFlight;
   await Promise.all(Array.from({ length: load.inFlight }, async (_, slot) => {
@@ -60,12 +60,12 @@ async function putSteadily(stores: readonly KeyValueClient[], load: Load): Promi
   }));
 }
 
-/** Puts a load on three nodes; what each put costs, over all processes. */
+/** Runs the load on three nodes, and returns the cost per put over all processes. */
 async function measure(load: Load, seed = 1): Promise<Work> {
   const world = new SimulatedWorld({ seed, drain });
   const work = noWork();
   const formation = { kind: "peers", peers: PEERS } as const;
-  // The first file then has 16 MiB, as all have in a log that has grown.
+  // The first segment is then 16 MiB, like every segment of a large log.
   const options = { formation, segmentBytes: 256 * 1024 * 1024 };
   const nodes = PEERS.map(({ id }) => {
     const runtime = countedRuntime(world.addMachine(`n${id}`).boot(), work);
@@ -79,7 +79,7 @@ async function measure(load: Load, seed = 1): Promise<Work> {
   );
   const stores = clients.map((client) => new KeyValueClient(client));
   const put = () => load.clients === 1 ? putAll(stores[0]!, load) : putSteadily(stores, load);
-  // The first load finds the leader and fills the buffers.
+  // The first run finds the leader and warms up the buffers.
   await settle(world, put());
   Object.assign(work, noWork());
   await countingCopies(work, () => settle(world, put()));
@@ -89,7 +89,7 @@ async function measure(load: Load, seed = 1): Promise<Work> {
   return work;
 }
 
-/** The mean of what a put costs with each of the seeds. */
+/** Returns the mean cost of a put over all seeds. */
 async function measureMean(load: Load): Promise<Work> {
   const mean = noWork();
   const names = Object.keys(mean) as (keyof Work)[];
@@ -101,9 +101,8 @@ async function measureMean(load: Load): Promise<Work> {
 }
 
 /**
- * Fails where a put costs more than it may. The limits are a hundredth or two above what it costs:
- * who makes it cost less lowers them by the figures that this tells, and who has to raise one says
- * in the commit what the put gets for it.
+ * The limits are 1 to 2% above the current cost. If you reduce the cost, lower them to match the
+ * printed figures. If you raise a limit, justify it in the commit message.
  */
 function assertWithin(work: Work, limits: Partial<Work>): void {
   const names = Object.keys(limits) as (keyof Work)[];

@@ -1,4 +1,3 @@
-/** A store that is full, in a cluster of whole nodes: what each of its leaders refuses. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";

@@ -1,4 +1,4 @@
-/** Revisions that an import has raised, on whole nodes that crash, lag and take snapshots. */
+/** Tests revisions raised by an import, on nodes that crash, lag and take snapshots. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
@@ -42,7 +42,7 @@ describe("raised revisions", () => {
     await world.result(leader.raft!.client.propose(RAISE));
     const first = await world.result(world.store.put("new", "1"));
     assert.equal(first.revision, ABOVE + REVISION_LEAP + 1);
-    // The log forgets whole segments.
+    // Fill a segment, because the log is compacted only in whole segments.
     for (const key of "abc") await world.result(world.store.put(key, new Uint8Array(60_000)));
     await world.result(leader.raft!.triggerSnapshot());
     for (const id of [away, replaying, leader.id]) {

@@ -1,4 +1,3 @@
-/** What a follower is sent that connects to its leader again: what it lacks, and nothing else. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { NodeId } from "../../../src/base/types.ts";
@@ -6,7 +5,7 @@ import { MembershipWorld } from "./cluster/membership_world.ts";
 
 const ENTRY_BYTES = 4_000;
 
-/** Three nodes whose logs hold 100 entries of 4,000 bytes, and what node 3 is sent. */
+/** Three nodes with 100 entries of 4,000 bytes in their logs. */
 class ReconnectWorld extends MembershipWorld {
   /** The bytes of messages that were sent to node 3. */
   sentBytes = 0;

@@ -1,4 +1,4 @@
-/** Three nodes whose application has several releases, each on a simulated machine. */
+/** Three simulated nodes whose application has several releases. */
 import {
   joinChunks,
   type MachineVersions,
@@ -17,8 +17,8 @@ export const encode = (value: unknown): Uint8Array =>
 const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
 
 /**
- * Adds up numbers, from version 2 on at most 10 at a time; that version also takes "double". Its
- * state tells of each upgrade, and a snapshot must come back under the version that wrote it.
+ * A state machine that adds numbers. Version 2 caps each addition at 10 and accepts "double". The
+ * state records each upgrade, and a snapshot must be restored under the version that wrote it.
  */
 export function release(oldest: number, newest: number): VersionedStateMachine {
   const machineVersions: MachineVersions = { oldest, newest };
@@ -49,7 +49,7 @@ export function release(oldest: number, newest: number): VersionedStateMachine {
   };
 }
 
-/** The same of one version, which it does not say. */
+/** Like `release`, but it runs one version and does not declare it. */
 export function silentRelease(version: number): StateMachine {
   const machine = release(version, version);
   return {
@@ -61,7 +61,7 @@ export function silentRelease(version: number): StateMachine {
 }
 
 export class ReleaseWorld extends MembershipWorld {
-  /** Three nodes that found a cluster. */
+  /** Bootstraps three nodes. */
   static async founded(seed: string, make: () => StateMachine): Promise<ReleaseWorld> {
     const world = new ReleaseWorld(seed);
     for (const id of IDS) {
@@ -71,23 +71,21 @@ export class ReleaseWorld extends MembershipWorld {
     return world;
   }
 
-  /** Starts a node again with another machine, and waits until all have met. */
+  /** Restarts a node with another state machine, and gives the nodes time to reconnect. */
   async deploy(id: NodeId, stateMachine: StateMachine, way: MemberStart = {}): Promise<void> {
     this.start(id, { stateMachine, ...way });
     await this.pass(5_000);
   }
 
-  /** Has a command applied, by the client of a node. */
+  /** Applies a command through the embedded client of node `id`. */
   async send(command: unknown, id: NodeId = 1): Promise<unknown> {
     return decode((await this.result(this.node(id).raft!.client.propose(encode(command)))).result);
   }
 
-  /** The state at a node. */
   async read(id: NodeId): Promise<unknown> {
     return decode((await this.result(this.node(id).raft!.query(new Uint8Array()))).result);
   }
 
-  /** Has this node lead. */
   async lead(id: NodeId): Promise<void> {
     await this.result(this.node(id).raft!.client.transferLeadership({ target: id }));
   }

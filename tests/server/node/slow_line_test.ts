@@ -1,4 +1,4 @@
-/** Large values over a slow line: what is small does not wait for them, and nobody is deposed. */
+/** Large values on a slow link must not block small messages or cause an election. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PROPOSALS_BATCH_MAX } from "../../../src/base/limits.ts";
@@ -14,13 +14,13 @@ const BYTES_PER_MS = 2_500;
 
 const GET = encodeKvQuery({ type: "get", key: new TextEncoder().encode("before") });
 
-/** Three nodes with a slow line between every two. */
+/** Three nodes with slow links between them. */
 class SlowLineWorld extends ClusterWorld {
   constructor(seed: number) {
     super(seed, { nodeCount: 3, electionTimeoutMs: ELECTION_TIMEOUT_MS });
   }
 
-  /** Makes the lines slow once somebody leads. */
+  /** Slows the links down after a leader is elected. */
   async slowed(): Promise<void> {
     await this.propose(put("before", 1));
     const names = this.cluster.nodes.map(({ id }) => machineName(id));
@@ -68,7 +68,7 @@ describe("a long line", () => {
     const world = new ClusterWorld(2, {
       nodeCount: 3,
       electionTimeoutMs: 3_000,
-      // All on one connection: to dial another takes two round trips.
+      // Use one connection, because dialing another takes two round trips.
       unreceivedBytesMax: Infinity,
     });
     world.world.network.faults.latency = { minMs: 100, typicalMs: 100, tailChance: 0, tailMs: 100 };

@@ -1,4 +1,4 @@
-/** A node whose disk is smaller than what is written to it: its log forgets in time. */
+/** A node must compact its log in time if the total writes exceed its disk size. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
@@ -13,12 +13,12 @@ import { settle } from "../../kit/settle.ts";
 import { simulatedOptions } from "./simulated_options.ts";
 
 const MIB = 1024 * 1024;
-/** Less than what is written, and less than lies between two snapshots. */
+/** Less than the total written, and less than the usual log size between two snapshots. */
 const CAPACITY_BYTES = 100 * MIB;
 const PUTS = 110;
 const KEYS = 10;
 
-/** A node alone on a disk of so many bytes, and a client that sends whatever is to be sent. */
+/** Starts a single node on a disk of `capacityBytes`, and runs `send` with a client. */
 async function write(
   capacityBytes: number,
   send: (store: KeyValueClient, clock: Clock) => Promise<void>,

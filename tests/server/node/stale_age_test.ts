@@ -1,4 +1,4 @@
-/** The ages that nodes tell of their states, with processes that pause and leaders cut off. */
+/** Tests the age that stale reads report, with paused processes and partitioned leaders. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import {
@@ -18,7 +18,7 @@ class AgeWorld extends ClusterWorld {
     super("ages", { nodeCount, heartbeatMs: HEARTBEAT_MS, electionTimeoutMs: 1_000 });
   }
 
-  /** The leader of a cluster that has been at rest for a while. */
+  /** Lets the cluster become idle, and returns its leader. */
   async settled(): Promise<SimulatedNode> {
     await this.pass(5_000);
     assert.ok(this.cluster.leader !== null);
@@ -34,7 +34,7 @@ class AgeWorld extends ClusterWorld {
     return index;
   }
 
-  /** The age and the index of a stale read; null where it is refused. */
+  /** Returns the age and index of a stale read, or null if the read is rejected. */
   async read(node: SimulatedNode): Promise<{ ageMs: number; index: number } | null> {
     const freshness = { consistency: "stale", maxAgeMs: 0 } as const;
     try {
@@ -77,7 +77,7 @@ it("a follower that was paused does not take what waited for it as new", async (
   await ages.pass(1_000);
   const pausedAtMs = ages.world.scheduler.nowMs;
   follower.machine.runtime!.process.pause();
-  // What waits is not applied at once when the process goes on.
+  // Slow syncs keep the queued entries from being applied immediately after the resume.
   const syncLatency = { minMs: 10, typicalMs: 10, tailChance: 0, tailMs: 10 };
   Object.assign(follower.machine.disk.faults, { syncLatency });
   const written: { readonly index: number; readonly atMs: number }[] = [];

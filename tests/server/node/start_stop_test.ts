@@ -1,4 +1,4 @@
-/** A program that starts and stops its node again and again keeps nothing of the nodes before. */
+/** Repeatedly starting and stopping a node must not leak files, listeners or memory. */
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { temporaryFolder } from "../../kit/temporary_folder.ts";
 
 const CYCLES = 10;
 
-/** Frees what nobody holds any more; objects of a promise that has just ended need a few rounds. */
+/** Runs several GC rounds, because objects held by a just-settled promise need more than one. */
 async function collectGarbage(): Promise<void> {
   const { Bun } = globalThis as { Bun?: { gc(isSync: boolean): void } };
   setFlagsFromString("--expose-gc");
@@ -22,7 +22,7 @@ async function collectGarbage(): Promise<void> {
   }
 }
 
-/** A signal that counts who listens to it. */
+/** An AbortSignal that counts its listeners. */
 function countedSignal(): { readonly signal: AbortSignal; count: number } {
   const { signal } = new AbortController();
   const counted = { signal, count: 0 };
@@ -38,7 +38,7 @@ function countedSignal(): { readonly signal: AbortSignal; count: number } {
   return counted;
 }
 
-/** One that nobody closes is found after a minute. */
+/** Polls every 10 ms, so a leaked file is reported after one minute. */
 const LOOKS_MAX = 6_000;
 
 const skip = process.platform === "linux" ? false : "needs /proc/self/fd";
@@ -64,11 +64,11 @@ it("ten nodes, one after the other, leave nothing behind", { skip }, async () =>
     files: readdirSync("/proc/self/fd").length,
     listeners: process.eventNames().reduce((sum, name) => sum + process.listenerCount(name), 0),
   });
-  // The first one loads what all of them share.
+  // The first cycle loads shared resources.
   await cycle();
   const before = count();
   for (let done = 0; done < CYCLES; done += 1) await cycle();
-  // A file is open until the system has closed it, which may take its time.
+  // The operating system may take a while to close a file.
   for (let looks = 0; count().files > before.files && looks < LOOKS_MAX; looks += 1) {
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
@@ -78,6 +78,6 @@ it("ten nodes, one after the other, leave nothing behind", { skip }, async () =>
   assert.equal(waits.count, 0);
   await collectGarbage();
   const kept = nodes.filter((node) => node.deref() !== undefined).length;
-  // An engine may hold the last of them for the function that has just ended.
+  // The engine may still hold the last nodes for the function that just returned.
   assert.ok(kept <= 2, `${kept} nodes are still in memory`);
 });

@@ -1,4 +1,4 @@
-/** Nodes whose state machine throws at an entry: what they go on to do, say, and what mends it. */
+/** A node is stuck if its state machine throws while it applies an entry. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RefusedError, StateMachineError } from "../../../src/base/errors.ts";
@@ -13,7 +13,7 @@ const alarmsAt = (world: ReleaseWorld, id: NodeId) => world.node(id).raft!.statu
 const ownAlarm = (world: ReleaseWorld, id: NodeId): string =>
   alarmsAt(world, id).find(({ node }) => node === id)?.message ?? "";
 
-/** Three nodes that have added 5, and none of which can apply what came next. */
+/** Creates three nodes that have applied "add 5" and are all stuck at the next entry. */
 async function allStuck(seed: string): Promise<ReleaseWorld> {
   const world = await ReleaseWorld.founded(seed, () => silentRelease(1));
   await world.lead(1);

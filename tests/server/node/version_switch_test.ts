@@ -1,4 +1,3 @@
-/** Clusters whose state machine gets a new version: when it is in force, and who is refused. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -19,7 +18,7 @@ const machineAt = (world: ReleaseWorld, id: NodeId) => world.node(id).raft!.stat
 const waitsAt = (world: ReleaseWorld, id: NodeId) =>
   machineAt(world, id)?.waits.map((wait) => `${wait.id}: ${wait.reason}`);
 
-/** A cluster that has added 50 by the first rules, and 10 by the second. */
+/** Creates a cluster that has added 50 under version 1 and 10 under version 2. */
 async function raised(seed: string): Promise<ReleaseWorld> {
   const world = await ReleaseWorld.founded(seed, () => silentRelease(1));
   await world.send(50);

@@ -1,15 +1,13 @@
-/** A simulated world, and waiting in it; what goes wrong in a callback ends the wait. */
 import assert from "node:assert/strict";
 import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../kit/microtask_drain.ts";
 
-/** What worlds of whole nodes extend. */
+/** Base class for simulations of complete nodes. An error in a callback fails the current wait. */
 export class WaitingWorld {
   readonly world: SimulatedWorld;
-  /** What callbacks have thrown. */
+  /** Errors thrown by callbacks. */
   readonly errors: unknown[] = [];
 
-  /** Creates a world without nodes. */
   constructor(seed: number | string) {
     this.world = new SimulatedWorld({
       seed,
@@ -18,19 +16,19 @@ export class WaitingWorld {
     });
   }
 
-  /** What has happened, for whoever waited for something else. */
+  /** Diagnostic text for the failure message of a wait that timed out. */
   get story(): string {
     return "";
   }
 
-  /** Runs until `condition` holds, which it must. */
+  /** Runs until `condition` holds. Fails on timeout. */
   async until(condition: () => boolean, withinMs = 60_000): Promise<void> {
     await this.#run(condition, { withinMs, everyMs: 0 });
   }
 
   /**
-   * Runs until `condition` holds, of which is known that it stays: it may take its time, for it is
-   * looked at once a millisecond, and not after each event.
+   * Like `until`, but checks once per millisecond instead of after each event. Use it for an
+   * expensive condition that stays true once it holds.
    */
   async untilAtRest(condition: () => boolean): Promise<void> {
     await this.#run(condition, { withinMs: 60_000, everyMs: 1 });
@@ -53,7 +51,7 @@ export class WaitingWorld {
     assert.ok(condition(), `What was waited for did not happen: ${condition}\n${this.story}`);
   }
 
-  /** Waits for a promise while the world runs. */
+  /** Runs the simulation until the promise settles. */
   async result<Result>(promise: Promise<Result>): Promise<Result> {
     let isDone = false;
     const seen = promise.finally(() => isDone = true);
@@ -62,7 +60,6 @@ export class WaitingWorld {
     return await seen;
   }
 
-  /** Runs for so long, whatever happens. */
   async pass(durationMs: number): Promise<void> {
     await this.world.scheduler.run({ untilMs: this.world.scheduler.nowMs + durationMs });
     if (this.errors.length > 0) throw this.errors[0];

@@ -1,4 +1,3 @@
-/** Watches at whole nodes: each serves them, and goes on with them or says that it cannot. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
@@ -10,7 +9,6 @@ import { ClusterWorld } from "./cluster_world.ts";
 
 const ELECTION_TIMEOUT_MS = 1_000;
 
-/** Three nodes, and a client that writes. */
 class WatchWorld extends ClusterWorld {
   readonly #written: string[] = [];
   readonly #store: KeyValueClient;
@@ -26,7 +24,6 @@ class WatchWorld extends ClusterWorld {
     this.#store = new KeyValueClient(this.clientOf("writer", this.cluster.nodes));
   }
 
-  /** A client that knows these nodes. */
   clientOf(name: string, nodes: readonly SimulatedNode[]): RaftClient {
     const runtime = this.world.addMachine(name).boot();
     const endpoints = nodes.map(({ id }) => this.cluster.addressOf(id));
@@ -41,13 +38,13 @@ class WatchWorld extends ClusterWorld {
     }
   }
 
-  /** A watch that misses nothing from now on. */
+  /** Waits until the watch is established, so that it misses no later change. */
   async begun(watch: KeyValueWatch): Promise<KeyValueWatch> {
     await this.result(watch.ready());
     return watch;
   }
 
-  /** Takes as many changes as were written: they are those that were. */
+  /** Asserts that the watch delivers every written value, in order. */
   async hearAll(watch: KeyValueWatch): Promise<void> {
     const heard: string[] = [];
     while (heard.length < this.#written.length) {
@@ -61,7 +58,7 @@ class WatchWorld extends ClusterWorld {
     return this.cluster.nodes.find((node) => node !== this.cluster.leader)!;
   }
 
-  /** Cuts a node off from the others; its clients still reach it. */
+  /** Partitions a node from its peers. Clients can still reach it. */
   isolate(node: SimulatedNode): void {
     const to = this.others(node).map(({ machine }) => machine.name);
     this.world.network.cut({ from: [node.machine.name], to, bothWays: true });

@@ -1,4 +1,3 @@
-/** Two servers and a witness, as whole nodes: what happens when each is gone, and what it costs. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { stuckEntries } from "../../../src/client/administration/cluster_alarms.ts";
@@ -33,11 +32,11 @@ const put = (bytes: number): Uint8Array => encodePut(KEY, new Uint8Array(bytes))
 
 const statusOf = (node: SimulatedNode) => node.running!.status();
 
-/** Two servers and a witness, whose safety is checked all the time. */
+/** Two servers and a witness, with continuous safety checks. */
 class WitnessWorld extends ClusterWorld {
   readonly witness: SimulatedNode = this.node(3);
 
-  /** All three vote, something is written, and the witness rests. */
+  /** Creates a cluster with three voters, one write and an idle witness. */
   static async settled(
     options: Partial<SimulatedClusterOptions> = {},
   ): Promise<{ world: WitnessWorld; leader: SimulatedNode; other: SimulatedNode }> {
@@ -57,7 +56,7 @@ class WitnessWorld extends ClusterWorld {
     return { world, leader, other: world.node(3 - leader.id) };
   }
 
-  /** Until all three vote, and the witness stores nothing. */
+  /** Waits until all three nodes are voters and the witness stores no entries. */
   async rests(): Promise<void> {
     await this.until(
       () =>
@@ -69,7 +68,7 @@ class WitnessWorld extends ClusterWorld {
     );
   }
 
-  /** Has a server that leads take so many puts; returns the index of the last one. */
+  /** Proposes `count` puts once a server is the leader. Returns the index of the last put. */
   async write(count = 1, bytes = 8): Promise<number> {
     await this.until(() => ![null, this.witness].includes(this.cluster.leader), "a server leads");
     const { raft } = this.cluster.leader!.running!;
@@ -80,7 +79,6 @@ class WitnessWorld extends ClusterWorld {
     return index;
   }
 
-  /** Has a node lose its power. */
   end(node: SimulatedNode): void {
     this.cluster.crash(node, "power_loss");
   }
@@ -91,7 +89,7 @@ class WitnessWorld extends ClusterWorld {
     await this.until(() => node.running !== null, `node ${node.id} runs`);
   }
 
-  /** Whether the witness has this entry itself, and not by its base. */
+  /** True if the entry is in the witness's log. An entry covered by its base does not count. */
   stores(index: number): boolean {
     return this.witness.watch.log.entries.some((entry) => entry.index === index);
   }
@@ -112,7 +110,7 @@ describe("two servers and a witness", () => {
     const sinceMs = world.world.scheduler.nowMs;
     assert.ok(world.stores(await world.write()));
     const tookMs = world.world.scheduler.nowMs - sinceMs;
-    // And the syncs of the base and of the entry.
+    // The extra 50 ms allow for syncing the base and the entry.
     assert.ok(tookMs < 2 * HEARTBEAT_MS + 50, `${tookMs} ms`);
     assert.equal(world.cluster.leader, leader);
   });
@@ -175,7 +173,7 @@ describe("a witness", () => {
     const calls: string[] = [];
     world.witness.machine.disk.faults.onCall = ({ kind, path }) => {
       if (path.endsWith("/write_probe")) return "ok";
-      // It looks now and then whether its directory is in its place.
+      // Ignore the reads of the periodic data directory check.
       if (!["open", "read", "close"].includes(kind)) calls.push(kind);
       return "ok";
     };
@@ -325,7 +323,7 @@ describe("a witness", () => {
   });
 });
 
-/** Two servers of the first release of a state machine, and a witness that asks to join them. */
+/** Starts two servers with state machine release 1, and a witness that requests to join. */
 async function joining(seed: string, second: MemberStart = {}): Promise<ReleaseWorld> {
   const world = new ReleaseWorld(seed);
   const { formatMax = WITNESS_FORMAT } = second;
@@ -335,7 +333,7 @@ async function joining(seed: string, second: MemberStart = {}): Promise<ReleaseW
   await world.settled([1, 2]);
   if (holdFormat) {
     await world.deploy(1, silentRelease(1));
-    // Only a leader that reads the format can say who else does not.
+    // Only a leader that supports the format can report which members do not.
     await world.lead(1);
   }
   world.start(3, { witness: true, isForeign: true });

@@ -1,4 +1,4 @@
-/** What a beginner gets wrong is refused with what, why and the way out, and never by a flag. */
+/** Errors for invalid options must give the cause and the fix, and never name a CLI flag. */
 import assert from "node:assert/strict";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -25,7 +25,7 @@ const good = {
 // deno-lint-ignore no-explicit-any -- Whoever writes JavaScript has no types that would refuse it.
 type Anything = any;
 
-/** A wrong option in place of a good one, and what is said of it. */
+/** Each invalid option with its expected error message. */
 const options: readonly (readonly [Anything, RegExp])[] = [
   [{ nodeId: "1" }, /nodeId "1": expected an integer of at least 1/],
   [{ dataPath: "" }, /dataPath "": expected the path of a directory/],
@@ -58,7 +58,7 @@ const options: readonly (readonly [Anything, RegExp])[] = [
   ],
 ];
 
-/** Everything that an error says. */
+/** Returns the message and the fix of the error that `call` throws. */
 async function told(call: () => unknown): Promise<string> {
   try {
     await call();
@@ -73,7 +73,7 @@ async function told(call: () => unknown): Promise<string> {
 
 const COMMAND = Uint8Array.of(1);
 
-/** The options of each method are null, which no type allows. */
+/** Asserts that each method rejects null as its options. */
 async function refuseNull(target: Anything, methods: readonly string[]): Promise<void> {
   const before: Readonly<Record<string, readonly unknown[]>> = {
     propose: [COMMAND],
@@ -194,7 +194,7 @@ describe("wrong options", () => {
         /signal .*: expected an AbortSignal/,
       ],
       [() => client.leader({ timeoutMs: NaN }), /timeoutMs NaN: expected a number/],
-      // It was taken for the same id whatever the text, and all commands but the first were lost.
+      // Strings must be rejected. Otherwise they all map to one id and commands are lost.
       [() => client.propose(COMMAND, { commandId: "sixteen letters!" as Anything }), /16 bytes/],
       [() => client.events({ after: NaN }), /after NaN: expected an integer/],
       [() => client.query(undefined as Anything), /the query undefined: expected a Uint8Array/],

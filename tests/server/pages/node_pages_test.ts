@@ -1,4 +1,3 @@
-/** The pages of a node: who is served, who is not, and what a status has. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { NodePages } from "../../../src/server/pages/node_pages.ts";
@@ -70,7 +69,7 @@ describe("NodePages", () => {
     ];
     const readings = readingsWithOneDown({ status: { witness } });
     assert.deepEqual(await healthOf(readings), [200, "degraded", reasons]);
-    // Of four servers one may fail all the same.
+    // With four servers, the cluster still tolerates the failure of one.
     const members = [1, 2, 3, 4, 5].map((id) => memberOf(id, { reachable: id !== 3 }));
     const ofFive = await healthOf(nodeReadings({ status: { witness, members } }));
     assert.deepEqual(ofFive[2], ["the witness is unreachable", unreachable]);

@@ -1,4 +1,3 @@
-/** The HTTP server of the pages: what it answers, and what it does not put up with. */
 import assert from "node:assert/strict";
 import * as net from "node:net";
 import * as tls from "node:tls";
@@ -27,7 +26,7 @@ const runtime = await detectRuntime();
 const authority = await TestAuthority.create();
 const certificate = await authority.issue({ name: "node-1", isForServers: true });
 
-/** Credentials that are these texts, as they are whenever they are read. */
+/** Credentials that call `latest` on every read, so that a test can rotate the certificate. */
 function credentialsOf(latest: () => CertificateTexts): Credentials {
   const read = (path: string): Promise<Uint8Array> =>
     Promise.resolve(new TextEncoder().encode(latest()[path as "ca" | "certificate" | "key"]));
@@ -36,7 +35,7 @@ function credentialsOf(latest: () => CertificateTexts): Credentials {
   return new Credentials(source, { ...runtime, files, holder: "node" });
 }
 
-/** A connection that has sent `text`, and everything that comes until it is closed. */
+/** Connects and sends `text`. `ended` resolves to all received data when the socket closes. */
 function talk(
   port: number,
   text: string,
@@ -177,7 +176,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
   it("takes so many connections and no more, and lets go of all when it closes", async () => {
     const held: Promise<string>[] = [];
     for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
-      // Whoever has not asked yet is not held for long.
+      // Wait for the request to arrive, because the server may evict a connection without one.
       const isAsked = new Promise<void>((resolve) => asked = resolve);
       held.push(ask("GET /held HTTP/1.1"));
       await isAsked;
@@ -257,7 +256,7 @@ describe("servePages with TLS", () => {
 describe("a connection of servePages", () => {
   const GET = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
-  /** A client made by hand; its pages are answered when the test says so. */
+  /** Connects a fake client. Each request stays pending until the test responds to it. */
   async function connect() {
     const [stream, clock] = [new HandStream(), new DriverClock()];
     const waiting: ((page: Page) => void)[] = [];

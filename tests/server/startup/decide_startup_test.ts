@@ -1,7 +1,6 @@
 /**
- * The startup decision for every combination of formation, restore flags, witness, lost disks,
- * backups and reachability. `expectedFor` states the rules of
- * docs/reference/failure-scenarios.md without the function.
+ * Tests the startup decision for every combination of `AXES`. `expectedFor` is an independent
+ * implementation of the rules in docs/reference/failure-scenarios.md.
  *
  * The cluster had servers 1 to 3, or servers 1 and 2 and witness 3. Node 1 is starting.
  */
@@ -54,7 +53,7 @@ function expectedFor(row: Row): string {
   if (lost === "none") return "resume";
   if (formation === "join") return "join";
   const stop = formation === "find" ? "wait" : "refuse";
-  // These two cannot know better. A list forms only if every peer accepts it.
+  // Without a destination, the old cluster is unknown. All peers must still accept a list.
   if (flags === "no destination" && formation === "bootstrap") return "empty";
   if (flags === "no destination" && formation === "peers") return "form from list";
   const knowsMembers = formation !== "bootstrap" || hasOwnFiles(row);
@@ -62,7 +61,7 @@ function expectedFor(row: Row): string {
   if (reach === "all" && knowsMembers && survives) {
     return formation === "bootstrap" && flags === "new" ? stop : "join";
   }
-  // No member with data responds. The flags and the backups say what may take its place.
+  // No member with data responds, so the flags and backups decide what replaces the cluster.
   if (flags === "new") {
     if (formation === "peers") return backups === "unreadable" ? stop : "form from list";
   } else if (flags !== "no destination") {

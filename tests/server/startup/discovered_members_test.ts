@@ -1,4 +1,3 @@
-/** How empty nodes that use discovery choose a cluster, or agree on a new one. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { clusterIdOf } from "../../../src/server/startup/cluster_id.ts";

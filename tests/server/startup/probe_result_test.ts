@@ -1,4 +1,3 @@
-/** What a reply says about a cluster. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { classifyReply } from "../../../src/server/startup/probe_result.ts";

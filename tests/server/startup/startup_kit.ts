@@ -1,4 +1,4 @@
-/** Builders for the facts of the startup decision. */
+/** Builders for the inputs of the startup decision. */
 import {
   blankState,
   type Probe,

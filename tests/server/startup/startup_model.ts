@@ -41,7 +41,7 @@ interface Machine {
   readonly creates: string | null;
 }
 
-/** A machine state that has a number. Equal states share one object, so keys stay short. */
+/** An interned machine state. Cache keys use its number, so they stay short. */
 interface NumberedMachine extends Machine {
   readonly number: number;
 }
@@ -67,7 +67,6 @@ export function clearCaches(): void {
   for (const cache of [numbered, rounds, changes]) cache.clear();
 }
 
-/** Calls `compute` only for a key that `cache` does not have yet. */
 function cached(
   cache: Map<string, NumberedMachine>,
   key: string,
@@ -83,7 +82,7 @@ function cached(
   return machine;
 }
 
-/** The machine `id` while it runs the cluster `clusterId`, or while it is empty if that is null. */
+/** Machine `id` as a member of `clusterId`, or as an empty node if that is null. */
 function started(id: number, clusterId: string | null): NumberedMachine {
   const compute = (): Machine => ({ own: stateOf(id), clusterId, creates: null });
   return cached(changes, `started ${id} ${clusterId}`, compute);

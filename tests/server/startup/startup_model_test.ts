@@ -1,7 +1,4 @@
-/**
- * Which forks are possible, by exhaustive search. docs/reference/failure-scenarios.md states the
- * result.
- */
+/** Searches exhaustively for forks. See docs/reference/failure-scenarios.md for the result. */
 import assert from "node:assert/strict";
 import { after, describe, it } from "node:test";
 import { sliceOf } from "../../kit/slice.ts";

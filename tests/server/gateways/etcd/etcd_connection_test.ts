@@ -1,4 +1,3 @@
-/** What clients of etcd's API read who may not come in, whichever protocol they speak. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
@@ -14,7 +13,7 @@ import { blockOf, bytesOf, callHeaders, frameOf, type Headers } from "../http/ht
 
 const REFUSAL = "the dialer has shown no certificate";
 
-/** Says something to a node that would answer nothing else: it has no more than a clock. */
+/** Creates a rejected connection. The fake node has only a clock, so it can serve nothing. */
 function refusedWorld() {
   const stream = Object.assign(new HandStream(), { refusal: REFUSAL });
   const clock = new DriverClock();

@@ -1,4 +1,3 @@
-/** The port of a node for clients of etcd, as its program and those clients see it. */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -39,11 +38,11 @@ describe("etcd port", () => {
     await using first = await Raft.start(optionsOf(1));
     await first.ready("leader", { timeoutMs: 30_000 });
     const formation = { kind: "join", endpoints: [first.address], learner: true } as const;
-    // Where it listens on all addresses, others are told the one that nodes reach it by.
+    // A node that listens on all addresses advertises the host of its peer address.
     const etcd = { host: "0.0.0.0", port: 0 };
     await using second = await Raft.start(optionsOf(2, { formation, etcd, insecure: true }));
     await second.ready("leader", { timeoutMs: 30_000 });
-    // A node that follows hands it on.
+    // The learner forwards the write to the leader.
     const put = await ask(second, "kv/put", { key: btoa("greeting"), value: btoa("hello") });
     assert.equal(put.status, 200);
     await put.body?.cancel();
@@ -57,7 +56,7 @@ describe("etcd port", () => {
     const watch = await ask(first, "watch", { create_request: { key: btoa("greeting") } });
     const told = watch.text();
     await first.stop({ handOver: false });
-    // A client goes on elsewhere after that.
+    // This error makes a client reconnect to another node.
     assert.match(await told, /"created":true.*\n.*server stopped/);
   });
 
@@ -73,7 +72,7 @@ describe("etcd port", () => {
     const { revision } = await store.put("a", "1");
     const before = await answer(first, "maintenance/hashkv");
     await store.put("a", "2");
-    // What a node answers to this holds all that was acknowledged before.
+    // After a linearizable read, the node has applied all acknowledged writes.
     const catchUp = () => answer(second, "kv/range", { key: btoa("a") });
     await catchUp();
     const hashes = await Promise.all(
@@ -118,7 +117,7 @@ describe("etcd port", () => {
     for (const [node, path, body, message] of refusals) {
       assert.match(String((await answer(node, path, body))["message"]), message);
     }
-    // Some clients ask for these only to see whether a server is there.
+    // Some clients use these calls only as a connectivity check.
     for (const kind of ["user", "role"]) {
       assert.deepEqual(Object.keys(await answer(second, `auth/${kind}/list`)), ["header"]);
     }

@@ -1,20 +1,19 @@
 /**
- * Requests for keys and what an etcd answered to them, one after another from an empty store:
- * tests/testdata/etcd/keys.txt. Keys and values are texts there, and headers have revisions alone.
+ * Reads tests/testdata/etcd/keys.txt, a transcript of requests to an initially empty etcd and its
+ * responses. In that file, keys and values are plain text, and headers have only the revision.
  */
 
 /** The fields that hold bytes. */
 const BYTES = new Set(["key", "range_end", "value"]);
 
 interface Step {
-  /** As the JSON gateway calls it. */
+  /** The method name in the JSON gateway. */
   readonly call: string;
   readonly request: unknown;
-  /** Missing where nobody was asked yet. */
+  /** Null if no response has been recorded yet. */
   readonly answer: unknown;
 }
 
-/** Reads a story. */
 export function readStory(text: string): Step[] {
   const steps = text.split(/\n(?! )/).filter((step) => step !== "");
   return steps.map((step) => {
@@ -28,12 +27,12 @@ export function readStory(text: string): Step[] {
   });
 }
 
-/** A request as the gateway takes it. */
+/** Encodes the byte fields of a request as base64. */
 export function toGateway(request: unknown): unknown {
   return mapValues(request, (name, value) => BYTES.has(name) ? btoa(value) : value);
 }
 
-/** What the gateway answers, as a story has it. */
+/** Converts a gateway response to the transcript format. */
 export function readableAnswer(answer: unknown): unknown {
   const named = mapValues(answer, (name, value) => BYTES.has(name) ? atob(value) : value);
   const { header, message, code, error: _, ...rest } = named as Record<string, unknown>;
@@ -42,7 +41,7 @@ export function readableAnswer(answer: unknown): unknown {
   return { revision, ...rest };
 }
 
-/** Maps the texts and numbers in a value of JSON, however deep. */
+/** Recursively maps the primitive values in a JSON value. */
 function mapValues(value: unknown, map: (name: string, value: string) => unknown): unknown {
   if (Array.isArray(value)) return value.map((item) => mapValues(item, map));
   const fields = Object.entries(value as Record<string, unknown>).map(([name, held]) => [

@@ -1,4 +1,4 @@
-/** A client that asks for calls in JSON, at a store that counts revisions as an etcd does. */
+/** A client that makes JSON calls to a store that numbers revisions as etcd does. */
 import type { ResultSink } from "../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
 import { type EtcdCalls, ServedCalls } from "../../../../src/server/gateways/etcd/etcd_calls.ts";
 import { handleGrpc } from "../../../../src/server/gateways/etcd/protocols/grpc_calls.ts";
@@ -10,10 +10,9 @@ import { ManualCall } from "./manual_call.ts";
 import { StoreClient } from "./store_client.ts";
 
 export class JsonClient extends StoreClient {
-  /** Called before each query is answered. */
   beforeQuery = (): void => {};
 
-  /** One that changes nothing leaves its index to the next. */
+  /** As in etcd, a command that changes nothing does not consume a revision. */
   override propose(command: Uint8Array, taker: ResultSink): void {
     this.replica.index = Math.max(1, this.node.lastChange);
     super.propose(command, taker);
@@ -28,7 +27,7 @@ export class JsonClient extends StoreClient {
     return super.header(Math.max(1, revision));
   }
 
-  /** Has a call of gRPC answered, by the path that the JSON gateway has it at. */
+  /** Makes the gRPC call that the JSON gateway serves at `path`. */
   async call(calls: EtcdCalls, path: string, json: unknown): Promise<unknown> {
     const [name, { request, response }] = Object.entries(calls.unary ?? {}).find(
       ([, other]) => other.json?.includes(path),
@@ -36,7 +35,7 @@ export class JsonClient extends StoreClient {
     const call = new ManualCall(`/${name}`);
     handleGrpc(call, { client: this, calls: new ServedCalls(calls), stopping: new Stopping() });
     call.listener!.message(encodeMessage(request, fromJson(request, json)));
-    // A long answer is written in turns.
+    // A large response takes several event loop turns.
     while (call.end === null) await this.clock.settle();
     const [status, ...message] = call.end.split(" ");
     if (status !== "0") return { code: Number(status), message: message.join(" ") };

@@ -1,4 +1,4 @@
-/** A call of gRPC whose client is the test. */
+/** A gRPC call in which the test acts as the client. */
 import assert from "node:assert/strict";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 import type { GrpcCall, GrpcListener } from "../../../../src/server/gateways/http/calls.ts";
@@ -11,7 +11,7 @@ export class ManualCall implements GrpcCall {
   readonly sent: Uint8Array[] = [];
   listener: GrpcListener | null = null;
   tally: GrpcCall["tally"] = null;
-  /** Status and message. */
+  /** The final status and message, or null while the call is open. */
   end: string | null = null;
   #tellEnd: () => void = () => {};
   readonly ended: Promise<void> = new Promise((resolve) => this.#tellEnd = resolve);

@@ -1,4 +1,4 @@
-/** A client of etcd's services whose cluster is one store, which does what the test says. */
+/** An etcd client that is backed by a single local store instead of a cluster. */
 import type {
   EtcdClient,
   OpenWatch,
@@ -34,7 +34,7 @@ export class StoreClient implements EtcdClient {
   readonly replica = new Replica();
   readonly clock = new DriverClock();
   readonly node: EtcdNode;
-  /** What each new watch is refused with; null where it begins. */
+  /** If set, new watches fail with this error. */
   refusal: Error | null = null;
   knownIndex = 0;
   readonly #watches = new Map<WatchListener, WatchHandle | null>();
@@ -68,7 +68,6 @@ export class StoreClient implements EtcdClient {
     };
   }
 
-  /** How many watches are open. */
   get watchCount(): number {
     return this.#watches.size;
   }
@@ -127,7 +126,7 @@ export class StoreClient implements EtcdClient {
     };
   }
 
-  /** The node ends all watches. */
+  /** Fails all open watches. */
   fail(error: Error): void {
     for (const [listener, handle] of [...this.#watches]) {
       this.#watches.delete(listener);
@@ -152,12 +151,12 @@ function carried(ask: (taker: ResultSink) => void): Promise<ValidResult> {
   });
 }
 
-/** What a service answers in a stream. */
+/** Records the responses of a streaming call. */
 export class TestResponses<Response> implements ResponseStream<Response> {
   takesMore = true;
   messageBytesMax = Infinity;
   sent: Sendable<Response>[] = [];
-  /** With what it has ended: null where all went well. */
+  /** The final error, null after success, or undefined while the stream is open. */
   finished: Error | null | undefined;
 
   send(response: Sendable<Response>, shared?: SharedFields<Response>): void {

@@ -1,4 +1,4 @@
-/** What clients of etcd's API and probes are told by a node that cannot follow the others. */
+/** Tests how a node that cannot replicate responds to etcd clients and to probes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ServingNode } from "../../../../src/server/node/gateway.ts";
@@ -20,7 +20,7 @@ import { encodePut } from "../../../kit/plain_put.ts";
 
 await preloadEtcdPort();
 
-/** Half as much as a file of the log takes. */
+/** Half the size of a log segment. */
 const VALUE = new Uint8Array(32 * 1024);
 const PUT = encodePut(Uint8Array.of(1), VALUE);
 
@@ -31,7 +31,7 @@ async function connect(world: ClusterWorld, node: SimulatedNode): Promise<ByteSt
   return stream;
 }
 
-/** What is read behind a request, until the node ends the connection. */
+/** Sends an HTTP request, and returns everything received until the connection closes. */
 async function ask(world: ClusterWorld, node: SimulatedNode, request: string): Promise<string> {
   const stream = await connect(world, node);
   let answer = "";
@@ -46,7 +46,7 @@ async function ask(world: ClusterWorld, node: SimulatedNode, request: string): P
   return answer;
 }
 
-/** A watch of all keys, and with which status it has ended. */
+/** A watch on all keys that records its final gRPC status. */
 class Watch {
   hasBegun = false;
   status: number | null | undefined = undefined;
@@ -80,16 +80,16 @@ describe("a node whose disk is full", () => {
     assert.equal(watch.hasBegun, true);
     const { scheduler } = world.world;
     const pass = (ms: number) => scheduler.run({ untilMs: scheduler.nowMs + ms });
-    // A node that has not caught up since its start has nothing to show.
+    // Let the follower finish catching up after its start.
     await pass(1_000);
     const { disk } = follower.machine;
     disk.faults.capacityBytes = disk.usedBytes;
     for (let i = 0; i < 500 && watch.status === undefined; i += 1) await world.propose(PUT);
-    // The one with which such clients go on elsewhere.
+    // Status 14 (UNAVAILABLE) makes etcd clients try another node.
     assert.equal(watch.status, 14);
     assert.equal((await Watch.open(world, follower)).hasBegun, false);
     assert.equal(await ask(world, follower, "POST /v3/kv/range"), "");
-    // Whoever looks after the node goes on to see it: to start it anew would help nobody.
+    // The liveness probe must still pass, because a restart would not help.
     assert.match(await ask(world, follower, "GET /livez"), /^HTTP\/1.1 200/);
     const alarms = await ask(world, world.cluster.leader!, "POST /v3/maintenance/alarm");
     assert.match(alarms, new RegExp(`"memberID":"${follower.id}","alarm":"NOSPACE"`));
@@ -121,7 +121,7 @@ describe("a node whose disk is full", () => {
       return listening?.protocols?.();
     };
     assert.deepEqual(await protocols(false), ["h2", "http/1.1"]);
-    // Clients of gRPC know HTTP/2 alone, and would take a port without it for the wrong one.
+    // gRPC clients support only HTTP/2, so the port must still offer it.
     assert.deepEqual(await protocols(true), ["http/1.1", "h2"]);
     assert.deepEqual(await protocols(false), ["h2", "http/1.1"]);
     etcd.stop();
@@ -143,7 +143,7 @@ describe("a node that waits for the others since its start", () => {
     for (const page of pages) {
       assert.match(await ask(world, alone!, `GET ${page}`), /^HTTP\/1.1 200/, page);
     }
-    // Probes wait for a second.
+    // Probes time out after one second.
     assert.ok(world.world.scheduler.nowMs - startMs < 1_000);
     assert.match(await ask(world, alone!, "GET /readyz"), /^HTTP\/1.1 503/);
   });

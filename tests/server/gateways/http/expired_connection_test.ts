@@ -1,4 +1,3 @@
-/** Connections of HTTP that outlive the certificate of their client. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { EXPIRED_GRACE_MS } from "../../../../src/base/limits.ts";

@@ -1,10 +1,10 @@
 import type { ByteStream, ByteStreamHandler } from "../../../../src/base/runtime/runtime.ts";
 import { joinBytes } from "../../../../src/base/bytes.ts";
 
-/** A connection whose other side is the test. */
+/** A connection in which the test acts as the remote side. */
 export class HandStream implements ByteStream {
   readonly remoteAddress = "10.0.0.7:4711";
-  /** What the system has not taken, as the test says. */
+  /** The test sets this to simulate bytes that the OS has not accepted yet. */
   writeBufferedBytes = 0;
   isPaused = false;
   /** Whether this side has closed it. */
@@ -39,17 +39,17 @@ export class HandStream implements ByteStream {
     this.isClosed = true;
   }
 
-  /** Has bytes arrive, which nobody changes any more. */
+  /** Delivers incoming bytes. The caller must not modify them afterwards. */
   receive(bytes: Uint8Array): void {
     if (!this.isClosed) this.#handler!.data(bytes);
   }
 
-  /** The other side goes away. */
+  /** Simulates a remote disconnect. */
   end(): void {
     this.#handler!.closed(null);
   }
 
-  /** What was written since the last call. */
+  /** Returns the bytes written since the last call. */
   take(): Uint8Array {
     const written = joinBytes(this.#written);
     this.#written = [];

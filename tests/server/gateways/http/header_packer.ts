@@ -7,7 +7,7 @@ import { type Headers, integer } from "./http2_peer.ts";
 
 type Header = Headers[number];
 
-/** The code of each byte, as bits in a text: made one after the other, by their lengths. */
+/** The canonical Huffman code of each byte as a bit string, derived from the code lengths. */
 const codes: readonly string[] = (() => {
   const order = HUFFMAN_LENGTHS.map((bits, byte) => ({ bits, byte }))
     .sort((a, b) => a.bits - b.bits || a.byte - b.byte);
@@ -33,10 +33,10 @@ function huffman(text: string): number[] {
   return (padded.match(/.{8}/g) ?? []).map((byte) => Number.parseInt(byte, 2));
 }
 
-/** Packs headers in every way that RFC 7541 has, by chance; slow and simple. */
+/** A simple HPACK (RFC 7541) encoder that picks a random representation for each header. */
 export class HeaderPacker {
   readonly #prng: Prng;
-  /** The newest first. */
+  /** The dynamic table, newest entry first. */
   #table: Header[] = [];
   #bytesMax = 4096;
 
@@ -44,7 +44,7 @@ export class HeaderPacker {
     this.#prng = prng;
   }
 
-  /** A header that may have come before, in part or whole. */
+  /** Returns a random header. Its name or value may already be in a table. */
   draw(): Header {
     const prng = this.#prng;
     const known = [...STATIC_TABLE, ...this.#table];
@@ -54,7 +54,6 @@ export class HeaderPacker {
     return [prng.chance(0.2) ? `x${prng.range(0, 99)}` : name, prng.chance(0.5) ? text : value];
   }
 
-  /** The block of these headers. */
   pack(headers: Headers): Uint8Array {
     const bytes: number[] = [];
     if (this.#prng.chance(0.1)) {

@@ -1,4 +1,3 @@
-/** Headers as they are packed, by the examples of RFC 7541, and by an encoder that does it all. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { HeaderReader } from "../../../../src/server/gateways/http/http2/header_reader.ts";
@@ -78,14 +77,14 @@ describe("HeaderReader", () => {
       "80": /no index 0/,
       "be": /no index 62/,
       "3fe21f": /4097 bytes/,
-      // The oldest of three fields, in a table that has room for two.
+      // This refers to the oldest of three fields, but the table holds only two.
       "3f25 4001610162 4001610162 4001610162 c0": /no index 64/,
       "8220": /0 bytes is not allowed here/,
       "ff8080808001": /too long/,
       "ff80": /past the end of the header block/,
       "400161": /past the end of the header block/,
       "40016102": /past the end of the header block/,
-      // A text in the Huffman code that ends with zeros, with a whole byte of ones, or in its end.
+      // These Huffman strings end with zero padding, a full byte of padding, and EOS.
       "400161811e": /string is incomplete/,
       "4001618207ff": /string is incomplete/,
       "40016184ffffffff": /string is incomplete/,

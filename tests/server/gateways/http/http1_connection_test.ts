@@ -1,4 +1,3 @@
-/** HTTP/1.1 as curl and the clients of JSON gateways speak it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {

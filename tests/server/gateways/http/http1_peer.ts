@@ -11,18 +11,17 @@ import { HandStream } from "./hand_stream.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** A request with a body. */
 export function post(body: string, headers = `Content-Length: ${body.length}\r\n`): string {
   return `POST /v3/kv/range HTTP/1.1\r\nHost: node\r\n${headers}\r\n${body}`;
 }
 
-/** A client made by hand, and the requests as the node has them. */
+/** A raw HTTP/1.1 client, together with the server side of its connection. */
 export class Http1Peer {
   readonly stream = new HandStream();
   readonly clock = new DriverClock();
   readonly exchanges: HttpExchange[] = [];
   readonly connection: HttpConnection;
-  /** Undefined while the connection stands; then what the node had to complain of. */
+  /** Undefined while the connection is open, and null after a close without an error. */
   complaint: string | null | undefined = undefined;
 
   constructor(answer: (exchange: HttpExchange) => void = () => {}) {
@@ -40,13 +39,13 @@ export class Http1Peer {
     });
   }
 
-  /** Sends a text, and returns the request that it made or went on with. */
+  /** Sends raw text, and returns the server's most recent exchange. */
   send(text: string): HttpExchange {
     this.stream.receive(encoder.encode(text));
     return this.exchanges.at(-1)!;
   }
 
-  /** What the node has written since the last call. */
+  /** Returns the server's output since the last call. */
   heard(): string {
     return decoder.decode(this.stream.take());
   }

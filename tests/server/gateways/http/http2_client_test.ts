@@ -1,4 +1,4 @@
-/** The client of node:http2, which is strict, over sockets of the runtime at hand. */
+/** Tests the server over real sockets with the strict node:http2 client. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import * as http2 from "node:http2";
@@ -18,7 +18,6 @@ const skip = "deno" in process.versions ? "a client of node:http2 may abort Deno
 
 const HEADERS = { ":method": "POST", "content-type": "application/grpc", te: "trailers" };
 
-/** Sends back what comes, and all at once where the client has ended. */
 function echo(call: GrpcCall): void {
   call.listen({
     message: (bytes) => call.send(bytes),

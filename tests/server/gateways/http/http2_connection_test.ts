@@ -1,4 +1,3 @@
-/** HTTP/2 as clients of gRPC speak it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
@@ -124,7 +123,7 @@ describe("Http2Connection", () => {
     }
     assert.deepEqual(await peer.heard(), [`1 ${START}`, "1 data 8", "1 data 8"]);
     call.finish(14, "server stopped");
-    // The client need not send the rest; what is under way of it goes nowhere.
+    // The reset stops the client from sending more. Data in transit is discarded.
     assert.deepEqual(await peer.heard(), [
       "1 headers grpc-status=14 grpc-message=server stopped end",
       "1 reset 0",
@@ -233,7 +232,7 @@ describe("Http2Connection", () => {
     const [goAway, status] = await peer.heard();
     assert.equal(goAway, "goAway 3 code 0");
     assert.match(status!, /grpc-status=14/);
-    // Somebody else answers what the client has sent meanwhile.
+    // A call sent after GOAWAY is ignored, and the client retries it elsewhere.
     peer.call(5, "/a", "late");
     assert.equal(peer.calls.length, 2);
     assert.equal(isOver, false);

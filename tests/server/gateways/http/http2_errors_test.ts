@@ -1,4 +1,4 @@
-/** What a client does wrong ends one stream where that is enough, and else its connection. */
+/** A client's protocol error resets one stream if possible, and otherwise ends the connection. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
@@ -31,7 +31,7 @@ const whole = Flag.endHeaders | Flag.endStream;
 const begin = (id: number) => frameOf(headers, id, call, Flag.endHeaders);
 const setWindow = (bytes: number) => frameOf(settings, 0, setting(4, bytes));
 
-/** Each with what the node answers. */
+/** Each case has the error code that the server must send. */
 const endConnection: readonly (readonly [what: string, code: Code, ...frames: Uint8Array[]])[] = [
   ["data of no stream", "protocol", frameOf(data, 0, bytesOf("x"))],
   ["data of a stream that has not begun", "protocol", frameOf(data, 1, bytesOf("x"))],

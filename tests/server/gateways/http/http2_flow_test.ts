@@ -1,4 +1,3 @@
-/** Each side sends what the other one takes, and no more. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { getUint32BigEndian, isSameBytes, joinBytes } from "../../../../src/base/bytes.ts";
@@ -17,7 +16,7 @@ import {
 const { data, settings, windowUpdate } = FrameType;
 const START = "headers :status=200 content-type=application/grpc";
 
-/** Lets the node send more on a stream, or on the connection. */
+/** Sends WINDOW_UPDATE for a stream, or for the connection if `streamId` is 0. */
 function widen(peer: Http2Peer, streamId: number, bytes: number): void {
   peer.send(frameOf(windowUpdate, streamId, numbers(bytes)));
 }
@@ -204,7 +203,7 @@ describe("RequestRoom", () => {
     const windows = new Map<number, number>();
     const sent = new Map<number, number>();
     for (let i = 0; i < count; i += 1) peer.request(2 * i + 1, callHeaders("/put"));
-    // As clients do, each stream sends a frame at a time, as far as its window goes.
+    // Like a real client, each stream sends one frame at a time, within its window.
     for (let isMoving = true; isMoving;) {
       isMoving = false;
       for (let id = 1; id < 2 * count; id += 2) {

@@ -1,4 +1,4 @@
-/** Whatever a client does, it costs the node a bounded amount, and the reason is said once. */
+/** A hostile client must use only bounded resources, and each limit must be logged once. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinBytes } from "../../../../src/base/bytes.ts";
@@ -28,7 +28,7 @@ const { data, headers, resetStream, settings, ping, continuation, windowUpdate }
 const AT_ONCE = 512;
 const request = blockOf(callHeaders("/a"));
 
-/** Sends the same again and again, until the node has enough; returns how often about. */
+/** Sends frames until the server disconnects. Returns the approximate number of rounds. */
 function repeat(peer: Http2Peer, frames: (round: number) => Uint8Array): number {
   let round = 0;
   while (!peer.stream.isClosed && round < 2 ** 20) {
@@ -38,7 +38,7 @@ function repeat(peer: Http2Peer, frames: (round: number) => Uint8Array): number 
   return round;
 }
 
-/** What the log and the metrics have. */
+/** Asserts that the limit was logged once and counted in the metrics. */
 function assertSaid(peer: Http2Peer, limit: LimitName): void {
   assert.deepEqual(peer.said.map((fields) => fields["limit"]), [limit]);
   assert.equal(peer.said[0]!["client"], "10.0.0.7");
@@ -64,7 +64,7 @@ describe("Http2Connection, with a hostile client,", () => {
     peer.send(frameOf(headers, 1, bomb, Flag.endHeaders | Flag.endStream));
     assert.deepEqual(await peer.heard(), ["1 headers :status=431 end"]);
     assertSaid(peer, "http_headers");
-    // The table is as the client believes.
+    // The dynamic table is still in sync with the client.
     const small = joinBytes([request, Uint8Array.of(0x80 | 62)]);
     peer.send(frameOf(headers, 3, small, Flag.endHeaders));
     const [next] = peer.calls;

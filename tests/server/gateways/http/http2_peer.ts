@@ -18,14 +18,12 @@ import { HandStream } from "./hand_stream.ts";
 
 const encoder = new TextEncoder();
 
-/** The bytes of a text. */
 export function bytesOf(text: string): Uint8Array {
   return encoder.encode(text);
 }
 
 export type Headers = readonly (readonly [name: string, value: string])[];
 
-/** The headers of a call of gRPC. */
 export function callHeaders(path: string, others: Headers = []): Headers {
   return [
     [":method", "POST"],
@@ -38,7 +36,7 @@ export function callHeaders(path: string, others: Headers = []): Headers {
   ];
 }
 
-/** A header block in which every field is written out; see RFC 7541, 6.2.2. */
+/** Encodes a header block with literal fields only (RFC 7541, 6.2.2). */
 export function blockOf(headers: Headers): Uint8Array {
   const text = (value: string): number[] => {
     const bytes = bytesOf(value);
@@ -47,7 +45,7 @@ export function blockOf(headers: Headers): Uint8Array {
   return Uint8Array.from(headers.flatMap(([name, value]) => [0, ...text(name), ...text(value)]));
 }
 
-/** An integer of RFC 7541, 5.1. */
+/** Encodes an HPACK integer (RFC 7541, 5.1). */
 export function integer(firstBits: number, bits: number, value: number): number[] {
   const mask = 2 ** bits - 1;
   if (value < mask) return [firstBits | value];
@@ -58,7 +56,6 @@ export function integer(firstBits: number, bits: number, value: number): number[
   }
 }
 
-/** A frame, made by hand. */
 export function frameOf(
   type: number,
   streamId: number,
@@ -73,25 +70,25 @@ export function frameOf(
   return frame;
 }
 
-/** Numbers of 32 bits. */
+/** Encodes 32-bit big-endian integers. */
 export function numbers(...values: readonly number[]): Uint8Array {
   const bytes = new Uint8Array(4 * values.length);
   for (const [i, value] of values.entries()) putUint32BigEndian(bytes, 4 * i, value);
   return bytes;
 }
 
-/** A setting, as a frame has it. */
+/** Encodes one entry of a SETTINGS frame. */
 export function setting(name: number, value: number): Uint8Array {
   return Uint8Array.from([0, name, ...numbers(value)]);
 }
 
-/** A message of gRPC with its five bytes in front. */
+/** Adds the five-byte gRPC prefix to a message. */
 export function messageOf(message: Uint8Array | string): Uint8Array {
   const bytes = typeof message === "string" ? bytesOf(message) : message;
   return joinBytes([Uint8Array.of(0), numbers(bytes.length), bytes]);
 }
 
-/** A call as the node has it, with what it has heard. */
+/** Records the messages and events on the server side of a call. */
 class HeardCall implements GrpcListener {
   readonly call: GrpcCall;
   readonly messages: Uint8Array[] = [];
@@ -120,18 +117,18 @@ class HeardCall implements GrpcListener {
   }
 }
 
-/** A client made by hand, and the node's side of its connection. */
+/** A raw HTTP/2 client, together with the server side of its connection. */
 export class Http2Peer {
   readonly stream = new HandStream();
   readonly clock = new DriverClock();
   readonly calls: HeardCall[] = [];
   readonly exchanges: HttpExchange[] = [];
-  /** What the log was told of limits. */
+  /** The fields of each logged warning. */
   readonly said: LogFields[] = [];
   readonly limitReports: LimitReports;
-  /** Undefined while the connection stands; then what the node had to complain of. */
+  /** Undefined while the connection is open, and null after a close without an error. */
   complaint: string | null | undefined = undefined;
-  /** Whether other connections hold too much. */
+  /** Whether other connections use too much memory. */
   isMemoryFull = false;
   readonly connection: HttpConnection;
   readonly #headers = new HeaderReader();
@@ -154,7 +151,7 @@ export class Http2Peer {
     });
   }
 
-  /** A client that has said hello, and has read what the node said. */
+  /** Returns a client that has completed the handshake. */
   static greeted(settings: Uint8Array = new Uint8Array(0)): Http2Peer {
     const peer = new Http2Peer();
     peer.send(PREFACE, frameOf(FrameType.settings, 0, settings));
@@ -162,25 +159,23 @@ export class Http2Peer {
     return peer;
   }
 
-  /** Sends bytes as they are. */
   send(...pieces: readonly Uint8Array[]): void {
     this.stream.receive(joinBytes(pieces));
   }
 
-  /** Begins a request. */
   request(streamId: number, headers: Headers, { isEnd = false } = {}): void {
     const flags = isEnd ? Flag.endHeaders | Flag.endStream : Flag.endHeaders;
     this.send(frameOf(FrameType.headers, streamId, blockOf(headers), flags));
   }
 
-  /** Sends a whole call with one message; returns it as the node has it. */
+  /** Sends a unary call, and returns its server side. */
   call(streamId: number, path: string, message: Uint8Array | string): HeardCall {
     this.request(streamId, callHeaders(path));
     this.send(frameOf(FrameType.data, streamId, messageOf(message), Flag.endStream));
     return this.calls.at(-1)!;
   }
 
-  /** What the node has written since the last call, a line a frame. */
+  /** Returns the server's output since the last call, one line per frame. */
   async heard(): Promise<string[]> {
     await Promise.resolve();
     await Promise.resolve();

@@ -1,4 +1,3 @@
-/** Who may do what: by the role in a certificate, and by the access rules of the cluster. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -26,7 +25,7 @@ function certificate(commonName: string, role: Role | null = null): PeerCertific
   return { commonName, units, isForServers: commonName.startsWith("node-"), ...rest };
 }
 
-/** A cluster with certificates, and clients whose machines have the names in theirs. */
+/** A cluster with certificates. Each client's machine is named after its certificate. */
 class AccessWorld extends ClusterWorld {
   constructor(seed: number, nodeCount: number) {
     super(seed, { nodeCount });
@@ -52,7 +51,6 @@ class AccessWorld extends ClusterWorld {
     assert.match([outcome.message, ...outcome.fix].join("\n"), words);
   }
 
-  /** By an operator, from outside. */
   async setRules(operator: KeyValueClient, ...rules: AccessRule[]): Promise<void> {
     const { revision } = await this.result(operator.access());
     await this.result(operator.setAccess({ rules, revision }));
@@ -66,10 +64,10 @@ class AccessWorld extends ClusterWorld {
 const WORDS = ["a", "b", "aa", "ab", "ba", "bb"];
 const LETTERS = ["a", "b", "c"];
 const PAIRS = LETTERS.flatMap((one) => LETTERS.map((two) => one + two));
-/** Every key of up to three letters: enough to tell all ranges apart that requests name. */
+/** All keys of up to three letters, which is enough to distinguish the requested ranges. */
 const KEYS = [...LETTERS, ...PAIRS, ...PAIRS.flatMap((two) => LETTERS.map((one) => two + one))];
 
-/** Something to ask, and what it needs: to read or to write all of some keys. */
+/** A request, and the read or write permissions that it needs. */
 interface Asked {
   readonly needs: readonly (readonly ["read" | "write", readonly string[]])[];
   readonly ask: (store: KeyValueClient) => Promise<unknown>;
@@ -83,7 +81,6 @@ async function begin(watch: KeyValueWatch): Promise<void> {
   }
 }
 
-/** A request of any kind. */
 function randomRequest(random: Prng): Asked {
   const [key, other] = [random.pick(WORDS), random.pick(WORDS)];
   const under = KEYS.filter((one) => one.startsWith(key));
@@ -164,7 +161,7 @@ describe("access rules", () => {
     }
     assert.ok(Math.min(counts.allowed, counts.denied) > 60, JSON.stringify(counts));
     const readings = world.cluster.leader!.running!.readings();
-    // A watch that was just taken back may still be ended by new rules.
+    // The count can be higher, because new rules may end a watch that was just closed.
     assert.ok(readings.deniedRequests >= counts.denied);
   });
 
@@ -219,7 +216,7 @@ describe("access rules", () => {
       })),
     );
     const sent = encodePut("eve/1", new Uint8Array(0));
-    // As the next command of ann, who would take the answer for that of her own.
+    // Eve uses the id of Ann's next command, so Ann could mistake the result for her own.
     const id = { session: session.number, sequence: 1, lowestUnanswered: 1 };
     const taken = await world.settle(eve.propose(sent, { commandId: makeSessionCommandId(id) }));
     assert.ok(taken instanceof SessionExpiredError, `${taken}`);
@@ -240,7 +237,7 @@ describe("access rules", () => {
     const { value: change } = await world.result(watch.next());
     assert.equal(new TextDecoder().decode(change!.value), "for all");
     const { revision } = await world.result(operator.access());
-    // Under way together, so that they are applied in one go.
+    // Both commands are sent together, so that they are applied in one batch.
     const changed = operator.setAccess({ rules: [{ ...rule, prefix: "b" }], revision });
     const written = operator.put("a2", "a secret");
     await world.result(Promise.all([changed, written]));

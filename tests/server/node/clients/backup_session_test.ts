@@ -1,4 +1,3 @@
-/** The snapshot that one connection reads: what is open, how much is read at once, what closes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Requests } from "../../../../src/core/driver/requests/requests.ts";
@@ -16,7 +15,7 @@ import { metaOf } from "../../../core/storage/snapshots/snapshot_world.ts";
 
 const TOTAL_BYTES = 1_000;
 
-/** A reader whose reads end when they are let go. */
+/** A reader whose reads block until the test releases them. */
 class HeldReader implements SnapshotReader {
   readonly snapshot;
   readonly lengths: number[] = [];
@@ -42,7 +41,7 @@ class HeldReader implements SnapshotReader {
   }
 }
 
-/** A session of a node that opens these readers, one after the other; null for a refusal. */
+/** Creates a session whose node opens these readers in order. A null makes the open fail. */
 function sessionOf(readers: readonly (HeldReader | null)[]) {
   const asked: Consistency[] = [];
   const left = [...readers];

@@ -1,4 +1,4 @@
-/** What an application hands in by mistake harms nobody but whoever made it. */
+/** Tests how a node handles invalid input and faulty state machines from an application. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
@@ -21,7 +21,7 @@ import { simulatedOptions } from "../simulated_options.ts";
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (content: Uint8Array): string => new TextDecoder().decode(content);
 
-/** Counts its commands, and does what a command or a query says. */
+/** Counts commands, and misbehaves in the way that the command or query text names. */
 class Careless implements StateMachine {
   #count = 0;
 
@@ -48,7 +48,6 @@ class Careless implements StateMachine {
   }
 }
 
-/** Does what `how` says, if anything, in place of `answer`. */
 function misbehave(how: string, answer: Uint8Array): Uint8Array {
   if (how === "throws") throw new RangeError("no such table");
   if (how === "returns nothing") return undefined as never;
@@ -58,7 +57,6 @@ function misbehave(how: string, answer: Uint8Array): Uint8Array {
   return answer;
 }
 
-/** Three nodes with such a machine, and a client. */
 class World {
   readonly world = new SimulatedWorld({ seed: 5, drain });
   readonly nodes: RunningNode[] = [];
@@ -87,7 +85,7 @@ class World {
     return settle(this.world, promise);
   }
 
-  /** Whether all three nodes serve. */
+  /** Asserts that all three nodes still serve requests. */
   async isWhole(): Promise<void> {
     const outcome = await this.settle(this.client.propose(bytes("one more")));
     for (const node of this.nodes) {

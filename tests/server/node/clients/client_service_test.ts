@@ -85,7 +85,7 @@ describe("ClientService", () => {
     second.sink.proposalApplied(12, { index: 7, term: 3, duplicate: true, result });
     assert.equal(writes(), 0);
     first.sink.proposalFailed(11, new NotLeaderError(2, "n2:7238"));
-    // The client waits for nothing more: it goes on before the turn ends.
+    // No request is pending any more, so the responses are flushed immediately.
     assert.equal(writes(), 1);
     await world.run(10);
     assert.equal(writes(), 1);
@@ -352,7 +352,7 @@ describe("ClientService: bounds", () => {
     const [stream] = world.accepted;
     assert.ok(stream !== undefined && stream.writeBufferedBytes < WRITE_BUFFER_BYTES_MAX);
     assert.equal(world.service.connectionCount, 1);
-    // The answers of commands are not refused: they took effect.
+    // Command results are never replaced by errors, because the commands were applied.
     world.backend.taken.push(...proposals);
     world.answerAll(large);
     await world.run(100);
@@ -362,7 +362,7 @@ describe("ClientService: bounds", () => {
   });
 });
 
-/** Tells how often the only connection was written to since this call. */
+/** Returns a counter of the writes to the only connection, starting from this call. */
 function countWrites({ accepted }: ServiceWorld): () => number {
   const [stream] = accepted;
   assert.ok(stream !== undefined);

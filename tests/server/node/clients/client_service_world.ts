@@ -1,4 +1,4 @@
-/** A service of clients on a simulated network, with a backend that the test plays. */
+/** A ClientService on a simulated network, with a backend that the test controls. */
 import assert from "node:assert/strict";
 import { NO_ACTIVITY } from "../../../../src/core/driver/activity.ts";
 import type {
@@ -41,9 +41,7 @@ import { drain } from "../../../kit/microtask_drain.ts";
 import { plainHello, plainReply, plainStatus } from "../../../kit/plain_messages.ts";
 
 export const CLUSTER_ID = "0123456789abcdef0123456789abcdef";
-/** Names every command here. */
 export const COMMAND_ID = new Uint8Array(16).fill(5);
-/** No bytes. */
 export const NOTHING = new Uint8Array(0);
 
 interface TakenRequest {
@@ -71,15 +69,15 @@ interface TakenWatch {
   readonly sink: WatchSink;
 }
 
-/** A backend that keeps requests for the test to answer. */
+/** A backend that queues requests until the test responds to them. */
 export class ManualBackend implements Requests {
   readonly taken: TakenRequest[] = [];
   readonly hellos: Hello[] = [];
-  /** What operators asked for. */
+  /** The admin requests received so far. */
   readonly administered: unknown[][] = [];
-  /** When it is carried out. */
+  /** Admin requests and snapshot reads wait for this promise. */
   adminGate: Promise<void> = Promise.resolve();
-  /** What becomes of it instead of success. */
+  /** If set, admin requests fail with this error. */
   adminError: Error | null = null;
   refusal: HelloReply["refusal"] = "none";
   protocol = 1;
@@ -102,7 +100,7 @@ export class ManualBackend implements Requests {
     this.taken.push({ kind: "query", bytes, commandId: NOTHING, freshness, sink, requestId });
   }
 
-  /** The watches that are open, and those that were ended. */
+  /** Opened watches, by request id. */
   readonly watches = new Map<number, TakenWatch>();
   readonly cancelled: (number | null)[] = [];
 
@@ -156,9 +154,8 @@ export class ManualBackend implements Requests {
     return this.#administer(["snapshot"], { meta: META, totalBytes: 9 });
   }
 
-  /** What readers of snapshots do, for the test to see. */
+  /** Records each snapshot read and close. */
   readonly reads: string[] = [];
-  /** The bytes of the snapshot. */
   snapshotBytes = new Uint8Array(300_000);
 
   async openRecording(version: number): Promise<never> {
@@ -211,7 +208,7 @@ export class ManualBackend implements Requests {
   logTimeMs = 1234;
 }
 
-/** A client that speaks frames, or anything else. */
+/** A client that sends raw frames or arbitrary bytes. */
 export class RawClient {
   readonly stream: ByteStream;
   readonly received: ClientMessage[] = [];
@@ -260,7 +257,7 @@ export class RawClient {
     this.send(...requests);
   }
 
-  /** What arrived after the hello reply, with the ids only. */
+  /** The type and request id of each message after the handshake. */
   get answers(): string[] {
     return this.received.slice(1).map((message) =>
       `${message.type} ${"requestId" in message ? message.requestId : ""}`
@@ -268,7 +265,7 @@ export class RawClient {
   }
 }
 
-/** A node that serves clients, with a listener that reads hellos as a real one does. */
+/** A node that serves clients. Its listener reads the handshake as a real listener does. */
 export class ServiceWorld {
   readonly world: SimulatedWorld;
   readonly name: string;
@@ -291,7 +288,7 @@ export class ServiceWorld {
     this.service = new ClientService(this.node, { node: this.backend, memory, warn });
   }
 
-  /** Starts a node, beside others where their world is given. */
+  /** Starts a node. Pass `world` to put several nodes on one network. */
   static async start(
     name = "n1",
     world = new SimulatedWorld({ seed: 7, drain }),
@@ -304,7 +301,6 @@ export class ServiceWorld {
     return started;
   }
 
-  /** Starts a node and connects one client to it. */
   static async withClient(): Promise<{ world: ServiceWorld; client: RawClient }> {
     const world = await ServiceWorld.start();
     return { world, client: await world.connect() };

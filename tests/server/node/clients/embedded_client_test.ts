@@ -1,4 +1,3 @@
-/** The key-value client in the process of a node: the same as from outside. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ConditionFailedError } from "../../../../src/client/key_value/key_value_answer.ts";
@@ -11,14 +10,13 @@ import { createEmbeddedClient } from "../../../../src/server/node/clients/embedd
 import { ClusterWorld } from "../cluster_world.ts";
 import { CLUSTER_ID, ServiceWorld } from "./client_service_world.ts";
 
-/** Three nodes with a leader. */
 async function ledWorld(seed: number): Promise<ClusterWorld> {
   const world = new ClusterWorld(seed, { nodeCount: 3 });
   await world.until(() => world.cluster.leader !== null, "a leader");
   return world;
 }
 
-/** What a program sees of a few operations. */
+/** Runs several operations and returns the shape of each result or error. */
 async function outcomes(world: ClusterWorld, store: KeyValueClient, key: string) {
   const seen: unknown[] = [];
   const operations = [
@@ -70,7 +68,7 @@ describe("KeyValueClient in the process of a node", () => {
     const { raft, readings } = follower.running!;
     const store = new KeyValueClient(raft);
     await world.settle(store.put("a", "1"));
-    // It learns from a heartbeat that it has everything.
+    // Wait for a heartbeat to show the follower that it is up to date.
     const { scheduler } = world.world;
     await scheduler.run({ untilMs: scheduler.nowMs + 1_000 });
     const read = await world.settle(store.get("a", { consistency: "stale" }));
@@ -115,7 +113,7 @@ describe("KeyValueClient in the process of a node", () => {
     const reads = Array.from({ length: 20 }, read);
     await started.run(10);
     assert.equal(backend.taken.length, 20);
-    // So much that the node reads no further request, such as the last one.
+    // These responses are so large that the node stops reading, so the next request stays unread.
     started.answerAll(new Uint8Array(PAUSE_BYTES / 16));
     reads.push(read());
     client.close();

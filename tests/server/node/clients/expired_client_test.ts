@@ -1,4 +1,4 @@
-/** Connections that outlive the certificate of their client, on virtual time. */
+/** Tests connections that outlive the client's certificate, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -16,17 +16,16 @@ import { ClusterWorld } from "../cluster_world.ts";
 
 const YEAR_MS = 365 * 86_400_000;
 
-/** A client whose dials are judged by the certificate that it has then, as a handshake does. */
+/** A client whose current certificate is checked on every dial, as in a TLS handshake. */
 interface Holder {
   readonly client: RaftClient;
   readonly store: KeyValueClient;
   readonly runtime: Runtime;
-  /** How many connections it has begun. */
   readonly dials: { count: number };
 }
 
 class ExpiryWorld extends ClusterWorld {
-  /** Nodes whose certificates all end in `leftMs`. */
+  /** All node certificates expire in `leftMs`. */
   constructor(seed: number, leftMs = YEAR_MS) {
     super(seed, { nodeCount: 3 });
     for (const { machine } of this.cluster.nodes) this.certify(machine.name, leftMs);
@@ -36,7 +35,7 @@ class ExpiryWorld extends ClusterWorld {
     return this.node(1).machine.clock.wallMs;
   }
 
-  /** Gives a machine a certificate, or a new one. */
+  /** Issues or renews a machine's certificate. */
   certify(commonName: string, leftMs: number): void {
     this.world.network.certificates.set(commonName, {
       commonName,
@@ -72,7 +71,7 @@ class ExpiryWorld extends ClusterWorld {
   }
 }
 
-/** Counts in eight loops at once, each until it fails or `isOver`. */
+/** Runs eight concurrent increment loops. Each stops on an error or when `isOver` returns true. */
 async function count(store: KeyValueClient, isOver: () => boolean) {
   const errors: unknown[] = [];
   let counted = 0;
@@ -195,7 +194,7 @@ describe("a client whose certificate expires", () => {
           })
         ),
       );
-    // A snapshot that is never read holds the connection, for a while.
+    // An unread snapshot keeps the connection open for a limited time.
     const opened = await ask({ type: "openSnapshot", requestId: 0, consistency: "stale" });
     assert.equal(opened, "snapshotOpened");
     await world.pass(2_000);
@@ -227,7 +226,7 @@ describe("a cluster whose certificates all expire", () => {
     const { term } = leader!.running!.raft.status();
     const inNode = world.holder("node-9", 1_000);
     await world.result(inNode.store.put("key", "1"));
-    // Its commands are handed on, over a connection that shows the certificate of a follower.
+    // A follower forwards alice's commands over a connection that uses the follower's certificate.
     const { store } = world.holder("alice", YEAR_MS);
     world.world.network.cut({ from: ["alice"], to: [leader!.machine.name] });
     await world.result(store.put("key", "2"));

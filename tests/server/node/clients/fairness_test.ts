@@ -1,4 +1,4 @@
-/** A client with one request does not wait for the thousands of another. */
+/** A client with one request must not wait for thousands of requests from another client. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
@@ -14,7 +14,7 @@ const PEERS = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));
 const FLOOD = 16_000;
 const PATIENCE_MS = 60_000;
 
-/** A cluster with two clients on machines of their own, both connected to the leader. */
+/** Starts a cluster and two clients on separate machines, both connected to the leader. */
 async function startWorld() {
   const world = new SimulatedWorld({ seed: 1, drain });
   const formation = { kind: "peers", peers: PEERS } as const;
@@ -41,7 +41,7 @@ it(
       { length: FLOOD },
       (_, i) => flood.put(`k${i}`, "x").then(() => void (answered += 1)),
     );
-    // Once the first are answered, all have arrived.
+    // When the first response arrives, the leader has received all requests.
     await world.scheduler.run({ untilMs: Infinity, until: () => answered > 0 });
     const before = answered;
     await settle(world, single.put("single", "x"));

@@ -1,4 +1,4 @@
-/** What a follower does with the requests of a client that cannot reach the leader. */
+/** Tests how a follower forwards requests for a client that cannot reach the leader. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { OverloadedError } from "../../../../src/base/errors.ts";
@@ -6,7 +6,7 @@ import { Forwarders } from "../../../../src/server/node/clients/forwarder.ts";
 import type { ErrorResponse } from "../../../../src/core/wire/messages/client_messages.ts";
 import { COMMAND_ID, NOTHING, type RawClient, ServiceWorld } from "./client_service_world.ts";
 
-/** Node 2 that follows node 1, and a client of node 2. */
+/** Starts leader 1, follower 2 and a client of the follower. */
 async function followerWorld(forwarding: "wanted" | "none" | "done" = "wanted") {
   const leader = await ServiceWorld.start("n1");
   leader.backend.leader = { id: 1, address: "n1:7238" };
@@ -17,7 +17,6 @@ async function followerWorld(forwarding: "wanted" | "none" | "done" = "wanted") 
   return { leader, follower, client };
 }
 
-/** The last answer, which is an error. */
 function lastError({ received }: RawClient): ErrorResponse {
   const answer = received.at(-1);
   assert.ok(answer?.type === "errorAnswer", `an error, not a ${answer?.type}`);
@@ -155,7 +154,7 @@ describe("a follower that is to hand requests on", () => {
   it("keeps no connection to a former leader that it was asking for a sign of life", async () => {
     const { leader, follower, client } = await followerWorld();
     const next = await ServiceWorld.start("n3", leader.world);
-    // A change cannot be repeated, so it waits for the former leader however long that takes.
+    // A membership change is not idempotent, so it waits for the former leader without a timeout.
     let answerChange = (): void => {};
     leader.backend.adminGate = new Promise((resolve) => answerChange = resolve);
     client.send({ ...change, isDrain: false });
@@ -164,7 +163,7 @@ describe("a follower that is to hand requests on", () => {
     client.propose(6);
     await follower.run(900);
     next.answerAll(NOTHING);
-    // The question is on its way for longer than it takes to answer the request.
+    // The liveness probe is still in flight when the former leader responds to the change.
     const latency = { minMs: 200, typicalMs: 200, tailChance: 0, tailMs: 200 };
     leader.world.network.link("n2", "n1").latency = latency;
     await follower.run(150);

@@ -1,4 +1,3 @@
-/** Clients that reach one follower only, in a network that lets them go no further. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ConditionFailedError } from "../../../../src/client/key_value/key_value_answer.ts";
@@ -10,7 +9,7 @@ import { SimulatedClients } from "../../../../src/tools/simulator/clients/simula
 import type { NodeId } from "../../../../src/base/types.ts";
 import { ClusterWorld } from "../cluster_world.ts";
 
-/** Three nodes, and clients of which each reaches one of them. */
+/** Three nodes, with clients that can each reach only one node. */
 class ForwardingWorld extends ClusterWorld {
   constructor(seed: number) {
     super(seed, { nodeCount: 3 });
@@ -20,7 +19,6 @@ class ForwardingWorld extends ClusterWorld {
     return this.cluster.leader?.id ?? 0;
   }
 
-  /** A client that reaches this node and no other. */
   clientOf(id: NodeId, name = "client"): RaftClient {
     const runtime = this.world.addMachine(name).boot();
     this.confine(name, id);
@@ -119,8 +117,8 @@ describe("clients that reach one node each", () => {
       found: (error) => cluster.defects.push(error),
       clientCount: 3,
       keyCount: 2,
-      // Less than it takes until the next node leads: what a command that was on its way to a
-      // leader that crashed is said to have come to cannot be put right by another attempt.
+      // The timeout is shorter than an election. A retry therefore cannot hide a wrong outcome for
+      // a command that was in flight to the crashed leader.
       timeoutMs: 40,
       leaseReads: false,
       pauseMs: 10,

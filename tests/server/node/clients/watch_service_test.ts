@@ -1,4 +1,3 @@
-/** What a client's watches cost its connection. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { WATCH_RESPONSE_BYTES, WATCH_UNREAD_BYTES_MAX } from "../../../../src/base/limits.ts";

@@ -1,4 +1,4 @@
-/** Nodes whose state machine says no versions, and whose code changes. */
+/** Tests code changes in a state machine that declares no versions. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueStore, type StateMachine } from "../../../../mod.ts";
@@ -9,7 +9,7 @@ import { addressOf } from "./membership_world.ts";
 const notesAt = (world: ReleaseWorld, id: NodeId): string =>
   world.node(id).raft!.status().notes.join("\n");
 
-/** Three nodes of the release "A". */
+/** Starts three nodes on release "A". */
 async function firstRelease(seed: string, make: () => StateMachine): Promise<ReleaseWorld> {
   const world = new ReleaseWorld(seed);
   const formation = {

@@ -1,4 +1,6 @@
-/** The first entry of founders that have agreed: each writes it, whatever its program. */
+/**
+ * Every initial member writes the first entry itself, so all releases must write the same bytes.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { describe, it } from "node:test";

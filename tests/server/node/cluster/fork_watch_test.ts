@@ -1,4 +1,4 @@
-/** Two clusters of one name: the alarm, which nodes stop, and the retirement of one side. */
+/** Tests two clusters with the same name: the alarm, which nodes stop, and retiring one side. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { findSide, retireSide } from "../../../../src/client/administration/retire_cluster.ts";

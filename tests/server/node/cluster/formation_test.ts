@@ -1,4 +1,4 @@
-/** The birth of a cluster: everybody was met, nobody comes back without a memory. */
+/** Bootstrap waits for all initial members, and a wiped node cannot return under its old id. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { DeniedError } from "../../../../src/base/errors.ts";
@@ -10,7 +10,6 @@ import { numbersOf, sliceOf } from "../../../kit/slice.ts";
 
 const three = { formation: peersOf(1, 2, 3) };
 
-/** A world in which nodes 1 to 3 have formed a cluster. */
 async function formedWorld(seed: string) {
   const world = new FormationWorld(seed);
   const nodes = [world.start(1, three), world.start(2, three), world.start(3, three)] as const;
@@ -18,7 +17,7 @@ async function formedWorld(seed: string) {
   return { world, nodes };
 }
 
-/** A node that others can dial, and that can dial nobody: a one-way firewall, or a wrong route. */
+/** Accepts connections but cannot dial out, like a node behind a one-way firewall. */
 function cannotDial(runtime: Runtime): Runtime {
   return dialingBy(
     runtime,
@@ -93,7 +92,7 @@ describe("formation", () => {
     for (let start = 0; start < 3; start += 1) {
       const node = world.start(1, { formation: peersOf(1) });
       await world.until(() => node.isBorn);
-      // Election timeouts are a second.
+      // 100 ms is well below the election timeout of one second.
       await world.until(() => node.raft!.leader !== null, 100);
       world.kill(node.id);
     }
@@ -242,7 +241,6 @@ describe("a wiped node", () => {
   });
 });
 
-/** A node that cannot dial one other. */
 function cannotDialHost(runtime: Runtime, host: string): Runtime {
   const blocked = cannotDial(runtime);
   return dialingBy(runtime, (options) => {
@@ -251,7 +249,7 @@ function cannotDialHost(runtime: Runtime, host: string): Runtime {
   });
 }
 
-/** Makes a disk lose power at its call `number`; tells whether it came to that. */
+/** Cuts the power at disk call `number`. `trap.sprung` shows whether that call was reached. */
 function crashOnce(verdict: DiskVerdict, number: number) {
   const trap = { sprung: false };
   const onCall = (call: { readonly number: number }): DiskVerdict => {
@@ -262,7 +260,9 @@ function crashOnce(verdict: DiskVerdict, number: number) {
   return { trap, disk: { onCall } };
 }
 
-/** Forms a cluster while node 1 loses power at its disk call `number`; false if there was none. */
+/**
+ * Bootstraps while node 1 loses power at disk call `number`. Returns false if it is not reached.
+ */
 async function crashAt(
   verdict: DiskVerdict,
   options: { readonly number: number; readonly ids: readonly number[] },

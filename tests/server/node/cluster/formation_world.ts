@@ -1,4 +1,4 @@
-/** Nodes that form a cluster from a list, each on a simulated machine. */
+/** Simulated nodes that form a cluster from a peer list. */
 import assert from "node:assert/strict";
 import type { RaftObserver } from "../../../../src/core/driver/observer.ts";
 import type { ClusterFormation } from "../../../../src/server/node/options/node_options.ts";
@@ -10,7 +10,6 @@ import {
   type MemberStart,
 } from "./membership_world.ts";
 
-/** A list of nodes, for the flag of that name. */
 export function peersOf(...ids: NodeId[]): ClusterFormation {
   return { kind: "peers", peers: ids.map((id) => ({ id, address: addressOf(id) })) };
 }
@@ -24,7 +23,7 @@ export class FormationWorld extends MembershipWorld {
     return super.start(id, { ...options, isForeign: true, observer: this.#observer(id) });
   }
 
-  /** Runs until every node was born and knows one leader, and requires that they agree. */
+  /** Waits until all nodes are initialized and know a leader, then compares their first entries. */
   async formed(...nodes: MemberNode[]): Promise<void> {
     await this.untilAtRest(() => nodes.every((node) => node.isBorn && node.raft!.leader !== null));
     const [first, ...others] = nodes;

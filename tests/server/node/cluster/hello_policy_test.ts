@@ -1,4 +1,4 @@
-/** Who may connect to a node, and what the others are told. */
+/** Tests which handshakes a node accepts, and the reason it gives for a rejection. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -32,7 +32,7 @@ const forming: HelloPolicy = {
   standing: { phase: "forming", latestIndex: 0, committedIndex: null },
 };
 
-/** Node 1 was taken in by configuration 25. */
+/** Node 1 was added by configuration 25. */
 const joining: HelloPolicy = {
   ...policy,
   isMember: () => false,

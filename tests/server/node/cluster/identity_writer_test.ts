@@ -12,7 +12,7 @@ import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
 
 const WRITTEN: Identity = { ...SAMPLE_IDENTITY, clusterName: "writer" };
 
-/** A directory whose disk is full as long as a test says so. */
+/** An IdentityWriter whose disk is full until the test clears `error`. */
 class Writing {
   readonly clock = new DriverClock();
   readonly failures: Error[] = [];

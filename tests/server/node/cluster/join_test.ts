@@ -1,4 +1,4 @@
-/** Another cluster at an address is passed by, and ends the node only where nobody else answers. */
+/** A joining node skips an endpoint of another cluster, and stops only if no other responds. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandFixOf, DeniedError } from "../../../../src/base/errors.ts";
@@ -12,7 +12,7 @@ const FOREIGN = { ...OWN, refusal: "wrongCluster", clusterId: "other", nodeId: 7
 const FORMER = { ...FOREIGN, refusal: "formerCluster", reason: "it was recovered" } as HelloReply;
 const JOINING = { ...OWN, refusal: "notReady", clusterId: "", clusterName: "" } as HelloReply;
 
-/** What a node of the cluster "own" makes of one answer after another. */
+/** Feeds responses to a joining node of the cluster "own". */
 function answersOf(endpoints: readonly string[]) {
   const identity = { nodeId: 3, clusterId: "own", clusterName: "raft" } as Identity;
   const answers = new ForeignReplies(identity, endpoints);
@@ -21,7 +21,7 @@ function answersOf(endpoints: readonly string[]) {
     after: (ms: number): void => void (nowMs += ms),
     untrusted: (endpoint: string, reasonCode: ReasonCode): void =>
       answers.untrusted(endpoint, { reason: "refused", reasonCode }, nowMs),
-    /** Asks an endpoint that does not answer, or so. */
+    /** Simulates one request. A null `reply` means that the endpoint does not respond. */
     ask: (endpoint: string, reply: HelloReply | null = null): string | DeniedError | null => {
       try {
         return reply === null ? null : answers.responded(endpoint, reply, nowMs);

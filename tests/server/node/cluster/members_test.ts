@@ -17,7 +17,7 @@ const JOINING: Identity = {
   born: false,
 };
 
-/** Node 4 as its parts see it, with these changes. */
+/** Creates Members for a stub of node 4. `changes` overrides fields of the stub. */
 function membersOf(changes: object): { readonly members: Members; readonly node: ThisNode } {
   const directory = { identity: JOINING };
   const node = {
@@ -38,7 +38,7 @@ function membersOf(changes: object): { readonly members: Members; readonly node:
   return { members: new Members(node), node };
 }
 
-/** The node takes part from now on, and its log says this of the members. */
+/** Marks the node as running with the given membership. */
 function run(node: ThisNode, membership: MembershipView): void {
   node.running = { consensus: { membership, peers: [] } } as unknown as ThisNode["running"];
 }
@@ -84,7 +84,7 @@ describe("members", () => {
     members.lost(2);
     assert.throws(() => members.checkInstance(2, "b".repeat(32)), /another data directory/);
     members.checkInstance(2, instanceId);
-    // Once the log is as far, it alone says who has the id.
+    // Once the log reaches that index, only the log decides which instance has the id.
     members.lost(2);
     learn(9);
     assert.throws(() => members.checkInstance(2, instanceId), /another data directory/);

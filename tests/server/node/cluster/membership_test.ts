@@ -1,4 +1,3 @@
-/** Clusters of whole nodes whose members come, go and move. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandFixOf, DeniedError, RefusedError } from "../../../../src/base/errors.ts";
@@ -13,7 +12,7 @@ import {
 } from "./membership_world.ts";
 import { rejectionOf } from "../../../kit/rejection_of.ts";
 
-/** An entry that needs 10 ms on the link of `startSlowLeader`. */
+/** This entry takes 10 ms on the link of `startSlowLeader`. */
 const SLOW_ENTRY = new Uint8Array(16_000);
 
 /** Bootstraps node 1, which sends its log to node 2 entry by entry over a slow link. */
@@ -140,7 +139,7 @@ describe("membership of whole nodes", () => {
     const world = await MembershipWorld.grown("removed-start", 3);
     await world.change(change("remove", 3));
     await world.until(() => world.node(3).ended !== null);
-    // Nobody is there to tell it again.
+    // No other node is running that could report the removal again.
     for (const id of [1, 2]) world.kill(id);
     const node = world.start(3);
     await world.until(() => node.ended !== null, 1_000);
@@ -203,7 +202,7 @@ describe("membership of whole nodes", () => {
     await world.pass(6_000);
     assert.match(node.raft!.status().notes.join(), /has not joined its cluster yet: node-1:7238/);
     world.cut(4, [1, 2, 3], true);
-    // Killed again and again on the way in.
+    // Kill and restart the node repeatedly while it joins.
     for (const pauseMs of [5, 20, 60, 150, 400]) {
       await world.pass(pauseMs);
       world.start(4);
@@ -239,7 +238,7 @@ describe("membership of whole nodes", () => {
     await world.settled([1, 2]);
     assert.equal(node.ended, null);
     await world.works([1, 2]);
-    // Nor does it take the old removal for its own when it starts in between.
+    // After a restart, the node must also ignore the old removal.
     world.start(2);
     await world.settled([1, 2]);
   });
@@ -251,8 +250,8 @@ describe("membership of whole nodes", () => {
     let identities = 0;
     disk.faults.onCall = ({ kind, path }) => {
       if (kind === "open" && path.endsWith("/identity.new")) identities += 1;
-      // Its own, that of the cluster, and the format of the log; the fourth says that it was born,
-      // and takes for ever.
+      // The first three writes store the node's identity, the cluster id and the log format. The
+      // fourth marks the node as initialized, and it hangs.
       const tailMs = 3_600_000;
       if (identities === 4) disk.faults.metadataLatency = { ...calm, tailChance: 1, tailMs };
       return "ok";
@@ -308,7 +307,7 @@ describe("membership of whole nodes", () => {
     const removalIndex = world.leader!.raft!.status().lastIndex;
     await world.until(() => world.node(2).ended !== null);
     await writeSlowEntries(world, 10);
-    // All of it comes to the next one: the slot, its predecessor in it, and the removal.
+    // The new node replays the slot, its predecessor's join and the removal.
     const node = world.start(2, { dataPath: "/data-2" });
     await untilApplied(world, node, removalIndex);
     await world.settled([1, 2]);
@@ -414,7 +413,7 @@ describe("membership of whole nodes", () => {
     const other = await set(2, "node-9:7238");
     assert.match(other!.message, /it is unreachable at node-9:7238/);
     assert.equal(await set(2, "node-2:9", true), null, "forced");
-    // Whom the leader does not reach where it is said to be is no part of a quorum.
+    // A member that is unreachable at its registered address does not count toward the quorum.
     const second = await set(3, "node-3:9");
     assert.ok(second instanceof RefusedError);
     const removal = await refusal([change("remove", 3)]);

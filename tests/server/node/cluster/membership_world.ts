@@ -1,4 +1,4 @@
-/** Whole nodes whose members change, each on a simulated machine. */
+/** Runs complete nodes on simulated machines, to test membership changes. */
 import assert from "node:assert/strict";
 import { ChangeInProgressError } from "../../../../src/base/errors.ts";
 import { Raft } from "../../../../src/server/library/raft.ts";
@@ -17,40 +17,38 @@ import type { Runtime } from "../../../../src/base/runtime/runtime.ts";
 
 const PORT = 7238;
 
-/** Where node `id` listens unless told otherwise. */
 export function addressOf(id: NodeId): Address {
   return `node-${id}:${PORT}`;
 }
 
-/** A change of member `id`, at its usual address. */
 export function change(action: MemberAction, id: NodeId, address = addressOf(id)): MemberChange {
   const hasAddress = ["add", "addLearner", "setAddress"].includes(action);
   return { action, id, address: hasAddress ? address : "", instanceId: "" };
 }
 
-/** How a node is started; it joins at node 1 unless told otherwise. */
+/** Start options. By default the node joins through node 1. */
 export interface MemberStart {
   readonly formation?: ClusterFormation;
   readonly dataPath?: string;
   readonly clusterName?: string;
   readonly port?: number;
-  /** 1 for one entry a message. */
+  /** Set to 1 to send one entry per message. */
   readonly appendBytesMax?: number;
   readonly heartbeatMs?: number;
   readonly electionTimeoutMs?: number;
   readonly leaseReads?: boolean;
-  /** 1 for a node that speaks and reads as 0.1.0 does. */
+  /** Set to 1 to emulate release 0.1.0. */
   readonly formatMax?: number;
   readonly witness?: boolean;
   readonly holdFormat?: boolean;
   readonly holdVersion?: boolean;
   readonly version?: string;
   readonly rehearsalBytes?: number;
-  /** Where members may be as well. */
+  /** Alternative addresses of members. */
   readonly otherAddresses?: readonly { readonly id: NodeId; readonly address: Address }[];
-  /** A counter unless given. */
+  /** Defaults to a counter. */
   readonly stateMachine?: StateMachine;
-  /** A node of another cluster is not checked with those of this one. */
+  /** Excludes a node of another cluster from this cluster's safety checks. */
   readonly isForeign?: boolean;
   /** Replaces the safety checks of a foreign node. */
   readonly observer?: RaftObserver;
@@ -60,19 +58,18 @@ export interface MemberStart {
   readonly wrapRuntime?: (runtime: Runtime) => Runtime;
 }
 
-/** A node of one life. */
+/** A simulated node. The same object is reused across restarts. */
 export class MemberNode {
   readonly id: NodeId;
   readonly machine: SimulatedMachine;
   readonly counter: { machine: CounterMachine } = { machine: new CounterMachine() };
-  /** What watches each data directory. */
+  /** Safety observers, by data directory. */
   readonly watches = new Map<string, NodeWatch>();
   raft: Raft | null = null;
   ended: { readonly error: Error | null } | null = null;
   lines: string[] = [];
   life = 0;
 
-  /** Creates a node that does not run. */
   constructor(id: NodeId, machine: SimulatedMachine) {
     this.id = id;
     this.machine = machine;
@@ -83,28 +80,27 @@ export class MemberNode {
     return this.raft !== null && this.ended === null && this.raft.status().configurationIndex > 0;
   }
 
-  /** What its log lines say, together. */
   get text(): string {
     return this.lines.join("\n");
   }
 
-  /** Why it stopped by itself. */
+  /** The error message if the node stopped by itself. */
   get failure(): string {
     return this.ended?.error?.message ?? "";
   }
 
-  /** The sum that its commands have made. */
+  /** The value of the counter state machine. */
   get sum(): number {
     return decodeSum(this.counter.machine.query(new Uint8Array(0)));
   }
 }
 
-/** A world of such nodes; safety is checked all the time. */
+/** Checks Raft's safety properties continuously while the nodes run. */
 export class MembershipWorld extends WaitingWorld {
   readonly checkers = new SafetyCheckers();
   readonly nodes = new Map<NodeId, MemberNode>();
 
-  /** The node that leads, in the latest term. */
+  /** The leader with the highest term. */
   get leader(): MemberNode | null {
     const leaders = [...this.nodes.values()].filter(({ id, raft, ended }) =>
       ended === null && raft?.leader?.id === id && raft.status().role === "leader"
@@ -112,7 +108,7 @@ export class MembershipWorld extends WaitingWorld {
     return leaders.sort((a, b) => b.raft!.status().term - a.raft!.status().term)[0] ?? null;
   }
 
-  /** A cluster of node 1, grown by the nodes 2 to `count`. */
+  /** Bootstraps node 1, then joins nodes 2 to `count`. */
   static async grown(
     seed: string,
     count: number,
@@ -128,7 +124,7 @@ export class MembershipWorld extends WaitingWorld {
     return world;
   }
 
-  /** Starts node `id` on what its disk holds. */
+  /** Starts or restarts node `id` on its existing disk. */
   start(id: NodeId, options: MemberStart = {}): MemberNode {
     const { dataPath = "/data", clusterName, port = PORT, ...rest } = options;
     const { formation, isForeign = false, disk, wrapRuntime, ...others } = rest;
@@ -158,7 +154,7 @@ export class MembershipWorld extends WaitingWorld {
       ...(clusterName === undefined ? {} : { clusterName }),
       stateMachine: node.counter.machine,
       segmentBytes: 64 * 1024,
-      // What a snapshot covers is forgotten, so that who comes late needs a snapshot.
+      // Compact the whole log, so that a late joiner needs a snapshot.
       trailingEntries: 0,
       ...others,
       logger: {
@@ -182,14 +178,12 @@ export class MembershipWorld extends WaitingWorld {
     return node;
   }
 
-  /** The node with this id. */
   node(id: NodeId): MemberNode {
     const node = this.nodes.get(id);
     assert.ok(node !== undefined, `there is no node ${id}`);
     return node;
   }
 
-  /** Ends the process of a node. */
   kill(id: NodeId, kind: CrashKind = "kill"): void {
     const node = this.node(id);
     node.life += 1;
@@ -197,7 +191,7 @@ export class MembershipWorld extends WaitingWorld {
     node.machine.crash(kind);
   }
 
-  /** Cuts node `id` off from these, or mends that. */
+  /** Partitions node `id` from `others`, or repairs that partition. */
   cut(id: NodeId, others: readonly NodeId[], isMended = false): void {
     const names = (ids: readonly NodeId[]) => ids.map((other) => `node-${other}`);
     const selection = { from: names([id]), to: names(others), bothWays: true };
@@ -211,12 +205,11 @@ export class MembershipWorld extends WaitingWorld {
     ).join("\n");
   }
 
-  /** Has the leader change the members, when what is under way is done. */
+  /** Changes the membership, retrying while another change is in progress. */
   change(...changes: MemberChange[]): Promise<{ configurationIndex: number }> {
     return this.request({ changes, force: false });
   }
 
-  /** What {@linkcode MembershipWorld.change} does, forced or not. */
   async request(
     request: { readonly changes: readonly MemberChange[]; readonly force: boolean },
   ): Promise<{ configurationIndex: number }> {
@@ -231,7 +224,7 @@ export class MembershipWorld extends WaitingWorld {
     }
   }
 
-  /** Runs until exactly these nodes are voters, at a leader among them and at all of them. */
+  /** Waits until the nodes agree on exactly this membership and a leader, and are caught up. */
   async settled(voters: readonly NodeId[], learners: readonly NodeId[] = []): Promise<void> {
     const want = JSON.stringify([voters, learners]);
     await this.untilAtRest(() => {
@@ -254,7 +247,7 @@ export class MembershipWorld extends WaitingWorld {
     await this.works(voters);
   }
 
-  /** Proposes a command, and requires that every one of these nodes applies it. */
+  /** Proposes a command and waits until all these nodes have applied it. */
   async works(ids: readonly NodeId[]): Promise<void> {
     const sum = this.leader!.sum + 1;
     await this.result(this.leader!.raft!.propose(Uint8Array.of(1)));
@@ -262,7 +255,7 @@ export class MembershipWorld extends WaitingWorld {
   }
 }
 
-/** `[[1,2],[3]]`: the voters and the learners that a node goes by. */
+/** Formats the node's view of voters and learners, for example `[[1,2],[3]]`. */
 export function membersSeen({ raft }: MemberNode): string {
   const { members } = raft!.status();
   const ids = (voter: boolean) => members.filter((one) => one.voter === voter).map(({ id }) => id);

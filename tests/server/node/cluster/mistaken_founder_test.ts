@@ -1,6 +1,6 @@
 /**
- * A member whose directory is not mounted founds a cluster anew at its old address: it is the one
- * that stops, and nobody else ever is.
+ * A member whose data volume is not mounted bootstraps a second cluster at its old address. That
+ * node must stop, and the other members must keep running.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -10,7 +10,7 @@ import type { ClusterFormation } from "../../../../src/server/node/options/node_
 import { addressOf, change, MembershipWorld, type MemberStart } from "./membership_world.ts";
 
 const ALONE: ClusterFormation = { kind: "bootstrap" };
-/** What a start finds where the disk is not mounted. */
+/** Simulates a start without the data volume mounted. */
 const UNMOUNTED: MemberStart = { formation: ALONE, dataPath: "/empty", isForeign: true };
 
 function checkStopped(world: MembershipWorld): void {

@@ -1,4 +1,4 @@
-/** Members that are started elsewhere find each other, and the cluster learns where they are. */
+/** Members restarted at new addresses reconnect, and the cluster records the new addresses. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { NodeId } from "../../../../src/base/types.ts";

@@ -1,4 +1,3 @@
-/** A node that has a cluster, and is started with nodes of another one. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
@@ -21,7 +20,7 @@ function joining(...ids: number[]): ClusterFormation {
   return { kind: "join", endpoints: ids.map(addressOf), learner: false };
 }
 
-/** Starts node 7, which is not of the cluster of node 1, and waits until it leads or has ended. */
+/** Starts node 7 outside node 1's cluster, and waits until it becomes leader or stops. */
 async function start(world: MembershipWorld, options: MemberStart): Promise<MemberNode> {
   const node = world.start(7, { isForeign: true, ...options });
   await world.until(() => node.ended !== null || node.raft?.leader?.id === 7);
@@ -32,7 +31,7 @@ function notesOf({ raft }: MemberNode): string {
   return raft!.status().notes.join("\n");
 }
 
-/** The node runs, and says both clusters. */
+/** Checks that the node keeps running and that its warning names both clusters. */
 async function checkWarned(world: MembershipWorld, node: MemberNode, otherId = 1): Promise<void> {
   await world.until(() => node.ended !== null || node.text.includes("two clusters"));
   assert.equal(node.failure, "");

@@ -1,4 +1,4 @@
-/** A cluster that takes the place of one that lost its quorum, on whole nodes. */
+/** Tests a cluster that replaces one that lost its quorum. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ConditionFailedError } from "../../../../src/client/key_value/key_value_answer.ts";
@@ -13,7 +13,7 @@ import { simulatedOptions } from "../simulated_options.ts";
 
 const LEAP = 1_000_000_000_000;
 
-/** Starts the only node that is left, or one that joins it. */
+/** Starts the surviving node 1, or a node that joins it. */
 function begin(machine: SimulatedMachine, id: number): Promise<unknown> {
   const existing = simulatedOptions(1, { formation: { kind: "existing" } });
   if (id === 1) return startNode(machine.boot(), existing);
@@ -21,7 +21,7 @@ function begin(machine: SimulatedMachine, id: number): Promise<unknown> {
   return startNode(machine.boot(), simulatedOptions(id, { dataPath: "/new", formation }));
 }
 
-/** Loses two of three nodes, recovers the first, and hands on what its clients knew. */
+/** Loses two of three nodes and recovers node 1. Returns the ids that clients saw before. */
 async function lose(seed: number) {
   const run = new CountingWorld(seed);
   await run.settle(Promise.all(PEERS.map(({ id }) => run.boot(id))));
@@ -52,7 +52,7 @@ function clientOf(run: CountingWorld, name: string): { raft: RaftClient; store: 
   return { raft, store: new KeyValueClient(raft) };
 }
 
-/** The revision that nodes 1 and 2 call their last. */
+/** Returns the newest revision on nodes 1 and 2. */
 function newestAtBoth(run: CountingWorld, store: KeyValueClient): Promise<number[]> {
   const ask = async (endpoint: string) => (await store.history({ endpoint })).revision;
   return run.settle(Promise.all(["n1:7238", "n2:7238"].map(ask)));

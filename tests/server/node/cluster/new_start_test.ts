@@ -1,4 +1,4 @@
-/** What a node is told whose id is in use: no command of it ends a node that is up. */
+/** The advice for a node whose id is taken must never suggest removing a healthy node. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandFixOf } from "../../../../src/base/errors.ts";
@@ -8,7 +8,7 @@ import { addressOf, MembershipWorld } from "./membership_world.ts";
 
 const JOIN: ClusterFormation = { kind: "join", endpoints: [addressOf(1)], learner: false };
 
-/** What a new machine is told that is started as node 3. */
+/** Starts a new machine as node 3, and returns its error message and suggested fix. */
 async function refusalOf(world: MembershipWorld, formation: ClusterFormation): Promise<string> {
   const runtime = world.world.addMachine("new").boot();
   await world.result(runtime.files.makeDirectory("/raft4"));

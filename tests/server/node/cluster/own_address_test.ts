@@ -1,4 +1,4 @@
-/** A node sets its own address where nobody else could, and leaves it alone everywhere else. */
+/** A node updates its own registered address only if no other node could. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -28,11 +28,11 @@ function configurationOf(...voters: readonly Member[]): Configuration {
   return { voters, votersOld: [], learners: [], promotions: [], drained: [], format: 1 };
 }
 
-/** Node 1, started at "n1:1", and the changes that it asks for. */
+/** Stubs node 1 at "n1:1" and records the membership changes that it requests. */
 class Addressed {
   readonly clock = new DriverClock();
   isLeader = true;
-  /** What becomes of the next changes; they are done where nothing is said. */
+  /** Errors for the next changes. A change succeeds if this list is empty. */
   readonly outcomes: Error[] = [];
   readonly asked: unknown[] = [];
   readonly lines: string[] = [];
@@ -55,7 +55,7 @@ class Addressed {
     const driver = { changeMembership: (request: unknown) => this.#change(request) };
     const node = {
       clock: this.clock,
-      // Nobody can be asked, so the others stay as they are.
+      // Dials never complete, so the addresses of other members do not change.
       runtime: { clock: this.clock, network: { connect: () => new Promise(() => {}) } },
       identity: SAMPLE_IDENTITY,
       running: { consensus, driver },
@@ -150,7 +150,7 @@ describe("checkAdvertised", () => {
       };
       await checkAdvertised({ ...node, stopping: new AbortController().signal } as never);
     };
-    // The port is the same: nobody is asked.
+    // The ports are equal, so the node does not probe.
     await check("0.0.0.0:1");
     assert.deepEqual(warnings, []);
     await check("0.0.0.0:2");
@@ -159,7 +159,7 @@ describe("checkAdvertised", () => {
 
   it("looks no more once the node stops, and warns of nothing", async () => {
     const folder = mkdtempSync(join(tmpdir(), "raft-advertised-"));
-    // Somebody who takes connections and never says a word.
+    // This server accepts connections but never responds.
     const silent = createServer().listen(0, "127.0.0.1");
     const taken = once(silent, "connection");
     await once(silent, "listening");

@@ -1,4 +1,4 @@
-/** A node whose disk is damaged rejoins its cluster as a new instance, and counts only then. */
+/** A node with a damaged disk rejoins as a new instance, and votes only after it has caught up. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BadDataError, RefusedError } from "../../../../src/base/errors.ts";
@@ -42,7 +42,7 @@ class RejoinWorld extends ClusterWorld {
     return this.settle(rejoinDirectory(node.machine.boot(), { path, isNeeded }));
   }
 
-  /** Starts a node on the directory that was set up anew. */
+  /** Starts a node on the directory that `rejoin` has reset. */
   startAnew(node: SimulatedNode): void {
     node.machine.crash("power_loss");
     node.rot = null;
@@ -73,7 +73,7 @@ describe("a node with a damaged directory", () => {
     const old = outcome.identity.replaces[0]!;
     assert.notEqual(outcome.identity.instanceId, old);
     assert.ok(node.machine.disk.list(`${outcome.asidePath}/log`).length > 0, "the old log is kept");
-    // Once more changes nothing.
+    // A second rejoin changes nothing.
     const again = await world.rejoin(node, false);
     assert.ok(!(again instanceof Error) && again.kept === null, String(again));
     assert.equal(again.identity.instanceId, outcome.identity.instanceId);
@@ -83,7 +83,7 @@ describe("a node with a damaged directory", () => {
     await world.until(() => node.watch.lastApplied >= 12, "it has caught up");
     const read = await world.settle(node.running!.raft.query(GET));
     assert.ok(!(read instanceof Error), String(read));
-    // It is a full member: with it a quorum does without another one.
+    // Node 3 is a full voter again, so the quorum survives the loss of node 2.
     world.cluster.crash(world.node(2), "kill");
     await world.write(2);
     const identity = await world.settle(readIdentity(node.machine.runtime!, node.dataPath));

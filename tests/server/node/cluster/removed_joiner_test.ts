@@ -1,6 +1,7 @@
 /**
- * A node that was taken in and removed before any leader reached it: nobody dials it any more, and
- * it knows nobody to dial. It asks again, and is told, unless a place was made for it meanwhile.
+ * A node is added and then removed before any leader reaches it. No member dials it, and it knows
+ * no peers. It repeats its join request and learns of the removal, unless a new slot was created
+ * for it in the meantime.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -10,11 +11,11 @@ import { change, type MemberNode, MembershipWorld, membersSeen } from "./members
 
 const REMOVAL = { action: "remove", id: 2, address: "", instanceId: "" } as const;
 
-/** A leader, and node 2 that it has taken in and never reached. */
+/** A leader that has added node 2 but never reached it. */
 class OrphanWorld extends MembershipWorld {
   static async unreached(): Promise<OrphanWorld> {
     const world = new OrphanWorld("orphan");
-    // One entry a message: a node reads its removal before it reads that it is back.
+    // With one entry per message, node 2 reads its removal before the entry that re-adds it.
     world.start(1, { formation: { kind: "bootstrap" }, appendBytesMax: 1 });
     await world.settled([1]);
     const node = world.start(2);
@@ -32,7 +33,7 @@ class OrphanWorld extends MembershipWorld {
     }
   }
 
-  /** Whether the disk of node 2 says that it was removed. */
+  /** True if node 2 has recorded its removal on disk. */
   async isRemoved(): Promise<boolean> {
     const { removed } = await this.result(readIdentity(this.node(2).machine.runtime!, "/data"));
     return removed;
@@ -81,7 +82,7 @@ describe("a node that was taken in and removed before it was reached", () => {
       if (isDown) world.start(2);
       await world.settledAndWorking([1, 2]);
       assert.equal(world.node(2).ended, null, "its removal is of an earlier membership");
-      // Nor when it reads its log anew.
+      // It also ignores the old removal when it replays its log after a restart.
       world.start(2);
       await world.settled([1, 2]);
     });

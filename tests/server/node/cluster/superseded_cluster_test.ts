@@ -1,4 +1,4 @@
-/** A node whose cluster is said to be over stops, but not while that cluster has a leader. */
+/** A node stops if peers report that its cluster was replaced, but not while it has a leader. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { commandFixOf } from "../../../../src/base/errors.ts";

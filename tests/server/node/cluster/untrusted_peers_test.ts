@@ -1,4 +1,4 @@
-/** Which refusals of a certificate end a node that has reached nobody. */
+/** Tests which certificate errors stop a node that has reached no peer. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { UntrustedPeers } from "../../../../src/server/node/cluster/untrusted_peers.ts";

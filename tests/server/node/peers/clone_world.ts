@@ -15,7 +15,7 @@ import { WaitingWorld } from "../waiting_world.ts";
 
 const FOLDER = /^data(\/(log|spare|snapshots))?$/;
 
-/** A machine, and the node that was started on it last. */
+/** A machine and the node most recently started on it. */
 export interface Host {
   name: string;
   readonly machine: SimulatedMachine;
@@ -46,7 +46,7 @@ export class CloneWorld extends WaitingWorld {
     return this.hosts.find(({ node }) => node?.isLeader === false)!;
   }
 
-  /** The clone alarms in the events of all running nodes. */
+  /** Counts the clone alarms in the events of all running nodes. */
   async alarmCount(): Promise<number> {
     const events = await this.result(
       Promise.all(this.hosts.map(({ node }) => node?.eventsSince(0) ?? [])),

@@ -5,7 +5,7 @@ import { ClonedNodeError } from "../../../../src/server/node/peers/clone_mark.ts
 import { confirmPair, proposePair } from "../../../../src/server/node/peers/clone_pair.ts";
 import { CloneWorld, type Host } from "./clone_world.ts";
 
-/** Leaves the detection to the peers. */
+/** Partitions the two copies, so that only their peers can detect the clone. */
 function separate({ world }: CloneWorld, first: Host, second: Host): void {
   world.network.cut({ from: [first.name], to: [second.name] });
 }

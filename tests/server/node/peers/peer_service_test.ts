@@ -1,4 +1,4 @@
-/** The port of a node: what it says of those that it refuses. */
+/** Tests how a node logs rejected and failed peer connections. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MEMBERS_MAX } from "../../../../src/base/limits.ts";
@@ -22,7 +22,6 @@ import {
   TransportWorld,
 } from "../../../core/transport/transport_world.ts";
 
-/** A machine that dials node 1, which knows node 2 and nobody else. */
 const FAILED = "Connection to a peer failed";
 
 class PortWorld extends TransportWorld {
@@ -81,35 +80,33 @@ class PortWorld extends TransportWorld {
     this.#dialer = this.boot(2);
   }
 
-  /** The connection to node 2 fails. */
+  /** Simulates a failed connection to node 2. */
   fail(error: Error): void {
     this.#peers.failed(2, error);
   }
 
-  /** Listens. */
   listen(): Promise<void> {
     return this.port.listen((hello) => this.#peers.reply(hello));
   }
 
-  /** Ends everything. */
   close(): Promise<void> {
     this.#node.transport.close();
     return this.port.close();
   }
 
-  /** Dials node 1, says hello as node 2 would with these changes, and hears the answer. */
+  /** Dials node 1, performs a handshake as node 2 with these overrides, and disconnects. */
   async greet(changes: Partial<Hello> = {}): Promise<void> {
     const end = await this.dial();
     await this.hello(end, changes);
     end.stream.destroy();
   }
 
-  /** Dials node 1 and says nothing. */
+  /** Dials node 1 without sending anything. */
   dial(): Promise<HandEnd> {
     return this.result(dial(this.#dialer, "node-1"));
   }
 
-  /** Says hello as node 2 would with these changes, and returns how it is answered. */
+  /** Sends node 2's handshake with these overrides, and returns the refusal code. */
   async hello(end: HandEnd, changes: Partial<Hello>): Promise<string> {
     end.write(encodePeerMessage({ type: "hello", hello: { ...helloFrom(2, 1), ...changes } }));
     await this.until(() => end.types.includes("helloReply"));
@@ -129,7 +126,7 @@ async function inWorld(seed: string, body: (world: PortWorld) => Promise<void>):
 describe("a port with many connections", () => {
   it("has no place left for clients, but for peers, and says so once", async () => {
     const world = new PortWorld("crowd");
-    // Of 48 files 32 are for the log and the like, of 16 connections 4 for peers.
+    // Of 48 file descriptors, 32 are reserved for files. Of the other 16, 4 are for peers.
     world.world.network.openFilesMax = 48;
     await world.result(world.listen());
     for (let count = 0; count < 12; count += 1) await world.dial();

@@ -1,4 +1,4 @@
-/** Certificates that have ended, at every port of a node, with the TLS of the runtime at hand. */
+/** Tests expired certificates on every port of a node, with the runtime's real TLS. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { execFile } from "node:child_process";
@@ -24,11 +24,11 @@ import { blockOf, bytesOf, frameOf } from "../../gateways/http/http2_peer.ts";
 
 const DAY_MS = 86_400_000;
 const HOST = "127.0.0.1";
-/** What each port says to one who is let in. */
+/** Matches the response of each port to an accepted client. */
 const WELCOME = "welcome|etcdcluster";
 const ANSWER = `${WELCOME}|the certificate of [ -~]*`;
 
-/** Real time, but for timers of days, which fire when the test says so. */
+/** A real clock, except that timers of a day or more fire only when the test calls `skip`. */
 class SkippingClock extends SystemClock {
   readonly #long = new Set<{ callback: () => void; delayMs: number }>();
 
@@ -50,7 +50,7 @@ class SkippingClock extends SystemClock {
   }
 }
 
-/** A port, and what is said there first. */
+/** A port and the first request to send to it. */
 interface Door {
   readonly port: number;
   readonly question: Uint8Array;
@@ -74,7 +74,7 @@ const GET_2 = joinBytes([
   ),
 ]);
 
-/** Every kind of port; they trust the authority of the node, and these. */
+/** Opens every kind of port. Each trusts the node's own CA and `authorities`. */
 async function openDoors(authorities: readonly string[]) {
   const directory = mkdtempSync(join(tmpdir(), "raft-expired-"));
   const write = (others: readonly string[]): void => {
@@ -126,7 +126,10 @@ async function openDoors(authorities: readonly string[]) {
   };
 }
 
-/** Asks at each door, and says what it heard. It runs on Node: a dialer on Deno resumes nothing. */
+/**
+ * Sends a request to each port and prints the responses. This script runs on Node, because a Deno
+ * client does not resume TLS sessions.
+ */
 const VISITOR = `
   const { visits, answer } = JSON.parse(process.argv[1]);
   Promise.all(visits.map(({ question, session, ...options }) => new Promise((resolve, reject) => {
@@ -141,13 +144,13 @@ const VISITOR = `
   }))).then((all) => console.log(JSON.stringify(all)));
 `;
 
-/** Somebody who resumes the session that each door has given last, where it gives one. */
+/** A client that resumes its last TLS session on each port, if it has one. */
 interface Visitor {
   readonly texts: CertificateTexts;
   sessions?: readonly (string | undefined)[];
 }
 
-/** Has each of them connect at each door, and hear the same at all. */
+/** Connects each client to every port, and checks that all responses match its pattern. */
 async function visit(
   doors: readonly Door[],
   wanted: readonly (readonly [Visitor, RegExp])[],
@@ -173,7 +176,7 @@ async function visit(
   }
 }
 
-/** Does something while the clock by which handshakes are judged is so many days ahead. */
+/** Runs `act` while the clock for certificate validation is `days` ahead. */
 async function later(days: number, act: () => Promise<void>): Promise<void> {
   const { now } = Date;
   Date.now = () => now() + days * DAY_MS;
@@ -185,7 +188,7 @@ async function later(days: number, act: () => Promise<void>): Promise<void> {
 }
 
 const brief = await TestAuthority.create({ name: "brief", toDays: 30 });
-/** Each chain ends in 30 days, at another place. */
+/** Each chain expires in 30 days: at the leaf, the intermediate and the root, respectively. */
 const ending = [
   await ours.issue({ name: "alice", toDays: 30 }),
   await (await ours.intermediate(30)).issue({ name: "bob" }),
@@ -198,7 +201,7 @@ describe("every port of a node", () => {
     const former = await TestAuthority.create({ name: "former" });
     const removed: Visitor = { texts: await former.issue({ name: "dave" }) };
     const unfit: Visitor = { texts: await (await TestAuthority.create()).issue({ name: "eve" }) };
-    // Of the right authority, and refused for what the runtime alone looks at.
+    // This certificate has the right CA, but fails a check that only the runtime performs.
     const misused: Visitor = { texts: await ours.issue({ name: "gus", isForClients: false }) };
     const stays: Visitor = { texts: await ours.issue({ name: "fred" }) };
     const visitors = ending.map((texts): Visitor => ({ texts }));
@@ -214,7 +217,7 @@ describe("every port of a node", () => {
     const fresh = ending.map((texts): Visitor => ({ texts }));
     const refused = [...visitors, ...fresh].map((one) => [one, /expired/] as const);
     await later(31, () => visit(world.doors, [...refused, [stays, LET_IN]]));
-    // The certificate of an authority that was renewed may stay in the list.
+    // The old certificate of a renewed CA may stay in the trust list.
     const renewed = await TestAuthority.create({ name: "brief", renews: brief });
     await world.trust([brief.ca, renewed.ca]);
     await later(31, () => visit(world.doors, [[visitors[2]!, LET_IN]]));
@@ -232,7 +235,7 @@ describe("every port of a node", () => {
       await new Promise<void>((resolve) => {
         socket.on("secureConnect", () => socket.write(question));
         socket.on("data", (chunk) => LET_IN.test(heard += chunk) && resolve());
-        // The answer of the pages is under way when the certificate ends.
+        // Hold the HTTP response, so that it is in flight when the certificate expires.
         if (port !== world.doors.at(-1)!.port) return;
         world.holdPages(() => (resolve(), released));
       });

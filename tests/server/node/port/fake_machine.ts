@@ -1,9 +1,9 @@
-/** A machine of which a test says the names and routes, and sees what listens. */
+/** A fake machine with configurable names and routes, which records its listeners. */
 import { type HostAndPort, joinAddress } from "../../../../src/base/address.ts";
 import type { Opened } from "../../../../src/server/node/port/named_listener.ts";
 import { NetworkError, type Routes } from "../../../../src/base/runtime/runtime.ts";
 
-/** As Debian sets it up: it is `n1`, in two networks of IPv4 and one of IPv6. */
+/** The host `n1` with Debian's default names, on two IPv4 networks and one IPv6 network. */
 export class FakeMachine {
   readonly names: Record<string, readonly string[]> = {
     "localhost": ["127.0.0.1", "::1"],
@@ -27,7 +27,7 @@ export class FakeMachine {
     return found ? Promise.resolve(found) : Promise.reject(new NetworkError("ENOTFOUND", host));
   }
 
-  /** Listens; port 0 is 40000. */
+  /** Opens a fake listener. Port 0 is assigned port 40000. */
   readonly open = ({ host, port: asked }: HostAndPort): Promise<Opened> => {
     const port = asked || 40_000;
     const address = joinAddress({ host, port });

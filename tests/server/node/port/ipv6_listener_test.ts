@@ -28,7 +28,7 @@ class Ipv6World extends WaitingWorld {
     this.listener.advertise("own:7");
   }
 
-  /** Gives the advertised name these addresses, and returns what listens afterwards. */
+  /** Points the advertised name at these addresses, and returns the resulting listeners. */
   async resolveTo(addresses: readonly string[] | null): Promise<string[]> {
     if (addresses === null) delete this.machine.names["own"];
     else this.machine.names["own"] = addresses;

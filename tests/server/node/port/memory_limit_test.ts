@@ -1,4 +1,4 @@
-/** Thousands of connections, each within its own bounds. */
+/** Many connections can exceed the total memory limit while each stays within its own limit. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CLIENTS_HELD_BYTES_MAX } from "../../../../src/base/limits.ts";

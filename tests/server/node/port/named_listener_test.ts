@@ -1,4 +1,4 @@
-/** Listening on names: `localhost`, and a machine's own name where that leads to loopback. */
+/** Tests listening on `localhost`, and on a host name that resolves to loopback. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { ROUTE_CACHE_MS, ROUTE_RETRY_MS } from "../../../../src/base/limits.ts";
@@ -21,7 +21,7 @@ class NameWorld extends TransportWorld {
     return [...this.machine.listening];
   }
 
-  /** Listens on port 7, as the node that is known at `own` among these. */
+  /** Listens as the node that advertises `own`. `nodes` holds the addresses of its peers. */
   async listen(
     host: string,
     { nodes = [], own = `${host}:7`, port = 7 }: { nodes?: string[]; own?: string; port?: number },

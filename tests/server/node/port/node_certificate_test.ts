@@ -19,7 +19,7 @@ const DAY_MS = 24 * HOUR_MS;
 const NOW_MS = Date.UTC(2030, 0, 1);
 const runtime = await detectRuntime();
 
-/** From when to when, in milliseconds from now. */
+/** A validity period, in milliseconds relative to now. */
 type Span = readonly [number, number];
 
 function factsOf(commonName: string, [fromMs, toMs]: Span): CertificateFacts {
@@ -34,13 +34,13 @@ function factsOf(commonName: string, [fromMs, toMs]: Span): CertificateFacts {
   };
 }
 
-/** Where the certificate is, and what happens while it is examined. */
+/** The certificate's source, and a hook that runs while it is examined. */
 interface Source {
   readonly tls?: TlsSource;
   readonly examined?: () => void;
 }
 
-/** Node 3 with a certificate and an authority of such spans. */
+/** Opens a certificate for node 3 with these validity periods for itself and its CA. */
 async function opened(
   own: Span,
   authority: Span = [-DAY_MS, 3650 * DAY_MS],
@@ -83,7 +83,7 @@ describe("NodeCertificate", () => {
       [[-60 * DAY_MS, 30 * DAY_MS], undefined, null],
       [[-75 * DAY_MS, 15 * DAY_MS], undefined, /certificate expires in 15 days, on 2030-01-16/],
       [[-360 * DAY_MS, 20 * DAY_MS], undefined, /expires in 20 days/],
-      // Some are made for a day, and renewed when a third of it is left.
+      // Some certificates are valid for one day, and are renewed when a third of it is left.
       [[-16 * HOUR_MS, 8 * HOUR_MS], undefined, null],
       [[-20 * HOUR_MS, 4 * HOUR_MS], undefined, /expires in 4 hours/],
       [[0, 365 * DAY_MS], [-3000 * DAY_MS, 80 * DAY_MS], /authority "our CA" expires in 80 days/],
@@ -127,7 +127,7 @@ describe("NodeCertificate", () => {
     assert.match(certificate.notes[0]!.message, /the previous one remains in use/);
     write("node.crt", "theirs");
     assert.equal(await certificate.renew(), true);
-    // Who asks while others are read already gets those that he has written.
+    // A renewal requested during another renewal must load the newest files.
     const renewed = new Promise<boolean>((resolve) => {
       examined = () => {
         examined = () => {};

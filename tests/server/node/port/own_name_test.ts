@@ -1,4 +1,4 @@
-/** Whole nodes whose own name leads to loopback: each way to a cluster tells whom to listen for. */
+/** If a node's name resolves to loopback, it must also listen where its peers can reach it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Raft, RaftPort, type Runtime } from "../../../../mod.ts";
@@ -7,7 +7,7 @@ import { FakeMachine } from "./fake_machine.ts";
 
 const peers = [{ id: 1, address: "n1:7" }, { id: 2, address: "n2:7" }];
 
-/** What listens once `start` has a node run; nothing does after its stop. */
+/** Returns the addresses that the node listens on, and checks that stopping closes them all. */
 async function listening(
   start: (runtime: Runtime) => Promise<{ stop(): Promise<void> }>,
 ): Promise<string[]> {

@@ -1,4 +1,4 @@
-/** The one port of a node: whatever arrives ends its own connection at most. */
+/** Bad input on a node's port must affect only the connection that sent it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { putUint32 } from "../../../../src/base/bytes.ts";
@@ -35,11 +35,11 @@ const CLIENT_HELLO = encodePeerMessage({
 class PortWorld extends TransportWorld {
   readonly greeted: InboundConnection[] = [];
   readonly rejected: LogFields[] = [];
-  /** What came on each greeted connection after its hello. */
+  /** What each connection received after its handshake. */
   readonly later: { bytes: number; isClosed: boolean }[] = [];
-  /** What was said of the number of connections. */
+  /** Log entries about the total connection limit. */
   readonly crowds: LogFields[] = [];
-  /** What was said of limits that one client has met. */
+  /** Log entries about per-client limits. */
   readonly limits: LogFields[] = [];
   readonly port: Port;
   readonly dialer: SimulatedRuntime;
@@ -76,13 +76,11 @@ class PortWorld extends TransportWorld {
     this.dialer = this.boot(2);
   }
 
-  /** Listens. */
   async start(): Promise<this> {
     await this.result(this.port.listen(() => replyOf(1)));
     return this;
   }
 
-  /** Dials the node. */
   dial(from: SimulatedRuntime = this.dialer): Promise<HandEnd> {
     return this.result(dial(from, "node-1"));
   }
@@ -92,7 +90,7 @@ function start(seed: string): Promise<PortWorld> {
   return new PortWorld(seed).start();
 }
 
-/** A hello with a changed field, and the checksum that goes with it. */
+/** Returns a modified handshake frame with a valid checksum. */
 function resealed(change: (frame: Uint8Array) => void): Uint8Array {
   const frame = HELLO.slice();
   change(frame);
@@ -113,7 +111,7 @@ function frameHeader(segments: number, words: number): Uint8Array {
   return bytes;
 }
 
-/** What is no hello, and what the log must say of it. */
+/** Invalid handshakes, and the reason that the log must give for each. */
 const foreign: readonly { name: string; bytes: Uint8Array; reason: RegExp }[] = [
   { name: "an HTTP request", bytes: textBytes("GET / HTTP/1.1\r\n\r\n"), reason: /HTTP request/ },
   {
@@ -248,7 +246,7 @@ describe("Port", () => {
   it("rejects one connection too many, and takes one again when another has gone", async () => {
     const world = await start("many");
     const ends: HandEnd[] = [];
-    // From two machines, as one alone never gets all places.
+    // Dial from two machines, because one address cannot take all slots.
     const dialers = [world.dialer, world.boot(3)];
     for (let i = 0; i < CONNECTIONS_MAX; i += 1) {
       void dial(dialers[i % 2]!, "node-1").then((end) => ends.push(end));
@@ -314,7 +312,7 @@ describe("Port", () => {
     const crowd = { connectionsMax: 16, clientsMax: 12, openFilesMax: 48 };
     assert.deepEqual(world.crowds.map(({ fix: _, ...fields }) => fields), [crowd]);
     const open = ends.filter(({ isClosed }) => !isClosed);
-    // Those that are left are for peers.
+    // The remaining slots are reserved for peers.
     const client = open.shift()!;
     client.write(CLIENT_HELLO);
     await world.until(() => client.isClosed);

@@ -1,4 +1,4 @@
-/** A further service on the port of a node, beside peers and clients: an echo that knows HTTP. */
+/** Tests a third service on a node's port, next to peers and clients. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
@@ -9,7 +9,7 @@ import { RaftNode } from "../../../../src/server/node/raft_node.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { PORT, TransportWorld } from "../../../core/transport/transport_world.ts";
 
-/** Answers each connection that begins as an HTTP request does, and goes on listening to it. */
+/** Accepts connections that start like an HTTP request, and then echoes their input. */
 const gateway: Service = {
   take: ({ hello, stream, decoder, handOver }) => {
     const text = new TextDecoder().decode(hello === null ? decoder.takeRest() : undefined);

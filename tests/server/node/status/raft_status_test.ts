@@ -1,4 +1,4 @@
-/** The status fields that a health verdict reads, from whole nodes on virtual time. */
+/** Tests the status fields that the health check reads, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftClient } from "../../../../src/client/raft_client.ts";

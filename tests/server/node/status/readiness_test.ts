@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { ShutdownError } from "../../../../src/base/errors.ts";
 import { type Readiness, ReadinessWaiters } from "../../../../src/server/node/status/readiness.ts";
 
-/** Waiters of a node that comes as far as the test says, and what they were told. */
+/** The test adds stages to `reached`. `outcomes` records how each wait ended. */
 function createWaiters() {
   const reached = new Set<Readiness>();
   const waiters = new ReadinessWaiters((readiness) => reached.has(readiness));

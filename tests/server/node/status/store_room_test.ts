@@ -9,7 +9,7 @@ import { plainPut } from "../../../kit/plain_put.ts";
 
 const FULL = "The store is full, and rejects writes";
 
-/** A leader whose store holds 2,000 bytes, and has no quota. */
+/** Creates a leader whose store holds 2,000 bytes and has no quota. */
 function leader() {
   const said: string[] = [];
   const say = (text: string) => void said.push(text);

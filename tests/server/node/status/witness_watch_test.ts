@@ -1,4 +1,3 @@
-/** What a leader logs of its witness, by what it sees at each look. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RaftStatus } from "../../../../src/core/driver/requests/requests.ts";
@@ -6,7 +5,7 @@ import { UNKNOWN_WITNESS, WitnessWatch } from "../../../../src/server/node/statu
 import type { ThisNode } from "../../../../src/server/node/this_node.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
 
-/** The watch of leader 1 beside server 2 and witness 3; a look returns the lines that it logged. */
+/** Watches witness 3 from leader 1. The returned function runs one check and returns its log. */
 function watching(): (seen: { promotions: NodeId[]; standsInFor: NodeId[] }) => string[] {
   const lines: string[] = [];
   const log = (line: string): void => void lines.push(line);

@@ -22,7 +22,7 @@ import { simulatedOptions } from "../simulated_options.ts";
 
 const SEGMENT_BYTES = 65_536;
 
-/** A node that leads alone, and a client of it. */
+/** A single-node cluster with a client. */
 class LoneNode {
   readonly world = new SimulatedWorld({ seed: 1, drain });
   readonly machine: SimulatedMachine = this.world.addMachine("n1");
@@ -38,7 +38,7 @@ class LoneNode {
     this.store = new KeyValueClient(this.#client);
   }
 
-  /** Starts it, with a key, beside the directory of another node. */
+  /** Starts the node, writes one key, and creates another node's data directory at /other. */
   static async start(): Promise<LoneNode> {
     const lone = new LoneNode();
     const { runtime } = lone;
@@ -51,7 +51,6 @@ class LoneNode {
     return lone;
   }
 
-  /** Starts it, or starts it again. */
   async begin(): Promise<void> {
     const options = simulatedOptions(1, { segmentBytes: SEGMENT_BYTES });
     this.#node = (await this.settle(startNode(this.runtime, options))).raft;
@@ -65,7 +64,7 @@ class LoneNode {
     return this.#node.status().notes.join();
   }
 
-  /** The alarms that it raises for Prometheus. */
+  /** The names of the raised Prometheus alarms. */
   get alarms(): readonly string[] {
     const readings = this.#node.readings();
     return alarms.filter(({ isRaised }) => isRaised(readings, readings.raft!)).map(({ name }) =>
@@ -77,7 +76,6 @@ class LoneNode {
     return this.machine.runtime!;
   }
 
-  /** Somebody renames a file or directory. */
   move(from: string, to: string): Promise<void> {
     return this.settle(this.files.rename(from, to));
   }
@@ -92,7 +90,7 @@ class LoneNode {
     assert.ok(isSo(), `not within a minute: ${isSo}`);
   }
 
-  /** What a put fails with, or null. */
+  /** Tries a put. Resolves to its error, or to null if it succeeds. */
   refusal(): Promise<unknown> {
     const { store } = this;
     return this.settle(store.put("key", "lost").then(() => null, (error: unknown) => error));
@@ -104,7 +102,7 @@ class LoneNode {
   }
 }
 
-/** What a data directory holds: the directories in it, and the files with their content. */
+/** Maps each file in a data directory to its CRC, and lists the subdirectories too. */
 function contentsOf(disk: SimulatedDisk, path: string): Record<string, string | number> {
   const found: Record<string, string | number> = {};
   const add = (name: string): void => {
@@ -160,7 +158,7 @@ describe("A node whose data directory goes while it runs", () => {
     const before = contentsOf(disk, "/other");
     await lone.move("/data", "/gone");
     await lone.move("/other", "/data");
-    // At once, before anybody has looked.
+    // Request the snapshot before the periodic check detects the swap.
     const failure = await lone.settle(
       lone.node.triggerSnapshot().then(() => null, (error) => error),
     );
@@ -191,14 +189,14 @@ describe("A node whose data directory goes while it runs", () => {
   it("goes on where it comes back, with all that was acknowledged", async () => {
     const lone = await LoneNode.start();
     await lone.move("/data", "/gone");
-    // It is written before the node has looked, and counts when the directory is back.
+    // This write precedes the next check. It must commit once the directory is back.
     const early = lone.store.put("early", "kept");
     await lone.until(() => lone.notes !== "");
     await lone.move("/gone", "/data");
     await lone.until(() => lone.notes === "");
     assert.deepEqual(lone.alarms, []);
     await lone.settle(early);
-    // More than what is left of the segment.
+    // Write enough to need a new segment.
     for (let count = 0; count < 4; count += 1) {
       await lone.settle(lone.store.put(`late ${count}`, "x".repeat(SEGMENT_BYTES / 2)));
     }
@@ -226,7 +224,7 @@ describe("A node whose data directory goes while it runs", () => {
 
   it("is saved by whoever asks for it, from memory", async () => {
     const lone = await LoneNode.start();
-    // The newest snapshot is of all that there is, and out of reach.
+    // The newest snapshot is up to date, but the move makes its file inaccessible.
     await lone.settle(lone.node.triggerSnapshot());
     await lone.move("/data", "/gone");
     const reader = await lone.settle(lone.node.openSnapshot());

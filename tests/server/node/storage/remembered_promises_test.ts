@@ -1,4 +1,4 @@
-/** What a node remembers of its promises to leaders, for its next start. */
+/** A node persists how long it promised not to vote, so that leader leases survive its restart. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RaftError } from "../../../../src/base/errors.ts";
@@ -15,7 +15,7 @@ import { type MemberNode, MembershipWorld } from "../cluster/membership_world.ts
 type Directory = Parameters<typeof allowPromises>[0];
 type Note = number | null;
 
-/** A directory that is in memory. */
+/** An in-memory data directory that records each saved promise duration. */
 function directoryWith(promiseMs: Note): Directory & { saves: Note[] } {
   const directory = {
     identity: { promiseMs } as Directory["identity"],
@@ -33,7 +33,7 @@ function timing(leaseReads: boolean, electionTimeoutMs = 1_000): RaftTiming {
   return { heartbeatMs: 100, electionTimeoutMs, leaseReads };
 }
 
-/** What a lease read at a node finds, or null where it has no lease. */
+/** Returns the result of a lease read, or null if the node has no lease. */
 async function leaseRead(world: MembershipWorld, { raft }: MemberNode): Promise<number | null> {
   try {
     const asked = raft!.query(new Uint8Array(0), { consistency: "lease", maxAgeMs: 0 });
@@ -130,7 +130,7 @@ describe("promises", () => {
       const others = [1, 2, 3].filter((id) => id !== old.id);
       world.cut(old.id, others);
       const startMs = world.world.scheduler.nowMs;
-      // Twice: what is owed is not forgotten at the second start either.
+      // Restart twice, because the promise must survive a second restart too.
       for (let life = 1; life <= 2; life += 1) {
         for (const id of others) world.kill(id);
         for (const id of others) {
@@ -149,7 +149,7 @@ describe("promises", () => {
       );
       await world.result(next.raft!.propose(Uint8Array.of(1)));
       assert.equal(await leaseRead(world, old), null);
-      // Once it is over, it is not owed any more.
+      // After the promise has expired, a restart must not wait for it again.
       await world.pass(500);
       world.cut(old.id, others, true);
       await world.pass(2_000);

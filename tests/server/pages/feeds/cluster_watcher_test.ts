@@ -1,4 +1,3 @@
-/** What the live page is told of a cluster, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
@@ -10,7 +9,6 @@ import {
 import type { LiveView } from "../../../../src/core/wire/messages/live_view.ts";
 import { ClusterWorld } from "../../node/cluster_world.ts";
 
-/** Three nodes with a leader, and somebody who looks through one of them. */
 class WatchedWorld extends ClusterWorld {
   static async open(seed: number): Promise<WatchedWorld> {
     const world = new WatchedWorld(seed, { nodeCount: 3 });
@@ -18,7 +16,6 @@ class WatchedWorld extends ClusterWorld {
     return world;
   }
 
-  /** The watcher of a page that this node serves. */
   watcherAt({ id, running, machine }: SimulatedNode): ClusterWatcher {
     const { clock } = machine.runtime!;
     return new ClusterWatcher({ client: running!.raft.client, clock, servedBy: id });
@@ -32,7 +29,6 @@ class WatchedWorld extends ClusterWorld {
   }
 }
 
-/** How many members do what. */
 function rolesOf({ members }: LiveView): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const { status } of members) {
@@ -123,7 +119,7 @@ describe("ClusterWatcher", () => {
     assert.equal(asked, 0);
     await world.settle(Promise.all([watcher.view(false), watcher.view(false)]));
     await world.pass(10_000);
-    // Three members, four times a second for five seconds, however many look.
+    // Three members are polled four times a second for five seconds, for any number of viewers.
     assert.ok(asked > 50 && asked <= 66, `${asked} questions`);
     const before = asked;
     await world.pass(10_000);

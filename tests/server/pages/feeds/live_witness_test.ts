@@ -1,4 +1,3 @@
-/** What the page that a witness serves is told of its cluster, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
@@ -12,7 +11,7 @@ import { PORT, TransportWorld } from "../../../core/transport/transport_world.ts
 
 const LOOKS_MAX = 100;
 
-/** Two servers, of which the first leads, and the watcher of their witness. */
+/** Starts two servers and a witness that runs the watcher. Node 1 is the leader. */
 async function openCluster(serverVersion: string) {
   const world = new TransportWorld("witness");
   const runtimes = [1, 2, 3].map((id) => world.boot(id));

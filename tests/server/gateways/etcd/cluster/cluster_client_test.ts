@@ -1,4 +1,3 @@
-/** How requests of etcd's clients outlive a change of leader, and how they fail. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -24,7 +23,7 @@ import { plainPut } from "../../../../kit/plain_put.ts";
 const PUT: KvCommand = plainPut(Uint8Array.of(1), Uint8Array.of(2));
 const RESULT = { type: "put", revision: 8, created: true, previous: null } as const;
 
-/** A client at a node that the test plays. */
+/** Creates a client on a fake node that the test controls. */
 function clientWorld({ maxRequestBytes = 1024 } = {}) {
   const world = new SimulatedWorld({ seed: 7, drain });
   const { clock, random } = world.addMachine("n1").boot();
@@ -128,7 +127,7 @@ describe("ClusterClient", () => {
     const read = { type: "get", key: PUT.key } as const;
     ask(client.command(PUT));
     await run(1);
-    // The leader has answered, and this node has yet to apply it.
+    // The leader responds before this node has applied the write.
     answer();
     ask(client.query(read, { isSerializable: true }));
     node.appliedIndex = 8;
@@ -143,7 +142,7 @@ describe("ClusterClient", () => {
     const page = { ...PLAIN_RANGE, keys } as const;
     ask(client.command(PUT));
     await run(1);
-    // The leader has answered, and this node has yet to apply it.
+    // The leader responds before this node has applied the write.
     answer();
     for (const revision of [0, 7, 8]) {
       ask(client.query({ ...page, revision }, { isSerializable: true }));
@@ -163,7 +162,7 @@ describe("ClusterClient", () => {
     assert.deepEqual([0, 5].map(begin), ["linearizable", "stale"]);
     ask(client.command(PUT));
     await run(1);
-    // The leader has answered, and this node has yet to apply it.
+    // The leader responds before this node has applied the write.
     answer();
     node.leader = null;
     assert.deepEqual([0, 5].map(begin), ["linearizable", "stale"]);
@@ -195,7 +194,7 @@ describe("ClusterClient", () => {
   });
 });
 
-/** Has a node refuse every command at once, until `end` is called. */
+/** Makes the node reject every command as "not leader" until `end` is called. */
 function setLeaderless(requests: ManualBackend): { end: () => void } {
   const propose: ManualBackend["proposeTo"] = (_id, _bytes, sink, requestId) =>
     sink.proposalFailed(requestId, new NotLeaderError(null, null));

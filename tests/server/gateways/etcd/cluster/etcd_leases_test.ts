@@ -1,4 +1,4 @@
-/** Which lease a client of etcd's means, where its node has yet to hear of the last ones. */
+/** Tests lease id resolution on a node that has not applied the latest leases. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { EtcdClient } from "../../../../../src/server/gateways/etcd/cluster/etcd_client.ts";

@@ -1,4 +1,3 @@
-/** Large ranges that many clients of etcd's API read at once. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PromisedReply } from "../../../../../src/server/gateways/etcd/protocols/promised_reply.ts";
@@ -21,7 +20,7 @@ const VALUE_BYTES = 100_000;
 /** Many more clients than `RANGES_PARALLEL_MAX`. */
 const CLIENTS = 16;
 
-/** Clients of one node, and how many values they have while their ranges are not complete. */
+/** Clients of one node. Counts the values that their unfinished reads hold in memory. */
 class Readers {
   readonly store = new StoreClient();
   readonly #held = new Map<EtcdClient, number>();
@@ -49,7 +48,7 @@ class Readers {
     await reading;
   }
 
-  /** Reads everything from a key on, as one more client. */
+  /** Reads all keys starting at `first`, as a new client. */
   async read(first = "", more: Partial<RangeRequest> = {}): Promise<Sendable<RangeResponse>> {
     const { store } = this;
     const client: EtcdClient = Object.assign(Object.create(store) as StoreClient, {
@@ -77,11 +76,11 @@ class Readers {
 describe("large ranges", () => {
   it("are put together a few at a time, and all are answered", async () => {
     const readers = await Readers.filled();
-    // Each asks for something else.
+    // Each client requests a different range.
     const all = Promise.all(Array.from({ length: CLIENTS }, (_, i) => readers.read("0".repeat(i))));
     while (readers.answered < CLIENTS) await readers.store.clock.settle();
     await all;
-    // Each client has a first page, of about a MiB.
+    // Each client holds a first page of about 1 MiB.
     const mostWanted = CLIENTS * 11 + (RANGES_PARALLEL_MAX + 1) * KEYS;
     assert.ok(readers.mostHeld <= mostWanted, `${readers.mostHeld} values, want ${mostWanted}`);
   });

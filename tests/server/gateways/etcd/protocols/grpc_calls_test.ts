@@ -1,4 +1,3 @@
-/** How calls of gRPC are answered, and how they end. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -15,7 +14,7 @@ import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/proto
 import { ManualCall } from "../manual_call.ts";
 import { StoreClient } from "../store_client.ts";
 
-/** Sends back what comes, or ends with the most bytes that the client takes. */
+/** `Echo` returns each request. `Most` fails with the client's maximum message size. */
 const ECHO: EtcdCalls = {
   streams: {
     "test.Echo/Most": stream({
@@ -112,7 +111,7 @@ describe("answerGrpc", () => {
   it("ends a stream that requires a leader when there is none for long", async () => {
     const { call, answer, client } = begin("/test.Echo/Echo", { hasleader: "true" });
     answer();
-    // A client that has lost its node comes here before the others have elected, and it asks once.
+    // A client can fail over to this node before the election ends, and it does not retry.
     await client.clock.pass(2_500);
     assert.equal(call.end, null);
     Object.assign(client.node, { leader: { id: 1, address: null } });

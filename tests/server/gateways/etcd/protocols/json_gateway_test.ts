@@ -1,4 +1,3 @@
-/** etcd's API as curl and Patroni ask for it, with calls that need no cluster. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { InvalidRequestError } from "../../../../../src/base/errors.ts";
@@ -22,13 +21,13 @@ import {
 import { WatchRequest, WatchResponse } from "../../../../../src/core/wire/etcd/watch_messages.ts";
 import { Http1Peer, post } from "../../http/http1_peer.ts";
 
-/** A gateway that puts without a store, and a client of it. */
+/** A gateway with stubbed calls and no store, plus an HTTP client. */
 class Gateway {
   readonly peer = new Http1Peer((exchange) => handleHttp(exchange, this.#answering));
   readonly stopping = new Stopping();
-  /** What the watch has heard. */
+  /** The events that the watch handler has received. */
   readonly events: string[] = [];
-  /** The other side of the watch. */
+  /** The response stream of the open watch. */
   responses: ResponseStream<WatchResponse> | null = null;
   readonly node: { leader: unknown } = { leader: { id: 1, address: null } };
   readonly raft = { isFull: false, deviates: false };
@@ -83,7 +82,7 @@ class Gateway {
     metrics: () => Promise.resolve({ status: 200, contentType: "text/plain", body: "up 1\n" }),
   };
 
-  /** Posts to a path, or asks for it where there is no body; returns status and body. */
+  /** Sends a POST, or a GET if there is no body. Returns the status and body. */
   async ask(path: string, body?: string, headers = ""): Promise<string> {
     const text = body === undefined
       ? `GET ${path} HTTP/1.1\r\nHost: node\r\n${headers}\r\n`
@@ -99,7 +98,7 @@ class Gateway {
     );
   }
 
-  /** What has come since: a status, if any, and the body. */
+  /** Returns the output since the last call: the status, if any, and the body. */
   async heard(): Promise<string> {
     await this.peer.clock.settle();
     return this.peer.heard().replace(/^HTTP\/1.1 (\d+).*?\r\n\r\n/s, "$1 ");
@@ -181,7 +180,7 @@ describe("answerHttp", () => {
     gateway.raft.isFull = true;
     assert.match(await gateway.ask("/readyz"), /^503 .*etcdserver: no leader\n/s);
     assert.equal(await gateway.ask("/livez"), "200 ok\n");
-    // What Kubernetes asks of an etcd, as kubeadm sets it up.
+    // kubeadm configures this probe for etcd.
     const probe = "/health?exclude=NOSPACE&serializable=true";
     assert.equal(await gateway.ask(probe), '200 {"health":"true","reason":""}');
   });

@@ -1,4 +1,3 @@
-/** The health service of gRPC, at a node that has a leader or none. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { HEALTH_CALLS } from "../../../../../src/server/gateways/etcd/services/health_service.ts";

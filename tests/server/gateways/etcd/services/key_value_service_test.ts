@@ -1,4 +1,3 @@
-/** The service KV of etcd's API: whether it answers what an etcd does. */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -36,7 +35,7 @@ const SERVICE = new URL(
 );
 const STORY = new URL("../../../../testdata/etcd/keys.txt", import.meta.url);
 
-/** A copy of the service's source, with one line more in `checkPut` and in `checkRange`. */
+/** Loads a copy of the service whose `checkPut` and `checkRange` deny the key "secret". */
 async function serviceWithRule(): Promise<EtcdCalls> {
   const rule =
     'if (String.fromCharCode(...$1.key) === "secret") throw etcdError("permissionDenied");';
@@ -125,7 +124,7 @@ describe("KV", () => {
       success: [{ requestPut: { key } }],
     });
     const answer = reply.run(client, decodeMessage(TxnRequest, create));
-    // It has to end, or the call would never be counted as over.
+    // The call must fail. Otherwise it would never be counted as finished.
     const ended = assert.rejects(answer, EtcdError);
     reply.abort();
     held.shift()!();
@@ -135,7 +134,7 @@ describe("KV", () => {
   });
 
   it("reads all from a key on where an end without a byte was sent", () => {
-    // As libraries for Node do, and etcd understands it.
+    // Node client libraries send an empty range end, and etcd accepts it.
     const endOf = (...end: number[]) =>
       rangeOf(decodeMessage(RangeRequest, Uint8Array.of(0x0a, 1, 97, ...end))).keys.end;
     assert.deepEqual([endOf(), endOf(0x12, 0)], [new Uint8Array(0), new Uint8Array(1)]);

@@ -1,4 +1,3 @@
-/** The service Lease of etcd's API, on the leases of a store. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PromisedReply } from "../../../../../src/server/gateways/etcd/protocols/promised_reply.ts";
@@ -12,7 +11,7 @@ import { StoreClient, TestResponses } from "../store_client.ts";
 class LeaseWorld {
   readonly client = new StoreClient();
 
-  /** What a call is answered, without the header: or its error. */
+  /** Returns the response without its header, or the error message. */
   async call(name: string, request: object): Promise<unknown> {
     const call = LEASE_CALLS.unary![`etcdserverpb.Lease/Lease${name}`]!;
     try {
@@ -26,7 +25,7 @@ class LeaseWorld {
     }
   }
 
-  /** Keeps leases alive by one stream, and says which had how many seconds. */
+  /** Renews the leases over one stream, and returns the id and TTL of each. */
   async keepAlive(...ids: bigint[]): Promise<string[]> {
     const responses = new TestResponses<LeaseKeepAliveResponse>();
     const stream = LEASE_CALLS.streams!["etcdserverpb.Lease/LeaseKeepAlive"]!
@@ -48,7 +47,7 @@ describe("etcd's service Lease", () => {
     assert.equal(await grant(60, -7n), "lease already exists");
     assert.equal(await grant(9_000_000_001), "too large lease TTL");
     assert.deepEqual(await grant(60, 16n), { id: 16n, ttl: 60 });
-    // The next lease would have the index 15, then 16, which is taken: so it gets another one.
+    // The next default ids are 15 and 16. Id 16 is taken, so that lease gets another id.
     assert.deepEqual(await grant(9), { id: 15n, ttl: 9 });
     assert.deepEqual(await grant(9), { id: 17n, ttl: 9 });
     const ids = [11n, 15n, 17n, -7n, 16n].map((id) => ({ id }));

@@ -1,4 +1,3 @@
-/** The services Lock and Election of etcd's API, beside clients that keep the queue themselves. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ResponseStream, Wait } from "../../../../../src/server/gateways/etcd/etcd_calls.ts";
@@ -19,10 +18,8 @@ import { plainPut } from "../../../../kit/plain_put.ts";
 
 const UNARY = { ...LOCK_CALLS.unary, ...ELECTION_CALLS.unary };
 
-/** Clients that call the services, and one that puts keys. */
 class TurnsWorld {
   readonly client = new StoreClient();
-  /** What has happened since one looked. */
   #events: string[] = [];
 
   async grant(): Promise<Index> {
@@ -31,7 +28,7 @@ class TurnsWorld {
     return granted.lease.id;
   }
 
-  /** Calls, and notes the answer. */
+  /** Starts a call and records its outcome as an event. */
   call(name: string, path: string, request: object): Wait {
     const stop = new PromisedReply(UNARY[path]!);
     const answer = stop.run(this.client, request);
@@ -69,7 +66,7 @@ describe("Lock", () => {
     assert.deepEqual(await world.happened(), [`first ${keys[0]}`]);
     await world.client.command(world.put(keys[1]!, leases[1]));
     world.lock("third", leases[2]);
-    // Whoever has a place keeps it.
+    // Locking again with the same lease keeps the queue position.
     world.lock("first again", leases[0]);
     assert.deepEqual(await world.happened(), [`first again ${keys[0]}`]);
     world.call("unlocked", "v3lockpb.Lock/Unlock", { key: bytes(keys[0]!) });
@@ -172,7 +169,7 @@ describe("Election", () => {
     const never = { ...leader, rev: -1 };
     world.call("never", "v3electionpb.Election/Proclaim", { leader: never, value: bytes("a6") });
     assert.deepEqual(await world.happened(), ["never: election: not leader"]);
-    // Who has lost the lease has lost the place.
+    // A leader that has lost its lease has also lost the leadership.
     const ended = { ...leader, lease: 99n };
     world.call("ended", "v3electionpb.Election/Proclaim", { leader: ended, value: bytes("a7") });
     assert.deepEqual(await world.happened(), ["ended: election: not leader"]);

@@ -1,4 +1,3 @@
-/** The call RangeStream of etcd's API, on the keys of a store. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { EtcdError } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
@@ -19,7 +18,7 @@ import { StoreClient, TestResponses } from "../store_client.ts";
 
 const KEYS = Array.from({ length: 2.5 * LIST_ITEMS_MAX }, (_, i) => `k${10_000 + i}`);
 
-/** A call for all of these keys, whose client reads a part and then no more until it is told. */
+/** A call for all `KEYS`. Its client stops reading after each message until it is resumed. */
 class Reader extends TestResponses<RangeStreamResponse> {
   readonly client = new StoreClient();
   readonly stream = etcdCalls.streams!["etcdserverpb.KV/RangeStream"]!.open(this.client, this);
@@ -39,7 +38,7 @@ class Reader extends TestResponses<RangeStreamResponse> {
     this.takesMore = false;
   }
 
-  /** Reads to the end; returns the number of keys in each part, and what else that has. */
+  /** Reads to the end. Returns the key count and the other fields of each message. */
   async readAll(): Promise<object[]> {
     while (this.finished === undefined) {
       this.takesMore = true;

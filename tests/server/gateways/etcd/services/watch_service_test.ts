@@ -1,4 +1,3 @@
-/** The service Watch of etcd's API, on the watches of a store. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -46,19 +45,19 @@ const NO_REQUEST = {
 const A_TO_C = { key: bytes("a"), rangeEnd: bytes("c") };
 const EVERYTHING = { rangeEnd: new Uint8Array(1) };
 
-/** `+a=1 v2 (was 0)` or `-a`, as of the last changes. */
+/** Formats a put as `+a=1 was 0@12` and a delete as `-a@12`, where 12 is the revision. */
 function nameOf({ type, kv, prevKv }: Sendable<Event>): string {
   const before = prevKv === undefined ? "" : ` was ${textOf(prevKv.value!).slice(0, 3)}`;
   const now = type === "PUT" ? `+${textOf(kv!.key!)}=${textOf(kv!.value!).slice(0, 3)}` : "";
   return `${now || `-${textOf(kv!.key!)}`}${before}@${kv!.modRevision}`;
 }
 
-/** `WATCH REVISION:EVENTS` of each message. */
+/** Formats each message as `WATCH_ID REVISION:EVENT_COUNT`. */
 function countEvents(sent: readonly string[]): string[] {
   return sent.map((text) => `${/^\S+ \d+/.exec(text)}:${text.split("@").length - 1}`);
 }
 
-/** One stream, and what was sent on it since one looked: `WATCH REVISION what`. */
+/** One watch stream. Methods return the new messages as `WATCH_ID REVISION DETAILS`. */
 class WatchStreamWorld {
   readonly client = new StoreClient();
   readonly responses = new TestResponses<WatchResponse>();
@@ -84,7 +83,7 @@ class WatchStreamWorld {
     this.#stream.cancelled();
   }
 
-  /** The client has read everything. */
+  /** Simulates that the client has read everything. */
   drain(): void {
     this.responses.takesMore = true;
     this.#stream.drained();
@@ -235,7 +234,7 @@ describe("Watch", () => {
       "1 19:0",
       "1 18:8",
     ]);
-    // So too where it is up to date, and the node applies many changes at once.
+    // The limit also applies if the watch is caught up and the node applies a large batch.
     world.client.replica.apply(...sizes.map((size) => put("a", "x".repeat(size))));
     const told = countEvents(await world.sent()).filter((text) => text.startsWith("0"));
     assert.deepEqual(told.map((text) => text.split(":")[1]), ["3", "1", "1", "1", "1", "1"]);
@@ -257,7 +256,7 @@ describe("Watch", () => {
   it("tells what is new without waiting for another change", async () => {
     const world = new WatchStreamWorld();
     await world.create(A_TO_C);
-    // So many at once that the node tells of them in slices; the others have nothing for this one.
+    // The node delivers this batch in slices, and only the first slice matches the watch.
     world.client.replica.apply(put("a", "1"), ...Array.from({ length: 2_000 }, () => put("x")));
     assert.deepEqual(await world.sent(), ["0 11 +a=1@11"]);
   });
@@ -282,7 +281,7 @@ describe("Watch", () => {
     others.free();
     assert.deepEqual(countEvents(await world.create(past)), ["1 16:0", "1 15:5"]);
     assert.ok(isFree());
-    // Its client stops reading with this message.
+    // The client stops reading after the first message with events.
     world.responses.send = (response, events) => {
       world.responses.sent.push({ ...response, ...events?.value });
       world.responses.takesMore = events === undefined;
@@ -300,7 +299,7 @@ describe("Watch", () => {
   it("has in memory once what many are told at the same time", async () => {
     const client = new StoreClient();
     for (let i = 0; i < 1_000; i += 1) await client.command(put(`a${i}`, "x".repeat(1_024)));
-    /** The bytes that wait for so many readers, each of which gets everything. */
+    /** Returns the bytes buffered for `count` watchers that each receive all events. */
     const heldBytes = async (count: number): Promise<number> => {
       const waiting = new Set<ArrayBufferLike>();
       const told: number[] = [];
@@ -423,7 +422,7 @@ describe("Watch", () => {
     const world = new WatchStreamWorld();
     await world.write(put("x"));
     await world.create(A_TO_C);
-    // Its client has heard of revision 12 from a node that is further than this one.
+    // The client has seen revision 12 on a node that is ahead of this one.
     await world.create({ ...A_TO_C, startRevision: 13, progressNotify: true });
     assert.deepEqual(await world.pass(2_000), []);
     assert.deepEqual(await world.askProgress(), ["0 11"]);
