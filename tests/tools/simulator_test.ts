@@ -1,6 +1,6 @@
 /**
- * Whole clusters from seeds: each run has clients, crashes, partitions and failing disks, and must
- * keep every property. A seed that fails prints the command that repeats it.
+ * Simulates clusters with clients, crashes, partitions and failing disks. A failing seed prints the
+ * command that replays it.
  */
 import assert from "node:assert/strict";
 import { appendFileSync } from "node:fs";
@@ -17,23 +17,25 @@ import {
 import { drain } from "../kit/microtask_drain.ts";
 import { CLUSTER_MS, CLUSTER_SEEDS, seedsOf, WITNESS_SEEDS } from "../kit/slice.ts";
 
-/** Of runs that are compared with themselves. */
+/** The duration of the runs that check determinism. */
 const REPLAY_MS = 6_000;
 
-/** Runs must be real: clients work, in some seeds little, and things go wrong. */
+/** Minimum average activity, so that an idle simulation cannot pass. */
 const OPERATIONS_PER_SECOND_MIN = 5;
 const FAULTS_PER_SECOND_MIN = 1 / 2;
 
-/** All of them together take longer than one test may. */
+/** Seeds are split across tests to stay within the test timeout. */
 const SEEDS_PER_TEST = 100;
 
 const seedsMax = Number(process.env["SIMULATOR_SEEDS"] ?? Infinity);
 const seeds = seedsOf(CLUSTER_SEEDS).slice(0, seedsMax);
-/** A runtime that only has to show the same traces does so by the others. */
+/** A runtime that only compares traces (SIMULATOR_SEEDS is set) skips the witness seeds. */
 const witnessSeeds = seedsMax === Infinity ? seedsOf(WITNESS_SEEDS) : [];
 const traceFile = process.env["SIMULATOR_TRACE_FILE"];
 
-/** Bun and Node drain where Deno hops: that the gate finds their traces equal checks both. */
+/**
+ * Bun and Node drain microtasks and Deno uses hops, so comparing their traces checks both modes.
+ */
 describe("simulate", () => {
   for (const seed of seedsOf({ whole: 1, slice: 1 })) {
     const options = { seed, durationMs: REPLAY_MS };
@@ -84,7 +86,7 @@ async function keepsEveryProperty(seeds: readonly number[]): Promise<void> {
     faults += report.faults.length;
     assert.equal(report.undecidedKeys, 0, `seed ${seed} left keys undecided`);
   }
-  // A runtime that only has to show the same traces runs too few for that.
+  // A runtime that only compares traces runs too few seeds for these averages.
   if (seeds.length < CLUSTER_SEEDS.slice) return;
   const seconds = (seeds.length * CLUSTER_MS) / 1000;
   assert.ok(operations / seconds >= OPERATIONS_PER_SECOND_MIN, `${operations} in ${seconds} s`);

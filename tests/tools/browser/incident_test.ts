@@ -1,4 +1,3 @@
-/** The page of an incident. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Browser, Page } from "playwright-core";

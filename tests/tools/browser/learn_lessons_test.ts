@@ -11,7 +11,6 @@ function open(id: string): LearnSession {
   return new LearnSession(lesson, openTape(lesson.scenario));
 }
 
-/** Lets time pass until something is so. */
 function passUntil(session: LearnSession, isSo: () => boolean): void {
   for (let turn = 0; turn < 1_000 && !isSo(); turn++) session.advance(50);
   assert(isSo());

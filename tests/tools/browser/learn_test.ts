@@ -14,12 +14,12 @@ import { describeInBrowser, openPage, textOfPage } from "./kit/browser.ts";
 
 type Deed = "Kill" | "Start" | "Expire timer" | "Send command" | "Add as member" | "Remove member";
 
-/** Somebody at the page, with a mouse or with a keyboard. */
+/** Operates the page with either the mouse or the keyboard. */
 interface Hand {
-  /** Chooses a node and does something to it. */
+  /** Selects a node and performs the action on it. */
   readonly does: (node: number, what: Deed) => Promise<void>;
   readonly heals: () => Promise<void>;
-  /** Lets three seconds pass, by the line over all the time there is. */
+  /** Advances the time slider by three seconds. */
   readonly waits: () => Promise<void>;
   readonly opens: (link: Locator) => Promise<void>;
 }
@@ -77,7 +77,7 @@ async function leaderOn(page: Page): Promise<number> {
   return Number(/Node (\d) is the leader/.exec(await state.innerText())?.[1]);
 }
 
-/** What solves each lesson, given time. */
+/** The steps that solve each lesson once enough time has passed. */
 const solutions: Readonly<Record<string, (hand: Hand, page: Page) => Promise<void>>> = {
   elect: (hand) => hand.does(3, "Expire timer"),
   async minority(hand) {
@@ -121,7 +121,7 @@ async function solveAll(page: Page, hand: Hand): Promise<void> {
   }
 }
 
-/** What was copied last, as somebody would paste it. */
+/** Reads the clipboard by pasting into a text area. */
 async function pasted(page: Page): Promise<string> {
   await page.evaluate("document.body.appendChild(document.createElement('textarea')).focus()");
   await page.keyboard.press("Control+V");
@@ -158,7 +158,7 @@ describeInBrowser("learn", (test) => {
     await page.keyboard.down("c");
     await page.getByText('Node 1 appends "x=1"').waitFor();
     assert.equal(await page.getByText("Node 1 appends").count(), 1);
-    // So many that the logs are wider than the page.
+    // Send enough commands to make the logs wider than the page.
     for (let sent = 1; sent < 20; sent++) await page.keyboard.press("c");
     assert.equal(await page.locator(".line line").count(), 2);
     const time = page.getByRole("slider");
@@ -246,7 +246,7 @@ describeInBrowser("learn", (test) => {
     await page.goto(address.slice(0, -1));
     await page.getByRole("alert").filter({ hasText: "This link is incomplete" }).waitFor();
 
-    // The page compares what the world does here with what it did elsewhere.
+    // The page shows an alert if its replay differs from the run that produced the link.
     await page.goto(`${pathToFileURL(path).href}#free/${sharedText}`);
     await page.getByRole("heading", { name: "Can you break it?" }).waitFor();
     assert.equal(await page.getByRole("alert").count(), 0);

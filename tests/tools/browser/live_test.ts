@@ -21,7 +21,7 @@ interface Places {
   readonly outOfSight: readonly string[];
 }
 
-/** In the page: where the picture is and what is above it, and which nodes are out of sight. */
+/** Runs in the page. Returns the bounds of the drawing and headers, and any off-screen nodes. */
 const PLACES = `({
   fixed: [".top", "h1", ".headline p", ".cluster h2", ".drawing"]
     .map((name) => document.querySelector(name).getBoundingClientRect().toJSON()),
@@ -31,15 +31,15 @@ const PLACES = `({
   }).map((node) => node.ariaLabel),
 })`;
 
-/** A desk, a telephone, what a browser leaves of a desk, and a telephone on its side. */
+/** A desktop, a phone, a short desktop window, and a phone in landscape. */
 const windows = [[1280, 720], [360, 560], [1280, 560], [740, 340]] as const;
 
-/** The leader dies, then a follower, then the quorum: each with the headline that follows. */
+/** Fails the leader, then a follower, then the quorum. Yields each expected headline. */
 function* deaths(cluster: PaperCluster): Generator<RegExp> {
   cluster.silence([2]);
   cluster.elect(null);
   yield /Election in progress/;
-  // It stands at the foot of the picture.
+  // Node 3 is at the bottom of the drawing.
   cluster.elect(3);
   yield /Node.3 is the leader, but node.2 is down/;
   const isLarge = cluster.ids.length > 3;

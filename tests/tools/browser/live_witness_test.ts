@@ -1,4 +1,3 @@
-/** What the live page makes of a cluster with a witness. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";

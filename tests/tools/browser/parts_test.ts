@@ -4,7 +4,7 @@ import { assertOpenToAll } from "./kit/accessibility.ts";
 import { describeInBrowser, openPage } from "./kit/browser.ts";
 
 describeInBrowser("the drawings", (test) => {
-  // Every state takes half a minute: these two have most of what there is.
+  // Checking all samples takes half a minute. These two cover most of the elements.
   for (const fragment of ["election", "split"]) {
     test(`are open to all: ${fragment}`, async (browser) => {
       const { page, close } = await openPage(browser, "samples", { fragment });
@@ -30,7 +30,7 @@ describeInBrowser("the drawings", (test) => {
     for (const isMoving of [true, false]) {
       const options = { fragment: "healthy~", isMoving };
       const { page, close } = await openPage(browser, "samples", options);
-      // A mark that moves rests for a part of each second.
+      // An animated message pauses during each second, so observe it over many frames.
       const places = `new Promise((resolve) => {
         const mark = document.querySelector(".flight");
         const seen = new Set();

@@ -10,14 +10,13 @@ import { unicodeCharacter } from "../../kit/unicode_text.ts";
 
 const five: Scenario = { seed: 7, voters: 5, spares: 1, before: [], startMs: 0 };
 
-/** The node that leads, by the picture. */
 function leaderOf(tape: Tape): number {
   const leader = tape.facts().picture.nodes.find(({ role }) => role === "leader");
   assert(leader !== undefined, `nobody leads at ${tape.nowMs}`);
   return leader.id;
 }
 
-/** To whom something is done; 0 for whoever leads. */
+/** The target of an action. 0 means the current leader. */
 const node = fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 6 }));
 const deed: fc.Arbitrary<Action> = fc.oneof(
   fc.record({ type: fc.constantFrom("kill", "restart", "restart", "isolate", "expire"), node }),
@@ -27,13 +26,13 @@ const deed: fc.Arbitrary<Action> = fc.oneof(
   fc.record({ type: fc.constant("slow"), node, factor: fc.integer({ min: 1, max: 8 }) }),
   fc.constant({ type: "heal" }),
 );
-/** How long after the last thing it is done, or how long before. */
+/** The time since the previous action. A negative value seeks backwards. */
 const delayMs = fc.oneof(
   { weight: 5, arbitrary: fc.nat(3_000) },
   { weight: 1, arbitrary: fc.integer({ min: -4_000, max: -1 }) },
 );
 
-/** Does it to whom it is meant for. */
+/** Performs the action, after resolving target 0 to the leader. */
 function act(tape: Tape, action: Action): void {
   if (!("node" in action) || action.node > 0) return tape.act(action);
   const leader = tape.facts().picture.nodes.find(({ role }) => role === "leader");
@@ -101,7 +100,7 @@ describe("tape", () => {
       seen.push(JSON.stringify(tape.facts()));
     }
     const again = openTape(five);
-    // The last moment was reached by the clock, without anything that happened.
+    // Skip the final state: `seek` reached it between two events, so no step lands on it.
     while (seen.length > 1) {
       assert.equal(JSON.stringify(again.facts()), seen.pop());
       again.step(1);

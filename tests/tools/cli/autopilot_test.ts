@@ -1,4 +1,4 @@
-/** What operators and clients meet in a cluster whose nodes find each other. */
+/** CLI tests for clusters that use discovery and automatic replacement. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -33,7 +33,7 @@ class Fleet extends LineWorld {
     this.endpoints = ["m1:7238", "m2:7238", "m3:7238"];
   }
 
-  /** So many machines, of which the first leads. */
+  /** Starts `count` machines and makes node 1 the leader. */
   static async of(count: number, flags = ""): Promise<Fleet> {
     const fleet = new Fleet();
     fleet.flags = flags;
@@ -57,7 +57,7 @@ class Fleet extends LineWorld {
     this.#machines.get(number)!.crash("kill");
   }
 
-  /** Sends SIGTERM to these at once, which end with 0; returns the log that all nodes share. */
+  /** Sends SIGTERM to these nodes together, expects exit code 0, and returns all nodes' logs. */
   async stop(...numbers: number[]): Promise<string> {
     const lines = numbers.map((number) => this.lines.get(number)!);
     for (const { host } of lines) host.signal("SIGTERM");
@@ -168,7 +168,7 @@ describe("raft start --leave-on-stop", () => {
     const flags = `--listen ${nodeAddress(2)} --insecure --join ${nodeAddress(1)} --leave-on-stop`;
     const second = world.start(`start --id 2 ${flags}`, world.world.addMachine("node-2"));
     await world.document("wait healthy --voters 2 -t 20s");
-    // It waits for a client that hangs, and hears of its removal meanwhile.
+    // A paused client delays the shutdown, so the node learns of its removal while stopping.
     const slow = world.start(`status --watch -e ${nodeAddress(2)}`);
     await world.pass(500);
     slow.machine.runtime!.process.pause();

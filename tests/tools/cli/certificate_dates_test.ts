@@ -1,4 +1,3 @@
-/** Nodes and clients whose certificates are not valid by their clocks, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type CertificateFacts, NetworkError } from "../../../src/base/runtime/runtime.ts";
@@ -6,13 +5,13 @@ import { LineWorld } from "./line_world.ts";
 
 const MINUTE_MS = 60_000;
 
-/** From when to when, in minutes from the start of the line. */
+/** A validity period, in minutes relative to the start of the command. */
 type Span = readonly [number, number];
 const VALID: Span = [-9, 999];
 const EARLY: Span = [3, 999];
 const LATE: Span = [-9, -1];
 
-/** What the files say; a test changes it. */
+/** The contents of the certificate files. A test may change them while the command runs. */
 interface Files {
   name?: string;
   own?: Span;
@@ -22,7 +21,7 @@ interface Files {
 
 const START = "start --id 1 --listen node-1:7238 --bootstrap --ready-file ready";
 
-/** Runs a line on a machine with such files. */
+/** Starts a command on a machine that has these certificate files. */
 async function running(line: string, files: Files) {
   const world = new LineWorld(1, { nodeCount: 0 });
   world.endpoints = ["node-1:7238"];

@@ -32,7 +32,7 @@ function bytesOf(text: BytesOrText): Bytes {
   return typeof text === "string" ? new TextEncoder().encode(text) : text.slice();
 }
 
-/** A membership of these voters, the first of which leads. */
+/** Returns a membership of these voters. The first one is the leader. */
 export function membershipOf(...ids: number[]): Membership {
   return {
     clusterName: "raft",
@@ -50,29 +50,27 @@ export function membershipOf(...ids: number[]): Membership {
   };
 }
 
-/** A key-value store in memory, which remembers how it was asked. */
+/** An in-memory key-value store that records the calls it receives. */
 export class FakeCluster implements Cluster {
   readonly items = new Map<string, KvItem>();
   readonly asked: { readonly name: string; readonly options: unknown }[] = [];
   /** Thrown by every call, if set. */
   error: Error | null = null;
-  /** Called in front of every call, with how many came before. */
+  /** Runs before every call and receives the number of earlier calls. */
   onAsk: (count: number) => void = () => {};
   statuses: MemberStatus[] = [statusOf({ nodeId: 1, role: "leader" })];
   isClosed = false;
-  /** What is seen of the nodes, and how many requests they owe an answer. */
+  /** The last observed state of each node. */
   observations: readonly EndpointObservation[] = [];
   requestCounts = { open: 0, settled: 0 };
-  /** What node 1 remembers. */
+  /** The event history of node 1. */
   told: WireEvent[] = [];
-  /** What the leader says of the members: three voters on this machine, 1 leads. */
   membership: Membership = membershipOf(1, 2, 3);
-  /** Thrown by what changes members or leadership, or takes a snapshot, if set. */
+  /** Thrown by membership changes, leadership transfers and snapshot calls, if set. */
   adminError: Error | null = null;
   revision = 10;
-  /** Leases, transactions and what was, with the keys of them: a store of their own. */
+  /** A real store for leases, transactions and history. Its keys are separate from `items`. */
   readonly leases = new StoreProposer();
-  /** What watches are told. */
   readonly watches = new FakeWatches(() => this.items.values());
   readonly #storeClient = new KeyValueClient(this.leases);
   readonly keyValue: KeyValueAccess = {
@@ -150,7 +148,7 @@ export class FakeCluster implements Cluster {
       const keys = [...this.items.keys()]
         .filter((key) => key.startsWith(textOf(prefix ?? "")) && key > after)
         .sort((a, b) => (a < b ? -1 : 1));
-      // A page is small, so that going on to the next one is tested.
+      // Pages are small so that tests exercise pagination.
       const page = keys.slice(0, Math.min(options?.limit || 2, 2));
       const items = page.map((key) => this.items.get(key)!);
       const more = page.length < keys.length;
@@ -165,7 +163,7 @@ export class FakeCluster implements Cluster {
     Object.assign(this, state);
   }
 
-  /** A state machine that answers with what it is given. */
+  /** Echoes the command as its result, unless the command raises the revision. */
   propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
     if (tagOfKvCommand(command) === Command_Which.RAISE_REVISION) {
       return this.leases.propose(command, options) as Promise<ProposeOutcome>;
@@ -184,7 +182,7 @@ export class FakeCluster implements Cluster {
   ): Promise<EventsResponse> {
     this.#ask("events", { after });
     const events = this.told.filter(({ number }) => number > after);
-    // Nothing happens any more.
+    // No further events occur, so the long poll never returns.
     if (events.length === 0 && waitMs > 0) return new Promise(() => {});
     return Promise.resolve({ type: "eventsAnswer", requestId: 0, nodeId: 1, events });
   }
@@ -194,7 +192,7 @@ export class FakeCluster implements Cluster {
     return Promise.resolve(this.statuses);
   }
 
-  /** Nobody is anywhere else than where all are asked. */
+  /** Only the addresses in `statuses` are reachable. */
   async status({ endpoint }: { readonly endpoint?: string } = {}): Promise<NodeStatus> {
     this.#ask("status", { endpoint });
     const there = this.statuses.find(({ address }) => address === endpoint);

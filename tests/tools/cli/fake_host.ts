@@ -23,7 +23,6 @@ import { FileError } from "../../../src/base/runtime/runtime.ts";
 
 const decoder = new TextDecoder();
 
-/** Keeps what was written. */
 class FakeOutput implements OutputStream {
   isTerminal = false;
   columns = 80;
@@ -44,7 +43,7 @@ class FakeOutput implements OutputStream {
   }
 }
 
-/** Input that is known in advance. */
+/** Delivers `bytes` in chunks of 7 bytes. */
 export class FakeInput implements InputStream {
   isTerminal = false;
   isClosed = false;
@@ -62,7 +61,6 @@ export class FakeInput implements InputStream {
   }
 }
 
-/** Files in memory. */
 class FakeFiles implements UserFiles {
   readonly contents = new Map<string, Uint8Array>();
 
@@ -120,21 +118,21 @@ class FakeFiles implements UserFiles {
   }
 }
 
-/** A process that is not there. */
+/** An in-memory replacement for the host process. */
 export class FakeHost implements HostProcess {
   readonly pid = 4711;
   readonly hostname: string = "machine";
   readonly isAtTerminal = false;
   arguments: readonly string[] = [];
   environment: Record<string, string | undefined> = {};
-  /** How far the clock of the process was moved on. */
+  /** An offset that is added to the process clock. */
   aheadMs = 0;
   readonly ownCommand = ["raft"];
   readonly standardInput = new FakeInput();
   readonly standardOutput = new FakeOutput();
   readonly standardError = new FakeOutput();
   readonly files = new FakeFiles();
-  /** What importing each file gives. */
+  /** The result of importing each path. */
   readonly modules = new Map<string, () => Promise<Readonly<Record<string, unknown>>>>();
   readonly machine: HostResources = {
     diskSpace: () => Promise.resolve({ freeBytes: 50e9, totalBytes: 100e9 }),
@@ -142,9 +140,9 @@ export class FakeHost implements HostProcess {
     openFilesMax: () => Promise.resolve(65_536),
   };
   exitCode: number | null = null;
-  /** Whether the process was asked to end once its output is taken. */
+  /** True if the process was asked to exit after its output is flushed. */
   endsOnceWritten = false;
-  /** A real one would not be there any more. */
+  /** True after `exitNow`. A real process could no longer change its exit code. */
   #hasEnded = false;
   readonly #signals = new Map<SignalName, Set<() => void>>();
 
@@ -156,7 +154,7 @@ export class FakeHost implements HostProcess {
     return { residentBytes: 64 * 2 ** 20, cpuSeconds: 1.5 };
   }
 
-  /** What other programs answer. */
+  /** Tests replace this to fake an HTTP server. */
   requestHttp: HostProcess["requestHttp"] = () => {
     throw new Error("There is no other program in a unit test");
   };
@@ -186,12 +184,11 @@ export class FakeHost implements HostProcess {
     return () => callbacks.delete(callback);
   }
 
-  /** Delivers a signal. */
   signal(name: SignalName): void {
     for (const callback of this.#signals.get(name) ?? []) callback();
   }
 
-  /** Told that nobody reads the output any more. */
+  /** Callbacks to run when the reader closes the output. */
   readonly unread = new Set<() => void>();
 
   onReaderGone(callback: () => void): () => void {

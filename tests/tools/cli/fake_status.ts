@@ -4,13 +4,12 @@ import type { StatusResponse } from "../../../src/core/wire/messages/client_mess
 import { nodeStatusOf, type StatusMember } from "../../../src/core/wire/messages/node_status.ts";
 import { plainStatus } from "../../kit/plain_messages.ts";
 
-/** A member as a node lists it. */
 export function memberOf(id: number, fields: Partial<StatusMember> = {}): StatusMember {
   const address = `127.0.0.1:${7228 + 10 * id}`;
   return { id, address, voter: true, reachable: true, matchIndex: 0, version: "1.2.3", ...fields };
 }
 
-/** What a node says of itself; a cluster of one unless told. */
+/** Returns a node's status. The default is a single-node cluster. */
 export function statusOf(
   fields: Partial<StatusResponse> & Pick<StatusResponse, "nodeId" | "role">,
 ): MemberStatus {
@@ -35,7 +34,6 @@ export function statusOf(
   return { address, id: nodeId, nodeId, voter: true, ...answered };
 }
 
-/** A node that does not answer. */
 export function silentNode(nodeId: number): MemberStatus {
   const { address } = memberOf(nodeId);
   const error = new UnreachableError(`Cannot ask ${address}: connection refused`);

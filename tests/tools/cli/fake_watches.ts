@@ -8,29 +8,27 @@ import type { KvChange, KvItem, KvKeys } from "../../../src/core/wire/messages/k
 
 const toBytes = (text: string) => new TextEncoder().encode(text);
 
-/** A change as a test writes it: `1042 put key value`, `1043 delete key`. */
+/** Parses a change such as `1042 put key value` or `1043 delete key`. */
 export function changeOf(line: string): KvChange {
   const [revision, op, key = "", value = ""] = line.split(" ");
   const entry = { key: toBytes(key), value: toBytes(value), createRevision: 1, version: 1 };
   return { ...entry, op: op as "put", revision: Number(revision), leaseId: 0, previous: null };
 }
 
-/** Watches that a test tells by hand. */
+/** Watches whose changes are delivered by the test. */
 export class FakeWatches {
-  /** Who reads, and what was asked for. */
+  /** The reader and the options of each opened watch. */
   readonly asked: { readonly reader: WatchReader; readonly options: WatchOptions }[] = [];
-  /** Called for each watch that begins; nobody tells any unless a test does. */
+  /** Runs for each new watch. By default, the watch is refused. */
   onWatch: (reader: WatchReader) => void = (reader) => {
     reader.failed(new RefusedError("Cannot watch until every node is upgraded", []));
   };
   readonly #items: () => Iterable<KvItem>;
 
-  /** Watches of a store that has these items. */
   constructor(items: () => Iterable<KvItem>) {
     this.#items = items;
   }
 
-  /** Begins a watch. */
   open(keys: KvKeys, options: WatchOptions = {}): KeyValueWatch {
     const processHold = { enter: () => {}, leave: () => {} } as ProcessHold;
     return new KeyValueWatch(
@@ -52,7 +50,7 @@ export class FakeWatches {
     );
   }
 
-  /** Tells a watch these changes, and that all up to `revision` was told. */
+  /** Delivers these changes to a watch and marks it as current up to `revision`. */
   static tell(reader: WatchReader, revision: number, ...lines: readonly string[]): void {
     const changes = lines.map(changeOf);
     reader.told(encodeKvResult({ type: "changes", revision, changes }) as Uint8Array<ArrayBuffer>);

@@ -1,4 +1,4 @@
-/** What people type in their first minutes, and in their first cron job. */
+/** Tests what new users typically type in a terminal or a cron job. */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

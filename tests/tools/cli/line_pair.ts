@@ -1,7 +1,6 @@
 import type { HelperPipe } from "../../../src/base/runtime/process.ts";
 import type { SimulatedProcess } from "../../../src/tools/simulator/world/simulated_process.ts";
 
-/** One end of a line between two processes of a simulated world. */
 class LineEnd implements HelperPipe {
   readonly #owner: SimulatedProcess;
   readonly #arrived: Uint8Array[] = [];
@@ -31,7 +30,7 @@ class LineEnd implements HelperPipe {
     }
   }
 
-  /** Takes bytes, or the end, once its process runs. */
+  /** Queues a chunk, or null for end of stream, when the owning process next runs. */
   #receive(chunk: Uint8Array | null): void {
     this.#owner.schedule(() => {
       if (chunk === null) this.#isOver = true;
@@ -41,7 +40,7 @@ class LineEnd implements HelperPipe {
   }
 }
 
-/** A line between a guard and its partner, which ends with either of the two. */
+/** A simulated pipe between a guard and its partner process. It closes if either one crashes. */
 export class LinePair {
   readonly first: HelperPipe;
   readonly second: HelperPipe;

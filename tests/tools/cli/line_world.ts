@@ -1,6 +1,6 @@
 /**
- * Command lines against a cluster of whole nodes, all of it on virtual time: what a line says after
- * which time, and what becomes of the programs that it runs, is exact.
+ * Runs CLI commands against a simulated cluster on virtual time, so that tests can assert exact
+ * timings.
  *
  * @example
  * ```ts ignore
@@ -37,19 +37,18 @@ import { FakeHost } from "./fake_host.ts";
 import { LinePair } from "./line_pair.ts";
 import { loadedCatalogue } from "./loaded_catalogue.ts";
 
-/** The exit code of a program that a signal has ended. */
+/** The exit code of a program that is killed by each signal. */
 const codes: Partial<Record<SignalName, number>> = { SIGKILL: 137, SIGTERM: 143 };
 
-/** A program behind `--`, which works until a signal or the test ends it. */
+/** A fake child program (the command after `--`). It runs until a signal or the test ends it. */
 export class Program implements ProcessGroup {
   readonly id: string;
   readonly ended: Promise<number>;
   readonly environment: GroupOptions["environment"];
-  /** What it has heard, and when. */
   readonly heard: { readonly signal: SignalName; readonly atMs: number }[] = [];
   readonly startedAtMs: number;
   endedAtMs = Infinity;
-  /** Whether it takes no signals. */
+  /** If true, signals do not reach the program. */
   isOfOtherUser = false;
   readonly #world: LineWorld;
   #end: (code: number) => void = () => {};
@@ -78,17 +77,15 @@ export class Program implements ProcessGroup {
     return this.isAlive() && this.isOfOtherUser ? [{ pid: 77, name: "sudo" }] : [];
   }
 
-  /** It ends by itself. */
   end(code: number): void {
     this.endedAtMs = this.#world.nowMs;
     this.#end(code);
   }
 }
 
-/** A process of the world. */
 class VirtualHost extends FakeHost {
   override readonly hostname: string;
-  /** Resolves where it ends at once. */
+  /** Resolves if the process calls `exitNow`. */
   readonly endedAtOnce: Promise<number>;
   readonly #world: LineWorld;
   readonly #runtime: SimulatedRuntime;
@@ -145,7 +142,6 @@ class VirtualHost extends FakeHost {
   }
 }
 
-/** How a command line ended, and what it printed. */
 export interface RanLine {
   readonly exit: number;
   readonly output: string;
@@ -160,22 +156,19 @@ export function textOf({ exit, output, errors }: RanLine, expectedExit: number):
   return output + errors;
 }
 
-/** A command line on a machine of its own. */
 export interface RunningLine {
   readonly host: FakeHost;
   readonly machine: SimulatedMachine;
   readonly ended: Promise<RanLine>;
 }
 
-/** Nodes, and machines on which commands are typed. */
 export class LineWorld extends ClusterWorld {
-  /** Everything that lines have run, in order. */
+  /** The child programs that commands have started, oldest first. */
   readonly programs: Program[] = [];
-  /** Whether programs go on when they are asked to end. */
   isDeaf = false;
-  /** Whom lines ask: the nodes of the cluster unless told otherwise. */
+  /** The endpoints that commands use. The default is all nodes. */
   endpoints: readonly string[] = this.cluster.addresses;
-  /** What else lines find in their environment. */
+  /** Additional environment variables for commands. */
   environment: Readonly<Record<string, string>> = {};
   #lineCount = 0;
 
@@ -183,12 +176,12 @@ export class LineWorld extends ClusterWorld {
     super(seed, { nodeCount: 3, ...options });
   }
 
-  /** Resolves once every node has met the others, and one leads. */
+  /** Resolves when the cluster has formed and has a leader. */
   async formed(): Promise<void> {
     await this.until(() => this.cluster.hasFormed && this.cluster.leader !== null, "a cluster");
   }
 
-  /** Starts a command line that knows all nodes, on a machine of its own unless told otherwise. */
+  /** Starts a command, by default on a new machine. */
   start(line: string | readonly string[], machine = this.#newMachine()): RunningLine {
     const runtime = machine.boot();
     const host = new VirtualHost(this, machine);
@@ -205,7 +198,7 @@ export class LineWorld extends ClusterWorld {
     const words = typeof line === "string" ? line.split(" ") : line;
     const ran = session.run(words, { print: true }).then(({ exit }) => exit);
     const ended = Promise.race([ran, host.endedAtOnce]).then((exit) => {
-      // As the system does it for who has ended: nothing of it is left on the network.
+      // Close the connections of the exited process, as the operating system would.
       runtime.process.crash("kill");
       const { standardOutput: { text: output }, standardError: { text: errors } } = host;
       return { exit, output, errors, tookMs: this.nowMs - startMs };
@@ -218,12 +211,10 @@ export class LineWorld extends ClusterWorld {
     return this.world.addMachine(`line-${this.#lineCount}`);
   }
 
-  /** How a line ends. */
   outcome({ ended }: RunningLine): Promise<RanLine> {
     return this.result(ended);
   }
 
-  /** Runs a command line to its end. */
   run(line: string | readonly string[]): Promise<RanLine> {
     return this.outcome(this.start(line));
   }
@@ -241,7 +232,7 @@ export class LineWorld extends ClusterWorld {
     return JSON.parse(output);
   }
 
-  /** Has nothing pass between a line and the cluster any more. */
+  /** Partitions the command's machine from all nodes. */
   cutOff({ machine }: RunningLine): void {
     const nodes = this.cluster.nodes.map(({ id }) => machineName(id));
     this.world.network.cut({ from: [machine.name], to: nodes, bothWays: true });

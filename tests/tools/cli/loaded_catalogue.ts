@@ -1,4 +1,4 @@
-/** All commands, loaded in advance: a dynamic import takes real time, which no simulation awaits. */
+/** All commands, preloaded, because a simulation does not wait for a dynamic import. */
 import { catalogue } from "../../../src/tools/cli/catalogue.ts";
 import type { Catalogue } from "../../../src/tools/cli/command.ts";
 

@@ -1,5 +1,6 @@
 /**
- * What a command line loads before it does anything. This is most of what a short command takes.
+ * Checks which modules the CLI loads at startup, because loading dominates a short command's run
+ * time.
  */
 import { buildSync } from "esbuild";
 import assert from "node:assert/strict";
@@ -10,12 +11,12 @@ import { fileURLToPath } from "node:url";
 
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
 
-/** What every command line loads, and what those load besides that talk to a cluster. */
+/** Every command loads `always`. Commands that connect to a cluster load `connected`. */
 const program = ["src/tools/cli/main.ts", "src/base/runtime/shared/system_process.ts"];
 const always = ["cli.ts", ...program, "src/base/runtime/detect.ts"];
 const connected = [...always, "src/tools/cli/cluster_client.ts"];
 
-/** The parts that only nodes need, and the commands that run a node, or read or save files. */
+/** Modules that only nodes need. Commands that run a node or work on files may load them. */
 const nodeParts = new RegExp(
   "^src/[a-z]+/(?:consensus|driver|gateways|library|node|observability|simulator|testing|" +
     "storage(?!/directory/etcd_directory)|transport(?!/(?:backoff|certificate_expiry|credentials|" +
@@ -24,7 +25,6 @@ const nodeParts = new RegExp(
 const loadsNodeParts =
   /^incident|\b(?:backup|start|simulate|doctor|export|log|recover|rehearse|restore|snapshot)_command\.ts$/;
 
-/** The files of the commands. */
 const files = readdirSync(join(root, "src/tools/cli/commands"), {
   recursive: true,
   encoding: "utf8",
@@ -50,7 +50,7 @@ function importsOf(path: string): readonly string[] {
   return input.imports.filter(({ kind }) => kind !== "dynamic-import").map(({ path }) => path);
 }
 
-/** Files and packages that are loaded with these files. */
+/** These files and all their transitive static imports. */
 function closureOf(paths: readonly string[]): Set<string> {
   const found = new Set<string>();
   const visit = (path: string): void => {
@@ -62,12 +62,10 @@ function closureOf(paths: readonly string[]): Set<string> {
   return found;
 }
 
-/** The path of a file of commands. */
 function pathOf(file: string): string {
   return `src/tools/cli/commands/${file}`;
 }
 
-/** The paths that match, in their order. */
 function matching(paths: Iterable<string>, pattern: RegExp): string[] {
   return [...paths].filter((path) => pattern.test(path)).sort((a, b) => a < b ? -1 : 1);
 }

@@ -1,11 +1,11 @@
-/** A cluster that grows, changes its nodes and shrinks by command lines, while clients write. */
+/** Membership changes through the CLI while a client writes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { nodeAddress, NodeLines } from "./node_lines.ts";
 
-/** Adds one again and again; every time that was acknowledged counts. */
+/** A client that increments a key in a loop and counts the acknowledged increments. */
 class Counter {
   readonly #store: KeyValueClient;
   readonly #pause: () => Promise<void>;
@@ -28,7 +28,7 @@ class Counter {
     }
   }
 
-  /** Ends it, and compares what was acknowledged with what is there. */
+  /** Stops the client, and asserts that the stored value equals the acknowledged count. */
   async assertKept(world: NodeLines): Promise<void> {
     // The writes continue after the last change.
     await world.pass(100);
@@ -39,7 +39,7 @@ class Counter {
   }
 }
 
-/** As many nodes as ids, the first of which has founded the cluster. */
+/** Bootstraps a cluster on the first node and joins the others. */
 async function grown(seed: number, ids: readonly number[]): Promise<NodeLines> {
   const world = new NodeLines(seed);
   const [founder, ...others] = ids;
@@ -82,7 +82,7 @@ describe("a cluster whose members change", () => {
     await world.document("undrain 4");
     await world.document("wait member 4 voter");
 
-    // Its disk is lost; what was thought so comes back.
+    // Replace node 2 as if its disk were lost. Then restart it with its old disk.
     world.stopNode(2);
     await world.document(`member replace 2 5 ${nodeAddress(5)}`);
     join(world, 5);
@@ -100,7 +100,7 @@ describe("a cluster whose members change", () => {
     await world.document(`member remove ${id}`);
     await world.document(`wait member ${id} gone`);
     await world.until(() => !world.isUp(id), "the removed node to end");
-    // Its directory remembers: it asks nobody, and is told what to do.
+    // The data directory records the removal, so the node exits without contacting a peer.
     const { exit, errors } = await world.outcome(world.startNode(id));
     assert.equal(exit, 8);
     assert.match(errors, new RegExp(`Node ${id} was removed from cluster "blue"`));

@@ -1,18 +1,16 @@
 /**
- * Commands of a cluster in trouble: each ends with its deadline, to the millisecond, and says
- * truthfully what became of a write.
+ * During a fault, each command must meet its deadline and correctly report the outcome of a write.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import { LineWorld, type RanLine } from "./line_world.ts";
 
-/** A cluster that serves; its leader, and the others. */
 async function serving(seed: number) {
   const world = new LineWorld(seed);
   await world.formed();
   assert.equal((await world.run("put before value")).exit, 0);
-  // By some heartbeats a node knows how old its state is.
+  // A node needs a few heartbeats to learn how old its state is.
   await world.pass(1_000);
   const leader = world.cluster.leader!;
   return { world, leader, followers: world.cluster.nodes.filter((node) => node !== leader) };
@@ -26,7 +24,7 @@ function resume(nodes: readonly SimulatedNode[]): void {
   for (const { machine } of nodes) machine.runtime!.process.resume();
 }
 
-/** The error of a line that printed it as JSON, and nothing else. */
+/** Parses the JSON error, and asserts that standard output is empty. */
 function errorOf({ output, errors }: RanLine) {
   assert.equal(output, "");
   return JSON.parse(errors).error;
@@ -98,7 +96,7 @@ describe("a write in the log of a leader", () => {
     assert.doesNotMatch(answer.errors, /not applied/);
     assert.ok(fix.join("\n").includes(`--request-id ${requestId}`), fix.join("\n"));
 
-    // Now the patient client is told, too, that the outcome is unknown, and repeats by itself.
+    // The waiting client now also gets an unknown outcome, and retries automatically.
     await world.until(() => leader.running!.raft.leader === null, "the leader to step down");
     resume(followers);
     const { exit, output } = await world.outcome(patient);

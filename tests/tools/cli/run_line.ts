@@ -1,6 +1,5 @@
 /**
- * Runs a command line as the program does, on a machine and against a cluster that are faked, and
- * says how it ended and what it printed.
+ * Runs a CLI command with a fake host and a fake cluster.
  *
  * @module
  */
@@ -13,7 +12,6 @@ import type { Runtime } from "../../../src/base/runtime/runtime.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 import { FakeHost } from "./fake_host.ts";
 
-/** How a command line ended and what it printed. */
 export interface Ran {
   readonly exit: number;
   readonly output: string;
@@ -22,16 +20,15 @@ export interface Ran {
   readonly cluster: FakeCluster;
 }
 
-/** What there is before the line is run. */
 export interface World {
   readonly host?: FakeHost;
   readonly cluster?: FakeCluster;
   readonly runtime?: Runtime;
-  /** The commands; all of them, each loaded when it is run, unless given. */
+  /** The default is all commands, loaded on demand. */
   readonly catalogue?: Catalogue;
-  /** How long it takes until the client is loaded, in milliseconds. */
+  /** The simulated time to load the client. */
   readonly loadMs?: number;
-  /** Aborted where the line is stopped, as by Ctrl-C in a shell. */
+  /** Abort it to simulate Ctrl-C in the shell. */
   readonly signal?: AbortSignal;
 }
 

@@ -1,4 +1,3 @@
-/** What becomes of a command of the shell that is stopped by Ctrl-C. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { UnknownOutcomeError } from "../../../src/base/errors.ts";
@@ -30,7 +29,7 @@ describe("a stopped command line", () => {
   it("says of a write that its outcome is not known", async () => {
     const stop = new AbortController();
     const cluster = new FakeCluster();
-    // The write is under way until its connection is closed.
+    // The write stays pending until its connection is closed.
     let close = (): void => {};
     const closed = new Promise<void>((resolve) => close = resolve);
     cluster.close = () => close();

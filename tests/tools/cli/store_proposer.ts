@@ -2,7 +2,7 @@ import type { Proposer } from "../../../src/client/proposer.ts";
 import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
 import { FORMAT_MAX } from "../../../src/base/types.ts";
 
-/** A key-value store in this process, in the place of a cluster. */
+/** An in-process key-value store that replaces a cluster. */
 export class StoreProposer implements Proposer {
   readonly store = new KeyValueStore();
   nowMs = 0;

@@ -1,4 +1,3 @@
-/** Command lines that wait or time out, run against a fake cluster on virtual time. */
 import { SimulatedWorld } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import { drain } from "../../kit/microtask_drain.ts";
 import { settle } from "../../kit/settle.ts";

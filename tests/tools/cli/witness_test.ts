@@ -1,4 +1,4 @@
-/** What operators and clients meet in a cluster of two servers and a witness. */
+/** CLI and client behaviour in a cluster of two servers and a witness. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { checkSync } from "../../../src/tools/cli/commands/doctor/machine_checks.ts";
@@ -19,7 +19,7 @@ const JOIN = `--join ${nodeAddress(1)}`;
 const ONE_COPY = /one copy: only node 1 has all the data: .* all writes since \S+ \d\d:\d\d UTC/;
 
 class Pair extends NodeLines {
-  /** Servers 1 and 2, of which the first leads, and witness 3, with room for 64 KiB. */
+  /** Starts servers 1 (the leader) and 2, and witness 3 with a capacity of 64 KiB. */
   static async formed(): Promise<Pair> {
     const world = new Pair(1);
     world.startNode(1, "--bootstrap");
@@ -34,12 +34,12 @@ class Pair extends NodeLines {
     return this.says("wait healthy --voters 3 -t 20s");
   }
 
-  /** The same on the machine of a node that is stopped. */
+  /** Like `exec`, but runs on the machine of a stopped node. */
   async saysAt(id: number, line: string, exit = 0): Promise<string> {
     return textOf(await this.outcome(this.start(line, this.machineOf(id))), exit);
   }
 
-  /** Writes 40 KiB, and lets that be noticed. */
+  /** Writes 40 KiB and waits for the status to show it. */
   async fill(): Promise<void> {
     await this.says(`put large ${"x".repeat(40 * 1024)}`);
     await this.pass(3_000);
@@ -150,7 +150,7 @@ describe("a cluster with a witness", () => {
     assert.equal(await world.says("get a --consistency stale"), "1");
     assert.match(await world.says("watch a --initial --count 1"), /put +a +1/);
     assert.match(await world.says("snapshot save backup --consistency stale"), /from node 1,/);
-    // Only the witness has this entry: it leads, until node 2 has it.
+    // Only the witness gets a copy of this entry, so it leads until node 2 has caught up.
     await world.says("put a 2");
     world.stopNode(1);
     const read = world.start("get a -t 20s");

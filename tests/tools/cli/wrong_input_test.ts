@@ -1,4 +1,4 @@
-/** Whoever does what the message says gets on: the advice is right to the letter. */
+/** Error messages for invalid input must give advice that works exactly as written. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeHost } from "./fake_host.ts";
@@ -23,7 +23,7 @@ const MISTAKES: readonly Mistake[] = [
     /INDEX: Cannot use "data" as a number.*\n {2}fix: {2}usage: raft log cat INDEX DIR/,
   ],
   ["start --id 1 --segment-bytes 1500", /fix: {2}expected 64KiB to 1GiB\n/],
-  // No unit makes nothing of it.
+  // Zero is invalid in any unit, so the message must not suggest a unit.
   ["quota set 0", /"0" as a limit: it must be greater than 0 .*\n {2}fix: {2}.* none\n/],
   ["quota set -1", /"-1" as a limit: .*\n {2}fix: {2}to remove the limit, use the value none\n/],
   ["get a -t 0", /--timeout: Cannot use "0" as a duration: expected at least 1ms/],
@@ -44,7 +44,7 @@ const MISTAKES: readonly Mistake[] = [
   ["get -- -x", /raft put -- '-x' VALUE/],
   ["lock", /usage: raft lock NAME \[FLAG…\] \[-- CMD…\]\n/],
   ["top --interval 30d", /--interval: Cannot use "30d" as a duration: expected 100ms to 1d/],
-  // Before any node is started.
+  // This fails before any node is started.
   ["demo --script nofile", /"nofile": no such file/],
   ["-x", /fix: {2}see: raft help\n/],
   ["put k 1 --request-id=", /--request-id: The value must not be empty/],

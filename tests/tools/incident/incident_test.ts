@@ -1,4 +1,3 @@
-/** The file of an incident: what it holds, what it refuses, and what a replay finds in it. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
@@ -20,7 +19,10 @@ import { turnsOf } from "./simulated_incident.ts";
 const PLANTED = "planted";
 const ID = "abcdef".padEnd(32, "7");
 
-/** Node 1, which leads alone; all that it is told has the planted word in it. */
+/**
+ * A single-node leader with a flight recorder. Text in its inputs contains `PLANTED`, to detect
+ * leaks.
+ */
 class LoneBox {
   nowMs = 0;
   readonly box: BlackBox;
@@ -143,7 +145,7 @@ describe("openIncident", () => {
 
 describe("replayIncident", () => {
   it("says at which input the core does something else than was recorded", async () => {
-    // The recorded core is made to have committed one entry less.
+    // Edit the recording so that it shows one committed entry less.
     const text = (await new LoneBox().text()).replace("[1,5,5,5,", "[1,4,5,5,");
     assert.deepEqual((await replayIncident(bytesOf(text))).findings, [{
       kind: "differs",
@@ -172,7 +174,7 @@ describe("replayIncident", () => {
     const [found] = (await replayIncident(bytesOf(text))).findings;
     assert.equal(found?.kind, "breaks");
     assert.match(found.today, /entries up to 99 are compacted/);
-    // An input that today's core bears stands for the mend.
+    // Simulate a bug fix by substituting an input that the current core accepts.
     const { counts } = await replayIncident(bytesOf(text.replace('"index":99', '"index":2')));
     assert.deepEqual(counts, { differs: 0, breaks: 0, mended: 1 });
   });

@@ -1,5 +1,5 @@
 /**
- * An incident of a simulated cluster, with what the simulator knows has happened.
+ * Records an incident in a simulated cluster, together with the simulator's own report.
  *
  * @module
  */
@@ -15,14 +15,13 @@ import type {
 import { BLACK_BOX_FILE } from "../../../src/core/storage/directory/data_directory.ts";
 import { drain } from "../../kit/microtask_drain.ts";
 
-/** A run that has ended. */
 export interface RecordedSeed {
   readonly report: SimulationReport;
   readonly cluster: SubjectContext["cluster"];
   readonly boxes: readonly RecorderData[];
 }
 
-/** Runs a seed, and takes the black boxes from all data directories that its nodes have had. */
+/** Runs a seed, and collects the recordings from all current and former data directories. */
 export async function recordSeed(
   options: SimulationOptions,
   bytes: number = BLACK_BOX_BYTES_DEFAULT,
@@ -33,7 +32,7 @@ export async function recordSeed(
     drain,
   });
   const { world: { scheduler }, cluster } = scene!;
-  // The last turns are saved with the next ones.
+  // The recorder saves the last turns only when further turns follow.
   await scheduler.run({ untilMs: scheduler.nowMs + 1_000 });
   const boxes = cluster.nodes.flatMap(({ id, machine: { disk } }) =>
     disk.list(".").flatMap((name): RecorderData[] => {
@@ -44,7 +43,6 @@ export async function recordSeed(
   return { report, cluster, boxes };
 }
 
-/** All turns of a file. */
 export async function turnsOf(file: Uint8Array): Promise<IncidentTurn[]> {
   const all: IncidentTurn[] = [];
   for await (const turns of (await openIncident(file)).turns) {

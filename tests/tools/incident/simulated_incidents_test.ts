@@ -1,4 +1,4 @@
-/** Incidents of simulated clusters, held against what the simulator knows has happened. */
+/** Compares incidents of simulated clusters with what really happened in the simulator. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { findSections, PAGE_BYTES } from "../../../src/core/black_box/pages.ts";
@@ -11,13 +11,15 @@ import type { FaultKind } from "../../../src/tools/simulator/faults/fault_table.
 import { INCIDENT_SEEDS, seedsOf } from "../../kit/slice.ts";
 import { type RecordedSeed, recordSeed, turnsOf } from "./simulated_incident.ts";
 
-/** Two runs in three have these; the others what their seed draws, clocks that drift among it. */
+/** Two of three runs use these faults. The others use random faults, including clock drift. */
 const KINDS: FaultKind[] = [
   ...["kill", "power_loss", "partition", "leader_isolation", "one_way_partition"] as const,
   ...["member_removal", "leadership_transfer", "disk_stall", "clock_step"] as const,
 ];
 
-/** The boxes without every third stretch: so cores are resumed from checkpoints. */
+/**
+ * Corrupts every third section of the recordings, so that the replay must resume from checkpoints.
+ */
 function withGaps(boxes: readonly RecorderData[]): RecorderData[] {
   return boxes.map(({ source, pages: whole }, box) => {
     const pages = whole.slice();
@@ -28,7 +30,7 @@ function withGaps(boxes: readonly RecorderData[]): RecorderData[] {
   });
 }
 
-/** No message arrives before it is sent, and each is paired with one of its own kind and way. */
+/** Asserts that each received message matches an earlier send. Returns the number of pairs. */
 function checkOrder(turns: readonly IncidentTurn[]): number {
   const sendings = [""];
   const firstSent = new Map<string, number>();
@@ -48,7 +50,7 @@ function checkOrder(turns: readonly IncidentTurn[]): number {
       } else if (one.type === "input" && one.input.type === "message") {
         const said = saidOf(one.input.from, nodeId, one.input.message);
         if (one.cause !== 0) assert.equal(sendings[one.cause], said);
-        // Else its sending may lie in a gap, and the same be said again behind that.
+        // Near a gap, the real send may be unrecorded and an equal message may be sent later.
         else if (atMs > (recordsSinceMs.get(one.input.from) ?? Infinity) + 1_000) {
           unpaired.push([said, turn]);
         }
@@ -68,11 +70,11 @@ function saidOf(from: number, to: number, message: object): string {
   return JSON.stringify([from, to, fields]);
 }
 
-/** Each node that runs in the end stands as its last turns say. */
+/** Asserts that the final state of each running node matches its last recorded turns. */
 function checkEnd(turns: readonly IncidentTurn[], { cluster }: RecordedSeed): void {
   for (const { id, running } of cluster.nodes) {
     if (running === null) continue;
-    // Of its data directories the one that it runs on has come furthest.
+    // The node's current data directory is the one with the highest commit index.
     const indexOf = ({ records }: IncidentTurn) =>
       Math.max(0, ...records.map((one) => one.type === "effects" ? one.commitIndex : 0));
     const { track } = turns.filter(({ nodeId }) => nodeId === id)
@@ -82,12 +84,12 @@ function checkEnd(turns: readonly IncidentTurn[], { cluster }: RecordedSeed): vo
     const { commitIndex, lastIndex } = own.findLast((one) => one.type === "effects")!;
     const status = running.status();
     assert.deepEqual([role === "leader", term], [status.role === "leader", status.term]);
-    // Leases may let a leader append by itself.
+    // A leader may append one more entry on its own, because of leases.
     assert.ok(Math.max(status.commitIndex - commitIndex, status.lastIndex - lastIndex) <= 1);
   }
 }
 
-/** Sets of recordings that can be joined. */
+/** A union-find structure over recordings. */
 class Groups {
   readonly #parents = new Map<number, number>();
 

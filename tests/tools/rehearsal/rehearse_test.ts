@@ -1,4 +1,4 @@
-/** Rehearsals of releases with planted faults, and of those without. */
+/** Rehearsals of releases with and without planted bugs. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import Accounts from "../../../examples/accounts.ts";
@@ -13,7 +13,7 @@ import { CLUSTER, ShopWorld } from "./shop_world.ts";
 
 let traded: Promise<ShopWorld> | undefined;
 
-/** A shop that has had 200 commands, and a snapshot half way. Nobody changes it. */
+/** A shared, read-only cluster that has applied 200 commands, with a snapshot after 100. */
 function tradedShop(): Promise<ShopWorld> {
   return traded ??= ShopWorld.opened().then(async (world) => {
     await world.trade(100);
@@ -241,7 +241,7 @@ describe("rehearsalBytes", () => {
   const SEGMENT_BYTES = 64 * 1024;
   const snapshotsOf = (world: ShopWorld) => world.node(1).machine.disk.list("/data/snapshots");
 
-  /** Each round fills about one file of the log. */
+  /** Each round fills about one log segment. */
   async function rounds(world: ShopWorld, count: number): Promise<void> {
     for (let round = 0; round < count; round += 1) {
       await world.trade(10, `  ${"x".repeat(SEGMENT_BYTES / 11)}`);

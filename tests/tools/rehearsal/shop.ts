@@ -1,4 +1,4 @@
-/** A shop, and releases of it with one fault each, or with the same change done right. */
+/** A shop state machine, and releases of it that each contain one bug or its fix. */
 import { joinChunks, type VersionedStateMachine } from "../../../mod.ts";
 import type { RehearsalCheck } from "../../../src/tools/testing/mod.ts";
 
@@ -22,10 +22,10 @@ interface Told {
   readonly version: number;
 }
 
-/** Time passes where a machine says so. */
+/** A fake clock that a state machine advances to simulate a slow command. */
 export const clock = { ms: 0, nowMs: (): number => clock.ms };
 
-/** What a release may do in another way. */
+/** The default behaviour, which a release can override. */
 const RELEASED = {
   newest: 1,
   soldAtMs: ({ logTimeMs }: Told): number => logTimeMs,
@@ -79,7 +79,7 @@ export function shop(release: Release = {}): VersionedStateMachine {
   };
 }
 
-/** What its customers do; some things happen once in each hundred commands. */
+/** The workload. Each rare command occurs once per 100 commands. */
 export function commandAt(number: number): string {
   const rare = { 37: "draw", 53: "audit", 61: "sell nothing", 71: "offer 1500000000000" };
   const name = `item${number * 7 % 13}`;
@@ -100,7 +100,9 @@ const priced: Release = {
   upgrade: (state) => state.prices = {},
 };
 
-/** A fault, the check that finds it without the code in force too if `isOwn`, and its twin. */
+/**
+ * A bug and the check that detects it. If `isOwn` is true, the check does not need the old code.
+ */
 interface Planted {
   readonly check: RehearsalCheck;
   readonly isOwn?: boolean;

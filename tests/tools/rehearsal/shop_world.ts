@@ -1,4 +1,4 @@
-/** A cluster that runs the shop, and rehearsals with what it has done. */
+/** A cluster that runs the shop state machine and can rehearse its log. */
 import type { StateMachine } from "../../../mod.ts";
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
 import {
@@ -13,7 +13,7 @@ import { clock, commandAt, encode, shop } from "./shop.ts";
 export class ShopWorld extends ReleaseWorld {
   #sentCount = 0;
 
-  /** One node. */
+  /** Starts a single-node cluster. */
   static async opened(way: MemberStart = {}, machine: StateMachine = shop()): Promise<ShopWorld> {
     const world = new ShopWorld("shop");
     world.start(1, { formation: { kind: "bootstrap" }, stateMachine: machine, ...way });
@@ -21,26 +21,25 @@ export class ShopWorld extends ReleaseWorld {
     return world;
   }
 
-  /** That of node 1. */
   get runtime(): Runtime {
     return this.node(1).machine.runtime!;
   }
 
-  /** Has so many commands of customers applied. */
+  /** Applies the next `count` commands of the workload. */
   async trade(count: number, padding = ""): Promise<void> {
     const { client } = this.node(1).raft!;
     const send = () => client.propose(encode(commandAt(this.#sentCount++) + padding));
     await this.result(Promise.all(Array.from({ length: count }, send)));
   }
 
-  /** The index of a new snapshot. */
+  /** Takes a snapshot and returns its index. */
   async snapshot(): Promise<number> {
     const { meta } = await this.result(this.node(1).raft!.triggerSnapshot());
     await this.pass(100);
     return meta.lastIncludedIndex;
   }
 
-  /** Rehearses beside node 1, with its directory and the released shop unless told otherwise. */
+  /** Rehearses on node 1's machine, by default with its data directory and the unmodified shop. */
   rehearse(options: Partial<RehearsalOptions> = {}): Promise<RehearsalReport> {
     const source = options.cluster ?? options.backupPath ? {} : { dataPath: "/data" };
     const { runtime } = this;

@@ -1,4 +1,3 @@
-/** One seed gives one run: twice, on every runtime, and with a real loop between events. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ByteStream } from "../../../src/base/runtime/runtime.ts";
@@ -10,7 +9,7 @@ import {
 
 const NAMES = ["one", "two", "three"];
 
-/** Appends what comes in to a file and syncs it, as a node does, in promise style. */
+/** Appends received bytes to a file and syncs it, like a node. It uses promises. */
 class Program {
   readonly #runtime: SimulatedRuntime;
   #position = 0;
@@ -58,7 +57,7 @@ class Program {
       await answered;
       stream.close();
     } catch {
-      // Refused or timed out: the next tick tries again.
+      // The connection was refused or timed out. The next tick retries.
     }
   }
 }
@@ -97,7 +96,7 @@ test("one seed run twice gives an equal trace", async () => {
   assert.notEqual(await runSeed(1), await runSeed(2));
 });
 
-// A change of the simulator changes this digest; a difference between runtimes is a defect.
+// Changing the simulator changes this digest. A difference between runtimes is a bug.
 test("one seed gives the trace that every runtime gives", async () => {
   assert.equal(await runSeed(7), "3485 events 109e342721a941ab");
 });

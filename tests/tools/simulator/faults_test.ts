@@ -1,4 +1,4 @@
-/** Each kind of fault does what it says, and a cluster of three survives it. */
+/** Each kind of fault must take effect, and a three-node cluster must survive it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -13,7 +13,7 @@ import { sliceOf } from "../../kit/slice.ts";
 
 const DURATION_MS = 6_000;
 
-/** What the timeline of a run with this kind alone must show, in this order. */
+/** The events that the timeline must show, in order, if only this kind of fault is enabled. */
 const traces: Readonly<Record<FaultKind, readonly RegExp[]>> = {
   kill: [/kill of node (\d) for/, /node \d starts/],
   "power_loss": [/power_loss of node \d for/, /node \d starts/],
@@ -87,7 +87,7 @@ const traces: Readonly<Record<FaultKind, readonly RegExp[]>> = {
   "witness_leads": [/power_loss of node [12] for/, /node 3 is leader/, /node [12] is leader/],
 };
 
-/** The first seed from 1 on whose run shows what the kind does. */
+/** The number of seeds to try until one shows the expected events. */
 const SEEDS_MAX = 12;
 
 describe("faults", () => {

@@ -1,4 +1,3 @@
-/** The generator: the same numbers on every runtime, evenly spread. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../src/tools/simulator/prng.ts";

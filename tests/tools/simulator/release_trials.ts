@@ -1,4 +1,4 @@
-/** The releases of an application, and the ways through them that simulated clusters are given. */
+/** Releases of a sample state machine, and upgrade paths for simulated clusters. */
 import { joinChunks } from "../../../src/core/state_machine/machine_snapshot.ts";
 import type { StateMachine } from "../../../src/core/state_machine/state_machine.ts";
 import type { VersionedStateMachine } from "../../../src/core/state_machine/versioned_state_machine.ts";
@@ -7,20 +7,20 @@ import type { Prng, StateMachineSimulationOptions } from "../../../src/tools/tes
 const encode = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
 const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
 
-/** The version that brought each command that is no number. */
+/** The version that introduced each non-numeric command. */
 const SINCE: Readonly<Record<string, number>> = { double: 2, halve: 3 };
 
-/** How a release differs from a good one that refuses what it does not know. */
+/** How a release differs from a correct one. */
 interface Quirks {
-  /** It takes every command, and ignores what it does not know. */
+  /** If true, unknown commands are ignored instead of rejected. */
   readonly isCareless?: boolean;
-  /** It throws at this amount, when it has changed half of its state. */
+  /** `apply` throws for this amount, after it has changed part of the state. */
   readonly throwsAt?: number;
 }
 
 /**
- * Adds up amounts, each version by a limit of its own. Each has its own form of snapshots, and the
- * state keeps the entries at which it was upgraded.
+ * A cash register that sums amounts. Each version has its own amount limit and snapshot format. The
+ * state records the index of each upgrade.
  */
 export function till(oldest: number, newest: number, quirks: Quirks = {}): VersionedStateMachine {
   let state = { total: 0, count: 0, upgrades: [] as number[] };
@@ -56,7 +56,7 @@ export function till(oldest: number, newest: number, quirks: Quirks = {}): Versi
   };
 }
 
-/** The first release, written before anybody thought of versions. */
+/** The first release, which declares no versions. */
 export function firstTill(quirks: Quirks = {}): StateMachine {
   const machine = till(1, 1, quirks);
   const told = { version: 1 };
@@ -69,7 +69,7 @@ export function firstTill(quirks: Quirks = {}): StateMachine {
   };
 }
 
-/** The options that take a cluster through these releases. */
+/** Simulation options that upgrade a cluster through these releases. */
 export function through(...releases: (() => StateMachine)[]): StateMachineSimulationOptions {
   const createMachine = releases.pop()!;
   const { newest = 1 } = (createMachine() as Partial<VersionedStateMachine>).machineVersions ?? {};
@@ -82,14 +82,14 @@ export function through(...releases: (() => StateMachine)[]): StateMachineSimula
 const careless = { isCareless: true };
 const unlucky = { throwsAt: 13 };
 
-/** Seeds take these in turn. */
+/** Seeds cycle through these. */
 const TRIALS: readonly StateMachineSimulationOptions[] = [
   through(() => firstTill(careless), () => till(1, 2)),
   through(() => firstTill(), () => till(1, 2), () => till(2, 2)),
-  // Two versions at once.
+  // This upgrade skips a version.
   through(() => till(1, 1, careless), () => till(1, 3)),
   through(() => till(1, 2, careless), () => till(2, 3)),
-  // All nodes are stuck; then only those that have got the second release.
+  // In the first of these two, all nodes get stuck. In the second, only upgraded nodes do.
   { ...through(() => firstTill(unlucky), () => till(1, 2)), mendsThrows: true },
   {
     ...through(() => till(1, 1), () => till(1, 2, unlucky), () => till(1, 2)),
@@ -98,7 +98,6 @@ const TRIALS: readonly StateMachineSimulationOptions[] = [
   through(() => till(2, 2), () => till(2, 3), () => till(3, 3)),
 ];
 
-/** The options of the run with this seed. */
 export function trialOf(seed: number): StateMachineSimulationOptions {
   return { ...TRIALS[seed % TRIALS.length]!, seed, seeds: 1, clientCount: 2 };
 }

@@ -1,4 +1,3 @@
-/** Simulated clusters that go through the releases of a machine: good ones, and mistaken ones. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -15,7 +14,7 @@ import { RELEASE_SEEDS, seedsOf } from "../../kit/slice.ts";
 import { firstTill, through, till, trialOf } from "./release_trials.ts";
 import { rejectionOf } from "../../kit/rejection_of.ts";
 
-/** The second release, with something in the place of what it should do. */
+/** The second release, with some methods replaced by faulty ones. */
 function second(mistake: (good: VersionedStateMachine) => object): () => StateMachine {
   return () => {
     const good = till(1, 2);
@@ -84,8 +83,8 @@ describe("simulateStateMachine with earlier releases", () => {
 
   for (const [mistake, [releases, found]] of Object.entries(mistakes)) {
     it(`finds ${mistake}`, async () => {
-      // Without faults nothing is made smaller, which would take many runs.
-      // The seed decides which check reports a mistake first, and so the message.
+      // Without faults there is no shrinking, which would take many runs. The seed decides which
+      // check fails first, and so the message.
       const calm = { faults: [], nodeCount: 3, durationMs: 0, seed: 2, seeds: 30 };
       const error = await rejectionOf(
         simulateStateMachine({ ...through(...releases), ...calm }),

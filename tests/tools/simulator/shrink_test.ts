@@ -1,4 +1,3 @@
-/** A failing run is made small without losing the failure. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { drawPlan } from "../../../src/tools/simulator/simulation_plan.ts";
@@ -15,7 +14,7 @@ import { rejectionOf } from "../../kit/rejection_of.ts";
 const FAULT_COUNT = 40;
 const KINDS = ["kill", "pause", "partition"] as const;
 
-/** A run whose failure needs some of its faults, and time and clients enough. */
+/** A fake run that fails only with the `needed` faults, enough time and enough clients. */
 function artificialRun(needed: readonly number[], clientsNeeded = 1) {
   const ran: SimulationOptions[] = [];
   const run = (options: SimulationOptions): Promise<void> => {

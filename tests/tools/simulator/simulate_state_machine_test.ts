@@ -1,4 +1,3 @@
-/** A state machine of a user's in simulated clusters: what only a crash shows is found. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { InvalidRequestError, joinChunks, type StateMachine } from "../../../mod.ts";
@@ -12,7 +11,7 @@ import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 
-/** Counts commands, and from how many it has counted since it was started. */
+/** Adds `step` to its count for each command. */
 class Counter implements StateMachine {
   count = 0;
   step = 1;
@@ -37,7 +36,7 @@ class Counter implements StateMachine {
 
 const short = { createCommand: () => encode("up"), queries: [encode("all")], durationMs: 3_000 };
 
-/** What is found wrong in the first seeds. */
+/** Runs a simulation that must fail, and returns its error. */
 function findFault<Machine extends StateMachine>(
   options: Omit<StateMachineSimulationOptions<Machine>, "createCommand" | "queries">,
 ): Promise<StateMachineSimulationError> {

@@ -1,4 +1,3 @@
-/** Each seed enables some kinds of faults and some features, the same ones every time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { faultKinds } from "../../../src/tools/simulator/faults/fault_table.ts";

@@ -1,4 +1,4 @@
-/** People begin with the state machines of the documentation: those keep the contract too. */
+/** Users copy the state machines in the documentation, so these must pass the contract suite. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -8,10 +8,10 @@ import { stateMachineContract } from "../../../src/tools/testing/state_machine_c
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const pages = ["mod.ts", "README.md", "examples/counter.ts"];
-/** All up to the end of the first machine of an example: what it needs stands above it. */
+/** Matches an example up to the end of its first state machine class, including its imports. */
 const MACHINE = /^[^]*?^class (\w+) implements StateMachine \{\n[^]*?^\}$/m;
 
-/** The examples that have a state machine of their own, as their authors wrote them. */
+/** The source of each example that defines a state machine. */
 const examples = pages.flatMap((page) => {
   const text = readFileSync(join(root, page), "utf8");
   if (page.startsWith("examples/")) return [text];

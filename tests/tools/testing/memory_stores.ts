@@ -1,6 +1,6 @@
 /**
- * Stores in memory that a test can kill: what a write has reached of "the disk" is there at the
- * next opening, and nothing else. Wrong ones are made by replacing a method.
+ * In-memory stores that a test can kill. Only data written to `Disk` survives. Tests create faulty
+ * stores by overriding a method.
  */
 import { StorageError } from "../../../src/base/errors.ts";
 import type {
@@ -11,15 +11,14 @@ import type { ObjectStore } from "../../../src/core/storage/snapshots/object_sto
 import type { HardStateWorld } from "../../../src/tools/testing/hard_state_contract.ts";
 import type { SnapshotWorld } from "../../../src/tools/testing/snapshot_contract.ts";
 
-/** What outlives a process. */
 export type Disk = Map<string, unknown>;
 
-/** Some microtasks, as a disk takes its time. */
+/** Simulates disk latency with a few microtasks. */
 export async function wait(): Promise<void> {
   for (let turn = 0; turn < 3; turn += 1) await Promise.resolve();
 }
 
-/** Term and vote as one value. */
+/** Stores the term and the vote atomically. */
 export class MemoryHardState implements HardStateStore {
   state: HardState;
   isBroken = false;
@@ -54,7 +53,6 @@ export class MemoryHardState implements HardStateStore {
   }
 }
 
-/** A world of hard states that `open` makes. */
 export function hardStateWorld(
   open: (disk: Disk) => MemoryHardState = (disk) => new MemoryHardState(disk),
 ): HardStateWorld {
@@ -66,7 +64,6 @@ export function hardStateWorld(
   };
 }
 
-/** Objects in a map. */
 export class MemoryObjects implements ObjectStore {
   isBroken = false;
   protected readonly disk: Disk;
@@ -102,7 +99,6 @@ export class MemoryObjects implements ObjectStore {
   async close(): Promise<void> {}
 }
 
-/** A world of objects that `open` makes. */
 export function snapshotWorld(
   open: (disk: Disk) => MemoryObjects = (disk) => new MemoryObjects(disk),
 ): SnapshotWorld {

@@ -1,6 +1,6 @@
 /**
- * The contract suite of state machines as those meet it who write their first one: three small
- * machines pass, and the mistakes that people make are found and explained.
+ * The contract suite must pass three correct state machines, and detect and explain typical
+ * beginner mistakes.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -22,7 +22,6 @@ const encode = (text: string) => new TextEncoder().encode(text);
 const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const ALL = [new Uint8Array(0)];
 
-/** Counts commands. */
 class Counter implements StateMachine {
   count = 0;
 
@@ -44,7 +43,7 @@ class Counter implements StateMachine {
   }
 }
 
-/** A set of names: a command adds one, or removes it where it is there. */
+/** A set of names. A command adds a name, or removes it if it is present. */
 class Names implements StateMachine {
   names = new Set<string>();
 
@@ -67,7 +66,7 @@ class Names implements StateMachine {
   }
 }
 
-/** Jobs: `add` queues one, `take` hands the oldest out for half a second, then it is back. */
+/** A job queue. `add` queues a job, and `take` leases the oldest free job for 500 ms. */
 class Jobs implements StateMachine {
   jobs: { id: number; untilMs: number | null }[] = [];
 
@@ -129,7 +128,7 @@ stateMachineContract({
   queries: ALL,
 });
 
-/** What goes wrong in a set of names, and what its author reads. */
+/** Faulty state machines, and the message that each must produce. */
 const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
   "the clock": [
     () =>

@@ -1,4 +1,4 @@
-/** The contract suites of hard state and snapshots find the faults that people make. */
+/** The contract suites for hard state and snapshots must detect typical store bugs. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { HardState } from "../../../src/core/storage/directory/hard_state_store.ts";
@@ -19,7 +19,7 @@ import {
 hardStateContract({ name: "A hard state in memory", createWorld: async () => hardStateWorld() });
 snapshotContract({ name: "Objects in memory", createWorld: async () => snapshotWorld() });
 
-/** Fails unless the test of this name does. */
+/** Asserts that the named contract test fails. */
 async function mustFail<World>(
   tests: readonly StoreTest<World>[],
   { name, world }: { readonly name: string; readonly world: World },
@@ -28,14 +28,14 @@ async function mustFail<World>(
   await assert.rejects(body(world), assert.AssertionError);
 }
 
-/** Answers before anything is written. */
+/** Resolves before the write is durable. */
 class Hasty extends MemoryHardState {
   protected override async store(state: HardState): Promise<void> {
     void super.store(state);
   }
 }
 
-/** Writes term and vote one after the other. */
+/** Writes the term and the vote in two steps. */
 class Torn extends MemoryHardState {
   protected override async store({ currentTerm, votedFor }: HardState): Promise<void> {
     this.disk.set("term", currentTerm);
@@ -52,7 +52,7 @@ class Torn extends MemoryHardState {
   }
 }
 
-/** Keeps a row for each save, and reads the one with the largest term as text. */
+/** Keeps a row for each save, and picks the latest by comparing terms as strings. */
 class Unordered extends MemoryHardState {
   protected override async store(state: HardState): Promise<void> {
     this.disk.set(String(state.currentTerm), state);
@@ -64,14 +64,14 @@ class Unordered extends MemoryHardState {
   }
 }
 
-/** Has columns of 32 bits. */
+/** Truncates values to 32 bits. */
 class Narrow extends MemoryHardState {
   protected override store({ currentTerm, votedFor }: HardState): Promise<void> {
     return super.store({ currentTerm: currentTerm | 0, votedFor: votedFor | 0 });
   }
 }
 
-/** Takes the vote 0 for no news. */
+/** Treats a vote of 0 as "unchanged". */
 class Sticky extends MemoryHardState {
   protected override store({ currentTerm, votedFor }: HardState): Promise<void> {
     return super.store({ currentTerm, votedFor: votedFor || this.state.votedFor });
@@ -98,7 +98,6 @@ describe("hardStateContract", () => {
   }
 });
 
-/** Objects with some methods replaced. */
 function objectsWith(
   change: (objects: MemoryObjects, disk: Map<string, Uint8Array>) => Partial<MemoryObjects>,
 ): (disk: Disk) => MemoryObjects {

@@ -1,7 +1,6 @@
 /**
- * Opens pages of src/tools/browser in Chromium, without a window and without a network: what a
- * page asks for is answered by its test. Whatever the page complains of, or asks elsewhere, is a
- * failure of the test.
+ * Opens the pages of src/tools/browser in headless Chromium. The test mocks all responses. A page
+ * error, a console warning or a request to another origin fails the test.
  *
  * @module
  */
@@ -18,11 +17,10 @@ import { bundlePage, type PageName } from "../../../../scripts/pages/bundle_page
 import { PATIENCE_MS } from "../../../e2e/kit/eventually.ts";
 import { findChromium } from "../../../kit/tools.ts";
 
-/** Starts the browser. */
 export async function launchBrowser(): Promise<Browser> {
   const executablePath = findChromium();
   assert(executablePath !== null, "chromium is not installed: apt-get install chromium");
-  // Its own sandbox needs rights that root in a container does not have.
+  // Chromium's sandbox needs privileges that root in a container does not have.
   return await chromium.launch({
     executablePath,
     args: ["--no-sandbox"],
@@ -30,7 +28,7 @@ export async function launchBrowser(): Promise<Browser> {
   });
 }
 
-/** A context in which the browser has as much time as anything else that a test waits for. */
+/** Opens a context that uses the standard timeout of the test suite. */
 async function openContext(
   browser: Browser,
   options: BrowserContextOptions = {},
@@ -40,46 +38,44 @@ async function openContext(
   return context;
 }
 
-/** How a page is opened. */
 export interface OpenOptions extends Pick<BrowserContextOptions, "viewport"> {
-  /** Whether things may move; to draw them again and again takes most of a browser's time. */
+  /** Enables animations. They are off by default because they use most of the browser's time. */
   readonly isMoving?: boolean;
-  /** The text behind the # of its address. */
+  /** The URL fragment, without the #. */
   readonly fragment?: string;
-  /** Puts into its text what it is to show. */
+  /** Inserts data into the page's HTML. */
   readonly fill?: (text: string) => string;
-  /** Where it is, and what its server says that it is. */
+  /** The URL of the page. */
   readonly address?: string;
   readonly contentType?: string;
-  /** What its server answers, by path; 404 unless given. A promise holds the answer up. */
+  /** Returns the JSON response for a path, or undefined for 404. A promise delays the response. */
   readonly answers?: (path: string, headers: Readonly<Record<string, string>>) => unknown;
-  /** Whether the test changes more than the page, such as its clock: nobody else gets its tab. */
+  /** Set this if the test changes tab state, such as the clock. The tab is then not reused. */
   readonly spoilsTab?: boolean;
 }
 
-/** A page of this project, opened for one test. */
 export interface OpenedPage {
   readonly page: Page;
-  /** Closes it, and fails where the page complained of anything. */
+  /** Closes the page. Fails if the page reported any problem. */
   close(): Promise<void>;
 }
 
 const ORIGIN = "http://raft.test";
 
-/** How large a page is unless given. */
+/** The default viewport. */
 const DESK = { width: 1280, height: 720 };
 
 /** A page is bundled once for all tests. */
 const bundles = new Map<PageName, Promise<string>>();
 
-/** The page as one text. */
+/** Returns the bundled HTML of the page. */
 export function textOfPage(name: PageName): Promise<string> {
   const text = bundles.get(name) ?? bundlePage(name);
   bundles.set(name, text);
   return text;
 }
 
-/** Opens a page that a real server serves, at its whole address. */
+/** Opens a URL on a real server. */
 export async function openLink(
   browser: Browser,
   link: string,
@@ -94,17 +90,17 @@ export async function openLink(
   return await openIn(context, link, complaints);
 }
 
-/** A tab that the tests of a browser use in turn: to begin another one takes longer than most. */
+/** A tab that tests reuse, because opening a new one takes longer than most tests. */
 interface Tab {
   readonly context: BrowserContext;
   readonly page: Page;
-  /** Where complaints of the page go now. */
+  /** Collects the problems of the current page. */
   complaints: string[];
 }
 
 const tabs = new WeakMap<Browser, Tab>();
 
-/** Opens a page. It knows nothing of those before. */
+/** Opens a page with empty browser storage. */
 export async function openPage(
   browser: Browser,
   name: PageName,
@@ -115,7 +111,7 @@ export async function openPage(
   const own = new URL(address);
   const text = (options.fill ?? String)(await textOfPage(name));
   const tab = tabs.get(browser) ?? await openTab(browser);
-  // Whoever opens a second page meanwhile gets another tab.
+  // Take the tab out of the pool, so that a concurrently opened page gets its own.
   tabs.delete(browser);
   const { context, page } = tab;
   const complaints: string[] = [];
@@ -139,7 +135,7 @@ export async function openPage(
     page,
     async close() {
       await page.evaluate("localStorage.clear(), sessionStorage.clear()");
-      // A question that is under way fails where the page is left: that is no fault of the page.
+      // Copy the list first: navigating away fails pending requests, and those errors are expected.
       const heard = [...complaints];
       await page.goto("about:blank");
       await context.unrouteAll({ behavior: "ignoreErrors" });
@@ -157,7 +153,6 @@ async function openTab(browser: Browser): Promise<Tab> {
   return tab;
 }
 
-/** Hears whatever a page complains of. */
 function listen(page: Page, hear: (complaint: string) => void): void {
   page.on("pageerror", (error) => hear(String(error)));
   page.on("console", (message) => {
@@ -182,13 +177,13 @@ async function openIn(
   };
 }
 
-/** Tests that share one browser; skipped by name where there is none. */
+/** Defines tests that share one browser. They are skipped if Chromium is not installed. */
 export function describeInBrowser(
   name: string,
   define: (test: (title: string, run: (browser: Browser) => Promise<void>) => void) => void,
 ): void {
   const skip = findChromium() === null && "needs chromium";
-  // The tests are skipped one by one: of a group that is skipped as a whole Bun reports nothing.
+  // Skip each test separately, because Bun does not report a skipped group.
   describe(name, () => {
     let browser: Browser | undefined;
     before(async () => {

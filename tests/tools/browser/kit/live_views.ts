@@ -1,6 +1,5 @@
 /**
- * A cluster that exists on paper only: what `/live` answers for the tests of the page, and changes
- * as a test says.
+ * A scripted mock cluster that produces the `/live` responses for tests of the live page.
  *
  * @module
  */
@@ -16,7 +15,6 @@ import type {
 import type { ShownMessage } from "../../../../src/core/wire/messages/node_activity.ts";
 import { memberOf, statusOf } from "../../cli/fake_status.ts";
 
-/** What a paper cluster does. */
 export interface PaperOptions {
   readonly members?: number;
   readonly leader?: number;
@@ -27,7 +25,6 @@ const REFUSED = "no connection: connection refused";
 const HEARTBEAT_MS = 100;
 const HOUR_MS = 3_600_000;
 
-/** A cluster that is only written down. */
 export class PaperCluster {
   readonly #startMs = Date.now();
   readonly #entriesPerSecond: number;
@@ -40,7 +37,7 @@ export class PaperCluster {
   readonly #silent = new Map<number, string>();
   #sides: readonly (readonly number[])[];
   #witness: LiveWitness | null = null;
-  /** What the next answers say besides. */
+  /** Fields that override those of later views. */
   also: Partial<LiveView> = {};
 
   constructor({ members = 3, leader = 2, entriesPerSecond = 12 }: PaperOptions = {}) {
@@ -53,7 +50,7 @@ export class PaperCluster {
     this.#tell("leader", [leader], `node ${leader} became leader, term ${this.#term}`, HOUR_MS / 3);
   }
 
-  /** Another leader, in a new term; null for an election that goes on. */
+  /** Starts a new term. Pass null for an election that has no winner yet. */
   elect(leader: number | null): void {
     this.#firstOfTerm = this.#lastIndex();
     this.#term += 1;
@@ -62,7 +59,7 @@ export class PaperCluster {
     else this.#tell("leader", [leader], `node ${leader} became leader, term ${this.#term}`);
   }
 
-  /** These answer no more; no node for all answer again. */
+  /** Makes exactly these members unreachable. An empty list restores all members. */
   silence(ids: readonly number[], problem = REFUSED): void {
     this.#silent.clear();
     for (const id of ids) this.#silent.set(id, problem);
@@ -71,18 +68,17 @@ export class PaperCluster {
     }
   }
 
-  /** Who reaches whom; one side for all. */
+  /** Partitions the network into these sides. Pass a single side to heal it. */
   split(sides: readonly (readonly number[])[]): void {
     this.#sides = sides;
   }
 
-  /** The last member is a witness: at rest unless told, and else with the last three entries. */
+  /** Makes the last member a witness, idle by default. An active one stores the last 3 entries. */
   witness(fields: Partial<LiveWitness> = {}): void {
     const atRest = { isCalled: false, doing: "idle", risk: null, hasOneCopy: false };
     this.#witness = { id: this.ids.length, ...atRest, ...fields };
   }
 
-  /** What `/live` answers now. */
   view(): LiveView {
     this.#look += 1;
     const view = {
@@ -167,7 +163,7 @@ export class PaperCluster {
     };
   }
 
-  /** One to each peer a heartbeat, and what they answer. */
+  /** The messages of the last four heartbeat intervals, one per peer and interval. */
   #messages(
     { reaches, isLeader, isLed }: {
       readonly reaches: readonly number[];
@@ -220,7 +216,7 @@ function addressOf(id: number): string {
   return `10.0.0.${id}:7238`;
 }
 
-/** The status that a member of this view would report, as the input of the verdict. */
+/** Converts a member of the view to the probe that the health assessment expects. */
 function probeOf(
   { id, address, status, problem }: LiveMember,
   { members, witness, alarms }: Omit<LiveView, "health" | "leaderId">,

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { gridOf } from "../../../../src/tools/browser/parts/log_grid.ts";
 import { pictures } from "../../../../src/tools/browser/samples/pictures.ts";
 
-/** A letter for each cell, a word for each node. */
+/** Renders the grid as one string per node, with one letter per cell. */
 function read(name: string, columnsMax = 40): string[] {
   const letters = {
     committed: "C",

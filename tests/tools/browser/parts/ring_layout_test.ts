@@ -5,7 +5,7 @@ import { pictures } from "../../../../src/tools/browser/samples/pictures.ts";
 
 const widths = [100, 260, 328, 640];
 
-/** The least way from the edge of a node of `ones` to the edge of one of `others`. */
+/** The smallest edge-to-edge distance between a node in `ones` and a node in `others`. */
 function gap({ centers, radius }: RingLayout, ones: number[], others: number[]): number {
   const ways = ones.flatMap((one) =>
     others.filter((other) => other !== one).map((other) => {

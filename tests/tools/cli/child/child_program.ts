@@ -1,10 +1,10 @@
-// Runs the words behind it as `raft … -- CMD` does, and ends with the same code.
+// Runs its arguments as a command, like `raft … -- CMD`, and exits with the same code.
 import { EXIT_SIGNALS, startChild } from "../../../../src/tools/cli/child/child.ts";
 import { SystemProcess } from "../../../../src/base/runtime/shared/system_process.ts";
 
 const host = new SystemProcess();
-// As all who start one, this program hears signals to its own end. Deno tells of them with a delay:
-// one that has come before the last listener leaves would end it.
+// Keep signal listeners until exit, as real callers do. Deno delivers signals late, so a pending
+// signal would kill this process after its last listener is removed.
 for (const name of EXIT_SIGNALS) host.onSignal(name, () => {});
 const child = startChild(host, {
   command: host.arguments,

@@ -12,12 +12,11 @@ import { needsTool } from "../../../kit/tools.ts";
 const program = join(dirname(fileURLToPath(import.meta.url)), "child_program.ts");
 const [runtime, ...firstWords] = runtimeCommand(program);
 
-/** Runs a command line as a child of a program of ours. */
+/** Runs a command as the child of child_program.ts. */
 function run(command: readonly string[], input = "") {
   return spawnSync(runtime, [...firstWords, ...command], { encoding: "utf8", input });
 }
 
-/** The first line that a program prints. */
 function firstLine(child: ChildProcess): Promise<string> {
   return new Promise((resolve) => {
     let text = "";
@@ -69,7 +68,7 @@ describe("startChild", () => {
     const story = 'trap "exit 3" INT; echo ready; read -r word < /dev/tty; echo "read $word"; ' +
       "while :; do sleep 0.01; done";
     const line = [runtime, ...firstWords, "sh", "-c", story].map((word) => `'${word}'`).join(" ");
-    // The shell in between gives way: some end with Ctrl-C, whatever their child makes of it.
+    // `exec` replaces the outer shell. Some shells exit on Ctrl-C even if their child handles it.
     const terminal = spawn("script", ["-eqc", `exec ${line}`, "/dev/null"], {
       env: { ...process.env, SHELL: "/bin/sh" },
       stdio: ["pipe", "pipe", "inherit"],

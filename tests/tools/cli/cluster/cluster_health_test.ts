@@ -41,7 +41,7 @@ describe("raft health", () => {
     const { exit, output } = await runLine("health --json", { cluster });
     assert.equal(exit, 6);
     assert.match(JSON.parse(output).reasons[0], /a linearizable read failed/);
-    // Who may not read is judged by what a confirmed leader has applied.
+    // If the client may not read, the check uses the applied index of a confirmed leader.
     cluster.query = () => Promise.reject(new DeniedError("Cannot read every key"));
     assert.equal((await runLine("health", { cluster })).exit, 0);
   });

@@ -1,4 +1,4 @@
-/** Feeds the same cluster states to every surface, and expects the same verdict from each. */
+/** Checks that the CLI, live page, /health and alerts give the same verdict for each state. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { situationOf, type Tone } from "../../../../src/tools/browser/live/situation.ts";
@@ -130,7 +130,7 @@ async function liveViewOf(probes: readonly MemberStatus[]): Promise<LiveView> {
   const clock = new HandClock();
   const watcher = new ClusterWatcher({ client, clock, servedBy: 2 });
   const view = watcher.view(false);
-  // The watcher waits for nodes that have never responded for two rounds.
+  // The watcher waits two rounds for nodes that have never responded.
   for (const nowMs of [250, 500]) {
     await new Promise(setImmediate);
     clock.advance(nowMs);

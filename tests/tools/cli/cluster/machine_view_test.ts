@@ -1,4 +1,3 @@
-/** What the command line says of versions, of other code, and of stuck nodes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { OTHER_CODE_FIX } from "../../../../src/base/advice.ts";
@@ -59,7 +58,7 @@ describe("other code", () => {
     const statuses = [1, 2, 3].map((id) =>
       node(id, {
         version: `1.2.3+bank.0000000${id}`,
-        // The third is of an older program.
+        // Node 3 runs an older release, which does not report these fields.
         ...(id < 3 && { code: `way ${id} bank`, warnings: [`of ${id}; ${OTHER_CODE_FIX}`] }),
       })
     );

@@ -1,4 +1,3 @@
-/** `raft access …`. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeCluster } from "../fake_cluster.ts";

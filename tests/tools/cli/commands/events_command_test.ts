@@ -10,7 +10,7 @@ import { FakeHost } from "../fake_host.ts";
 import { silentNode } from "../fake_status.ts";
 import { runLine } from "../run_line.ts";
 
-/** The pauses between two prints are over at once. */
+/** Skips the delay for which the command buffers events before it prints them. */
 class HurriedClock extends SystemClock {
   #skippedMs = 0;
 

@@ -1,4 +1,3 @@
-/** `raft incident save` and `raft simulate --incident`, with nodes of `raft start`. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { gunzipSync } from "node:zlib";
@@ -15,7 +14,7 @@ const JOIN = `--join ${nodeAddress(1)}`;
 const encoder = new TextEncoder();
 
 class Recorded extends NodeLines {
-  /** Servers 1 and 2, and witness 3. */
+  /** Starts servers 1 and 2 and witness 3. */
   static async formed(secondFlags = ""): Promise<Recorded> {
     const world = new Recorded(1);
     world.startNode(1, "--bootstrap");
@@ -31,7 +30,10 @@ class Recorded extends NodeLines {
     return this.machineOf(id).disk.content(`raft-data/${id}/black_box`);
   }
 
-  /** Saves to standard output. Packing takes real time, in which the world must go on slowly. */
+  /**
+   * Saves an incident to standard output. Compression takes real time, so simulated time must
+   * advance in small steps.
+   */
   async save(flags = "", files: Files = {}): Promise<RanLine & { readonly file: Uint8Array }> {
     const { host, ended } = this.start(`incident save - ${flags}`.trim());
     for (const [path, bytes] of Object.entries(files)) host.files.contents.set(path, bytes);
@@ -96,12 +98,12 @@ describe("raft incident save", () => {
     );
   });
 
-  // It takes seconds: one slice in twenty has it.
+  // This test takes seconds, so only one test slice in twenty runs it.
   if (numbersOf({ oneIn: 20 }).next().value === 1) {
     it("takes a black box that needs several answers", async () => {
       const world = await Recorded.formed();
       world.endpoints = [nodeAddress(1)];
-      // Each start begins a page.
+      // Each start of the node begins a new page in the flight recorder file.
       const starts = 70;
       for (let count = 0; count < starts; count += 1) {
         world.stopNode(2);

@@ -1,4 +1,3 @@
-/** `raft incident show`. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { killedLeaderFile } from "../../incident/story/story_world.ts";

@@ -4,7 +4,7 @@ import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
 
-/** An empty prefix means every key, and is often a variable that nobody has set. */
+/** An empty prefix matches every key. It often comes from an unset shell variable. */
 
 const ALL = ["del", "--prefix", ""];
 
@@ -14,7 +14,7 @@ async function clusterOfThree(): Promise<FakeCluster> {
   return cluster;
 }
 
-/** Somebody at a terminal, who answers. */
+/** Returns a host with a terminal at which the user types `answer`. */
 function person(answer: string): FakeHost {
   const host = new FakeHost();
   host.standardInput.isTerminal = true;

@@ -1,4 +1,3 @@
-/** What a list of any length says, and what it does not claim. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeCluster } from "../fake_cluster.ts";
@@ -8,7 +7,7 @@ import { runVirtualLine } from "../virtual_line.ts";
 
 const KEYS = ["a", "b b", "c", "d", "e"];
 
-/** A cluster that answers two keys at a time. */
+/** Returns a cluster that lists two keys per page. */
 async function clusterOf(keys: readonly string[]): Promise<FakeCluster> {
   const cluster = new FakeCluster();
   for (const key of keys) await runLine(["put", key, key], { cluster });

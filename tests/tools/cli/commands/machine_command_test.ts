@@ -8,7 +8,7 @@ import { runLine } from "../run_line.ts";
 
 const NO_TEXT = new Uint8Array([0, 255, 10, 128]);
 
-/** The cluster answers with what it is given. */
+/** The fake cluster echoes each command as its result. */
 describe("raft propose and raft query", () => {
   it("print exactly the bytes of the answer, however the command came", async () => {
     const host = new FakeHost();

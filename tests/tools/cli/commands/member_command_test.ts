@@ -13,12 +13,12 @@ import { memberOf, statusOf } from "../fake_status.ts";
 import type { Ran } from "../run_line.ts";
 import { runVirtualLine } from "../virtual_line.ts";
 
-/** What the last change, transfer or snapshot was asked with, or undefined where none was. */
+/** Returns the options of the last call of `name`, or undefined if there was none. */
 function asked({ cluster }: Ran, name = "changeMembership"): unknown {
   return cluster.asked.findLast((call) => call.name === name)?.options;
 }
 
-/** The changes that were sent, in few words. */
+/** Returns each requested membership change as a short string. */
 function changesOf(ran: Ran): string[] {
   const { changes } = asked(ran) as {
     changes: { action: string; id: number; address: string }[];
@@ -151,7 +151,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
       ["member demote 2", ["demote 2"]],
       ["member remove 2", ["remove 2"]],
       ["member replace 2 4 127.0.0.1:7268", ["remove 2", "add 4 127.0.0.1:7268"]],
-      // The new node may stand where the old one stood.
+      // The new node may reuse the address of the old one.
       ["member replace 2 4 127.0.0.1:7248", ["remove 2", "add 4 127.0.0.1:7248"]],
       ["member set 2 --address 127.0.0.1:7268", ["setAddress 2 127.0.0.1:7268"]],
       ["undrain 2", ["promote 2"]],

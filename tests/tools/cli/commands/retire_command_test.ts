@@ -1,4 +1,4 @@
-/** `raft recover retire` against whole nodes on virtual time. */
+/** Runs `raft recover retire` against full nodes in simulated time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { retireCommand } from "../../../../src/client/administration/fork_advice.ts";
@@ -20,7 +20,7 @@ describe("raft recover retire", () => {
     world.cluster.crash(world.node(3), "kill");
     const printed = retireCommand({ clusterId, addresses: world.endpoints.slice(0, 1) });
     const { ended } = world.start([...printed.split(" ").slice(1), "-o", "json"]);
-    // The simulated cluster counts every node that stops as a defect, so it is not asked here.
+    // Run the scheduler directly, because the simulated cluster treats any node exit as a defect.
     const { scheduler } = world.world;
     await scheduler.run({ untilMs: scheduler.nowMs + 10_000 });
     const { exit, output } = await ended;

@@ -1,4 +1,3 @@
-/** `raft simulate` from its words to its exit code. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +7,7 @@ import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
-/** A small cluster, for tests of the command and not of the simulation. */
+/** A small cluster is enough, because these tests cover the command and not the simulation. */
 const SMALL = ["--nodes", "3", "--clients", "1"];
 
 describe("raft simulate", () => {

@@ -5,7 +5,7 @@ import { FakeHost } from "../fake_host.ts";
 import { memberOf, silentNode, statusOf } from "../fake_status.ts";
 import { runVirtualLine } from "../virtual_line.ts";
 
-/** Two members, of which one applies a thousand entries between two looks. */
+/** Returns a cluster of two members, one of which applies 1,000 entries between polls. */
 function busyCluster(): FakeCluster {
   const cluster = new FakeCluster();
   const members = [memberOf(1), memberOf(2)];

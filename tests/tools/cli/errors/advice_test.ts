@@ -6,7 +6,7 @@ import { catalogue } from "../../../../src/tools/cli/catalogue.ts";
 
 const LITERAL = /"(?:[^"\\\n]|\\.)*"|`(?:[^`\\]|\\.)*`/g;
 
-/** The texts in the sources, or in some of them, without comments. */
+/** Returns the string literals in the selected source files, ignoring comments. */
 function texts(isMeant = (_name: string): boolean => true): string[] {
   return readdirSync("src", { recursive: true, encoding: "utf8" })
     .filter((name) =>
@@ -27,7 +27,7 @@ describe("advice", () => {
   });
 
   it("names commands and flags in one place below the command line", () => {
-    // Pages show command lines to people.
+    // These modules, including the web pages, may show command lines to users.
     const speaksInCommands =
       /^\w+.(?:advice|backup|browser|cli|config|runtime|pages.generated)|^client.health|_catalogue|_advice/;
     const below = texts((name) => !speaksInCommands.test(name));

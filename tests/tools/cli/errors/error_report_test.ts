@@ -271,7 +271,7 @@ describe("reportError", () => {
       reportError(new DeniedError("x")).fix.join(),
       /check the endpoint, node id, cluster name and certificate/,
     );
-    // Others that could not be reached have nothing to do with it.
+    // Unreachable nodes are irrelevant to an invalid request.
     assert.deepEqual(reportError(new InvalidRequestError("x", { cause: report })).why, []);
   });
 

@@ -1,4 +1,3 @@
-/** The flag groups and the comparison tables in help and in the man page. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { shownFields } from "../../../../src/core/config/settings.ts";

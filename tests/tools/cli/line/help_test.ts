@@ -85,12 +85,12 @@ _raft raft "${words.at(-1)}" "${words.at(-2)}"; printf '%s\\n' "\${COMPREPLY[@]}
     assert.deepEqual(complete("raft put k v --if-a"), ["--if-absent"]);
     assert.deepEqual(complete("raft get k -o j"), ["json"]);
     assert.deepEqual(complete("raft bench p"), ["put"]);
-    // Files, also behind a flag, and behind the @ of a value; a key is none.
+    // Files complete as arguments, as flag values and after @, but not in place of a key.
     assert.deepEqual(complete("raft import package.j"), ["package.json"]);
     assert.deepEqual(complete("raft start --data sr"), ["src"]);
     assert.deepEqual(complete("raft put k @sr"), ["@src/"]);
     assert.deepEqual(complete("raft get package.j"), []);
-    // A program stands behind --, and files with it.
+    // After --, files complete as the program to run.
     assert.deepEqual(complete("raft lock s"), ["show"]);
     assert.deepEqual(complete("raft lock x -- package.j"), ["package.json"]);
   });
@@ -98,7 +98,7 @@ _raft raft "${words.at(-1)}" "${words.at(-2)}"; printf '%s\\n' "\${COMPREPLY[@]}
   it("completes values, and tells what flags do, in zsh", { skip: needsTool("zsh") }, async () => {
     const { output } = await runLine("completion zsh");
     const complete = (word: string): string => {
-      // What the completion system of an interactive shell would offer.
+      // Stubs for the completion system of an interactive zsh.
       const script = `compdef() {}; compset() {}; _files() { print files }
 compadd() { shift; print -- $@ }; _describe() { print -l -- \${(P)4} }
 ${output}

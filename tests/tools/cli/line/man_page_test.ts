@@ -15,7 +15,7 @@ describe("raft man", () => {
     });
     assert.deepEqual([set.status, set.stderr], [0, ""]);
     for (const part of ["--if-absent", "raft put KEY VALUE [FLAG...]", "10 refused", "RAFT_ID"]) {
-      // Bold letters are struck twice.
+      // groff prints bold text by overstriking with backspaces.
       // deno-lint-ignore no-control-regex
       assert.ok(set.stdout.replaceAll(/.\x08/g, "").includes(part), part);
     }

@@ -6,7 +6,7 @@ import { program, settings, text, toggle } from "../../../../src/core/config/set
 import { UsageError } from "../../../../src/core/config/usage_error.ts";
 import { rejectionOf } from "../../../kit/rejection_of.ts";
 
-/** One that runs a program, and one whose name goes on. */
+/** `hold` runs a program, and its name is a prefix of `hold ls`. */
 const commands = ["hold", "hold ls"].map((name) =>
   declareCommand({
     name,
@@ -47,7 +47,7 @@ describe("parser of a command that runs a program", () => {
     assert.match(error.message, /Unexpected argument "rm"/);
     assert.match(error.fix.join(), /raft hold … -- rm/);
     await assert.rejects(parse("hold a --"), /Missing command after --/);
-    // A variable that nobody has set.
+    // An unset shell variable expands to an empty argument.
     await assert.rejects(parseCommandLine(["hold", "a", "--", ""], catalogue), /Missing command/);
   });
 

@@ -69,7 +69,7 @@ describe("resolveSettings", () => {
     };
     const values = resolveSettings(globalSettings, sources({ environment }));
     assert.deepEqual([values.output, values.timeoutMs, values.endpoints], ["json", 2000, ["b:2"]]);
-    // One may have been founded with this name.
+    // The name is not trimmed, because a cluster may have been bootstrapped with it.
     assert.equal(values.cluster, "blue\r");
     const warnings = crlfWarnings(environment);
     assert.deepEqual(warnings.map((line) => /(\w+) ends with/.exec(line)?.[1]), [

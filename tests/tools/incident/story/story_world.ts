@@ -1,5 +1,5 @@
 /**
- * A simulated cluster that records, is written to, and has its story told.
+ * A simulated cluster with flight recorders, for tests of incident reports.
  *
  * @module
  */
@@ -23,7 +23,6 @@ function put(key: string, bytes: number): Uint8Array {
   });
 }
 
-/** The story of a file. */
 export async function storyOf(file: Uint8Array): Promise<IncidentReport> {
   return await buildReport(await openIncident(file));
 }
@@ -35,11 +34,11 @@ export interface Size {
 }
 
 export class StoryWorld extends ClusterWorld {
-  /** Who led at first, and another node. */
+  /** The first leader, and one other node. */
   first!: SimulatedNode;
   other!: SimulatedNode;
 
-  /** One that has led and written for a second. */
+  /** Starts a cluster that has elected a leader and served writes for at least a second. */
   static async open({ nodeCount = 3, witness = false }: Size = {}): Promise<StoryWorld> {
     const options = {
       nodeCount,
@@ -55,7 +54,9 @@ export class StoryWorld extends ClusterWorld {
     return world;
   }
 
-  /** Lets time pass, and gives whoever leads a write every 250 ms, come of it what may. */
+  /**
+   * Advances time, and sends the current leader a write every 250 ms. Failed writes are ignored.
+   */
   async write(durationMs: number, bytes = 1): Promise<void> {
     for (let leftMs = durationMs; leftMs > 0; leftMs -= 250) {
       this.cluster.leader?.running?.raft.propose(put("key", bytes)).catch(() => {});
@@ -63,7 +64,7 @@ export class StoryWorld extends ClusterWorld {
     }
   }
 
-  /** The file of what the nodes have on their disks, but for those that are left out. */
+  /** Builds an incident file from the recordings of all nodes except those in `without`. */
   async save(without: readonly SimulatedNode[] = []): Promise<Uint8Array> {
     const nodes = this.cluster.nodes.filter((node) => !without.includes(node));
     const boxes = nodes.map(({ id, dataPath, machine: { disk } }) => (
@@ -73,7 +74,7 @@ export class StoryWorld extends ClusterWorld {
   }
 }
 
-/** The file of a cluster whose leader, node 1, was killed for good. */
+/** An incident file in which the leader, node 1, is killed and never restarted. */
 export async function killedLeaderFile(): Promise<Uint8Array> {
   const world = await StoryWorld.open();
   world.cluster.crash(world.first, "kill");

@@ -1,4 +1,4 @@
-/** The story of an incident names the fault that was made, and its node, and no other. */
+/** An incident report must name the injected fault and its node, and no other fault. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { gunzipSync } from "node:zlib";
@@ -15,7 +15,7 @@ import { killedLeaderFile, storyOf, StoryWorld } from "./story_world.ts";
 
 interface Case {
   readonly name: string;
-  /** Does harm; node 1 leads. */
+  /** Injects the fault. Node 1 is the leader. */
   readonly harm: (world: StoryWorld) => Promise<unknown> | unknown;
   /** Node 1 has no recording. */
   readonly lacksFirst?: true;
@@ -23,7 +23,7 @@ interface Case {
   readonly faults: readonly string[];
   /** The cause of the outage, or null if there is none. The default is `leader_lost`. */
   readonly cause?: OutageCause | null;
-  /** What its one episode says, in this order. */
+  /** Sentences that the only episode must contain, in this order. */
   readonly says: readonly RegExp[];
 }
 
@@ -192,7 +192,7 @@ describe("tellStory", () => {
   it("takes a gap of hours for no fault", async () => {
     const [header, ...lines] = gunzipSync(await (await StoryWorld.open()).save()).toString()
       .trim().split("\n").map((line) => JSON.parse(line));
-    // The same again, from a checkpoint, behind the election.
+    // Repeat the recording hours later, from a checkpoint after the election.
     const begins = lines.filter(([, , stored]) => stored[0].type === "begin")
       .map((
         [track, , [{ options: _, wallMs, ...begin }]],

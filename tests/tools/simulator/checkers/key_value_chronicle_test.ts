@@ -1,4 +1,3 @@
-/** The model of the whole store: it agrees with the store, and with what may be told of it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { prefixRange } from "../../../../src/core/state_machine/key_value/key_range.ts";
@@ -27,7 +26,7 @@ function put(key: string, value: string, lifetime?: KvLifetime): KvCommand {
   return lifetime === undefined ? plain : { ...plain, lifetime };
 }
 
-/** What these commands do, one each 100 milliseconds of log time, to the model and to a store. */
+/** Applies the commands to both the model and a real store, 100 ms of log time apart. */
 function worldOf(commands: readonly KvCommand[]): {
   chronicle: ReferenceStore;
   store: KeyValueStore;
@@ -48,7 +47,7 @@ const { chronicle, store } = worldOf([
   put("b", "1", { type: "lease", leaseId: 1 }),
   put("a", "1", { type: "ttl", ttlMs: 150 }),
   put("c", "1"),
-  // Here the lease has ended, and the time of `a` is over: `a` is written anew.
+  // The lease and the TTL of `a` have expired by now, so this put recreates `a`.
   put("a", "2"),
   { type: "increment", key: encoder.encode("a"), amount: 3 },
   { type: "delete", key: encoder.encode("c"), condition: NO_CONDITION },

@@ -1,4 +1,3 @@
-/** Linearizability: real executions pass, broken ones are caught and shown. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -193,14 +192,14 @@ test("history leaves out what was not applied and keeps what is unknown", () => 
   assert.ok(isLinearizable(history.operations));
 });
 
-/** What a client asked, when, and how long each part took. */
+/** A generated client request and its timing. */
 interface Plan {
   readonly kind: number;
   readonly client: number;
   readonly startsAt: number;
   readonly worksFor: number;
   readonly returnsAfter: number;
-  /** Whether the answer is lost, and if so, whether the request is too. */
+  /** Whether the response or the request is lost. */
   readonly loss: "none" | "answer" | "request";
 }
 
@@ -231,7 +230,7 @@ function inputOf(plan: Plan, place: number, revision: number): KeyValueInput {
   return inputs[plan.kind] as KeyValueInput;
 }
 
-/** A register that does one thing after the other: what a correct cluster does. */
+/** A sequential register: the reference for a correct cluster. */
 class Register {
   value: string | null = null;
   revision = 0;
@@ -296,7 +295,7 @@ test("linearizability fails every real execution that is broken by one read", ()
       const last = Math.max(...good.map((operation) => operation.returnOrder));
       const read = (call: number, output: KeyValueOutput) =>
         historyOf([[call, call + 1, get, output]])[0] as KeyValueOperation;
-      // 0: a value that nobody wrote. 1: the end is not what it must be. 2: a lost write.
+      // Kind 0 reads a value that was never written, 1 a wrong final state, and 2 loses a write.
       if (kind === 0) {
         const place = at % good.length;
         good.splice(place, 0, read((good[place] as KeyValueOperation).callOrder, found("mutant")));
@@ -333,7 +332,7 @@ test("linearizability fails when a write is told a revision of before", () => {
   );
 });
 
-/** Tries every order, with every choice of the unknown operations: slow and plainly right. */
+/** A brute-force reference: tries every order and every subset of the unknown operations. */
 function isLinearizableByTrying(operations: readonly KeyValueOperation[]): boolean {
   const extend = (left: readonly KeyValueOperation[], state: typeof model.initial): boolean => {
     if (left.every((operation) => operation.output === null)) return true;
@@ -372,7 +371,7 @@ test("linearizability agrees with trying every order on small histories", () => 
         [{ kind: "increment", by: 1 }, { kind: "incremented", value: Number(value) }],
       ];
       const [input, output] = choices[kind] as [KeyValueInput, KeyValueOutput];
-      // Calls and returns never fall on one moment.
+      // The 0.5 keeps calls and returns at different times.
       const returned = unknown === 0 ? null : call + length + 0.5;
       return [call, returned, input, unknown === 0 ? null : output];
     }));

@@ -1,4 +1,3 @@
-/** What nodes say and commit is held against what they said before, and against what is there. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { AppendEntriesRequest, Message } from "../../../../src/core/consensus/messages.ts";
@@ -21,7 +20,6 @@ import {
 import type { Member } from "../../../../src/base/types.ts";
 import { accepted, appendEntries } from "../../../kit/core_messages.ts";
 
-/** A log with entries of these terms. */
 function logOf(...terms: number[]): ObservedLog {
   const entries = terms.map((term, i) => ({ index: i + 1, term, payloadHash: "" }));
   return { lastIncludedIndex: 0, lastIncludedTerm: 0, entries };
@@ -118,7 +116,7 @@ describe("PromiseRule", () => {
     leadershipTransfer: false,
   } as const;
 
-  /** Node 2 has promised leader 1, at 1000 ms, to elect nobody for 200 ms. */
+  /** At 1000 ms, node 2 has promised leader 1 not to vote for 200 ms. */
   function promised(): PromiseRule {
     const rule = new PromiseRule();
     rule.onSaid({ nodeId: 1, instanceId: "a", message: request, to: 2, nowMs: 1_000 });
@@ -165,7 +163,6 @@ describe("AcknowledgementRule", () => {
   });
 });
 
-/** Entries of these terms, from an index on. */
 function entriesOf(firstIndex: number, ...terms: number[]): ObservedEntry[] {
   return terms.map((term, i) => ({ index: firstIndex + i, term, payloadHash: "" }));
 }
@@ -185,7 +182,7 @@ function configurationAt(
   };
 }
 
-/** A rule for nodes whose logs end with entries of these terms, durably. */
+/** A rule in which each node's durable log has entries of these terms. */
 function ruleOf(logs: Readonly<Record<number, readonly number[]>>): QuorumRule {
   const rule = new QuorumRule();
   for (const [id, terms] of Object.entries(logs)) {
@@ -277,7 +274,7 @@ describe("QuorumRule", () => {
     rule.onCommit(commitOf(4, 2, pair));
     beginAt(3);
     assert.throws(() => rule.checkNothingLost(), /Nothing lost: nodes 2, 3 .* entry 3 of term 2/);
-    // What its base covers, it does not hold.
+    // The witness does not hold the entries that its base covers.
     beginAt(4);
     assert.throws(() => rule.checkNothingLost(), /Nothing lost: nodes 2, 3 .* entry 4 of term 2/);
   });
@@ -289,7 +286,7 @@ describe("QuorumRule", () => {
       () => rule.onCommit(commitOf(2, 2, three, joint)),
       /majority of nodes 1, 2, 3, 4/,
     );
-    // The leader goes on to the next one at once: that does not excuse it.
+    // The check must fail even if the leader appends the next configuration immediately.
     const commit = commitOf(2, 2, three, joint, configurationAt(3, members(1, 2)));
     const configurations = { ...commit.configurations, before: joint };
     assert.throws(() => rule.onCommit({ ...commit, configurations }), /not durable/);

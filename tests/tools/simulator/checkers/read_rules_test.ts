@@ -1,4 +1,3 @@
-/** Reads are checked by what was committed when, and by what others saw. */
 import assert from "node:assert/strict";
 import { describe, it, test } from "node:test";
 import {
@@ -16,7 +15,7 @@ test("stale age takes a state that holds what its age covers, and no other", () 
   checker.onStaleRead({ ...read, ageMs: 50, index: 9 });
   checker.onStaleRead({ ...read, ageMs: 100, index: 5 });
   checker.onStaleRead({ ...read, ageMs: 300, index: 0 });
-  // A slow clock counts less than has passed.
+  // A slow clock measures less time than has passed.
   checker.onStaleRead({ ...read, ageMs: 50, rate: 0.5, index: 5 });
   assert.throws(
     () => checker.onStaleRead({ ...read, ageMs: 99, index: 8 }),

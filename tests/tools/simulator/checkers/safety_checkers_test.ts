@@ -1,4 +1,3 @@
-/** The state-based checkers: silent on good runs, and they catch each kind of bad one. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -93,7 +92,7 @@ test("leader completeness looks at later leaders when an entry is committed", ()
   checker.onCommitted({ ...entry, commitTerm: 2 });
   checker.onLeader({ nodeId: 2, term: 3, log: logOf([1, 1, 2]) });
   checker.onLeader({ nodeId: 2, term: 4, log: logOf([], { index: 2, term: 1 }) });
-  // A leader of an old term, elected late, may lack it.
+  // A late-elected leader of an older term may lack the entry.
   checker.onLeader({ nodeId: 3, term: 2, log: logOf([1]) });
   violates(
     "Leader Completeness",

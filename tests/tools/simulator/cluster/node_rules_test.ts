@@ -1,4 +1,3 @@
-/** One node under the rules, as the simulated cluster tells them what it does. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RecordBatch } from "../../../../src/core/storage/log/log.ts";
@@ -11,7 +10,7 @@ import { configurationOf, EntryKind } from "../../../../src/base/types.ts";
 import { encodeConfiguration } from "../../../../src/core/wire/messages/storage_codec.ts";
 import { appendEntries } from "../../../kit/core_messages.ts";
 
-/** A record with a cluster of one. */
+/** The configuration entry of a single-node cluster. */
 function formation(): RecordBatch {
   const payload = encodeConfiguration(
     configurationOf([{ id: 1, address: "node-1:7238", instanceId: "" }], 1),
@@ -23,7 +22,7 @@ function formation(): RecordBatch {
   return { firstIndex: 1, lastIndex: 1, bytes };
 }
 
-/** A cluster of one node, which does what the test says. */
+/** A fake single-node cluster that the test drives. */
 class Node {
   readonly checkers = new SafetyCheckers();
   readonly watch = new NodeWatch(1, this.checkers, () => this.eventCount);
@@ -65,7 +64,7 @@ describe("NodeRules", () => {
   it("lets nobody send entries under a term that it leads no longer", () => {
     const node = new Node(formation());
     const message = appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1 });
-    // The first entries of a leader go out before it tells that it leads.
+    // A leader sends its first entries before it reports its new role.
     node.rules.sentEntries(message);
     node.turns("leader", 2);
     node.rules.sentEntries(message);
@@ -90,7 +89,7 @@ describe("NodeWatch", () => {
   it("tells in which term an entry is known to be committed, before the role is told of", () => {
     const node = new Node(createBatch({ firstIndex: 1, count: 1, term: 1 }));
     node.turns("follower", 1);
-    // A leader of term 2 without the entry does no harm where that was committed in term 3.
+    // The leader of term 2 may lack an entry that was committed in term 3.
     const log = { lastIncludedIndex: 0, lastIncludedTerm: 0, entries: [] };
     node.checkers.onLeader({ nodeId: 2, term: 2, log });
     node.watch.committed(1, 3);

@@ -1,4 +1,3 @@
-/** What a simulated cluster does about nodes that stop, as operators do it. */
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { SimulatedCluster } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";

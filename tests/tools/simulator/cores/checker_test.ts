@@ -1,4 +1,4 @@
-/** A checker that notices nothing proves nothing: each promise is broken once. */
+/** Each test violates one invariant, to prove that the checker detects it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CoreCluster } from "../../../../src/tools/simulator/cores/cluster.ts";

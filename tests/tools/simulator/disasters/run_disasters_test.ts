@@ -1,4 +1,4 @@
-/** Disasters from seeds. A failing seed prints its timeline and the command that replays it. */
+/** A failing seed prints its timeline and the command that replays it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { runDisasters } from "../../../../src/tools/simulator/disasters/run_disasters.ts";

@@ -1,4 +1,4 @@
-/** Deployments from seeds; one that fails prints what happened, and the command that repeats it. */
+/** A failing seed prints its timeline and the command that replays it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { runDeployment } from "../../../../src/tools/simulator/fleet/deployment.ts";

@@ -1,4 +1,3 @@
-/** The disk: what survives a loss of power, and how it fails. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { File, FileSystem } from "../../../../src/base/runtime/runtime.ts";
@@ -30,7 +29,7 @@ class Rig {
     return runtime.files;
   }
 
-  /** Runs `body`; returns what it threw, or "hangs" where its process died under it. */
+  /** Returns null if `body` succeeds, its error if it throws, or "hangs" if its process crashed. */
   async run(body: (files: FileSystem) => Promise<void>): Promise<unknown> {
     let outcome: unknown = "hangs";
     body(this.files).then(() => outcome = null, (error) => outcome = error);
@@ -327,7 +326,6 @@ test("lock is released by a crash", async () => {
   await rig.do(async (files) => void await files.lock("/lock"));
 });
 
-/** The way to replace a file safely. */
 async function replaceFile(files: FileSystem): Promise<void> {
   const file = await files.open("/a.new", "write");
   await file.truncate(0);

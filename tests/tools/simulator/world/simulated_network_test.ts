@@ -1,4 +1,3 @@
-/** The network: a stream delivers in order or breaks; what each side learns of the other's end. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ByteStream, Runtime } from "../../../../src/base/runtime/runtime.ts";
@@ -218,7 +217,7 @@ test("paused process leaves bytes in the kernel and reads them later", async () 
   assert.equal(accepted.received.length, 1000);
 });
 
-/** A frame of one segment with two words, that carries a number. */
+/** A frame with one segment of two words that carries `number`. */
 function frame(number: number): Uint8Array {
   const bytes = new Uint8Array(24);
   new DataView(bytes.buffer).setUint32(4, 2, true);

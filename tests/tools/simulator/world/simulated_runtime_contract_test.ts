@@ -1,4 +1,3 @@
-/** The simulated runtime keeps the contract of the real ones. */
 import {
   runtimeContract,
   type RuntimeHarness,
@@ -7,7 +6,7 @@ import { SimulatedWorld } from "../../../../src/tools/simulator/world/simulated_
 import { drain } from "../../../kit/microtask_drain.ts";
 
 async function createHarness(seed: number): Promise<RuntimeHarness> {
-  // Equal latencies: the contract asks for messages that are ready in the same turn.
+  // The latency is constant, because the contract needs messages that arrive in the same turn.
   const loopbackLatency = { minMs: 0.0625, typicalMs: 0.0625, tailChance: 0, tailMs: 0 };
   const world = new SimulatedWorld({
     seed,

@@ -1,4 +1,3 @@
-/** Virtual time: order, microtasks, death and pause of processes, clocks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Prng } from "../../../../src/tools/simulator/prng.ts";

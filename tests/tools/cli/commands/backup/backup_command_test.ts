@@ -1,4 +1,3 @@
-/** `raft backup`, on virtual time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FileError } from "../../../../../src/base/runtime/runtime.ts";
@@ -86,7 +85,7 @@ describe("raft backup", () => {
       runners[turn % 2]!.machine.clock.stepWall(jumpMs);
       const { number } = world.backups.at(-1)!;
       let calls = 0;
-      // Only a call to the disk changes what it has.
+      // Check only after a disk call, because nothing else changes the backups.
       await world.pass(4_000, () => {
         if (calls !== (calls = world.store.disk.callCount)) assert.ok(world.backups.length > 0);
       });

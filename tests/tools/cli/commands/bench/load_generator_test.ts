@@ -54,7 +54,7 @@ describe("generateLoad", () => {
     const report = await measure({ inFlight: 5, rate: null, respond: after(10) });
     assert.equal(report.peak, 5);
     assert.equal(report.seconds, 1);
-    // The last five end with the measurement itself: they may be counted or not.
+    // The last five finish exactly at the deadline, so they may or may not be counted.
     assert.ok(report.operations >= 495 && report.operations <= 500, `${report.operations}`);
     const median = report.histogram.percentile(50);
     assert.ok(median >= 10_000 && median <= 10_100, `${median}`);
@@ -70,7 +70,7 @@ describe("generateLoad", () => {
     const report = await measure({
       inFlight: 1,
       rate: 100,
-      // The tenth answer takes half a second; the operations meant for that time wait for it.
+      // The tenth response takes 500 ms and delays the operations scheduled in that time.
       respond: (clock, done) => clock.setTimer(() => done(null), ++count === 10 ? 500 : 1),
     });
     assert.ok(report.histogram.percentile(75) > 200_000, "the waiting operations are counted");
@@ -86,7 +86,7 @@ describe("generateLoad", () => {
         clock.setTimer(() => done(++count % 2 === 0 ? new Error(`E${count}`) : null), 10),
     });
     assert.equal(report.firstError?.message, "E2");
-    // Ten milliseconds for each answer, ten more after each error.
+    // Each response takes 10 ms, and each error adds a 10 ms backoff.
     assert.ok(Math.abs(report.operations - 33) <= 1, `${report.operations}`);
     assert.ok(Math.abs(report.errors - 33) <= 1, `${report.errors}`);
   });
@@ -100,7 +100,7 @@ describe("generateLoad", () => {
     const report = await measure({ inFlight: 10, rate: 100, respond: after(5000) });
     assert.equal(report.operations, 10);
     assert.equal(report.unstarted, 90);
-    // Those that were never started have waited from their intended starts to the end.
+    // An unstarted operation's latency runs from its intended start to the end of the run.
     assert.equal(report.histogram.count, 100);
     assert.ok(Math.abs(report.histogram.percentile(45) - 450_000) < 20_000);
     assert.ok(report.histogram.percentile(95) >= 5_000_000);
@@ -114,7 +114,7 @@ describe("generateLoad", () => {
       rate: null,
       warmUpMs: 500,
       onMeasuring: () => countAtStart = count,
-      // Slow at first: the histogram would show it.
+      // The first responses are slow, so the histogram would reveal them if they were measured.
       respond: (clock, done) => clock.setTimer(() => done(null), ++count <= 5 ? 99 : 10),
     });
     assert.equal(report.seconds, 1);

@@ -1,4 +1,4 @@
-/** The way back from `raft del`, typed as it is printed. */
+/** These tests run the undo commands exactly as `raft del` prints them. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueClient } from "../../../../../src/client/key_value/key_value_client.ts";
@@ -10,7 +10,7 @@ const ALL = ["del", "--prefix", ""];
 const FOLDER = "/state/raft";
 const decoder = new TextDecoder();
 
-/** A cluster, a program that uses it, and one machine on which commands are typed. */
+/** A cluster, an application client, and an operator's machine that runs the commands. */
 class UndoWorld extends LineWorld {
   readonly runtime = this.world.addMachine("program").boot();
   readonly store = new KeyValueClient(
@@ -18,7 +18,7 @@ class UndoWorld extends LineWorld {
   );
   readonly desk = this.world.addMachine("desk");
 
-  /** A history of so many changes, and keys from k0 on. */
+  /** Enables a history of `changesMax` changes, and writes the keys k0, k1 and so on. */
   async fill({ keys, changesMax = 1_000 }: { keys: number; changesMax?: number }): Promise<this> {
     this.environment = { XDG_STATE_HOME: "/state" };
     await this.formed();
@@ -32,7 +32,7 @@ class UndoWorld extends LineWorld {
     return this.outcome(this.start(line, this.desk));
   }
 
-  /** Types the first way back that a line has printed, in a shell that knows no cluster. */
+  /** Runs the first printed undelete command, without usable default endpoints. */
   async undo({ errors }: Pick<RanLine, "errors">, ...more: string[]): Promise<RanLine> {
     const words = /raft (undelete .*)/.exec(errors)![1]!.split(" ");
     const { endpoints } = this;

@@ -1,4 +1,3 @@
-/** A demo with a witness, as far as it takes no processes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { quorumNotes } from "../../../../../src/tools/cli/commands/demo/demo_commands.ts";
@@ -7,7 +6,7 @@ import {
   type LocalClusterOptions,
 } from "../../../../../src/tools/cli/commands/demo/local_cluster.ts";
 
-/** Nodes of which none runs, and the last is the witness. */
+/** Creates a cluster without starting any process. The last node is the witness. */
 function clusterOf(count: number): LocalCluster {
   const addresses = Array.from({ length: count }, (_, position) => `host:${position + 1}`);
   const options = { host: { onExit: () => {} }, directory: "/demo", addresses, hasWitness: true };
@@ -30,7 +29,7 @@ describe("a demo with a witness", () => {
     [3, [3], /^no quorum \(1 of 3 voters connected\)/],
     [5, [1, 2, 3, 5], /^the servers are a majority without the witness/],
     [5, [1, 2, 5], /^the witness is active: .* for nodes 3 and 4$/],
-    // Beside three servers it has no vote.
+    // With three servers, the witness has no vote.
     [4, [1, 4], /^no quorum \(1 of 3 voters connected\)/],
   ];
   for (const [count, side, note] of faults) {

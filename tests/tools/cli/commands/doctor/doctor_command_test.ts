@@ -1,4 +1,3 @@
-/** `raft doctor`: each check by itself, and the exit code of the gravest problem. */
 import assert from "node:assert/strict";
 import { readdir } from "node:fs/promises";
 import { describe, it } from "node:test";
@@ -15,7 +14,7 @@ import {
 } from "../log/data_world.ts";
 import { runLine } from "../../run_line.ts";
 
-/** What `doctor -o json` says: the exit code, and the status of each check. */
+/** Runs `doctor -o json` and returns the exit code and the status of each check. */
 async function examine(
   words: readonly string[],
   world: { readonly host?: FakeHost; readonly cluster?: FakeCluster } = {},
@@ -188,9 +187,9 @@ describe("raft doctor", () => {
       return [statuses["node clocks"], /node 2 is [^",]+/.exec(text)?.[0]];
     };
     assert.deepEqual(await ofClocks(900), ["ok", undefined]);
-    // An older version does not tell it.
+    // Older versions do not report their clock.
     assert.deepEqual(await ofClocks(null), ["ok", undefined]);
-    // All of that may be the way there.
+    // The round trip time could explain the whole offset.
     assert.deepEqual(await ofClocks(3_000, 5_000), ["ok", undefined]);
     assert.deepEqual(await ofClocks(10_800_040), ["warning", "node 2 is 3h ahead"]);
     assert.deepEqual(await ofClocks(-5_000), ["warning", "node 2 is 5s behind"]);

@@ -1,4 +1,4 @@
-/** What `raft doctor` says of names that lead to loopback. */
+/** Tests the `raft doctor` checks of host names that resolve to loopback. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { joinAddress } from "../../../../../src/base/address.ts";
@@ -11,7 +11,7 @@ import {
 import { FakeMachine } from "../../../../server/node/port/fake_machine.ts";
 import { TransportWorld } from "../../../../core/transport/transport_world.ts";
 
-/** The checks of these nodes, as lines, on a machine where something listens on `open`. */
+/** Returns the checks of `nodes` as lines. Only the addresses in `open` accept connections. */
 async function examine(nodes: readonly string[], open: readonly string[]): Promise<string> {
   const stream = { start: () => {}, close: () => {} } as unknown as ByteStream;
   const network: Network = {

@@ -1,6 +1,6 @@
 /**
- * `raft import` of what others export. The document of etcd is one that etcdctl 3.4 has printed;
- * that of consul is written by hand, as its documentation shows it.
+ * Tests `raft import` with exports of other systems. The etcd sample is real output of etcdctl 3.4.
+ * The Consul sample was written from Consul's documentation.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -32,7 +32,7 @@ const CONSUL = `[
 ]
 `;
 
-/** Imports a text, which comes in pieces of 7 bytes. */
+/** Imports `text` from standard input, which delivers 7 bytes at a time. */
 async function importText(
   text: string | Uint8Array,
   flags: readonly string[] = [],
@@ -54,7 +54,7 @@ function utf16(text: string): Uint8Array {
   return new Uint8Array(units.buffer);
 }
 
-/** A line of `raft export` with such a lease. */
+/** Returns a line of `raft export` output for a key with this lease. */
 function leased(key: string, lease: string): string {
   return `{"key":"${key}","value":"1","lease":${lease},"ttlMs":30000}\n`;
 }
@@ -230,7 +230,7 @@ describe("raft import of others' exports", () => {
   });
 
   it("refuses keys without their values, unless it is told that they are empty", async () => {
-    // As etcdctl get --keys-only -w json prints it.
+    // The format of `etcdctl get --keys-only -w json`.
     const keys = ETCD.replace(/,"value":"[^"]*"/g, "");
     const { exit, errors } = await importText(keys);
     assert.equal(exit, 2);

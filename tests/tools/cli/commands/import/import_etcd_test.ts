@@ -1,4 +1,3 @@
-/** `raft import --from-etcd`, from a double of etcd's JSON gateway: one of our own stores. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { HttpReply, HttpRequestOptions } from "../../../../../src/base/runtime/process.ts";
@@ -18,17 +17,17 @@ import { type Ran, runLine } from "../../run_line.ts";
 const encoder = new TextEncoder();
 const FROM = ["import", "--from-etcd", "old:2379"];
 
-/** What an etcd answers that has keys `k00` to `k49`, the odd tens with a lease. */
+/** Fakes etcd's JSON gateway with keys `k00` to `k49`. Keys `k1x` and `k3x` have a lease. */
 class FakeEtcd {
   readonly host = new FakeHost();
   version = '{"etcdserver":"3.5.1","etcdcluster":"3.5.0"}';
-  /** Answers in place of it. */
+  /** If set, replaces the response to every request except `/version`. */
   fault: Partial<HttpReply> | null = null;
-  /** The longest page, in keys: a longer one has too many bytes. */
+  /** A request for more keys than this fails because the response is too large. */
   keysMax = 5;
-  /** What the values of keys with a lease end with. */
+  /** Appended to the values of leased keys. */
   padding = "";
-  /** How many keys it has sent. */
+  /** The number of keys sent so far. */
   sentCount = 0;
   readonly keys = Array.from({ length: 50 }, (_, at) => `k${String(at).padStart(2, "0")}`);
 
@@ -69,7 +68,7 @@ class FakeEtcd {
   }
 }
 
-/** Imports a file of an etcd that is at this revision. */
+/** Imports an etcd export that was taken at `revision`. */
 function importAt(revision: number, cluster: FakeCluster, ...flags: string[]): Promise<Ran> {
   const host = new FakeHost();
   const kvs = [{ key: "YQ==", value: "YQ==" }];

@@ -1,4 +1,3 @@
-/** Lines of a file, wherever its pieces end. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import {
@@ -16,7 +15,6 @@ async function linesOf(pieces: Iterable<Uint8Array>): Promise<NumberedLine[]> {
   return lines;
 }
 
-/** The bytes in pieces of `size`. */
 function cut(bytes: Uint8Array, size: number): Uint8Array[] {
   const count = Math.ceil(bytes.length / size);
   return Array.from({ length: count }, (_, i) => bytes.subarray(i * size, (i + 1) * size));

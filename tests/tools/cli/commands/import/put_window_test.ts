@@ -1,4 +1,3 @@
-/** Puts under way: how many, of which keys, and which failure counts. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PutWindow } from "../../../../../src/tools/cli/commands/import/put_window.ts";
@@ -7,16 +6,16 @@ import {
   IMPORT_INFLIGHT_PUTS_MAX,
 } from "../../../../../src/base/limits.ts";
 
-/** Lets everything that only waits for promises go on. */
+/** Lets pending promise callbacks run. */
 function turn(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 0));
 }
 
-/** Puts that end when they are told to. */
+/** Puts that stay in flight until the test calls `end`. */
 class HeldPuts {
   readonly window = new PutWindow();
   readonly #held = new Map<number, { readonly done: () => void; readonly fail: () => void }>();
-  /** The lines that were sent, in order. */
+  /** The numbers of the sent lines, in order. */
   readonly sent: number[] = [];
 
   add(number: number, { key = `${number}`, bytes = 1 } = {}): Promise<boolean> {
@@ -32,7 +31,7 @@ class HeldPuts {
     return this.window.add({ number, key: new TextEncoder().encode(key), bytes, send });
   }
 
-  /** Ends the put of a line, and lets what waits for it go on. */
+  /** Completes the put of a line and lets its waiters run. */
   async end(number: number, how: "done" | "fail" = "done"): Promise<void> {
     this.#held.get(number)![how]();
     await turn();

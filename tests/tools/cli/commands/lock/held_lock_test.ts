@@ -1,4 +1,4 @@
-/** What becomes of a lock, and of the program that runs with it, when something happens to both. */
+/** Tests how faults affect a lock and the program that runs under it. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { SignalName } from "../../../../../src/base/runtime/process.ts";
@@ -7,10 +7,10 @@ import { LineWorld, type Program, type RunningLine } from "../../line_world.ts";
 
 const TTL_MS = 6_000;
 
-/** How late a look at the time may be, which is taken 50 times in the life of a lease. */
+/** How late the holder may notice a deadline. It checks the time 50 times per TTL. */
 const LOOK_MS = TTL_MS / 50 + 10;
 
-/** A program at work with lock "a"; another line waits for the lock. */
+/** Starts a program that holds lock "a", and a second command that waits for the lock. */
 async function working(seed: number, isDeaf = false) {
   // These tests wait for leases, and idle heartbeats would take most of their CPU time.
   const world = new LineWorld(seed, { heartbeatMs: 400 });
@@ -25,7 +25,7 @@ async function working(seed: number, isDeaf = false) {
   return { world, holder, next, work: world.programs[0]! };
 }
 
-/** When a program heard a signal first. */
+/** Returns the time at which the program first received `signal`. */
 function heardAt({ heard }: Program, signal: SignalName): number {
   return heard.find((one) => one.signal === signal)?.atMs ?? Infinity;
 }
@@ -45,7 +45,8 @@ describe("raft lock -- CMD", () => {
       await world.until(() => world.programs.length === 2, "the next one at work");
       const [, successor] = world.programs as [Program, Program];
       const [askedMs, killedMs] = [heardAt(work, "SIGTERM"), heardAt(work, "SIGKILL")];
-      // Renewed each quarter of its time; asked to end with a third left, killed with a tenth.
+      // The holder renews every TTL/4. It sends SIGTERM with TTL/3 left and SIGKILL with TTL/10
+      // left.
       const isTold = fate === "killed";
       const earliestMs = isTold ? 0 : TTL_MS * (2 / 3 - 1 / 4);
       const latestMs = isTold ? LOOK_MS : TTL_MS * 2 / 3 + LOOK_MS;
@@ -153,7 +154,7 @@ describe("raft lock -- CMD", () => {
     const partner = world.world.machines.find(({ name }) => name.endsWith("partner"))!;
     partner.runtime!.process.pause();
     await world.pass(3 * TTL_MS);
-    // What it reads first is old: the news is behind it.
+    // After it resumes, the process reads a stale message before the current one.
     partner.runtime!.process.resume();
     await world.pass(TTL_MS);
     assert.deepEqual(work.heard, []);

@@ -4,7 +4,7 @@ import { LineWorld } from "../../line_world.ts";
 
 const LINE = "once job --within 1m --ttl 2s -- work";
 
-/** One machine at work, and another one that waits for it. */
+/** Starts the job on one machine, and on a second machine that waits for the first. */
 async function working(seed: number) {
   const world = new LineWorld(seed);
   await world.formed();

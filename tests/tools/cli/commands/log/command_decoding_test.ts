@@ -1,4 +1,3 @@
-/** What the log says of transactions: what `raft txn` takes. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { decodeEntry } from "../../../../../src/tools/cli/commands/log/command_decoding.ts";
@@ -11,7 +10,7 @@ import { EntryKind } from "../../../../../src/base/types.ts";
 import { encodeKvCommand } from "../../../../../src/core/wire/messages/kv_codec.ts";
 import type { KvCommand } from "../../../../../src/core/wire/messages/kv_messages.ts";
 
-/** A command as it is in the log, with the id of a request in front. */
+/** Decodes a command as it is stored in the log, prefixed with a request id. */
 function decode(command: KvCommand) {
   const payload = new Uint8Array([...new Uint8Array(15), 1, ...encodeKvCommand(command)]);
   const kind = EntryKind.command;

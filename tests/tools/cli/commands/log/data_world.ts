@@ -1,4 +1,4 @@
-/** Data directories on a real disk, made as a node makes them, for the offline commands. */
+/** Creates real data directories on disk for tests of the offline commands. */
 import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -20,20 +20,19 @@ import { encodePut } from "../../../../kit/plain_put.ts";
 export const CLUSTER_ID = "0c".repeat(16);
 const SEGMENT_BYTES = 64 * 1024;
 
-/** An entry to be written. */
 export interface TestEntry {
   readonly kind: EntryKind;
   readonly payload: Uint8Array;
 }
 
-/** A command of the key-value store, with its id. */
+/** Returns a log entry with a request id and a put command. */
 export function putEntry(key: Uint8Array | string, value: Uint8Array | string): TestEntry {
   const command = encodePut(key, value);
   const id = makeRequestId(1000, new Uint8Array(10).fill(7));
   return { kind: EntryKind.command, payload: Uint8Array.of(...id, ...command) };
 }
 
-/** The configuration of a cluster, of which this directory's node is member 1. */
+/** Returns a cluster configuration in which this directory's node is member 1. */
 export function configurationOf(instanceId: string, voterCount = 1): Configuration {
   const others = Array.from({ length: voterCount - 1 }, (_, at) => at + 2);
   const voters = [1, ...others].map((id) => {
@@ -43,13 +42,12 @@ export function configurationOf(instanceId: string, voterCount = 1): Configurati
   return { voters, votersOld: [], learners: [], promotions: [], drained: [], format: 1 };
 }
 
-/** The entry that carries {@linkcode configurationOf}. */
 export function configurationEntry(instanceId: string, voterCount = 1): TestEntry {
   const payload = encodeConfiguration(configurationOf(instanceId, voterCount));
   return { kind: EntryKind.configuration, payload };
 }
 
-/** Records of `entries` from `firstIndex` on, all of term 1. */
+/** Encodes `entries` as log records of term 1, starting at `firstIndex`. */
 function encode(firstIndex: number, entries: readonly TestEntry[]): Uint8Array {
   const sizes = entries.map(({ payload }) => recordBytes(payload.length));
   const bytes = new Uint8Array(sizes.reduce((sum, size) => sum + size, 0));
@@ -63,7 +61,7 @@ function encode(firstIndex: number, entries: readonly TestEntry[]): Uint8Array {
   return bytes;
 }
 
-/** A data directory of a node that is stopped, unless `hold` keeps it. */
+/** The data directory of a stopped node. */
 export class DataWorld {
   readonly path: string;
   readonly runtime: Runtime;
@@ -76,7 +74,7 @@ export class DataWorld {
     this.#voterCount = voterCount;
   }
 
-  /** Makes one whose log holds a configuration, and then a unit for each list of entries. */
+  /** The log starts with a configuration entry. Each list in `units` is one synced append. */
   static async create(
     units: readonly (readonly TestEntry[])[] = [],
     voterCount = 1,
@@ -108,7 +106,7 @@ export class DataWorld {
     return world;
   }
 
-  /** Another directory with the same files: much quicker than to make one durably. */
+  /** Copies the directory, which is much faster than creating one with fsync. */
   async copy(): Promise<DataWorld> {
     const path = await mkdtemp(join(tmpdir(), "raft-offline-"));
     const world = new DataWorld(path, this.runtime, this.#voterCount);
@@ -116,7 +114,6 @@ export class DataWorld {
     return world;
   }
 
-  /** The path of the first segment. */
   segment(): string {
     return `${this.path}/log/${segmentName(1)}`;
   }
@@ -141,18 +138,16 @@ export class DataWorld {
     return `${this.path}/snapshots/${name}`;
   }
 
-  /** Changes one file. */
   async change(path: string, body: (bytes: Uint8Array) => Uint8Array | void): Promise<void> {
     const bytes = new Uint8Array(await readFile(path));
     await writeFile(path, body(bytes) ?? bytes);
   }
 
-  /** Flips bits of one byte of a file. */
+  /** Flips one bit of the byte at `offset`. */
   flip(path: string, offset: number): Promise<void> {
     return this.change(path, (bytes) => void (bytes[offset]! ^= 0x10));
   }
 
-  /** Removes the directory. */
   dispose(): Promise<void> {
     return rm(this.path, { recursive: true, force: true });
   }

@@ -1,4 +1,3 @@
-/** The commands that look into a data directory: what they print, and how they end. */
 import assert from "node:assert/strict";
 import { mkdtemp, readdir, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -18,7 +17,7 @@ const UNITS: readonly (readonly TestEntry[])[] = [
   [putEntry("last", "value")],
 ];
 
-/** All files of a directory with their bytes. */
+/** Maps the path of each file in a directory to its content in base64. */
 async function contents(path: string): Promise<Map<string, string>> {
   const found = new Map<string, string>();
   for (const entry of await readdir(path, { withFileTypes: true, recursive: true })) {
@@ -161,7 +160,7 @@ describe("raft log, of a path that is no data directory", () => {
 describe("raft log, of a damaged directory", () => {
   let template: DataWorld;
   const segment = segmentName(1);
-  /** Where the units start: 64 bytes of header, records, and the rest up to a multiple of 64. */
+  /** The offset of each unit: a 64-byte header and the records, padded to a multiple of 64. */
   const starts: number[] = [512];
 
   before(async () => {
@@ -202,7 +201,7 @@ describe("raft log, of a damaged directory", () => {
   it("calls no torn tail damage, and cuts it where that is asked for", async () => {
     await using world = await template.copy();
     const start = starts[3]!;
-    // The sector of the header of the last unit was not written.
+    // Simulate a torn write that lost the header of the last unit.
     await world.change(world.segment(), (bytes) => void bytes.fill(0, start, start + 64));
     const verify = await runLine(["log", "verify", world.path, "-o", "json"]);
     const { ok, tornTail, lastIndex } = JSON.parse(verify.output);
@@ -252,7 +251,7 @@ describe("raft log, of a damaged directory", () => {
     await using world = await template.copy();
     const whole = await readFile(world.segment());
     const words = ["log", "repair", world.path, "--truncate-tail", "-o", "json"];
-    // In the middle of the last unit; then behind it, where no entry is touched.
+    // Truncate inside the last unit, then after it, where no entry is affected.
     for (const [size, lastIndex] of [[starts[3]! + 70, 5], [starts[4]! + 700, 6]] as const) {
       await world.change(world.segment(), () => whole.subarray(0, size));
       const verify = await runLine(["log", "verify", world.path]);
@@ -321,7 +320,7 @@ describe("raft log, of a damaged directory", () => {
       );
       assert.ok(problem.offset <= offset, `${problem.offset} is behind ${offset}`);
       const dumped = await runLine(["log", "dump", world.path]);
-      // Of a snapshot it reads the two ends alone.
+      // `log dump` reads only the start and the end of a snapshot.
       const isSeen = dumped.output.includes('"fault":') && dumped.exit === 9;
       assert.ok(isSeen || offset > 100, `${name} ${offset}: exit ${dumped.exit}`);
       if (name.startsWith("snapshots")) {

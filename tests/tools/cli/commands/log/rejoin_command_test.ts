@@ -1,4 +1,4 @@
-/** `raft recover rejoin` and the advice that leads to it: only where others can mend a node. */
+/** `raft recover rejoin` is allowed and suggested only if other members can repair the node. */
 import assert from "node:assert/strict";
 import { cp, readdir, readFile, rm } from "node:fs/promises";
 import { after, before, describe, it } from "node:test";
@@ -9,25 +9,24 @@ import { type Ran, runLine } from "../../run_line.ts";
 import { configurationOf, DataWorld, putEntry } from "./data_world.ts";
 
 const UNITS = [[putEntry("one", "first")], [putEntry("two", "second")]];
-/** Where the configuration lies in the log, and what is written last. */
+/** A byte offset inside the configuration entry of the log. */
 const CONFIGURATION = 600;
 const LAST_VALUE = "second";
 
 const rejoin = (world: DataWorld, ...flags: string[]): Promise<Ran> =>
   runLine(["recover", "rejoin", "--data", world.path, ...flags]);
 
-/** Flips bits of the value that was written last. */
+/** Corrupts the last value in the log. */
 async function damage(world: DataWorld): Promise<void> {
   const at = (await readFile(world.segment())).indexOf(LAST_VALUE);
   assert.ok(at > 0, "the value is not in the log");
   await world.flip(world.segment(), at);
 }
 
-/** The lines that start with a word. */
 const lines = (text: string, word: string): string =>
   text.split("\n").filter((line) => line.trimStart().startsWith(`${word}:`)).join("\n");
 
-/** Names and bytes of all files, but for the traces of a lock. */
+/** Returns the names and contents of all files except lock files. */
 async function filesIn(path: string): Promise<string> {
   const found: string[] = [];
   for (const entry of await readdir(path, { withFileTypes: true, recursive: true })) {
@@ -38,7 +37,7 @@ async function filesIn(path: string): Promise<string> {
   return found.toSorted((a, b) => a < b ? -1 : 1).join("\n");
 }
 
-/** Refused, with nothing changed. */
+/** Asserts that rejoin exits with `code` and changes no file. */
 async function assertRefused(world: DataWorld, code: number, ...flags: string[]): Promise<string> {
   const files = await filesIn(world.path);
   const { exit, errors } = await rejoin(world, ...flags);
@@ -213,7 +212,7 @@ describe("raft recover rejoin", () => {
   });
 });
 
-/** Makes its node one that its cluster began with. */
+/** Marks the node as an initial member of its cluster. */
 async function makeFounder({ path, runtime }: DataWorld): Promise<void> {
   const directory = await openDataDirectory(runtime, { path, nodeId: 1 });
   const { identity } = directory;
@@ -222,7 +221,7 @@ async function makeFounder({ path, runtime }: DataWorld): Promise<void> {
   await directory.close();
 }
 
-/** The same machine, but the system refuses to open segments. */
+/** Returns a runtime in which opening a segment fails with `code`. */
 function withoutReading(runtime: Runtime, code: string): Runtime {
   const instead = <Whole extends object>(whole: Whole, changed: Partial<Whole>): Whole =>
     new Proxy(whole, {
@@ -240,7 +239,6 @@ function withoutReading(runtime: Runtime, code: string): Runtime {
   return instead(runtime, { files: instead(files, { open }) });
 }
 
-/** The instance that a directory belongs to. */
 async function instanceOf(path: string): Promise<string> {
   const { output } = await runLine(["log", "info", path, "--field", "instanceId"]);
   return output.trim();

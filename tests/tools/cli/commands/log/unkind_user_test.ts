@@ -1,7 +1,4 @@
-/**
- * What unkind users give to the offline commands: each mistake has its exit code, says what is
- * wrong, and the way out. And the fields of what comes line by line.
- */
+/** Gives bad input to the offline commands. Each error needs an exit code, a cause and a fix. */
 import assert from "node:assert/strict";
 import { mkdir, readdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -12,7 +9,6 @@ import { FakeHost } from "../../fake_host.ts";
 import { runLine } from "../../run_line.ts";
 import { DataWorld, putEntry } from "./data_world.ts";
 
-/** The words, the exit code, and what the output says. */
 type Mistake = readonly [words: readonly string[], exit: number, says: RegExp];
 
 async function assertMistakes(mistakes: readonly Mistake[]): Promise<void> {

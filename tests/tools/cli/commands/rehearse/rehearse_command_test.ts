@@ -1,4 +1,3 @@
-/** `raft rehearse`: which files it compares, what it prints, and how it ends. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { rehearseCommand } from "../../../../../src/tools/cli/commands/rehearse/rehearse_command.ts";
@@ -7,7 +6,7 @@ import { ShopWorld } from "../../../rehearsal/shop_world.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { type Ran, runLine } from "../../run_line.ts";
 
-// A file is loaded in the time of this process, which does not pass for the world.
+// Import the command up front, because a lazy import takes real time, not simulated time.
 const catalogue = [{ name: "rehearse", heading: "", load: () => Promise.resolve(rehearseCommand) }];
 
 const FILES: Readonly<Record<string, Release>> = {
@@ -18,7 +17,7 @@ const FILES: Readonly<Record<string, Release>> = {
 
 let traded: Promise<ShopWorld> | undefined;
 
-/** Runs a line beside a node that was started with the file `noted`. */
+/** Runs a command line next to a node that was started with the state machine file `noted`. */
 async function run(line: string, noted = "old.ts"): Promise<Ran> {
   const world = await (traded ??= ShopWorld.opened().then(async (opened) => {
     await opened.trade(20);

@@ -10,11 +10,11 @@ import { needsTool } from "../../../../kit/tools.ts";
 
 const skip = process.platform === "linux" ? needsTool("script") : "needs script(1) of Linux";
 
-/** What the person types once the terminal shows a text. */
+/** Pairs of expected terminal output and the keys to type after it appears. */
 const DIALOGUE = [
-  // The line before, which an earlier shell has kept.
+  // The up arrow recalls a line from the history file.
   [/raft> /, "\x1b[A\r"],
-  // Before the next prompt it would end the command.
+  // Wait for the next prompt, or Ctrl-C would interrupt the command.
   [/unknown_outcome[^]*raft> /, "\x03"],
   [/Ctrl-D or type exit to quit/, "\x04"],
 ] as const;

@@ -19,7 +19,7 @@ describe("openCommandLoop", () => {
     const lines = [
       ["put", "a/b:c", "two words"],
       ["help", "get"],
-      // What looks like a number is none.
+      // Arguments that look like numbers must remain strings.
       ["put", "007", "1e3"],
       ["0x10", "-0", "1_000", "Infinity", "true"],
       ["put", "clé", "日本 🚀", "", "@file", '"', "'"],

@@ -1,4 +1,3 @@
-/** The revision that a restore and a recovery tell, where an import has raised revisions far. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { INDEX_LEAP } from "../../../../../src/base/limits.ts";

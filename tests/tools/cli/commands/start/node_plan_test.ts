@@ -51,7 +51,7 @@ describe("planNode", () => {
     });
     const learner = plan({ id: "4", join, listen, learner: true });
     assert.deepEqual(learner.formation, { kind: "join", endpoints, learner: true });
-    // A node that has a cluster keeps it.
+    // A node that already belongs to a cluster ignores --join.
     assert.equal(plan({ id: "2", join }, known).formation.kind, "existing");
   });
 
@@ -61,7 +61,7 @@ describe("planNode", () => {
     assert.throws(() => plan({ listen, etcd: "0.0.0.0:7238" }), both);
     assert.throws(() => plan({ etcd: "n1:1", http: "n1:1" }), /for both --etcd and --http/);
     assert.throws(() => plan({ etcd: "[::]:1", http: "0.0.0.0:1" }), /for both --etcd and --http/);
-    // The system has ports of IPv4 and others of IPv6.
+    // IPv4 and IPv6 have separate port spaces.
     plan({ etcd: "0.0.0.0:1", http: "[::1]:1" });
     plan({ listen: "127.0.0.1:0", etcd: "127.0.0.1:0", http: "127.0.0.1:7239" });
   });
@@ -99,7 +99,7 @@ describe("planNode", () => {
     const told = plan({ listen: "10.0.0.9:1", advertise: "a:1", cluster: "red" }, known);
     assert.equal(told.clusterName, "red");
     assert.deepEqual([told.listen, told.advertise], ["10.0.0.9:1", "a:1"]);
-    // The list that founded the cluster says nothing new; a later one says where the nodes are now.
+    // The bootstrap --peers list does not override stored addresses, but a different list does.
     const list = [1, 2].map((id) => ({ id, address: `10.0.0.${id}:7238` }));
     const founded = { ...known, clusterId: deriveClusterId("blue", list) };
     const listed = plan({ peers }, founded);

@@ -1,4 +1,4 @@
-/** `raft start --backup`, on virtual time: the schedule, its alarm, and the way back. */
+/** Tests scheduled backups, the late-backup alarm and restores in simulated time. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { INDEX_LEAP } from "../../../../../src/base/limits.ts";
@@ -10,7 +10,7 @@ const CALM = "--heartbeat 500ms --election-timeout 2s";
 const BACKUP = `${CALM} --backup ${PLACE}`;
 const OFTEN = `${BACKUP} --backup-every 10s`;
 
-/** Which of the tests with three nodes are tried: each takes most of a second. */
+/** Selects which three-node tests run, because each takes almost a second. */
 const TRIED = sliceOf([0, 1, 2, 3, 4, 5, 6], { oneIn: 7 });
 let longCount = 0;
 
@@ -18,7 +18,7 @@ function long(name: string, body: () => Promise<void>): void {
   if (TRIED.includes(longCount++ % 7)) it(name, body);
 }
 
-/** A world in which a cluster has left a backup with a key, and is gone. */
+/** Returns a world with a stopped cluster whose backup misses the last write. */
 async function bereft(seed: number): Promise<BackupWorld> {
   const world = await BackupWorld.create(seed);
   world.startNode(1, `--bootstrap ${CALM} --data old`);

@@ -1,4 +1,4 @@
-/** Nodes by `raft start`, on virtual time: each stops in good order and in time. */
+/** Tests in simulated time that `raft start` shuts down cleanly and within its timeout. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { RunningLine } from "../../line_world.ts";
@@ -6,7 +6,7 @@ import { nodeAddress, NodeLines } from "../../node_lines.ts";
 
 const IDS = [1, 2, 3] as const;
 
-/** Three nodes that serve; who leads comes first. */
+/** Starts three nodes and returns them with the leader first. */
 async function serving(seed: number, flags = "") {
   const world = new NodeLines(seed);
   const peers = IDS.map((id) => `${id}=${nodeAddress(id)}`).join(",");
@@ -28,7 +28,7 @@ describe("raft start", () => {
   for (const [fate, befall] of Object.entries(fates)) {
     for (const role of ["leader", "follower"] as const) {
       it(`stops in good order and in time as a ${role} whose peers are ${fate}`, async () => {
-        // So long that a handover which nobody takes up does not end by itself.
+        // With this timeout, a leadership transfer that no peer accepts does not expire first.
         const { world, nodes } = await serving(1, " --election-timeout 10s");
         const [stopped, ...others] = role === "leader" ? nodes : nodes.toReversed();
         for (const line of others) befall(line);

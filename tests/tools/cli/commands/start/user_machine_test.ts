@@ -45,7 +45,7 @@ describe("a state machine of the user's own", () => {
     for (const exported of [Echo, () => new Echo(), () => Promise.resolve(new Echo()), made]) {
       const { stateMachine, version } = await load(exported);
       assert.ok(stateMachine instanceof Echo);
-      // The name and the checksum of the file: a node that runs another one shows.
+      // The version includes the file's name and checksum, which reveals nodes with other code.
       assert.equal(version, "1.2.3+my-echo.3b8ba7c7");
     }
   });

@@ -1,5 +1,5 @@
 /**
- * Certificates as other programs make them, by the `openssl` tool with the same fields.
+ * Uses `openssl` to create certificates with the same fields as those of third-party issuers.
  *
  * @module
  */
@@ -32,17 +32,15 @@ keyUsage = critical, keyCertSign, cRLSign
 subjectKeyIdentifier = hash
 authorityKeyIdentifier = keyid`;
 
-/** What every one of them has. */
+/** The default extensions of a leaf certificate. */
 const LEAF = `subjectAltName = DNS:localhost, IP:127.0.0.1
 extendedKeyUsage = serverAuth, clientAuth
 authorityKeyIdentifier = keyid`;
 
-/** Runs `openssl`. */
 export function openssl(...words: readonly string[]): string {
   return execFileSync("openssl", words, { encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });
 }
 
-/** What a certificate is made of. */
 export interface CertificateFields {
   readonly subject: string;
   readonly key?: keyof typeof KEYS;
@@ -50,11 +48,11 @@ export interface CertificateFields {
   readonly days?: number;
 }
 
-/** An authority in a folder, and those that it signs. */
+/** A certificate authority that keeps its files in a folder. */
 export class ForeignAuthority {
   readonly #folder: string;
   readonly #name: string;
-  /** What is shown with a certificate besides itself. */
+  /** The intermediate certificates to append to each issued certificate. */
   readonly #between: string;
 
   private constructor(folder: string, name: string, between: string) {
@@ -63,7 +61,6 @@ export class ForeignAuthority {
     this.#between = between;
   }
 
-  /** A root. */
   static create(folder: string, name: string, key: keyof typeof KEYS = "ec"): ForeignAuthority {
     mkdirSync(folder, { recursive: true });
     const root = new ForeignAuthority(folder, name, "");
@@ -71,18 +68,16 @@ export class ForeignAuthority {
     return root;
   }
 
-  /** An authority below this one. */
   intermediate(name: string, key: keyof typeof KEYS = "ec"): ForeignAuthority {
     this.#sign(name, { subject: `/CN=${name}`, key, extensions: AUTHORITY });
     return new ForeignAuthority(this.#folder, name, this.#read(`${name}.crt`) + this.#between);
   }
 
-  /** The certificate of this authority. */
   get certificate(): string {
     return this.#read(`${this.#name}.crt`);
   }
 
-  /** A certificate with all between it and the root, and its key as PKCS #8. */
+  /** Returns a leaf certificate with its intermediate chain, and its PKCS #8 key. */
   issue(fields: CertificateFields): { certificate: string; key: string } {
     const name = `leaf-${fields.key ?? "ec"}`;
     this.#sign(name, { extensions: LEAF, ...fields });
@@ -101,7 +96,7 @@ export class ForeignAuthority {
   #sign(name: string, fields: CertificateFields, signer?: readonly string[]): void {
     const { subject, key = "ec", extensions = "", days = 90 } = fields;
     const [keyPath, request] = [this.#path(`${name}.key`), this.#path(`${name}.csr`)];
-    // One key is enough for all that prove nobody but themselves.
+    // Leaf certificates of the same key type share one key.
     writeFileSync(this.#path("extensions"), extensions);
     if (!existsSync(keyPath)) writeFileSync(keyPath, keyOf(name, key), { mode: 0o600 });
     openssl("req", "-new", "-key", keyPath, "-subj", subject, "-out", request);
@@ -116,12 +111,12 @@ export class ForeignAuthority {
   }
 }
 
-/** The older forms of a key, which many programs write. */
+/** Converts a key to the older PKCS #1 or SEC 1 format, which many tools write. */
 function traditionalKey(key: string): string {
   return execFileSync("openssl", ["pkey", "-traditional"], { input: key, encoding: "utf8" });
 }
 
-/** Certificates for a node, with the roots that they lead to, by who makes such ones. */
+/** Returns a node certificate, with its key and root, for each kind of issuer. */
 export function foreignCertificates(folder: string, ids: readonly [number, number, number]): {
   readonly maker: string;
   readonly root: string;
@@ -137,7 +132,7 @@ export function foreignCertificates(folder: string, ids: readonly [number, numbe
     extensions: `${LEAF}\nbasicConstraints = critical, CA:FALSE
 keyUsage = critical, digitalSignature, keyEncipherment\nsubjectKeyIdentifier = none`,
   });
-  // step-ca: an intermediate authority, one day, and an extension of its own.
+  // step-ca: an intermediate CA, one day of validity and a custom extension.
   const step = ForeignAuthority.create(join(folder, "step"), "Smallstep Root CA");
   const stepped = step.intermediate("Smallstep Intermediate CA").issue({
     subject: `/CN=node-${second}`,
@@ -145,7 +140,7 @@ keyUsage = critical, digitalSignature, keyEncipherment\nsubjectKeyIdentifier = n
     extensions: `${LEAF}\nkeyUsage = critical, digitalSignature\nsubjectKeyIdentifier = hash
 1.3.6.1.4.1.37476.9000.64.1 = ASN1:UTF8String:provisioner`,
   });
-  // A company: two intermediates, a name of its own, and a file that came by way of Windows.
+  // A corporate CA: two intermediates, a custom subject and Windows line endings.
   const company = ForeignAuthority.create(join(folder, "company"), "Acme Root");
   const issued = company.intermediate("Acme Policy CA", "rsa").intermediate("Acme Issuing CA")
     .issue({

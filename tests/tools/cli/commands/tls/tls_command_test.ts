@@ -1,4 +1,3 @@
-/** `raft tls …`: what it makes, what it leaves alone, and what it finds wrong. */
 import assert from "node:assert/strict";
 import {
   copyFileSync,
@@ -24,7 +23,7 @@ import { ForeignAuthority, foreignCertificates, openssl } from "./foreign_certif
 
 const skip = { skip: needsTool("openssl") };
 
-/** A folder, and command lines that work with its files. */
+/** A temporary folder in which `raft tls` commands run. */
 class Desk {
   readonly folder = mkdtempSync(join(tmpdir(), "raft-tls-"));
 
@@ -36,7 +35,7 @@ class Desk {
     return readFileSync(this.path(...names), "utf8");
   }
 
-  /** Runs `raft tls …`; the authority is in `tls`. */
+  /** Runs `raft tls …`. An `@` in `words` expands to the path of the folder. */
   run(words: string): Promise<Ran> {
     const host = Object.assign(new FakeHost(), {
       files: new SystemUserFiles(),
@@ -45,14 +44,14 @@ class Desk {
     return runLine(["tls", ...words.replaceAll("@", `${this.folder}/`).split(" ")], { host });
   }
 
-  /** Runs one that has to succeed. */
+  /** Runs a command that must succeed. */
   async make(words: string): Promise<Ran> {
     const ran = await this.run(words);
     assert.equal(ran.exit, 0, ran.errors);
     return ran;
   }
 
-  /** What a check says of each thing that it looks at, the gravest first. */
+  /** Runs `raft tls check` and returns its exit code, warnings and problems. */
   async check(words: string): Promise<{ exit: number; problems: string }> {
     const { exit, output } = await this.run(`check ${words} -o json`);
     const { checks } = JSON.parse(output) as { checks: { status: string; message: string }[] };
@@ -61,7 +60,7 @@ class Desk {
   }
 }
 
-/** A test with a folder of its own, in which there is an authority. */
+/** Defines a test with its own folder, which has a CA in `tls`. */
 function itAtDesk(name: string, body: (desk: Desk) => Promise<void>, options = {}): void {
   it(name, options, async () => {
     const desk = new Desk();

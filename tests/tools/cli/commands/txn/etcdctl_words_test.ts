@@ -1,4 +1,3 @@
-/** The quoting of transactions in the form of etcdctl. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { parseTransactionText } from "../../../../../src/tools/cli/commands/txn/transaction_text.ts";

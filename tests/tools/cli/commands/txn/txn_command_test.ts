@@ -1,4 +1,3 @@
-/** Transactions, and what keys held before, from the command line. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { parseTransactionText } from "../../../../../src/tools/cli/commands/txn/transaction_text.ts";
@@ -83,7 +82,7 @@ describe("raft txn", () => {
       "if a revision > 0\nif 'b c' = x\nif d version 2\nthen put a '1 2'\nthen ls b\nelse del c",
     );
     assert.deepEqual(encodeTransaction(etcdctl), encodeTransaction(ours));
-    // Without compares the first line is empty.
+    // If there are no comparisons, the first line is empty.
     const plain = encodeTransaction(parseTransactionText("\nput a 1 --lease=7\n\n\n"));
     assert.deepEqual([plain.compares.length, plain.then.length, plain.else.length], [0, 1, 0]);
   });

@@ -13,7 +13,7 @@ import type {
 import { FakeHost } from "../../fake_host.ts";
 import { changeOf } from "../../fake_watches.ts";
 
-/** Programs that end when a test says so. */
+/** A host whose programs run until the test ends them. */
 class HandHost extends FakeHost {
   readonly runs: { readonly options: GroupOptions; readonly end: (exit: number) => void }[] = [];
   readonly signals: SignalName[] = [];
@@ -26,17 +26,17 @@ class HandHost extends FakeHost {
     return { id: "7", ended, isAlive: () => true, foreignProcesses: () => [], signal };
   }
 
-  /** The keys of the changes that there was a run for. */
+  /** The key of each change for which the program ran. */
   get keys(): unknown[] {
     return this.runs.map(({ options }) => options.environment["RAFT_WATCH_KEY"]);
   }
 }
 
 const { clock } = await detectRuntime();
-/** What was begun goes as far as it can. */
+/** Lets pending asynchronous work run. */
 const settle = () => new Promise<void>((resolve) => clock.setTimer(resolve, 1));
 
-/** Gives three changes to a runner as fast as it takes them, and ends the run for the first. */
+/** Feeds three changes to a runner, then ends the run for the first change. */
 async function run(mode: ExecMode) {
   const host = new HandHost();
   const said: number[] = [];

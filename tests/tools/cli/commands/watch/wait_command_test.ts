@@ -27,7 +27,7 @@ describe("raft wait", () => {
     const cluster = new FakeCluster();
     const host = new FakeHost();
     cluster.onAsk = (count) => {
-      // The second look begins where the time is over.
+      // The second attempt starts at the deadline.
       host.aheadMs = count === 0 ? 4_900 : 10_000;
       cluster.error = count === 0 ? null : new UnreachableError("Nobody is there");
     };

@@ -7,7 +7,7 @@ import { FakeWatches } from "../../fake_watches.ts";
 import { type Ran, runLine } from "../../run_line.ts";
 import { runVirtualLine } from "../../virtual_line.ts";
 
-/** Runs `raft watch` with these words; each watch is told these changes, up to revision 50. */
+/** Runs `raft watch`. Each watch receives the changes in `lines`, up to revision 50. */
 async function watch(words: readonly string[], ...lines: readonly string[]): Promise<Ran> {
   const cluster = new FakeCluster();
   await cluster.keyValue.put("color", "red");
@@ -113,7 +113,7 @@ describe("raft wait key", () => {
     const action = { atMs: 200, act: () => act() };
     const { exit } = await runVirtualLine("wait key color", { cluster, action });
     assert.equal(exit, 0);
-    // At first, when the watch had begun, and when it told of the change.
+    // The command reads at the start, after the watch opens, and after the change.
     assert.equal(cluster.asked.filter(({ name }) => name === "get").length, 3);
   });
 });
