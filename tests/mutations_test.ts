@@ -1,6 +1,6 @@
 /**
- * Every mutation must still fit the code; what catches them is the simulator, see
- * scripts/mutate.ts. One that fails fast is tried here, so that the machinery is.
+ * Checks that every mutation still applies to the source. scripts/mutate.ts runs them against the
+ * simulator. One fast mutation also runs here, to test the tooling.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

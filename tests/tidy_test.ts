@@ -1,8 +1,8 @@
 /**
  * Checks the repository rules that `deno lint` does not cover: layers, purity, unused exports,
- * links, and patterns that cause faults.
+ * links, and error-prone patterns.
  *
- * Each rule is also shown a file that breaks it, so that a rule which checks nothing is noticed.
+ * Each rule also runs on a violating example, to detect a rule that checks nothing.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -51,7 +51,7 @@ interface Rule {
   brokenBy: { path: string; text: string };
 }
 
-/** Text that no rule may find in this file itself. */
+/** Built from parts, so that the rule against machine-specific paths accepts this file. */
 const machineFolder = ["", "home", "somebody"].join("/");
 
 const rules: Rule[] = [
@@ -134,7 +134,6 @@ const rules: Rule[] = [
   },
 ];
 
-/** Fails with every problem on a line of its own. */
 function assertNone(problems: readonly Problem[]): void {
   assert.equal(problems.length, 0, `\n${problems.map(formatProblem).join("\n")}\n`);
 }

@@ -1,8 +1,6 @@
 /**
- * Proves that the three runtimes load the same libraries and run the same test style.
- *
- * Every other test relies on this: one file, `node:test` and `node:assert/strict`, unchanged under
- * Deno, Bun and Node.
+ * Checks that Deno, Bun and Node load the same libraries and run `node:test` files unchanged. All
+ * other tests rely on this.
  */
 import { getLogger } from "@logtape/logtape";
 import * as capnp from "capnp-ts";
@@ -12,10 +10,10 @@ import { after, before, describe, it, test } from "node:test";
 import * as sortedBtree from "sorted-btree";
 import * as z from "zod/mini";
 
-/** The default export of a CommonJS module, which type checkers too see wrapped once or twice. */
+/** The default export of a CommonJS module. Type checkers see it wrapped once or twice. */
 type Unwrapped<Module> = Module extends { default: infer Inner } ? Inner : Module;
 
-/** The class behind sorted-btree's default export, on whichever runtime this is. */
+/** Returns the sorted-btree class. Runtimes wrap its default export differently. */
 function bTreeClass(): Unwrapped<typeof sortedBtree.default> {
   const exported = sortedBtree.default as unknown as { default?: unknown };
   return (exported.default ?? exported) as Unwrapped<typeof sortedBtree.default>;
