@@ -27,7 +27,7 @@ describe("parseGuide", () => {
   });
 });
 
-describe("The comparison of output", () => {
+describe("output comparison", () => {
   it("ignores numbers and ids, but not words or extra lines", () => {
     assert.ok(matchesInOrder("node  2 in 0123abcd, 1.5 s\n", "node 1 in ffff0000, 20 ms"));
     assert.ok(!matchesInOrder("node 2 is down", "node 2 is up"));

@@ -20,7 +20,7 @@ describe("mutation", () => {
   });
 
   for (const mutation of catalogue) {
-    it(`${mutation.name} fits the code once`, () => {
+    it(`${mutation.name} matches the source exactly once`, () => {
       for (const part of partsOf(mutation)) {
         const text = readFileSync(`${root}/${part.file}`, "utf8");
         assert.notEqual(mutate(part, text), text);
@@ -28,7 +28,7 @@ describe("mutation", () => {
     });
   }
 
-  it("is caught in a copy of the source", async () => {
+  it("is detected by the simulator in a copy of the source", async () => {
     const mutation = catalogue.find(({ name }) => name === "session_ignored")!;
     const none = { first: 1, count: 0 };
     const results = await runMutant(root, mutation, {
@@ -48,10 +48,10 @@ describe("mutation", () => {
       stopsAtFirst: true,
     });
     const isCaught = results.at(-1)?.fault?.includes("match rule");
-    assert.ok(isCaught, `no answer was found out in ${results.length} seeds`);
+    assert.ok(isCaught, `not detected in ${results.length} seeds`);
   });
 
-  it("refuses a text that is not there once", () => {
+  it("throws unless its search text occurs exactly once", () => {
     const mutation = { ...catalogue[0]!, find: "a" };
     assert.throws(() => mutate(mutation, "aa"), /occurs 2 times/);
     assert.throws(() => mutate(mutation, "b"), /occurs 0 times/);

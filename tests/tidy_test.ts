@@ -169,7 +169,7 @@ describe("tidy", () => {
     assertNone(checkFolderCycles(sources));
   });
 
-  it("what is exported is imported", () => {
+  it("every export is imported somewhere", () => {
     const example = [
       parseSource("src/a.ts", "export const b = 1;\nexport const c = 1;\nexport type D = 1;\n"),
       parseSource("src/e.ts", 'import { b } from "./a.ts";'),
@@ -178,7 +178,7 @@ describe("tidy", () => {
     assertNone(checkUnusedExports(sources));
   });
 
-  it("recipes are made of public names", () => {
+  it("recipes import only the public API", () => {
     const example = [
       parseSource("mod.ts", 'export { open } from "./src/client/a.ts";'),
       parseSource("src/client/recipes/b.ts", 'import { open, secret } from "../a.ts";'),
@@ -187,7 +187,7 @@ describe("tidy", () => {
     assertNone(checkRecipes(sources));
   });
 
-  it("documents name only what is there", () => {
+  it("documents refer only to files and anchors that exist", () => {
     const example =
       "# All of it\n`b/c.ts` `src/b/` `c.mjs`\n[b](#all-of-it) [c](a.md#b) [d](d.md)\n";
     const known = indexPaths(["a.md", "src/b/c.ts"]);
@@ -201,13 +201,13 @@ describe("tidy", () => {
     assertNone([...pages.keys()].flatMap((path) => checkDocumentPaths(path, pages, paths)));
   });
 
-  it("comments name only source files that are there", () => {
+  it("comments refer only to source files that exist", () => {
     const example = parseSource("src/a.ts", "/** See b/c.ts, and d.ts. */\nconst x = 'e.ts';\n");
     assert.equal(checkCommentPaths(example, indexPaths(["src/b/c.ts"])).length, 1);
     assertNone(sources.flatMap((source) => checkCommentPaths(source, paths)));
   });
 
-  it("package.json and deno.json describe one package", () => {
+  it("package.json and deno.json agree on version, license and exports", () => {
     const [npm, jsr] = ["package.json", "deno.json"].map((path) =>
       JSON.parse(readFileSync(join(root, path), "utf8"))
     );
@@ -218,7 +218,7 @@ describe("tidy", () => {
     assert.deepEqual(Object.keys(jsr.imports), imported);
   });
 
-  it("text files name no place of one machine", () => {
+  it("text files contain no machine-specific paths", () => {
     assert.equal(checkMachinePaths("a.md", `see ${machineFolder}/x\n`).length, 1);
     const parsed = new Map(sources.map(({ path, text }) => [path, text]));
     const read = (path: string): string =>

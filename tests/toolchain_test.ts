@@ -69,6 +69,6 @@ test("commander parses an option with a value", () => {
   assert.deepEqual(program.opts(), { id: "7" });
 });
 
-test("logtape hands out a logger without configuration", () => {
+test("logtape provides a logger without configuration", () => {
   getLogger(["raft", "test"]).info("Not configured, so nothing is printed");
 });

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { counted } from "../../src/base/counted.ts";
 
 describe("counted", () => {
-  it("has the singular for one alone, and spells the plural", () => {
+  it("uses the singular only for 1, and spells plurals correctly", () => {
     const said = [0, 1, 2].flatMap((count) => ["key", "entry"].map((what) => counted(count, what)));
     assert.deepEqual(said, ["0 keys", "0 entries", "1 key", "1 entry", "2 keys", "2 entries"]);
   });

@@ -220,7 +220,7 @@ const sentences: Record<Exclude<keyof typeof advice, InCommandsOnly>, readonly W
 };
 
 describe("errors", () => {
-  it("are exported, each with its name, code, outcome and way out", () => {
+  it("are exported, each with a name, a code, an outcome and a fix", () => {
     const exported = Object.entries(library).filter(([, value]) =>
       typeof value === "function" && value.prototype instanceof library.RaftError
     );
@@ -234,7 +234,7 @@ describe("errors", () => {
     }
   });
 
-  it("name the command that may be repeated, where there is one", () => {
+  it("carry the command id for a retry, if there is one", () => {
     for (const [error] of errors) {
       assert.equal(error.commandId, error.cause === report ? commandId : null, error.name);
     }
@@ -243,7 +243,7 @@ describe("errors", () => {
     assert.equal(lost.commandId, commandId);
   });
 
-  it("speak of options to a program, and of commands to who types them", () => {
+  it("mention flags and commands only in the CLI variant of a fix", () => {
     const fix = [advice.notCaughtUpFix(3), "free room"];
     const error = new library.RefusedError("x", [], { fix });
     assert.deepEqual(error.fix, [

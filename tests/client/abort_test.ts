@@ -57,7 +57,7 @@ const REQUESTS: readonly [string, AbortedError["applied"], Send][] = [
 
 describe("an aborted signal", () => {
   for (const [name, applied, send] of REQUESTS) {
-    it(`ends ${name} at once, and nobody listens to it any more`, async () => {
+    it(`rejects ${name} immediately and removes the listener`, async () => {
       const { cluster, client } = await startSilent();
       const isStatus = name === "leader" || name === "statusOfAll";
       if (isStatus) { for (const node of cluster.nodes) node.script = () => true; }
@@ -74,7 +74,7 @@ describe("an aborted signal", () => {
       client.close();
     });
 
-    it(`has ${name} send nothing, and dial nobody`, async () => {
+    it(`stops ${name} from connecting or sending`, async () => {
       const cluster = await ScriptedCluster.start();
       using client = cluster.createClient();
       const error = await cluster.rejection(send(client, { signal: AbortSignal.abort() }), 0);
@@ -85,7 +85,7 @@ describe("an aborted signal", () => {
     });
   }
 
-  it("proves that a command which waits for a leader was not applied", async () => {
+  it("reports a command that was waiting for a leader as not applied", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.leaderId = 0;
     using client = cluster.createClient();
@@ -101,7 +101,7 @@ describe("an aborted signal", () => {
     assert.equal(cluster.applied.length, 0);
   });
 
-  it("leaves the id of a command, to ask what became of it", async () => {
+  it("exposes the command id so that a retry is deduplicated", async () => {
     const { cluster, client } = await startSilent();
     const abort = new AbortController();
     const sent = client.propose(COMMAND, { signal: abort.signal });
@@ -116,7 +116,7 @@ describe("an aborted signal", () => {
     client.close();
   });
 
-  it("ends what shares it, and has one listener for all", async () => {
+  it("rejects all requests that share it, using one listener", async () => {
     const { cluster, client } = await startSilent();
     const abort = new CountedAbort();
     const { signal } = abort;

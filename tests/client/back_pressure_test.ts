@@ -56,8 +56,8 @@ class World {
   }
 }
 
-describe("RaftClient with more requests than may be under way", () => {
-  it("sends the others as answers come, in the order of the calls", async () => {
+describe("RaftClient above its limit of requests in flight", () => {
+  it("sends queued requests in call order as responses arrive", async () => {
     const world = await World.start();
     const { cluster, client, taken, order } = world;
     const numbers = Array.from({ length: CLIENT_REQUESTS_MAX + 100 }, (_, i) => i);
@@ -75,7 +75,7 @@ describe("RaftClient with more requests than may be under way", () => {
     client.close();
   });
 
-  it("counts their time from the call, and says why they were not sent", async () => {
+  it("times out a queued request and reports why it was not sent", async () => {
     const { cluster, client, taken } = await World.start();
     const sent = Promise.allSettled(
       Array.from({ length: UNDER_WAY }, () => client.propose(LARGE)),
@@ -90,7 +90,7 @@ describe("RaftClient with more requests than may be under way", () => {
     await sent;
   });
 
-  it("ends those that wait by their signal, or when it is closed", async () => {
+  it("rejects queued requests on abort or close", async () => {
     const { cluster, client, taken } = await World.start();
     const abort = new AbortController();
     const sent = Promise.allSettled(
@@ -110,7 +110,7 @@ describe("RaftClient with more requests than may be under way", () => {
     await sent;
   });
 
-  it("gives one outcome to what is late and unwanted at once", async () => {
+  it("settles a request once if it is both timed out and aborted", async () => {
     const { cluster, client } = await World.start();
     const abort = new AbortController();
     const { signal } = abort;
@@ -127,7 +127,7 @@ describe("RaftClient with more requests than may be under way", () => {
     client.close();
   });
 
-  it("refuses what is beyond its bound, and says how much there is", async () => {
+  it("rejects a request if the queue is full and reports the queue size", async () => {
     const { cluster, client } = await World.start();
     const sent = Array.from({ length: UNDER_WAY + QUEUED }, () => client.propose(LARGE));
     const ended = Promise.allSettled(sent);
@@ -138,7 +138,7 @@ describe("RaftClient with more requests than may be under way", () => {
     await ended;
   });
 
-  it("has those that wait for a leader time out with the others", async () => {
+  it("times out queued and active requests alike if the leader is unreachable", async () => {
     const { cluster, client } = await World.start();
     cluster.node(1).kill();
     await cluster.run(100);

@@ -29,7 +29,7 @@ function isAsked({ hellos }: ScriptedNode): boolean {
 }
 
 describe("a client that cannot reach the leader", () => {
-  it("has a follower hand its commands on that hears the leader", async () => {
+  it("forwards commands through a follower that can reach the leader", async () => {
     const { cluster, follower, client } = await cutOffWorld(4);
     const { result } = await cluster.settle(client.propose(COMMAND));
     assert.deepEqual(result, COMMAND);
@@ -39,7 +39,7 @@ describe("a client that cannot reach the leader", () => {
     client.close();
   });
 
-  it("does so where another node answers at the leader's address", async () => {
+  it("uses forwarding if another node responds at the leader's address", async () => {
     const { cluster, follower, client } = await cutOffWorld(4);
     follower.status = { leaderAddress: addressOf(2), members: [] };
     await cluster.settle(client.propose(COMMAND));
@@ -47,7 +47,7 @@ describe("a client that cannot reach the leader", () => {
     client.close();
   });
 
-  it("asks no node for it that does not know how", async () => {
+  it("does not request forwarding from an older node", async () => {
     const { cluster, follower, client } = await cutOffWorld(3);
     const error = await cluster.rejectionOf(client.propose(COMMAND), NoQuorumError);
     assert.match(error.message, /^Cannot reach the leader, node 1 at n1:7238/);
@@ -55,7 +55,7 @@ describe("a client that cannot reach the leader", () => {
     client.close();
   });
 
-  it("waits for the next leader where the last one has died", async () => {
+  it("waits for a new leader if the old one has died", async () => {
     const { cluster, follower, client } = await cutOffWorld(4);
     const diedAtMs = cluster.nowMs - 1;
     Object.defineProperty(follower, "status", {
@@ -66,7 +66,7 @@ describe("a client that cannot reach the leader", () => {
     client.close();
   });
 
-  it("goes to the leader itself once it is there", async () => {
+  it("connects to the leader once it is reachable", async () => {
     const { cluster, client } = await cutOffWorld(4);
     await cluster.settle(client.propose(COMMAND));
     const started = cluster.node(1).start();

@@ -46,7 +46,7 @@ class FormerLeaderWorld extends ClusterWorld {
 }
 
 describe("a former leader", () => {
-  it("answers nothing stale when it goes on after a pause, and steps down", async () => {
+  it("serves no stale read after a pause, and steps down", async () => {
     for (let seed = 1; seed <= 5; seed += 1) {
       const world = await FormerLeaderWorld.start(seed);
       const { former } = world;
@@ -67,7 +67,7 @@ describe("a former leader", () => {
     }
   });
 
-  it("answers nothing while it is cut off, and what it was given is applied once", async () => {
+  it("serves no reads while partitioned; a write sent to it is applied once", async () => {
     for (let seed = 1; seed <= 5; seed += 1) {
       const world = await FormerLeaderWorld.start(seed);
       const { former, rest } = world;
@@ -78,7 +78,7 @@ describe("a former leader", () => {
       assert.equal((await world.result(reader.get("key", pinned))).servedBy, former.id);
       const cut = { from: [machineName(former.id)], to: rest.map(({ id }) => machineName(id)) };
       world.world.network.cut(cut);
-      assert.equal(former.running!.raft.status().role, "leader", "it has not noticed");
+      assert.equal(former.running!.raft.status().role, "leader", "not stepped down");
       let answered = 0;
       const reads = Array.from({ length: READERS }, async () => {
         const read = await reader.get("key", pinned);

@@ -18,7 +18,7 @@ function issuedMs(exchanges: readonly Exchange[]): number[] {
 }
 
 describe("an idle client", () => {
-  it("counts log time on, whatever a follower knows that it meets meanwhile", async () => {
+  it("keeps advancing log time even if a follower reports an older time", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.node(1).status = { members: [] };
     using client = cluster.createClient({ endpoints: [addressOf(1)] });
@@ -35,7 +35,7 @@ describe("an idle client", () => {
 
   for (const slept of [false, true]) {
     const what = slept ? "whose machine slept" : "that was silent";
-    it(`sends nothing on a connection ${what}, which may be forgotten on the way`, async () => {
+    it(`does not reuse a connection ${what}, because it may have been dropped`, async () => {
       const cluster = await ScriptedCluster.start();
       const machine = cluster.world.addMachine("sleepy");
       using client = new RaftClient(machine.boot(), { endpoints: cluster.endpoints });
@@ -55,7 +55,7 @@ describe("an idle client", () => {
 });
 
 describe("a client", () => {
-  it("refuses at once what cannot be meant", async () => {
+  it("rejects invalid arguments immediately", async () => {
     const cluster = await ScriptedCluster.start();
     const endpoints = cluster.endpoints;
     const create = (options: unknown) => () =>

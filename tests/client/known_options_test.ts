@@ -31,7 +31,7 @@ async function assertWarnedOnce(cases: readonly [() => Promise<unknown>, RegExp]
 }
 
 describe("knownOptions", () => {
-  it("says what harm it may do that a write passes over an option", async () => {
+  it("warns about the consequence of ignoring an unknown option", async () => {
     const step = { put: "a", value: "b" };
     await assertWarnedOnce([
       [() => store.getItem("a", js({ ttl: 5 })), /"ttl" of a key read/],
@@ -49,7 +49,7 @@ describe("knownOptions", () => {
     ]);
   });
 
-  it("takes ifUnchanged: undefined for no condition, and says so", async () => {
+  it("treats ifUnchanged: undefined as no condition, and warns", async () => {
     await assertWarnedOnce([
       [() => store.put("a", "b", js({ ifUnchanged: undefined })), /ifUnchanged is undefined/],
     ]);
@@ -59,13 +59,13 @@ describe("knownOptions", () => {
     assert.deepEqual(withUndefined, sent);
   });
 
-  it("refuses a misspelt dry run, which would delete", async () => {
+  it("rejects a misspelled dryRun, which would delete keys", async () => {
     await warningsOf(() => assert.rejects(store.deletePrefix("a", js({ dryrun: false })), SENT));
     await assert.rejects(store.deletePrefix("a", js({ dryrun: true })), /use dryRun/);
     await assert.rejects(store.deletePrefix("a", js({ dry_run: true })), /use dryRun/);
   });
 
-  it("warns once of any other, and goes on", async () => {
+  it("warns once about any other unknown option and continues", async () => {
     const warnings = await warningsOf(async () => {
       await assert.rejects(store.getItem("a", js({ consistancy: "stale" })), SENT);
       await assert.rejects(store.list("a", js({ consistancy: "stale" })), SENT);
@@ -80,7 +80,7 @@ describe("knownOptions", () => {
 });
 
 describe("checkLockName", () => {
-  it("warns of a lock without a name, and takes a number for one", async () => {
+  it("warns about an invalid lock name, but accepts a number", async () => {
     await assertWarnedOnce([
       [
         () => acquireLock(store, js(undefined)),

@@ -28,8 +28,8 @@ function run(story: string, endpoint: string): { heard: Promise<void>; ended: Pr
   return { heard, ended };
 }
 
-describe("a process with a client that nobody closes", () => {
-  it("waits until its cluster is there, and ends when all is answered", async () => {
+describe("a process with an unclosed client", () => {
+  it("waits for the cluster and exits after all requests have completed", async () => {
     const runtime = await detectRuntime();
     const dataPath = await mkdtemp(join(tmpdir(), "raft-"));
     // Nothing listens on this port yet, and no other test will take it.

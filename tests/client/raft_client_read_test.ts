@@ -13,7 +13,7 @@ import { addressOf, memberOf, ScriptedCluster } from "./scripted_node.ts";
 const QUERY = new Uint8Array([9]);
 
 describe("RaftClient.query", () => {
-  it("asks a node that is at hand, the leader if it is known", async () => {
+  it("uses a connected node, and prefers the leader if it is known", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient({ endpoints: [addressOf(2)] });
     const first = await cluster.settle(client.query(QUERY));
@@ -27,7 +27,7 @@ describe("RaftClient.query", () => {
     assert.equal(exchange.request.consistency, "linearizable");
   });
 
-  it("spreads over all nodes when asked to", async () => {
+  it("spreads queries over all nodes if spread is set", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     const outcomes = Array.from({ length: 6 }, () => client.query(QUERY, { spread: true }));
@@ -35,7 +35,7 @@ describe("RaftClient.query", () => {
     assert.deepEqual(cluster.nodes.map((node) => node.received("query").length), [2, 2, 2]);
   });
 
-  it("asks only the endpoint that was given", async () => {
+  it("sends only to the given endpoint", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     const endpoint = addressOf(3);
@@ -54,7 +54,7 @@ describe("RaftClient.query", () => {
     );
   });
 
-  it("asks another node when one cannot confirm, hangs up or is stale", async () => {
+  it("tries another node if one has no quorum or disconnects", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     await cluster.settle(client.propose(QUERY));
@@ -67,7 +67,7 @@ describe("RaftClient.query", () => {
     assert.ok(cluster.nowMs - startMs < 100);
   });
 
-  it("gives up at the deadline with what it saw", async () => {
+  it("fails at the deadline with its observations", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient({ timeoutMs: 1_500 });
     cluster.on("query", (exchange) => exchange.refuse("noQuorum"));
@@ -79,7 +79,7 @@ describe("RaftClient.query", () => {
     assert.ok(cluster.received("query").length < 60);
   });
 
-  it("says that no node was fresh enough", async () => {
+  it("fails if no node satisfies maxAgeMs", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.on("query", (exchange) => exchange.refuse("tooStale"));
@@ -89,7 +89,7 @@ describe("RaftClient.query", () => {
 });
 
 describe("RaftClient.status, statusOfAll and leader", () => {
-  it("answers with the status of the given endpoint", async () => {
+  it("returns the status of the given endpoint", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     const status = await cluster.settle(client.status({ endpoint: addressOf(2) }));
@@ -97,7 +97,7 @@ describe("RaftClient.status, statusOfAll and leader", () => {
     assert.ok((await cluster.settle(client.status())).nodeId > 0);
   });
 
-  it("asks what a node is doing where that knows the question", async () => {
+  it("requests activity only from nodes whose protocol supports it", async () => {
     const cluster = await ScriptedCluster.start(2);
     const [older, newer] = cluster.nodes;
     older!.helloReply = { protocol: 5 };
@@ -117,7 +117,7 @@ describe("RaftClient.status, statusOfAll and leader", () => {
     assert.equal((await cluster.settle(client.status({ endpoint: addressOf(2) }))).activity, null);
   });
 
-  it("asks every member that the seed names, and reports who is silent", async () => {
+  it("probes every member that the seed lists and reports unreachable ones", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.node(3).kill();
     using client = cluster.createClient({ endpoints: [addressOf(2)] });
@@ -130,7 +130,7 @@ describe("RaftClient.status, statusOfAll and leader", () => {
     assert.match(all[2].error.message, /connection refused/);
   });
 
-  it("tells how far the clock of a member's machine is ahead, where that says it", async () => {
+  it("reports a member's clock offset if the member sends its wall time", async () => {
     const cluster = await ScriptedCluster.start(2);
     using client = cluster.createClient();
     cluster.node(2).status = { wallTimeMs: cluster.runtime.clock.wallMs() - 3_600_000 };
@@ -149,7 +149,7 @@ describe("RaftClient.status, statusOfAll and leader", () => {
     assert.deepEqual(all.map(({ error }) => error === null), [true, true, false]);
   });
 
-  it("counts a node once that is known by two addresses", async () => {
+  it("counts a node with two addresses once", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).status = { members: [memberOf(1, "nowhere:1")] };
     using client = cluster.createClient();
@@ -160,14 +160,14 @@ describe("RaftClient.status, statusOfAll and leader", () => {
     assert.equal(client.observations[0]?.reached, true);
   });
 
-  it("names a leader that has yet to tell its address by where it was reached", async () => {
+  it("uses the dialed address if the leader has not advertised one", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).status = { members: [memberOf(1, "")] };
     using client = cluster.createClient({ endpoints: [addressOf(1)] });
     assert.equal((await cluster.settle(client.leader())).address, addressOf(1));
   });
 
-  it("names the leader as the leader itself does", async () => {
+  it("returns the leader as confirmed by the leader itself", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient({ endpoints: [addressOf(3)] });
     const first = await cluster.settle(client.leader());

@@ -49,7 +49,7 @@ describe("RaftClient.propose", () => {
     assert.equal(cluster.received("propose").length, 4);
   });
 
-  it("follows the hint of a leader that stepped down at once", async () => {
+  it("immediately follows the hint from a leader that stepped down", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     await cluster.settle(client.propose(COMMAND));
@@ -60,7 +60,7 @@ describe("RaftClient.propose", () => {
     assert.equal(cluster.node(2).received("propose").length, 1);
   });
 
-  it("knows the members of late when the leader that it knew is gone", async () => {
+  it("refreshes its member list and fails over to a new member", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient({ endpoints: [addressOf(1)] });
     cluster.node(1).status = { members: membersOf(1) };
@@ -81,12 +81,12 @@ describe("RaftClient.propose", () => {
       await cluster.run(100);
     }
     const more = cluster.received("status").length - asked;
-    assert.ok(more >= 3 && more <= 5, `${more} questions in 4 s`);
+    assert.ok(more >= 3 && more <= 5, `${more} polls in 4 s`);
     await cluster.run(60_000);
     assert.equal(cluster.received("status").length, asked + more);
   });
 
-  it("makes ids from the log time of the cluster", async () => {
+  it("builds command ids from the cluster's log time", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     const first = await cluster.settle(client.propose(COMMAND));
@@ -98,7 +98,7 @@ describe("RaftClient.propose", () => {
     assert.ok(secondMs - firstMs >= 7_000 && secondMs - firstMs < 7_100);
   });
 
-  it("repeats a command whose answer was lost with the same id: applied once", async () => {
+  it("retries with the same id if the response is lost, so it is applied once", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     let isLost = false;
@@ -116,7 +116,7 @@ describe("RaftClient.propose", () => {
     assert.equal(new Set(idsOf(cluster.received("propose"))).size, 1);
   });
 
-  it("repeats at the new leader what was in the log of the old one", async () => {
+  it("retries on the new leader with the same id after leadership is lost", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.node(1).script = (exchange) => {
@@ -134,7 +134,7 @@ describe("RaftClient.propose", () => {
     assert.deepEqual(idsOf(cluster.node(2).received("propose")), [String(outcome.commandId)]);
   });
 
-  it("leaves a leader that hangs, long before the deadline", async () => {
+  it("fails over from a hung leader long before the deadline", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     await cluster.settle(client.propose(COMMAND));
@@ -146,7 +146,7 @@ describe("RaftClient.propose", () => {
     assert.ok(tookMs > 1_500 && tookMs < 2_500, `took ${tookMs} ms`);
   });
 
-  it("leaves it much sooner for one that leads a later term", async () => {
+  it("fails over sooner if another node is the leader of a later term", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient({ nearest: cluster.endpoints[0]! });
     await cluster.settle(client.propose(COMMAND));
@@ -165,7 +165,7 @@ describe("RaftClient.propose", () => {
     assert.ok(cluster.nowMs - askedMs < 50, `a read took ${cluster.nowMs - askedMs} ms`);
   });
 
-  it("stays with a leader that hangs while no other leads, and asks others seldom", async () => {
+  it("stays with a hung leader if there is no other, and rarely probes others", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     await cluster.settle(client.propose(COMMAND));
@@ -182,14 +182,14 @@ describe("RaftClient.propose", () => {
     assert.equal(cluster.node(2).received("status").length - before, 2);
   });
 
-  it("waits through an election without a storm of questions", async () => {
+  it("waits for an election without flooding nodes with probes", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.leaderId = 0;
     const outcomes = Promise.all(Array.from({ length: 1000 }, () => client.propose(COMMAND)));
     await cluster.run(3_000);
     assert.equal(cluster.received("propose").length, 0);
-    assert.ok(cluster.received("status").length < 3 * 25, "few questions");
+    assert.ok(cluster.received("status").length < 3 * 25, "few probes");
     cluster.leaderId = 2;
     const startMs = cluster.nowMs;
     await cluster.settle(outcomes);
@@ -197,7 +197,7 @@ describe("RaftClient.propose", () => {
     assert.equal(cluster.node(2).received("propose").length, 1000);
   });
 
-  it("does not believe hints to a dead node", async () => {
+  it("does not follow hints to a dead node", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.node(3).kill();
@@ -211,7 +211,7 @@ describe("RaftClient.propose", () => {
     assert.equal(cluster.applied.length, 1);
   });
 
-  it("bounds what it sends to nodes that name each other", async () => {
+  it("limits retries if two nodes redirect to each other", async () => {
     const cluster = await ScriptedCluster.start(2);
     using client = cluster.createClient({ timeoutMs: 2_000 });
     for (const node of cluster.nodes) {
@@ -227,7 +227,7 @@ describe("RaftClient.propose", () => {
 });
 
 describe("RaftClient.propose: not applied", () => {
-  it("says that nobody answered", async () => {
+  it("reports that no endpoint responded", async () => {
     const cluster = new ScriptedCluster();
     using client = cluster.createClient({ endpoints: ["client:1", "client:2"], timeoutMs: 1_000 });
     const startMs = cluster.nowMs;
@@ -248,7 +248,7 @@ describe("RaftClient.propose: not applied", () => {
     ]);
   });
 
-  it("says who answered, and that there is no leader", async () => {
+  it("reports which nodes responded and that there is no leader", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient({ endpoints: [addressOf(1)], timeoutMs: 3_000 });
     cluster.leaderId = 0;
@@ -270,7 +270,7 @@ describe("RaftClient.propose: not applied", () => {
     ]);
   });
 
-  it("says at once that every endpoint refuses this client", async () => {
+  it("fails immediately if every endpoint refuses the client", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).helloReply = { refusal: "wrongCluster", reason: "this is cluster other" };
     using client = cluster.createClient();
@@ -280,7 +280,7 @@ describe("RaftClient.propose: not applied", () => {
     assert.ok(cluster.nowMs - startMs < 50);
   });
 
-  it("works around an endpoint that refuses, and waits for one that is not ready", async () => {
+  it("skips an endpoint that refuses and waits for one that is not ready", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.node(2).helloReply = { refusal: "wrongCluster", reason: "this is cluster other" };
     cluster.node(1).helloReply = { refusal: "notReady", reason: "waiting for node 2" };
@@ -291,7 +291,7 @@ describe("RaftClient.propose: not applied", () => {
     await cluster.settle(outcome);
   });
 
-  it("gives up what the cluster cannot take, at once", async () => {
+  it("does not retry an invalid or oversized command", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.node(1).on("propose", (exchange) => exchange.refuse("invalidRequest"));
@@ -303,7 +303,7 @@ describe("RaftClient.propose: not applied", () => {
     await cluster.rejectionOf(client.propose(COMMAND, options), InvalidRequestError);
   });
 
-  it("comes back to an overloaded leader, less and less often", async () => {
+  it("retries an overloaded leader with backoff", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient({ timeoutMs: 4_000 });
     cluster.node(1).on("propose", (exchange) => exchange.refuse("overloaded"));
@@ -313,7 +313,7 @@ describe("RaftClient.propose: not applied", () => {
     assert.ok(count > 5 && count < 30, `${count} attempts`);
   });
 
-  it("says so when the client is closed", async () => {
+  it("fails with ShutdownError if the client is closed", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.leaderId = 0;
     const client = cluster.createClient();
@@ -328,7 +328,7 @@ describe("RaftClient.propose: not applied", () => {
 });
 
 describe("RaftClient.propose: unknown (trap 53)", () => {
-  it("names the id to repeat when no answer comes, exactly at the deadline", async () => {
+  it("fails exactly at the deadline and reports the command id for a retry", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient({ timeoutMs: 2_500 });
     cluster.node(1).script = ({ request }) => request.type === "propose";
@@ -341,7 +341,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.deepEqual(idsOf(cluster.received("propose")), [String(report?.commandId)]);
   });
 
-  it("stays unknown when a repetition is refused as not applied", async () => {
+  it("stays unknown if a retry is refused as not applied", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient({ timeoutMs: 2_000 });
     cluster.node(1).on("propose", (exchange, earlierCount) => {
@@ -354,7 +354,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.equal(new Set(idsOf(cluster.received("propose"))).size, 1);
   });
 
-  it("stays unknown when a repetition cannot be accepted at all", async () => {
+  it("stays unknown if a retry is rejected permanently", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.node(1).on("propose", (exchange, earlierCount) => {
@@ -365,7 +365,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.equal(cluster.node(1).received("propose").length, 2);
   });
 
-  it("stays unknown when the id expired before the repetition", async () => {
+  it("stays unknown if the id expired before the retry", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.node(1).on("propose", (exchange, earlierCount) => {
@@ -376,7 +376,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.equal(cluster.node(1).received("propose").length, 2);
   });
 
-  it("takes a new id when its own was expired at the first attempt", async () => {
+  it("generates a new id if its own id is expired on the first attempt", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     await cluster.settle(client.propose(COMMAND));
@@ -402,7 +402,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.deepEqual(idsOf(cluster.received("propose")), [String(commandId)]);
   });
 
-  it("knows that an id of the future was never applied", async () => {
+  it("reports an id with a future timestamp as not applied", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     const commandId = new Uint8Array(16).fill(7);
@@ -416,7 +416,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     assert.equal(error.applied, "no");
   });
 
-  it("answers a repetition by the caller with the first answer", async () => {
+  it("returns the original result if the caller retries with the same id", async () => {
     const cluster = await ScriptedCluster.start();
     const first = cluster.createClient();
     const { commandId } = await cluster.settle(first.propose(COMMAND));
@@ -428,7 +428,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
     second.close();
   });
 
-  it("is unknown when the client is closed while a command is under way", async () => {
+  it("is unknown if the client is closed while the command is in flight", async () => {
     const cluster = await ScriptedCluster.start();
     const client = cluster.createClient();
     cluster.node(1).script = ({ request }) => request.type === "propose";

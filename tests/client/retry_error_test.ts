@@ -35,7 +35,7 @@ describe("a retry with a command id", () => {
     });
   }
 
-  it("keeps the class of a denial, so that a retry loop can end", async () => {
+  it("still fails with DeniedError if denied, so that a retry loop can end", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.node(1).on("propose", (exchange) => {

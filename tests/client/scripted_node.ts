@@ -152,7 +152,7 @@ export class ScriptedNode {
       sendMessage(stream, { type: "helloReply", reply: this.#reply() });
       return;
     }
-    assert.ok(isRequest(message), `a node gets a ${message.type}`);
+    assert.ok(isRequest(message), `unexpected ${message.type}`);
     const exchange = this.#exchange(stream, message);
     this.exchanges.push(exchange);
     if (this.script?.(exchange) !== true) this.#answer(exchange);

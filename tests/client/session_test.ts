@@ -105,7 +105,7 @@ function open(): { client: HandClient; session: Session } {
 }
 
 describe("session", () => {
-  it("numbers commands and tells the lowest unanswered one", async () => {
+  it("numbers commands and sends the lowest pending sequence number", async () => {
     const { client, session } = open();
     const one = session.propose(Uint8Array.of(1));
     const two = session.propose(Uint8Array.of(2));
@@ -122,16 +122,16 @@ describe("session", () => {
     client.sent[2]!.resolve();
     for (let hop = 0; hop < 10; hop += 1) await undefined;
     void session.propose(Uint8Array.of(5));
-    assert.equal(client.sent[4]!.lowestUnanswered, 5, "what was given up is not asked for again");
+    assert.equal(client.sent[4]!.lowestUnanswered, 5, "an abandoned command no longer counts");
   });
 
-  it("refuses a command id", async () => {
+  it("rejects a caller-supplied command id", async () => {
     const { session } = open();
     const options = { commandId: new Uint8Array(16) };
     await assert.rejects(session.propose(Uint8Array.of(1), options), InvalidRequestError);
   });
 
-  it("has commands wait for which the cluster would keep too many answers, in order", async () => {
+  it("queues commands in order if they would exceed the deduplication limit", async () => {
     const { client, session } = open();
     const propose = (byte: number, options = {}) => session.propose(Uint8Array.of(byte), options);
     for (let i = 0; i < SESSION_RESULTS_MAX; i += 1) void propose(0);
@@ -159,7 +159,7 @@ describe("session", () => {
     await assert.rejects(last, ShutdownError);
   });
 
-  it("ends a command in time whose turn has not come", async () => {
+  it("times out a command that is still queued", async () => {
     const { client, session } = open();
     for (let i = 0; i < SESSION_RESULTS_MAX; i += 1) {
       void session.propose(Uint8Array.of(0), { timeoutMs: 60_000 });
@@ -171,10 +171,10 @@ describe("session", () => {
     assert.equal(client.sent.length, SESSION_RESULTS_MAX);
   });
 
-  it("says that it is there when it was not used, and notes that it expired", async () => {
+  it("sends keep-alives while idle and detects that it has expired", async () => {
     const { client, session } = open();
     client.fire();
-    assert.equal(client.sent.length, 0, "it was opened just now");
+    assert.equal(client.sent.length, 0, "no keep-alive right after opening");
     client.fire();
     const [keepAlive] = client.sent;
     assert.deepEqual([keepAlive!.sequence, keepAlive!.command], [0, SessionControl.keepAlive]);
@@ -186,7 +186,7 @@ describe("session", () => {
     assert.equal(client.sent.length, 1);
   });
 
-  it("close tells the cluster and takes nothing more", async () => {
+  it("close notifies the cluster and rejects later commands", async () => {
     const { client, session } = open();
     const closed = session.close();
     assert.deepEqual([client.sent[0]!.sequence, client.sent[0]!.command], [
@@ -202,7 +202,7 @@ describe("session", () => {
 });
 
 describe("a session with a cluster whose leaders fail", () => {
-  it("counts each command once, whatever fails (traps 52, 53, A16)", async () => {
+  it("applies each command once despite faults (traps 52, 53, A16)", async () => {
     const run = new CountingWorld(3);
     await run.settle(Promise.all(PEERS.map(({ id }) => run.boot(id))));
     await run.run(3_000);
@@ -226,7 +226,7 @@ describe("a session with a cluster whose leaders fail", () => {
     run.client.close();
   });
 
-  it("tells an id that cannot be from one that is too old", async () => {
+  it("rejects an impossible command id as invalid, not as expired", async () => {
     const run = new CountingWorld(5);
     await run.settle(Promise.all(PEERS.map(({ id }) => run.boot(id))));
     const commandId = new Uint8Array(16).fill(0xff);
@@ -235,7 +235,7 @@ describe("a session with a cluster whose leaders fail", () => {
     run.client.close();
   });
 
-  it("keeps itself alive over its time-out, and expires when its client is gone", async () => {
+  it("is kept alive past its timeout, but expires if the client is cut off", async () => {
     const run = new CountingWorld(4);
     await run.settle(Promise.all(PEERS.map(({ id }) => run.boot(id))));
     await run.run(3_000);

@@ -30,7 +30,7 @@ function cutOff(cluster: ScriptedCluster, id: number): void {
   cluster.world.network.cut({ from: ["client"], to: [`n${id}`] });
 }
 
-describe("RaftClient on a slow line", () => {
+describe("RaftClient on a slow network", () => {
   for (const roundTripMs of [600, 1_200, 3_000]) {
     it(`needs three round trips of ${roundTripMs} ms for a first request`, async () => {
       for (const request of ["propose", "query"] as const) {
@@ -44,7 +44,7 @@ describe("RaftClient on a slow line", () => {
     });
   }
 
-  it("asks every member in two round trips", async () => {
+  it("probes all members in two round trips", async () => {
     const cluster = await far(1_200);
     using client = cluster.createClient();
     const startMs = cluster.nowMs;
@@ -53,13 +53,13 @@ describe("RaftClient on a slow line", () => {
     assert.ok(cluster.nowMs - startMs < 2_500, `${cluster.nowMs - startMs} ms`);
   });
 
-  it("keeps a connection whose answers take longer than a silence of others", async () => {
+  it("keeps a connection whose round trip exceeds the usual liveness timeout", async () => {
     const cluster = await far(2_500);
     using client = cluster.createClient();
     for (let sent = 0; sent < 3; sent++) {
       await cluster.settle(client.propose(COMMAND, { timeoutMs: 20_000 }));
     }
-    assert.equal(cluster.node(1).hellos.length, 2, "one for each try before the first answer");
+    assert.equal(cluster.node(1).hellos.length, 2, "one per attempt before the first response");
     assert.equal(cluster.received("propose").length, 3);
   });
 });
@@ -85,7 +85,7 @@ describe("RaftClient.statusOfAll with a dead member", () => {
     });
   }
 
-  it("ends the wait as soon as the leader has lost it too", async () => {
+  it("stops waiting once the leader also reports it unreachable", async () => {
     const cluster = await ScriptedCluster.start();
     leaderReaches(cluster, true);
     cutOff(cluster, 3);
@@ -99,8 +99,8 @@ describe("RaftClient.statusOfAll with a dead member", () => {
   });
 });
 
-describe("RaftClient without a way to the leader", () => {
-  it("says so, and where the leader is", async () => {
+describe("RaftClient that cannot reach the leader", () => {
+  it("fails with the leader's id and address", async () => {
     const cluster = await ScriptedCluster.start();
     cutOff(cluster, 1);
     using client = cluster.createClient({ endpoints: [addressOf(2)] });
@@ -112,7 +112,7 @@ describe("RaftClient without a way to the leader", () => {
     );
   });
 
-  it("finds the leader again within the time, at the address where it comes back", async () => {
+  it("reconnects if the partition heals before the deadline", async () => {
     const cluster = await ScriptedCluster.start();
     cutOff(cluster, 1);
     using client = cluster.createClient();

@@ -48,7 +48,7 @@ function electNode2(cluster: ScriptedCluster): void {
 
 describe("a query that blocks its node", () => {
   for (const options of [{}, { endpoint: addressOf(1) }]) {
-    it(`runs once and is answered, with options ${JSON.stringify(options)}`, async () => {
+    it(`runs once and succeeds with options ${JSON.stringify(options)}`, async () => {
       const { cluster, client, blocking, unblock } = await start();
       const slow = client.query(SLOW, { ...options, timeoutMs: 20_000 });
       await cluster.run(1_100);
@@ -63,7 +63,7 @@ describe("a query that blocks its node", () => {
     });
   }
 
-  it("does not hold up later queries and commands of the client", async () => {
+  it("does not block the client's later queries and commands", async () => {
     const { cluster, client } = await start();
     const slow = client.query(SLOW).catch(() => null);
     await cluster.run(100);
@@ -74,7 +74,7 @@ describe("a query that blocks its node", () => {
     await cluster.settle(slow);
   });
 
-  it("does not hold up later queries if the blocked node keeps its role", async () => {
+  it("does not block later queries if the blocked node keeps its role", async () => {
     const { cluster, client } = await start();
     const slow = client.query(SLOW).catch(() => null);
     await cluster.run(100);
@@ -83,7 +83,7 @@ describe("a query that blocks its node", () => {
     await cluster.settle(slow);
   });
 
-  it("fails as overload at its deadline", async () => {
+  it("fails with OverloadedError at its deadline", async () => {
     const { cluster, client, blocking } = await start();
     const error = await cluster.rejection(client.query(SLOW, { timeoutMs: 8_000 }));
     assert.ok(error instanceof OverloadedError, error.name);

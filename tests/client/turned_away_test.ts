@@ -5,8 +5,8 @@ import { RaftClient } from "../../src/client/raft_client.ts";
 import { UnreachableError } from "../../src/base/errors.ts";
 import { ScriptedCluster } from "./scripted_node.ts";
 
-describe("a client that is turned away until its deadline", () => {
-  it("says why, in the words of the node", async () => {
+describe("a client that is refused until its deadline", () => {
+  it("reports the node's reason", async () => {
     const cluster = await ScriptedCluster.start(1);
     const reason = "127.0.0.1 has reached the limit of 6";
     cluster.node(1).helloReply = { refusal: "tooManyConnections", reason };

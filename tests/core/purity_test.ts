@@ -54,7 +54,7 @@ function compileInConsensus(text: string): ts.Diagnostic[] {
 }
 
 describe("purity", () => {
-  it("the compiler rejects ten names that reach outside the core", () => {
+  it("the compiler rejects host APIs in the consensus core", () => {
     const text = forbiddenNames.map((name) => `export const a_${name} = ${name};`).join("\n");
     const messages = compileInConsensus(text).map(({ messageText }) =>
       ts.flattenDiagnosticMessageText(messageText, " ")
@@ -69,7 +69,7 @@ describe("purity", () => {
     assert.deepEqual(compileInConsensus("export const a: number[] = [1].map((n) => n + 1);"), []);
   });
 
-  it("a clock, chance and a global object are found in the syntax tree", () => {
+  it("the syntax check finds uses of Date, Math.random and globalThis", () => {
     const impure =
       "Date.now();\nnew Date();\nMath.random();\nglobalThis;\n// Date.now is fine here.";
     const example = checkImpureNames(parseSource("src/core/consensus/a.ts", impure));

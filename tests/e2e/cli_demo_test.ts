@@ -79,7 +79,7 @@ describe("raft demo", () => {
     });
   }
 
-  it("shows with --witness how the witness stands in for a server, and rests again", async () => {
+  it("shows the witness become active and then idle again with --witness", async () => {
     const words = ["--witness", "--headless", "-o", "json"];
     const { ok, steps } = documentOf(await answerOf(demo(words), ["demo", ...words]));
     assert.equal(ok, true);
@@ -87,7 +87,7 @@ describe("raft demo", () => {
     assert.match(names, /witness, .*crash, fail over, stand in, nothing lost, restart, rest, /);
   });
 
-  it("shows every step, ends with 0 and leaves nothing behind", async () => {
+  it("runs every step, exits with code 0 and leaves nothing behind", async () => {
     const words = ["--headless", "-o", "json"];
     const { ok, nodes, steps } = documentOf(await answerOf(demo(words), ["demo", ...words]));
     assert.equal(ok, true);
@@ -103,7 +103,7 @@ describe("raft demo", () => {
     assert.deepEqual(readdirSync(directory), []);
   });
 
-  it("clears up when it is stopped in the middle", async () => {
+  it("cleans up when it is interrupted", async () => {
     const child = demo(["--headless"]);
     const pids = await waitForNodes(3);
     child.signal("SIGINT");
@@ -112,12 +112,12 @@ describe("raft demo", () => {
     assert.deepEqual(readdirSync(directory), []);
   });
 
-  it("leaves nothing behind when it is killed, not even a node that stands still", async () => {
+  it("leaves nothing behind when it is killed, not even a paused node", async () => {
     const child = demo(["--headless"]);
     // After the election, the demo's cleanup process knows all nodes. Earlier it may not.
     const hasLeader = () => {
       const output = Buffer.concat(child.output.stdout);
-      assert.ok(child.isRunning, `The demo has ended, and said:\n${output}`);
+      assert.ok(child.isRunning, `The demo exited with output:\n${output}`);
       return output.includes("2. elect") || null;
     };
     await eventually({ what: "the nodes of the demo to have a leader", look: hasLeader });
@@ -132,7 +132,7 @@ describe("raft demo", () => {
     await eventually({ what: "its folder to go", look: isEmpty });
   });
 
-  it("runs a script, then has a prompt, and keeps what it should", { skip }, async () => {
+  it("runs a script, then shows a prompt, and keeps files with --keep", { skip }, async () => {
     const keep = join(directory, "kept");
     const script = join(directory, "script");
     writeFileSync(script, "put greeting 'hello, script'\npause 3\nresume 3\n");
@@ -146,7 +146,7 @@ describe("raft demo", () => {
       const look = (): number | null => {
         const output = Buffer.concat(terminal.output.stdout);
         const place = output.indexOf(text, seen);
-        assert.ok(place >= 0 || !hasEnded, `The demo has ended, and said:\n${output}`);
+        assert.ok(place >= 0 || !hasEnded, `The demo exited with output:\n${output}`);
         return place < 0 ? null : place + text.length;
       };
       seen = await eventually({ what: `"${text}"`, look });

@@ -36,7 +36,7 @@ describe("raft start", () => {
     return started;
   }
 
-  it("writes the ready file, keeps its data, and lets no second node into it", async () => {
+  it("writes the ready file, keeps its data, and locks out a second node", async () => {
     const file = bench.path("ready");
     const first = await readyNode("--bootstrap", "--ready-file", file, "--ready", "leader");
     await eventually({ what: "the ready file", look: () => existsSync(file) || null });
@@ -65,7 +65,7 @@ describe("raft start", () => {
     assert.equal((await runRaft(["get", "k", "-e", address])).stdout, "v");
   });
 
-  it("stops with an error where the ready file cannot be written", async () => {
+  it("exits with an error if the ready file cannot be written", async () => {
     const file = bench.path("no/such/file");
     const words = ["start", "--id", "1", "--data", bench.path("data"), "--listen", address];
     const answer = await runRaft([...words, "--bootstrap", "--ready-file", file]);
@@ -74,7 +74,7 @@ describe("raft start", () => {
     assert.doesNotMatch(answer.stderr, /\.ts:\d+/);
   });
 
-  it("tells systemd when it is ready and when it stops", async () => {
+  it("notifies systemd when it is ready and when it stops", async () => {
     const socket = await NotifySocket.bind(bench.path("notify"));
     try {
       const words = ["--id", "1", "--listen", address, "--bootstrap", "--ready", "leader"];
@@ -88,7 +88,7 @@ describe("raft start", () => {
     }
   });
 
-  it("ends with 1 at an error that nobody catches", async () => {
+  it("exits with code 1 on an uncaught error", async () => {
     const machine = `export default class {
       apply() { setTimeout(() => { throw new Error("a defect"); }); return new Uint8Array(); }
       query() { return new Uint8Array(); }
@@ -103,14 +103,14 @@ describe("raft start", () => {
     assert.match(bench.log("node"), /a defect/);
   });
 
-  it("stops in good order on SIGINT as well", async () => {
+  it("shuts down gracefully on SIGINT", async () => {
     const started = await readyNode("--bootstrap");
     started.signal("SIGINT");
     assertStopped(await started.ended, bench.log("node"));
   });
 
   const skip = process.platform === "linux" ? false : "needs /proc, and is done on Linux only";
-  it("gives freed memory back late, in the process that was started", { skip }, async () => {
+  it("applies its memory settings without changing its pid", { skip }, async () => {
     const first = await readyNode("--bootstrap");
     const environment = readFileSync(`/proc/${first.pid}/environ`, "utf8").split("\0");
     const settings = [
@@ -125,7 +125,7 @@ describe("raft start", () => {
     assert.ok(words.includes(address), words.join(" "));
   });
 
-  it("ends with 2 for flags that cannot be used, and touches nothing", async () => {
+  it("exits with code 2 on invalid flags, and creates no files", async () => {
     for (const line of ["start", "start --id 1 --bootstrap --listen 0.0.0.0:7238"]) {
       assertExit(await runRaft(line.split(" "), { folder: bench.folder }), 2);
     }
@@ -144,7 +144,7 @@ describe("raft start", () => {
     assert.match(bench.log("empty"), /--bootstrap/);
   });
 
-  it("takes its settings from a file, and reads the log level again on SIGHUP", async () => {
+  it("reads its settings from a file, and reloads the log level on SIGHUP", async () => {
     const file = bench.path("raft.json");
     const settings = { id: 1, data: "data", listen: address, bootstrap: true };
     writeFileSync(file, JSON.stringify({ ...settings, logLevel: "error" }));

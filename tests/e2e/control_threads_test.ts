@@ -17,7 +17,7 @@ describe("ControlThreads", () => {
   const bench = new Workbench();
   after(() => bench.dispose());
 
-  it("answers each call in a compiled binary", { skip, timeout: TEST_TIMEOUT_MS }, async () => {
+  it("completes calls in a compiled binary", { skip, timeout: TEST_TIMEOUT_MS }, async () => {
     const { folder } = bench;
     const build = ["build", program, ...BINARY_FORM, "--splitting", "--outfile=program"];
     assertExit(await runRaft(build, { command: [process.execPath], folder }), 0);

@@ -70,7 +70,7 @@ async function killUnderBench(cluster: TestCluster): Promise<void> {
     const item = found.get(key);
     assert(item !== undefined, `${key}, acknowledged at index ${index}, is lost`);
     // A later write whose response was in flight may be present. An earlier write must not be.
-    assert(item.revision >= index, `${key} is of ${item.revision}, acknowledged at ${index}`);
+    assert(item.revision >= index, `${key} is at ${item.revision}, acknowledged at ${index}`);
     assert.equal(item.text, "v".repeat(128));
   }
   const checked = documentOf(await cluster.run(["bench", "get", "--verify", path, "-o", "json"]));
@@ -100,7 +100,7 @@ describe("durability: SIGKILL of all nodes", () => {
         { name: "loses no acknowledged write, by value and revision" },
         killUnderBench,
       ),
-    () => it("loses none again and again", { timeout: TEST_TIMEOUT_MS }, killAgain),
+    () => it("loses no write in repeated kills", { timeout: TEST_TIMEOUT_MS }, killAgain),
   ];
   for (const tell of sliceOf(stories, { oneIn: 2 })) tell();
 });

@@ -27,7 +27,7 @@ function contentsOf(path: string): Record<string, string> {
 }
 
 describeCluster({ name: "durability: a data directory", nodeCount: 1 }, (clusterIt) => {
-  clusterIt("is refused while another process uses it, which is named", async (cluster) => {
+  clusterIt("is refused while in use, and the error names the process", async (cluster) => {
     const node = cluster.node(1);
     const answer = await startOn(node.dataPath, ["--id", "1", "--cluster", "e2e"]);
     assertExit(answer, 9);
@@ -37,7 +37,7 @@ describeCluster({ name: "durability: a data directory", nodeCount: 1 }, (cluster
     assertExit(await cluster.run(["put", "still", "alive"]), 0);
   });
 
-  clusterIt("is refused under another id or cluster name, saying which", async (cluster) => {
+  clusterIt("is refused with an error for another id or cluster name", async (cluster) => {
     const node = cluster.node(1);
     assert.deepEqual(await node.stop(), { code: 0, signal: null });
     const otherId = await startOn(node.dataPath, ["--id", "2", "--cluster", "e2e"]);
@@ -52,36 +52,39 @@ describeCluster({ name: "durability: a data directory", nodeCount: 1 }, (cluster
     assert.equal(read.stdout, "alive");
   });
 
-  clusterIt("is told from a backup that is put in its place, and taken back", async (cluster) => {
-    const { dataPath } = cluster.node(1);
-    const [backup, away] = [`${dataPath}.backup`, `${dataPath}.away`];
-    cpSync(dataPath, backup, { recursive: true });
-    const before = contentsOf(backup);
-    renameSync(dataPath, away);
-    renameSync(backup, dataPath);
-    const snapshot = await cluster.run(["snapshot", "trigger", "-o", "json"]);
-    assertExit(snapshot, 1);
-    assert.match(
-      errorOf(snapshot).message,
-      /was replaced by another directory while the node was running/,
-    );
-    const put = await cluster.run(["put", "still", "lost", "-o", "json"]);
-    assertExit(put, 10);
-    assert.equal(errorOf(put).applied, "no");
-    const saved = join(cluster.folder, "saved");
-    assertExit(await cluster.run(["snapshot", "save", saved]), 0);
-    assertExit(await runRaft(["snapshot", "inspect", saved]), 0);
-    assert.deepEqual(contentsOf(dataPath), before, "nothing is written into the backup");
-    renameSync(dataPath, backup);
-    renameSync(away, dataPath);
-    await eventually({
-      what: "the node to take commands again",
-      look: async () => (await cluster.run(["put", "still", "alive"])).exit === 0 ? true : null,
-    });
-    assertExit(await cluster.run(["snapshot", "trigger"]), 0);
-  });
+  clusterIt(
+    "is not written while a copy is in its place, and works once moved back",
+    async (cluster) => {
+      const { dataPath } = cluster.node(1);
+      const [backup, away] = [`${dataPath}.backup`, `${dataPath}.away`];
+      cpSync(dataPath, backup, { recursive: true });
+      const before = contentsOf(backup);
+      renameSync(dataPath, away);
+      renameSync(backup, dataPath);
+      const snapshot = await cluster.run(["snapshot", "trigger", "-o", "json"]);
+      assertExit(snapshot, 1);
+      assert.match(
+        errorOf(snapshot).message,
+        /was replaced by another directory while the node was running/,
+      );
+      const put = await cluster.run(["put", "still", "lost", "-o", "json"]);
+      assertExit(put, 10);
+      assert.equal(errorOf(put).applied, "no");
+      const saved = join(cluster.folder, "saved");
+      assertExit(await cluster.run(["snapshot", "save", saved]), 0);
+      assertExit(await runRaft(["snapshot", "inspect", saved]), 0);
+      assert.deepEqual(contentsOf(dataPath), before, "nothing is written into the backup");
+      renameSync(dataPath, backup);
+      renameSync(away, dataPath);
+      await eventually({
+        what: "the node to take commands again",
+        look: async () => (await cluster.run(["put", "still", "alive"])).exit === 0 ? true : null,
+      });
+      assertExit(await cluster.run(["snapshot", "trigger"]), 0);
+    },
+  );
 
-  clusterIt("is taken over from a process that was killed", async (cluster) => {
+  clusterIt("can be reopened after its process was killed", async (cluster) => {
     const node = cluster.node(1);
     await node.kill();
     await cluster.start();

@@ -13,7 +13,7 @@ import { OwnProcess } from "./kit/own_process.ts";
 const program = join(dirname(fileURLToPath(import.meta.url)), "etcd_client.mjs");
 
 describe("raft start --etcd", () => {
-  it("serves the package etcd3 as etcd does", { timeout: TEST_TIMEOUT_MS }, async () => {
+  it("is compatible with the npm client etcd3", { timeout: TEST_TIMEOUT_MS }, async () => {
     const folder = mkdtempSync(join(tmpdir(), "raft-e2e-"));
     const nodes = await startEtcdNodes(folder, await findFreePorts(2));
     try {

@@ -64,7 +64,7 @@ class Program {
       what: String(pattern),
       look: () => {
         const match = pattern.exec(this.printed.slice(this.#seen));
-        assert(match !== null || this.#process.isRunning, `It has ended: ${this.printed}`);
+        assert(match !== null || this.#process.isRunning, `It exited: ${this.printed}`);
         return match;
       },
     });
@@ -113,7 +113,7 @@ describe("the examples", () => {
   after(() => project.remove());
 
   it(
-    "counter.ts has one total on three nodes, also when one is killed",
+    "counter.ts keeps one total on three nodes, even if one is killed",
     limit,
     async () => {
       const nodes = await chooseNodes();
@@ -133,7 +133,7 @@ describe("the examples", () => {
     },
   );
 
-  it("cron.ts has one process of three run each task of node-cron", limit, async () => {
+  it("cron.ts runs each node-cron task on only one of three processes", limit, async () => {
     const [address = ""] = await chooseNodes();
     const dataPath = join(project.path, "cron-data");
     const formation = { kind: "bootstrap" } as const;
@@ -149,7 +149,7 @@ describe("the examples", () => {
     assert.deepEqual(reports(), [...new Set(reports())]);
   });
 
-  it("job_queue does every job, also one whose worker was killed", limit, async () => {
+  it("job_queue completes every job, even if a worker is killed", limit, async () => {
     const site = await startSite();
     const nodes = `--nodes=${(await chooseNodes()).join()}`;
     const start = (id: number): Program =>
@@ -181,12 +181,12 @@ describe("the examples", () => {
     site.close();
   });
 
-  it("job_queue has a state machine that keeps the contract", limit, async () => {
+  it("job_queue passes the state machine contract tests", limit, async () => {
     await new Program([...runners.Bun, "test", "./job_queue/queue_test.ts"]).ends();
   });
 
   it(
-    "http_service.ts takes any request at any node, also when one is killed",
+    "http_service.ts serves requests on any node, even if one is killed",
     limit,
     async () => {
       const nodes = `--nodes=${(await chooseNodes()).join()}`;
@@ -213,7 +213,7 @@ describe("the examples", () => {
     },
   );
 
-  it("groups.ts keeps clusters apart on one port, also when a node is killed", limit, async () => {
+  it("groups.ts isolates clusters on one port, even if a node is killed", limit, async () => {
     const nodes = await chooseNodes();
     const names = ["users", "orders"];
     const start = (id: number): Program =>
@@ -238,7 +238,7 @@ describe("the examples", () => {
   });
 
   for (const [name, command] of sliceOf(Object.entries(runners), { oneIn: 3 })) {
-    it(`simulated_machine.ts finds its mistake on ${name}, and none once it is mended`, {
+    it(`simulated_machine.ts finds its bug on ${name}, and none after the fix`, {
       timeout: TEST_TIMEOUT_MS,
     }, async () => {
       const printed = await new Program([...command, "simulated_machine.ts"]).ends();

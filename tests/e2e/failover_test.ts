@@ -55,7 +55,7 @@ describeCluster({ name: "failover" }, (clusterIt) => {
       await former.start();
       await growth(writer, 50);
       await writer.stop();
-      assert.equal(writer.refused.size, 0, "an election takes no longer than a client waits");
+      assert.equal(writer.refused.size, 0, "the election ends before the client times out");
       await cluster.caughtUp();
       for (const { address } of cluster.nodes) await writer.assertKept(store, address);
 
@@ -68,7 +68,7 @@ describeCluster({ name: "failover" }, (clusterIt) => {
     },
   );
 
-  clusterIt("loses nothing where the leader is stopped under load", async (cluster) => {
+  clusterIt("loses no write if the leader is stopped under load", async (cluster) => {
     const leader = await cluster.leader();
     const { store } = await cluster.client();
     const writer = new KeyWriter(store, { prefix: "stop/", ...WRITES });
@@ -82,7 +82,7 @@ describeCluster({ name: "failover" }, (clusterIt) => {
   });
 
   clusterIt(
-    "stops a node at the end of its standard input where that is asked for",
+    "stops a node with --stop-with-input when its standard input ends",
     async (cluster) => {
       const node = cluster.node(1);
       node.process.endInput();
@@ -92,7 +92,7 @@ describeCluster({ name: "failover" }, (clusterIt) => {
   );
 
   // This test must run last, because the removed node cannot rejoin.
-  clusterIt("goes on without a node that is removed, which ends", async (cluster) => {
+  clusterIt("keeps serving after a node is removed, and that node exits", async (cluster) => {
     const node = cluster.node(3);
     await cluster.document(["member", "remove", "3"]);
     assert.deepEqual(await node.process.ended, { code: 8, signal: null });

@@ -42,7 +42,7 @@ async function load(cluster: TestCluster, prefix: string, count = PUTS_MAX): Pro
 async function assertHeld(cluster: TestCluster, keys: readonly string[]): Promise<void> {
   const { items } = await cluster.document(["ls", "--limit", "1000"]);
   const held = new Set(items.map(({ key }: { key: string }) => key));
-  assert.deepEqual(keys.filter((key) => !held.has(key)), [], "acknowledged and lost");
+  assert.deepEqual(keys.filter((key) => !held.has(key)), [], "lost acknowledged writes");
 }
 
 /** Grows the segments to full size, then waits until each node has preallocated the next one. */
@@ -85,12 +85,12 @@ function itOnDisks(
 }
 
 describe("a full disk", () => {
-  itOnDisks("of the leader: it hands over, and every write is served", async (cluster, disks) => {
+  itOnDisks("on the leader moves leadership and fails no write", async (cluster, disks) => {
     const leader = await cluster.leader();
     disks.get(leader.id)!.fill();
     // These writes make the leader need two more segments.
     const { acknowledged, refusal } = await load(cluster, "leader", 60);
-    assert.equal(refusal, null, "a voter with room takes over");
+    assert.equal(refusal, null, "a voter with space takes over");
     assert.notEqual((await cluster.leader()).id, leader.id);
     assert.match(leader.log, /No space left for the log.*No space|no space left/);
 
@@ -99,7 +99,7 @@ describe("a full disk", () => {
     assert.match(health.stdout, new RegExp(`node ${leader.id}: no room for more of the log`));
     const status = await cluster.status();
     const { matchIndex } = status.members[leader.id - 1];
-    assert.ok(matchIndex < status.commitIndex, "it stays behind, and acknowledges nothing");
+    assert.ok(matchIndex < status.commitIndex, "it lags and acknowledges nothing");
 
     disks.get(leader.id)!.free();
     await cluster.caughtUp();
@@ -108,7 +108,7 @@ describe("a full disk", () => {
     assert.ok(cluster.nodes.every((node) => node.isRunning));
   });
 
-  itOnDisks("of every node: writes are refused, the rest goes on", async (cluster, disks) => {
+  itOnDisks("on every node refuses writes but serves reads", async (cluster, disks) => {
     for (const disk of disks.values()) disk.fill();
     const { acknowledged, refusal } = await load(cluster, "all");
     assert.ok(acknowledged.length > 10, `${acknowledged.length} writes`);
@@ -122,7 +122,7 @@ describe("a full disk", () => {
     assert.match(message, /no space|have space/);
     assert.ok(why.length > 0 && fix.some((line: string) => /free space/.test(line)), put.stderr);
     const read = await cluster.run(["get", acknowledged[0]!]);
-    assert.equal(read.stdout, VALUE, "reads go on");
+    assert.equal(read.stdout, VALUE, "reads still work");
     assert.equal((await cluster.run(["get", "key"])).exit, 3, "it was not applied");
     assertExit(await cluster.run(["health"]), 4);
     const trigger = await cluster.run(["snapshot", "trigger", "-o", "json"]);
@@ -134,7 +134,7 @@ describe("a full disk", () => {
     // With --rate, the first put is counted however late its response arrives.
     const measured = await cluster.run(["bench", "put", "--rate", "1", "--for", "1s"]);
     assertExit(measured, 10);
-    assert.ok(cluster.nodes.every((node) => node.isRunning), "nobody ends for it");
+    assert.ok(cluster.nodes.every((node) => node.isRunning), "no node exits");
 
     for (const disk of disks.values()) disk.free();
     await eventually({
@@ -172,7 +172,7 @@ describe("a disk without inodes", () => {
   });
 });
 
-describe("raft start where nothing can be written", () => {
+describe("raft start on an unwritable disk", () => {
   const skip = mountSkip;
   const start = (path: string) =>
     runRaft([
@@ -180,7 +180,7 @@ describe("raft start where nothing can be written", () => {
       ...["--bootstrap", "-o", "json", "--log-level", "error"],
     ]);
 
-  it("says that the disk is full, and what to do", { skip, timeout: TEST_TIMEOUT_MS }, async () => {
+  it("reports a full disk and how to fix it", { skip, timeout: TEST_TIMEOUT_MS }, async () => {
     const bench = new Workbench();
     const disk = SmallDisk.mount(join(bench.folder, "disk"), { mebibytes: 1 });
     try {
@@ -194,7 +194,7 @@ describe("raft start where nothing can be written", () => {
     }
   });
 
-  it("says that it is read-only, and what to do", { skip, timeout: TEST_TIMEOUT_MS }, async () => {
+  it("reports a read-only disk and a fix", { skip, timeout: TEST_TIMEOUT_MS }, async () => {
     const bench = new Workbench();
     const disk = SmallDisk.mount(join(bench.folder, "disk"), { mebibytes: 8 });
     try {

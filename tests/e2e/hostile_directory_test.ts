@@ -38,12 +38,12 @@ describe("raft in a hostile directory", () => {
     return result.stdout;
   }
 
-  it("runs no preload of a bunfig.toml", () => {
+  it("ignores the preload script in bunfig.toml", () => {
     version();
     assert.equal(existsSync(join(folder, "marker")), false);
   });
 
-  it("reads no .env", () => {
+  it("ignores a .env file", () => {
     assert.match(version({ RAFT_OUTPUT: "json" }), /^\{/, "The setting itself has no effect");
     assert.doesNotMatch(version(), /^\{/);
   });

@@ -69,7 +69,7 @@ const options = {
 describeCluster(options, (clusterIt) => {
   let residentBefore = 0;
 
-  clusterIt("serves before anything else", async (cluster) => {
+  clusterIt("serves requests before the attacks", async (cluster) => {
     await assertServes(cluster);
     residentBefore = residentBytes(cluster.node(1));
   });
@@ -86,13 +86,13 @@ describeCluster(options, (clusterIt) => {
     "settings without an end": () => repeat(frameOf(settings, 0, setting(4, 1))),
   };
   for (const [what, next] of Object.entries(floods)) {
-    clusterIt(`ends ${what}`, async (cluster) => {
+    clusterIt(`closes a connection that sends ${what}`, async (cluster) => {
       await flood(await open(), next);
       await assertServes(cluster);
     });
   }
 
-  clusterIt("bears those who open everything, read nothing, or are slow", async (cluster) => {
+  clusterIt("survives clients that hoard streams, never read or stall", async (cluster) => {
     const { store, raft } = await cluster.client();
     await store.put("large", new Uint8Array(2 ** 20));
     raft.close();
@@ -127,7 +127,7 @@ describeCluster(options, (clusterIt) => {
     await assertServes(cluster);
   });
 
-  clusterIt("has said each reason once, and lives in bounded memory", async (cluster) => {
+  clusterIt("logs each reason once and keeps its memory bounded", async (cluster) => {
     for (const limit of ["http_headers", "http_idle_frames"]) {
       const said = await eventually({
         what: `a line of the log about ${limit}`,
@@ -139,6 +139,6 @@ describeCluster(options, (clusterIt) => {
       assert.equal(said.length, 1, said.join("\n"));
     }
     const grown = residentBytes(cluster.node(1)) - residentBefore;
-    assert.ok(grown < GROWTH_BYTES_MAX, `it has grown by ${Math.round(grown / 2 ** 20)} MiB`);
+    assert.ok(grown < GROWTH_BYTES_MAX, `memory grew by ${Math.round(grown / 2 ** 20)} MiB`);
   });
 });

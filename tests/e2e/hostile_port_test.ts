@@ -36,7 +36,7 @@ const attacks: readonly (readonly [name: string, Uint8Array | string])[] = [
 describeCluster({ name: "a hostile port", nodeCount: 1, isPlain: true }, (clusterIt) => {
   let residentBefore = 0;
 
-  clusterIt("serves before anything else", async (cluster) => {
+  clusterIt("serves requests before the attacks", async (cluster) => {
     await assertServes(cluster);
     residentBefore = residentBytes(cluster.node(1));
   });
@@ -67,7 +67,7 @@ describeCluster({ name: "a hostile port", nodeCount: 1, isPlain: true }, (cluste
     await assertServes(cluster);
   });
 
-  clusterIt("serves among hundreds who say nothing, or not all", async (cluster) => {
+  clusterIt("serves despite hundreds of idle or partial handshakes", async (cluster) => {
     const { address } = cluster.node(1);
     const hello = helloBytes(clientHello);
     const all = await Promise.all(
@@ -79,7 +79,7 @@ describeCluster({ name: "a hostile port", nodeCount: 1, isPlain: true }, (cluste
     await assertServes(cluster);
   });
 
-  clusterIt("bears requests that are nearly right", async (cluster) => {
+  clusterIt("survives fuzzed requests", async (cluster) => {
     const fuzzer = await Fuzzer.create(targets.find(({ name }) => name === "node")!);
     const inputs = Array.from({ length: FUZZED_CONNECTIONS }, (_, i) => fuzzer.input(1, i));
     await Promise.all(inputs.map(async (input) => {
@@ -91,7 +91,7 @@ describeCluster({ name: "a hostile port", nodeCount: 1, isPlain: true }, (cluste
     await assertServes(cluster);
   });
 
-  clusterIt("lives in bounded memory, and as the process that it was", async (cluster) => {
+  clusterIt("keeps its memory bounded and logs no internal error", async (cluster) => {
     const node = cluster.node(1);
     const grown = residentBytes(node) - residentBefore;
     assert.ok(grown < GROWTH_BYTES_MAX, `it grew by ${Math.round(grown / 2 ** 20)} MiB`);

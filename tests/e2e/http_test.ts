@@ -46,7 +46,7 @@ describe("raft start --http", () => {
     return { status: response.status, text: await response.text() };
   }
 
-  it("has metrics, health and status of the node, and ends with it", async () => {
+  it("serves metrics, health and status, and stops with the node", async () => {
     const node = await start("--bootstrap");
     assertExit(await runRaft(["put", "k", "v", "-e", address]), 0);
     const { text } = await page("/metrics");
@@ -67,7 +67,7 @@ describe("raft start --http", () => {
     idle.destroy();
   });
 
-  it("shows events to whoever has the token, and tells others how to get there", async () => {
+  it("requires the token for events, and explains how to send it", async () => {
     const token = "correct horse battery".replaceAll(" ", "-");
     const node = await start("--bootstrap");
     assert.equal((await page("/events")).status, 403);
@@ -87,7 +87,7 @@ describe("raft start --http", () => {
       const { events } = await (await ask(right)).json();
       assert.ok(events.some(({ event }: { event: string }) => event === "started"));
     }
-    assert.equal((await page("/health")).status, 200, "as open as before");
+    assert.equal((await page("/health")).status, 200, "/health needs no token");
 
     assertExit(await runRaft(["put", "color", "blue", "-e", address]), 0);
     const live = async (authorization: string) => await liveView({ headers: { authorization } });
@@ -110,7 +110,7 @@ describe("raft start --http", () => {
     assert.equal((await ask("Bearer short")).status, 401);
   });
 
-  it("answers over TLS, and shows events to operators", async () => {
+  it("serves over TLS and shows events only to operators", async () => {
     const authority = await TestAuthority.create();
     const directory = await authority.node(bench.path("tls"), 1);
     const flags = ["--id", "1", "--data", "data", "--listen", address, "--bootstrap"];
@@ -155,7 +155,7 @@ describe("raft start --http", () => {
     assert.deepEqual((await liveView(operator, "https")).changes, []);
   });
 
-  it("raises the alarm of a node whose state deviates, and answers 503", async () => {
+  it("raises an alarm and returns 503 if the node's state has diverged", async () => {
     const first = await start("--bootstrap");
     first.signal("SIGTERM");
     await first.ended;
@@ -178,7 +178,7 @@ describe("raft start --http", () => {
     assert.match(health.text, /state of node 1 has diverged from the majority/);
   });
 
-  it("ends with 1 where the address is taken, and has done nothing", async () => {
+  it("exits with code 1 and writes no data if the address is in use", async () => {
     const words = ["--id", "1", "--data", "data", "--bootstrap", "--listen", address];
     const occupant = net.createServer();
     const { host, port } = { host: "127.0.0.1", port: Number(http.split(":")[1]) };

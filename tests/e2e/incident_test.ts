@@ -66,7 +66,7 @@ describe("an incident", () => {
     const ids = [clusterId, ...identities.map(({ instanceId }) => instanceId)];
     const assertClean = (text: string): void => {
       for (const secret of ["planted", "localhost", "127.0.0.1", basename(folder), ...ids]) {
-        assert.ok(!text.includes(secret), `it has ${secret}`);
+        assert.ok(!text.includes(secret), `leaks ${secret}`);
       }
       // Search only strings, because a number may equal a port by chance. The host name may be an
       // ordinary word, so match it only as part of an address.

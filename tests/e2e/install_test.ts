@@ -114,14 +114,14 @@ describe("install.sh", () => {
     writeFileSync(raft, "#!/bin/sh\necho old\n", { mode: 0o755 });
   });
 
-  it("has nothing that shellcheck finds", { skip: needsTool("shellcheck") }, () => {
+  it("passes shellcheck", { skip: needsTool("shellcheck") }, () => {
     const { stdout, status } = spawnSync("shellcheck", [script], { encoding: "utf8" });
     assert.equal(status, 0, stdout);
   });
 
   for (const shell of [["dash"], ["bash"], ["zsh"], ["busybox", "sh"]]) {
     const skip = needsTool(shell[0]!) || fetchSkip;
-    it(`installs and replaces, in ${shell.join(" ")}`, { skip }, async () => {
+    it(`installs and upgrades with ${shell.join(" ")}`, { skip }, async () => {
       release("1.0.0");
       rmSync(to, { recursive: true });
       const first = await install([], { shell });
@@ -139,7 +139,7 @@ describe("install.sh", () => {
     });
   }
 
-  it("does with wget, and from a folder", { skip: needsTool("wget") }, async () => {
+  it("installs with wget or from a folder", { skip: needsTool("wget") }, async () => {
     release("1.0.0");
     const tools = join(folder, "tools");
     mkdirSync(tools);
@@ -166,7 +166,7 @@ describe("install.sh", () => {
     assert.match(output, /^Installed raft 1\.0\.0/, errors);
   });
 
-  it("keeps the old one when what comes is cut off, changed, missing or does not run", {
+  it("keeps the old binary if the download is truncated, corrupt, missing or cannot run", {
     skip: fetchSkip,
   }, async () => {
     await assertRefused(/Cannot fetch .*SHA256SUMS/);
@@ -192,7 +192,7 @@ describe("install.sh", () => {
     await assertRefused(/does not run .*: exit 132\n {2}fix: .*SSE4/, ["--version", "4.0.0"]);
   });
 
-  it("keeps the old one when it is interrupted", { skip: fetchSkip }, async () => {
+  it("keeps the old binary if it is interrupted", { skip: fetchSkip }, async () => {
     const archive = release("1.0.0");
     const asked = new Promise<void>((resolve) => instead[archive] = () => resolve());
     const child = start(["--from", from, "--to", to]);
@@ -202,7 +202,7 @@ describe("install.sh", () => {
     assertOldStays();
   });
 
-  it("says that there is no room", { skip: fetchSkip || mountSkip }, async () => {
+  it("reports a full disk", { skip: fetchSkip || mountSkip }, async () => {
     release("1.0.0", `echo raft${"\n".repeat(9 * 2 ** 20)}`);
     const path = join(folder, "disk");
     const disk = SmallDisk.mount(path, { mebibytes: 8 });
@@ -217,7 +217,7 @@ describe("install.sh", () => {
   });
 
   it(
-    "says where it cannot write, and what it does not understand",
+    "reports an unwritable destination and invalid arguments",
     { skip: fetchSkip },
     async () => {
       release("1.0.0");

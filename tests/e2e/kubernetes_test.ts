@@ -124,7 +124,7 @@ class Pods {
       look: async () => {
         assert.ok(pod.isRunning, this.bench.log(`${ordinal}`));
         const status = await this.#probe(ordinal, container.readinessProbe);
-        assert.ok([null, 200, 503].includes(status), `the probe is answered with ${status}`);
+        assert.ok([null, 200, 503].includes(status), `the probe returned ${status}`);
         return status === 200 || null;
       },
     });
@@ -211,8 +211,8 @@ const ROLLS = [{
   roll: { env: container.env, loses: null, ids: [1, 2, 3] },
 }];
 
-describe("the manifests for Kubernetes", () => {
-  it("name each other", () => {
+describe("the Kubernetes manifests", () => {
+  it("use consistent names, labels and ports", () => {
     const { labels } = set.spec.template.metadata;
     const selectors = [set, budget].map(({ spec }) => spec.selector.matchLabels);
     assert.deepEqual([...selectors, service.spec.selector], [labels, labels, labels]);
@@ -224,11 +224,11 @@ describe("the manifests for Kubernetes", () => {
       assert.equal(port, portNamed(targetPort));
     }
     assert.equal(container.volumeMounts[0].name, set.spec.volumeClaimTemplates[0].metadata.name);
-    assert.ok(budget.spec.maxUnavailable < set.spec.replicas / 2, "the budget costs the quorum");
+    assert.ok(budget.spec.maxUnavailable < set.spec.replicas / 2, "the budget risks the quorum");
     assert.equal(set.spec.template.spec.initContainers, undefined);
   });
 
-  it("give a lost vote back before the next pod stops", () => {
+  it("allow time to replace a lost voter before the next pod stops", () => {
     const replaceAfterMs = parseDuration(variablesOf(1, container.env)["RAFT_REPLACE_AFTER"]!);
     const hookMs = parseDuration(container.lifecycle.preStop.exec.command.at(-1));
     assert.ok(replaceAfterMs < hookMs);

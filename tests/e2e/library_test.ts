@@ -154,7 +154,7 @@ function withCluster(body: (cluster: JournalCluster) => Promise<void>): Promise<
 const limit = { timeout: TEST_TIMEOUT_MS };
 
 describe("startNode", () => {
-  it("serves a client: the quick start", limit, () =>
+  it("serves a client as in the quick start", limit, () =>
     withFolder(async (folder) => {
       const runtime = await detectRuntime();
       const options = {
@@ -183,9 +183,9 @@ describe("startNode", () => {
     }));
 });
 
-describe("Raft with a state machine of the application", () => {
+describe("Raft with a custom state machine", () => {
   it(
-    "applies commands on every node, and answers at leader and follower",
+    "applies commands on every node and serves reads on leader and followers",
     limit,
     () =>
       withCluster(async (cluster) => {
@@ -205,7 +205,7 @@ describe("Raft with a state machine of the application", () => {
   );
 
   it(
-    "refuses commands at a follower, and names the leader",
+    "rejects a command on a follower and reports the leader",
     limit,
     () =>
       withCluster(async (cluster) => {
@@ -221,7 +221,7 @@ describe("Raft with a state machine of the application", () => {
   );
 
   it(
-    "goes on without its leader, and rebuilds the state of who comes back",
+    "survives a stopped leader, which rebuilds its state after a restart",
     limit,
     () =>
       withCluster(async (cluster) => {
@@ -240,7 +240,7 @@ describe("Raft with a state machine of the application", () => {
   );
 
   it(
-    "rebuilds its state when all were stopped, each entry applied once",
+    "applies each entry once to rebuild the state after all nodes restart",
     limit,
     () =>
       withCluster(async (cluster) => {
@@ -259,7 +259,7 @@ describe("Raft with a state machine of the application", () => {
       }),
   );
 
-  it("answers everything that waits when it stops", limit, () =>
+  it("settles all pending requests when it stops", limit, () =>
     withCluster(async (cluster) => {
       const leader = await cluster.leader();
       const waiting = Array.from({ length: 100 }, (_, i) => leader.propose(bytes(`${i}`)));
@@ -306,7 +306,7 @@ describe("Raft with a state machine of the application", () => {
   );
 
   it(
-    "runs on stores of the application's own, and comes back with them",
+    "runs on custom stores and recovers from them after a restart",
     limit,
     () =>
       withFolder(async (folder) => {
@@ -335,7 +335,7 @@ describe("Raft with a state machine of the application", () => {
         const second = await start();
         await second.ready("leader");
         assert.equal(text((await second.query(bytes(""))).result), "in a snapshot\nin the log");
-        assert.ok(second.status().term > term, "the term is remembered");
+        assert.ok(second.status().term > term, "the term is persisted");
         await second.stop();
       }),
   );

@@ -28,7 +28,7 @@ function saidOf(cluster: TestCluster, limit: string): number {
 // Disable TLS, so that a client is identified by its address and not by its certificate.
 const options = { name: "a node with limits for a client", nodeCount: 1, flags, isPlain: true };
 describeCluster(options, (clusterIt) => {
-  clusterIt("grants no lease too many, until one is gone", async (cluster) => {
+  clusterIt("refuses leases over the limit until one is revoked", async (cluster) => {
     const { id } = await cluster.document(["lease", "grant", "1h"]);
     assertExit(await cluster.run(["lease", "grant", "1h"]), 0);
     const text = await refused(cluster, ["lease", "grant", "1h"]);
@@ -42,7 +42,7 @@ describeCluster(options, (clusterIt) => {
     assertExit(await cluster.run(["lease", "grant", "1h"]), 0);
   });
 
-  clusterIt("opens no session and no watch too many", async (cluster) => {
+  clusterIt("refuses sessions and watches over the limit", async (cluster) => {
     const { raft, store } = await cluster.client();
     const session = await raft.openSession();
     await assert.rejects(raft.openSession(), (error) => {
@@ -64,7 +64,7 @@ describeCluster(options, (clusterIt) => {
     raft.close();
   });
 
-  clusterIt("takes no connection too many from one address", async (cluster) => {
+  clusterIt("refuses connections over the per-address limit", async (cluster) => {
     const { address } = cluster.node(1);
     const connections: HostileConnection[] = [];
     let reason = "";
@@ -82,7 +82,7 @@ describeCluster(options, (clusterIt) => {
     assert.equal(saidOf(cluster, "connections_per_address"), 1, cluster.node(1).log);
   });
 
-  clusterIt("takes no write into a full store, until keys go", async (cluster) => {
+  clusterIt("refuses writes to a full store until keys are deleted", async (cluster) => {
     assertExit(await cluster.run(["quota", "set", "100KiB"]), 0);
     assertExit(await cluster.feed(new Uint8Array(100 * 1024), ["put", "large", "-"]), 0);
     const text = await refused(cluster, ["put", "more", "1"]);

@@ -9,7 +9,7 @@ import { findFreePorts } from "./kit/free_ports.ts";
 import { startRaft } from "./kit/run_raft.ts";
 
 describeInBrowser("the live page of raft demo", (test) => {
-  test("shows at once what becomes of the nodes", async (browser) => {
+  test("shows node failures and recoveries as they happen", async (browser) => {
     const directory = mkdtempSync(join(tmpdir(), "raft-e2e-page-"));
     // Another test's demo uses the default ports. A demo spaces its nodes ten ports apart.
     const [port] = await findFreePorts(40);

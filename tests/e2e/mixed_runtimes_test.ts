@@ -97,7 +97,7 @@ class MixedNode {
     await eventually({
       what: `node ${this.id} to listen on ${runtimeName}`,
       look: () => {
-        assert.ok(child.isRunning, `node ${this.id} ended:\n${this.log}`);
+        assert.ok(child.isRunning, `node ${this.id} exited:\n${this.log}`);
         return existsSync(readyPath) && readFileSync(readyPath, "utf8") === runtimeName || null;
       },
     });
@@ -185,7 +185,7 @@ describe("a cluster of nodes on Node, Deno and Bun", () => {
     for (const writer of writers) await writer.assertKept(store);
   }
 
-  it("loses nothing while each of them is killed in turn", {
+  it("loses no write when each node is killed in turn", {
     timeout: TEST_TIMEOUT_MS,
     skip,
   }, async () => {
@@ -201,7 +201,7 @@ describe("a cluster of nodes on Node, Deno and Bun", () => {
     await assertKept();
   });
 
-  it("reads on each runtime what the others have written", {
+  it("reads data directories written by another runtime", {
     timeout: TEST_TIMEOUT_MS,
     skip,
   }, async () => {
@@ -218,7 +218,7 @@ describe("a cluster of nodes on Node, Deno and Bun", () => {
     }
   });
 
-  it("repaired nothing and reported no defect on the way", { skip }, () => {
+  it("logs no corruption or internal error in these tests", { skip }, () => {
     for (const { log } of nodes) {
       assert.doesNotMatch(
         log,

@@ -13,7 +13,7 @@ const CONNECTIONS = 2 * OPEN_FILES_MAX;
 /** A wrapper that sets the limit and then replaces itself with the command. */
 const prefix = ["sh", "-c", `ulimit -n ${OPEN_FILES_MAX}; exec "$@"`, "sh"];
 
-describe("a node that may open few files", () => {
+describe("a node with a low open file limit", () => {
   const name = "serves whom it has, says so once, and takes others once they may come";
   itWithCluster({ name, nodeCount: 1, prefix }, async (cluster) => {
     await cluster.start();

@@ -23,7 +23,7 @@ function damage(node: TestNode, value: string): void {
 }
 
 describeCluster({ name: "a cluster of three nodes" }, (clusterIt) => {
-  clusterIt("tells by raft events who stops, and who leads next", async (cluster) => {
+  clusterIt("reports a node's stop and the new leader in raft events", async (cluster) => {
     const former = await cluster.leader();
     const words = ["events", "--follow", "--json", "--endpoints", cluster.endpoints.join(",")];
     const follower = startRaft(words);
@@ -47,7 +47,7 @@ describeCluster({ name: "a cluster of three nodes" }, (clusterIt) => {
     }
   });
 
-  clusterIt("starts again with --id and --data, and listens where it is told", async (cluster) => {
+  clusterIt("restarts with only --id and --data, and honors --listen", async (cluster) => {
     const { store } = await cluster.client();
     await store.put("kept", "value");
     await Promise.all(cluster.nodes.map((node) => node.kill()));
@@ -61,7 +61,7 @@ describeCluster({ name: "a cluster of three nodes" }, (clusterIt) => {
     assert.deepEqual(members.map(({ address }: Json) => address), cluster.endpoints);
   });
 
-  clusterIt("takes a damaged node back by raft recover rejoin", async (cluster) => {
+  clusterIt("readmits a corrupted node after raft recover rejoin", async (cluster) => {
     const { store } = await cluster.client();
     await store.put("target", "untouched");
     const writer = new KeyWriter(store, { prefix: "rejoin/", count: 4, pauseMs: 50 });

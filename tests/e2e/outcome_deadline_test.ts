@@ -7,7 +7,7 @@ import { findFreePorts } from "./kit/free_ports.ts";
 import { errorOf, runRaft } from "./kit/run_raft.ts";
 
 it(
-  "outcome: a node that takes everything and says nothing",
+  "outcome: a put times out as not applied if the node never responds",
   { timeout: TEST_TIMEOUT_MS },
   async () => {
     const sockets: Socket[] = [];
@@ -19,7 +19,7 @@ it(
       const answer = await runRaft(words);
       assert.equal(answer.exit, 5, answer.stderr);
       assert.equal(errorOf(answer).applied, "no");
-      assert.ok(sockets.length > 0, "it was dialed");
+      assert.ok(sockets.length > 0, "the client connected");
     } finally {
       for (const socket of sockets) socket.destroy();
       server.close();

@@ -192,7 +192,7 @@ describe("the npm package", () => {
     });
   }
 
-  it("is the same to import and to require, also where ES modules cannot be required", () => {
+  it("has the same exports for import and require, even without require(esm)", () => {
     const isRecent = run(folder, ["node", "-p", "process.features.require_module"]) === "true";
     const older = isRecent ? ["node", "--no-experimental-require-module"] : ["node"];
     assert.equal(run(folder, [...older, "both_ways.mjs"]), "true CommonJS");
@@ -236,7 +236,7 @@ describe("the npm package", () => {
     assert.ok(bundledSources("Raft").some((path) => serverCode.test(path)), "Raft is server code");
   });
 
-  it("can be published for Deno, without a warning", () => {
+  it("can be published for Deno without a warning", () => {
     const options = ["--dry-run", "--no-check", "--allow-dirty"];
     const ended = spawnSync(join(tools, "deno"), ["publish", ...options], { cwd: root });
     const printed = `${ended.stdout}${ended.stderr}`;
@@ -259,7 +259,7 @@ describe("the npm package", () => {
     });
   }
 
-  it("has declarations for its examples, and however modules are found", () => {
+  it("type-checks with the examples and each module resolution mode", () => {
     copyExamples(join(folder, "examples"));
     const projects = [
       // Only this project checks the package's own declaration files.
@@ -287,7 +287,7 @@ describe("the npm package", () => {
     run(folder, ["node", compiler, "--build", ...projects]);
   });
 
-  it("has declarations for compilers that find modules as Node 10 did", {
+  it("type-checks with node10 module resolution", {
     timeout: TEST_TIMEOUT_MS,
   }, () => {
     const compiler = join(root, "node_modules/typescript/bin/tsc");

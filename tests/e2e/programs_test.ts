@@ -30,7 +30,7 @@ async function worker(cluster: TestCluster, name: string, work: string): Promise
 }
 
 describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
-  clusterIt("run for each change that a watch tells", async (cluster) => {
+  clusterIt("run once for each change that a watch reports", async (cluster) => {
     const { store } = await cluster.client();
     const { revision } = await store.put("color", "red");
     await store.put("color", "blue");
@@ -44,7 +44,7 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
     assert.match(ran.stdout, /^put red \{.*"value":"red".*\}\nput blue \{.*\}\n$/);
   });
 
-  clusterIt("have the streams of raft lock, and give it their exit code", async (cluster) => {
+  clusterIt("inherit the streams of raft lock and set its exit code", async (cluster) => {
     const story = 'cat; echo "$RAFT_LOCK_NAME"; exit 7';
     const ran = await runRaft(lockLine(cluster, "streams", "--", "sh", "-c", story), {
       input: "hello\n",
@@ -53,7 +53,7 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
     assert.equal(ran.stdout, "hello\nstreams\n");
   });
 
-  clusterIt("inherit no settings of the engine, whatever the lock is called", async (cluster) => {
+  clusterIt("inherit no engine settings, even if the lock is named start", async (cluster) => {
     const ran = await runRaft(lockLine(cluster, "start", "--", "env"));
     assertExit(ran, 0);
     assert.match(ran.stdout, /^RAFT_LOCK_NAME=start$/m);
@@ -61,7 +61,7 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
   });
 
   clusterIt(
-    "end with a lock that is broken, all that they have started, and be it deaf",
+    "are killed with their children if the lock is broken, even if they trap signals",
     async (cluster) => {
       const holder = await worker(cluster, "broken", `trap "" INT TERM HUP; ${WORK}`);
       assertExit(await cluster.run(["lock", "break", "broken", "--confirm", "broken"]), 0);
@@ -70,7 +70,7 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
   );
 
   clusterIt(
-    "end with all that they have started when the holder of their lock is killed",
+    "are killed with their children if the lock holder is killed",
     async (cluster) => {
       const holder = await worker(cluster, "killed", WORK);
       holder.signal("SIGKILL");
@@ -78,7 +78,7 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
     },
   );
 
-  clusterIt("hold a lock through a pipe, and give it back by closing that", async (cluster) => {
+  clusterIt("hold a lock through a pipe and release it by closing the pipe", async (cluster) => {
     const holder = startRaft(lockLine(cluster, "pipe"));
     await eventually({ what: "the lock", look: () => holder.output.stdout[0] ?? null });
     // Closing the pipe releases the lock.
@@ -87,7 +87,7 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
     assert.deepEqual(await lockPlaces((await cluster.client()).store, "pipe"), []);
   });
 
-  clusterIt("keep their lock until what they have left behind has ended", async (cluster) => {
+  clusterIt("keep their lock until their background processes exit", async (cluster) => {
     const end = join(cluster.folder, "end");
     assert.equal(spawnSync("mkfifo", [end]).status, 0);
     const words = ["left", "--", "sh", "-c", 'cat "$0" & exit 3', end];

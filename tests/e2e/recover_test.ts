@@ -12,7 +12,7 @@ const PATIENT = ["--heartbeat", "300ms", "--election-timeout", "60s"];
 /** A short election timeout, because a recovered node waits that long before it leads. */
 const QUICK = ["--heartbeat", "300ms", "--election-timeout", "1s"];
 
-describe("two of three nodes destroyed", () => {
+describe("a cluster that lost two of three nodes", () => {
   let bench: Workbench;
   let ports: readonly number[];
 
@@ -69,7 +69,7 @@ describe("two of three nodes destroyed", () => {
     await run("wait", "healthy", "--voters", "3");
   }
 
-  it("is recovered from the surviving node, and the old nodes stay out", {
+  it("is recovered from the surviving node and rejects the old nodes", {
     timeout: TEST_TIMEOUT_MS,
   }, async () => {
     bench = new Workbench();

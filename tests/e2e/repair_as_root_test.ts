@@ -109,10 +109,10 @@ async function mend(data: string): Promise<{ message: string; fix: string[] }> {
   return error;
 }
 
-describe("root in the directory of a service", () => {
+describe("running as root in a service's directory", () => {
   const data = bench.path("the service's/1");
 
-  asRoot("leaves all to the service but a backup: a start, a restore, certificates", async () => {
+  asRoot("gives the service all new files except a backup and the CA key", async () => {
     const folder = serviceFolder("the service's");
     await runNode(data, {
       meanwhile: async () =>
@@ -129,14 +129,14 @@ describe("root in the directory of a service", () => {
     await runNode(`${folder}/new/1`, { command: serviceCommand() });
   });
 
-  asRoot("is followed by one message where it was an older program", async () => {
+  asRoot("causes one error with a fix if an older binary left root's files", async () => {
     const segment = `log/${fs.readdirSync(`${data}/log`)[0]}`;
     for (const name of ["identity", "lock.1", segment]) fs.chownSync(`${data}/${name}`, 0, 0);
     const { message } = await mend(data);
     assert.ok(message.endsWith(`: identity, lock.1, ${segment}`), message);
   });
 
-  asRoot("says so where a restored directory stays root's, as the service does", async () => {
+  asRoot("warns if a restored directory stays owned by root", async () => {
     const restored = bench.path("above/it/1");
     const answer = await run(["snapshot", "restore", backup, "--data", restored, "--id", "1"]);
     assert.match(answer.stdout + answer.stderr, /belongs to root.*chown -R/);
@@ -145,7 +145,7 @@ describe("root in the directory of a service", () => {
     assert.match((await mend(restored)).message, /no permission to enter ".*\/above"$/);
   });
 
-  asRoot("follows no link to what is root's", async () => {
+  asRoot("does not follow a symlink to root's files", async () => {
     fs.rmSync(`${data}/spare`, { recursive: true });
     fs.mkdirSync(bench.path("roots"));
     fs.writeFileSync(bench.path("roots/file"), "");
@@ -155,7 +155,7 @@ describe("root in the directory of a service", () => {
     assert.deepEqual(fs.readdirSync(bench.path("roots")), ["file"]);
   });
 
-  asRoot("writes its black box by no link to what is root's", async () => {
+  asRoot("does not write the flight recorder through a symlink to root's file", async () => {
     fs.rmSync(`${data}/black_box`, { force: true });
     fs.writeFileSync(bench.path("roots-file"), "root's");
     fs.symlinkSync(bench.path("roots-file"), `${data}/black_box`);
@@ -164,7 +164,7 @@ describe("root in the directory of a service", () => {
     assert.equal(fs.readFileSync(bench.path("roots-file"), "utf8"), "root's");
   });
 
-  asRoot("needs no permission of Deno's but for that directory", async () => {
+  asRoot("needs Deno permissions only for that directory", async () => {
     const folder = serviceFolder("deno");
     const script = `
       import { detectRuntime } from ${JSON.stringify(join(root, "src/base/runtime/detect.ts"))};

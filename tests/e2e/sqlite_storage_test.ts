@@ -42,7 +42,7 @@ const limit = { timeout: TEST_TIMEOUT_MS };
 /** Uses a RAM disk if available, because the suites sync thousands of times. */
 const environment = { ...process.env, ...(existsSync("/dev/shm") ? { TMPDIR: "/dev/shm" } : {}) };
 
-describe("the example sqlite_storage", () => {
+describe("the sqlite_storage example", () => {
   after(() => project.remove());
 
   for (const { name, command } of sliceOf(suites, { oneIn: 3 })) {
@@ -57,7 +57,7 @@ describe("the example sqlite_storage", () => {
   }
 
   for (const [first, second] of sliceOf(successions, { oneIn: 3 })) {
-    it(`counts on, on ${second.name}, where it was killed on ${first.name}`, limit, async () => {
+    it(`resumes counting on ${second.name} after a kill on ${first.name}`, limit, async () => {
       const data = `data-${first.name}-${second.name}`;
       let last = 0;
       for (const { name, command } of [first, second]) {

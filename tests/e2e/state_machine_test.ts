@@ -44,7 +44,7 @@ describe("raft start --state-machine", () => {
     return node;
   }
 
-  it("runs one in TypeScript, with what it imports, and keeps its state", async () => {
+  it("runs a TypeScript state machine with imports, and keeps its state", async () => {
     const first = await start("accounts.ts");
     assert.equal((await raft("propose", "0 ann 10")).stdout, "moved");
     assert.equal((await raft("propose", "ann bob 11")).stdout, "not enough");
@@ -68,7 +68,7 @@ describe("raft start --state-machine", () => {
     assert.match((await raft("status")).stdout, /\+bank\.[0-9a-f]{8}\n/);
   });
 
-  it("says where one threw, and that its command comes again", async () => {
+  it("reports where apply threw, and that the command will be replayed", async () => {
     const text = 'import A from "./accounts.ts";\n' +
       'export default class extends A { apply(): never { throw new Error("rust"); } }';
     writeFileSync(bench.path("rusty.ts"), text);
@@ -83,7 +83,7 @@ describe("raft start --state-machine", () => {
     assert.match(log, /replayed at every start: change apply/);
   });
 
-  it("says where the text of one is wrong, and what it lacks", async () => {
+  it("reports syntax errors and missing packages, methods or files", async () => {
     const words = ["start", "--id", "1", "--bootstrap", "--listen", address, "--state-machine"];
     const refuse = async (text: string): Promise<string> => {
       writeFileSync(bench.path("wrong.ts"), text);

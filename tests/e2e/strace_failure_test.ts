@@ -31,7 +31,7 @@ function startUnreadable(node: TestNode, file: string): Promise<Answer> {
 describeCluster({ name: "strace: a disk that fails or hangs", skip: straceSkip }, (clusterIt) => {
   for (const role of ["follower", "leader"] as const) {
     clusterIt(
-      `ends the ${role} at the first failed sync, and the others serve`,
+      `stops the ${role} at the first failed sync while the others keep serving`,
       async (cluster) => {
         const leader = await cluster.leader();
         const node = role === "leader" ? leader : cluster.others(leader)[0]!;
@@ -53,18 +53,18 @@ describeCluster({ name: "strace: a disk that fails or hangs", skip: straceSkip }
           .filter((file) => !file.endsWith(`/${BLACK_BOX_FILE}>`));
         assert.ok(synced.length > 0);
         const repeated = synced.filter((file, at) => synced.indexOf(file) !== at);
-        assert.deepEqual(repeated, [], "A failed sync is never repeated: it would seem to succeed");
+        assert.deepEqual(repeated, [], "A failed sync is never retried: it would seem to succeed");
 
         await store.put("served", role);
         const applied = await store.getText(role);
-        assert.equal(applied, "1", "Applied once, also where its first leader failed");
+        assert.equal(applied, "1", "Applied once, even if the first leader failed");
         await cluster.start();
         await cluster.caughtUp();
       },
     );
   }
 
-  clusterIt("ends a node whose file system was made read-only under it", async (cluster) => {
+  clusterIt("stops a node whose file system becomes read-only", async (cluster) => {
     const node = cluster.others(await cluster.leader())[0]!;
     const calls = "pwrite64,pwritev";
     const trace = await Strace.attach(node, { calls, inject: `${calls}:error=EROFS` });
@@ -79,13 +79,13 @@ describeCluster({ name: "strace: a disk that fails or hangs", skip: straceSkip }
       assertExit(answer, 9);
       assert.match(answer.stderr, new RegExp(`error: .*Cannot read ".*/${file}": .*EIO.*exit 9`));
       assert.match(answer.stderr, /fix: .*check the disk/);
-      assert.doesNotMatch(answer.stderr, /^ +at /m, "a stack trace helps nobody");
+      assert.doesNotMatch(answer.stderr, /^ +at /m, "no stack trace is printed");
     }
     await cluster.start();
     await cluster.caughtUp();
   });
 
-  clusterIt("has another node lead where that of a leader hangs", async (cluster) => {
+  clusterIt("elects a new leader if the leader's disk hangs", async (cluster) => {
     const leader = await cluster.leader();
     const inject = "fdatasync:delay_enter=60000000";
     const trace = await Strace.attach(leader, { calls: CALLS, inject });
@@ -94,7 +94,7 @@ describeCluster({ name: "strace: a disk that fails or hangs", skip: straceSkip }
     await cluster.leader(leader);
     assert.ok(leader.isRunning, "it waits for its disk");
     const applied = await store.getText("hung");
-    assert.equal(applied, "1", "Applied once, also where its first leader hung");
+    assert.equal(applied, "1", "Applied once, even if the first leader hung");
     leader.signal("SIGKILL");
     await trace.abandon();
     await leader.process.ended;
@@ -106,7 +106,7 @@ describeCluster({ name: "strace: a disk that fails or hangs", skip: straceSkip }
 describeCluster(
   { name: "strace: a hanging disk", nodeCount: 1, skip: straceSkip },
   (clusterIt) => {
-    clusterIt("does not keep a second signal from stopping the node at once", async (cluster) => {
+    clusterIt("does not delay the forced stop after a second signal", async (cluster) => {
       const node = await cluster.leader();
       const inject = "fdatasync:delay_enter=60000000";
       const trace = await Strace.attach(node, { calls: CALLS, inject });

@@ -30,7 +30,7 @@ function durableAt(calls: readonly SystemCall[], value: string): number {
 }
 
 describeCluster({ name: "strace: order", isPlain: true, skip: straceSkip }, (clusterIt) => {
-  clusterIt("syncs the entry on a majority before the answer is sent", async (cluster) => {
+  clusterIt("syncs the entry on a majority before it responds", async (cluster) => {
     const traces = await Promise.all(
       cluster.nodes.map((node) => Strace.attach(node, { calls: CALLS })),
     );
@@ -59,12 +59,12 @@ describeCluster({ name: "strace: order", isPlain: true, skip: straceSkip }, (clu
         call.startSeconds > begun && call.arguments.includes(before) &&
         !call.arguments.includes(KEY)
       );
-      assert(answer !== undefined, `The answer to put ${number} is not in the trace`);
+      assert(answer !== undefined, `The response to put ${number} is not in the trace`);
       const inTime = durable.filter((seconds) => seconds <= answer.startSeconds);
       const delays = durable.map((seconds) => Math.round((answer.startSeconds - seconds) * 1e6));
       assert(
         inTime.length >= 2,
-        `Put ${number} was answered so many µs after it was durable on each node: ${delays}`,
+        `Put ${number}: µs from the sync on each node to the response: ${delays}`,
       );
     }
   });

@@ -78,7 +78,7 @@ class SecuredCluster {
       await using node = await this.#start(id, options);
       if (!IDS.includes(id)) {
         const isIn = await node.ready("joined").then(() => true, () => false);
-        assert.ok(!isIn, `Node ${id} was let in`);
+        assert.ok(!isIn, `Node ${id} was admitted`);
       }
       const { error } = await node.stopped;
       return error!.message;
@@ -166,7 +166,7 @@ describe("a cluster with TLS", () => {
     };
   }
 
-  it("is found by an empty node whose certificate names its id", { timeout }, async () => {
+  it("is discovered by an empty node whose certificate has its id", { timeout }, async () => {
     const options = {
       ...await cluster.certificate(1),
       runtime: await detectRuntime(),
@@ -182,7 +182,7 @@ describe("a cluster with TLS", () => {
     assert.deepEqual(probes.map(({ result }) => result.kind), ["member"]);
   });
 
-  it("refuses to run a node with a certificate that is not its own", { timeout }, async () => {
+  it("refuses to start a node with an unsuitable certificate", { timeout }, async () => {
     const cases: readonly [Partial<CertificateOrder>, RegExp][] = [
       [{ name: "node-2" }, /"node-2" does not belong to node 4/],
       [{ isForServers: false }, /for clients/],
@@ -197,7 +197,7 @@ describe("a cluster with TLS", () => {
     }
   });
 
-  it("ends a node that speaks plainly to it, however it comes", { timeout }, async () => {
+  it("stops a plaintext node that tries to join or bootstrap", { timeout }, async () => {
     const { joining, forming } = await elsewhere(4);
     for (const how of [joining, forming]) {
       assert.match(await cluster.failure(4, how), /this node takes encrypted connections only/);
@@ -205,7 +205,7 @@ describe("a cluster with TLS", () => {
   });
 
   it(
-    "takes no node of another cluster in, though one authority made both",
+    "rejects a node of another cluster, even if both use the same CA",
     { timeout },
     async () => {
       const { joining, forming } = await elsewhere(4);
@@ -219,7 +219,7 @@ describe("a cluster with TLS", () => {
   );
 
   it(
-    "ends a member that comes back with another authority's certificate",
+    "stops a member that restarts with a certificate from another CA",
     { timeout },
     async () => {
       await cluster.node(3).stop();
@@ -233,7 +233,7 @@ describe("a cluster with TLS", () => {
   );
 
   it(
-    "sends nothing to another cluster that has got the address of a node",
+    "sends nothing to another cluster that reuses a member's address",
     { timeout },
     async () => {
       await cluster.node(3).stop();
@@ -249,7 +249,7 @@ describe("a cluster with TLS", () => {
     },
   );
 
-  it("takes new certificates while it serves, and keeps the old where they are bad", {
+  it("reloads certificates while serving, and keeps the old ones if the new are invalid", {
     timeout,
   }, async () => {
     const [writer, store] = await cluster.writer("renewed/", "alice");
@@ -267,8 +267,8 @@ describe("a cluster with TLS", () => {
   });
 });
 
-describe("a plain cluster", () => {
-  it("is moved to TLS and back, node by node, without a failed write", { timeout }, async () => {
+describe("a plaintext cluster", () => {
+  it("migrates to TLS and back, node by node, without a failed write", { timeout }, async () => {
     const cluster = await SecuredCluster.create();
     const restart = async (optionsOf: (id: number) => Promise<Partial<Start>>): Promise<void> => {
       for (const id of IDS) await cluster.start(id, await optionsOf(id));
@@ -298,7 +298,7 @@ describe("a plain cluster", () => {
 describe("certificates", () => {
   const skip = needsTool("openssl");
 
-  it("of three authorities and our own make one cluster", { skip, timeout }, async () => {
+  it("from three external CAs and our own work in one cluster", { skip, timeout }, async () => {
     const cluster = await SecuredCluster.create();
     const { folder, addresses } = cluster;
     try {

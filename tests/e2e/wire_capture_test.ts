@@ -55,7 +55,7 @@ function capnpDecode(
     maxBuffer: 256 * 1024 * 1024,
   });
   assert.equal(result.status, 0, result.stderr.toString());
-  assert.equal(result.stderr.toString(), "", "the tool complains");
+  assert.equal(result.stderr.toString(), "", "capnp printed an error");
   const lines = result.stdout.toString().split("\n").filter((line) => line !== "");
   assert.equal(lines.length, frames.length, `${lines.length} of ${frames.length} messages`);
   return lines.map((text) => {
@@ -149,7 +149,7 @@ describe("captured traffic", () => {
     raft.close();
   }
 
-  it("between peers is PeerMessage, and is what this project reads", { skip }, () => {
+  it("between peers decodes as PeerMessage, the same as with our decoder", { skip }, () => {
     assert.ok(peerTalks.length >= 6, `${peerTalks.length} connections between peers`);
     for (const { sent, answered } of peerTalks) {
       for (const frames of [sent, answered]) {
@@ -160,7 +160,7 @@ describe("captured traffic", () => {
   });
 
   it(
-    "between peers begins with one hello and one reply, then signs of life answer",
+    "between peers has one handshake, after which the listener sends only keepalives",
     { skip },
     () => {
       for (const { sent, answered } of peerTalks) {
@@ -186,7 +186,7 @@ describe("captured traffic", () => {
     assert.ok(count("requestVoteResponse") >= 2, described);
     assert.ok(count("appendEntriesResponse") >= 2, described);
     assert.ok(count("appendEntriesResponse") <= count("appendEntriesRequest"), described);
-    assert.ok(count("readIndexRequest") >= 1, "a follower asks the leader for a read");
+    assert.ok(count("readIndexRequest") >= 1, "a follower requests a read index");
     assert.ok(count("readIndexResponse") >= 1, described);
     const entries = messages.reduce(
       (sum, { text }) => sum + Number(/entryCount = (\d+)/.exec(text)?.[1] ?? 0),
@@ -196,8 +196,8 @@ describe("captured traffic", () => {
     assert.ok(entries >= 2 * PUTS, `${entries} entries were sent`);
   });
 
-  it("of clients is ClientMessage, every request with its answer", { skip }, () => {
-    assert.ok(clientTalks.length >= 3, `${clientTalks.length} connections of clients`);
+  it("of clients decodes as ClientMessage, with a response to each request", { skip }, () => {
+    assert.ok(clientTalks.length >= 3, `${clientTalks.length} client connections`);
     const total = new Map<string, number>();
     for (const { sent, answered } of clientTalks) {
       const said = capnpDecode("ClientMessage", sent);
@@ -210,7 +210,7 @@ describe("captured traffic", () => {
       const isAnswer = ({ kind, text }: { kind: string; text: string }) =>
         kind === "helloReply" || !text.includes("requestId = 0");
       const count = answers.filter(isAnswer).length;
-      assert.ok(count <= said.length, `${count} answers of ${said.length}`);
+      assert.ok(count <= said.length, `${count} responses to ${said.length} requests`);
       for (const [kind, count] of countKinds([...said, ...answers])) {
         total.set(kind, (total.get(kind) ?? 0) + count);
       }

@@ -22,13 +22,13 @@ describe("fuzzed decoders", () => {
   const { numRuns, seed } = valuesOf(DECODER_INPUTS);
 
   for (const target of targets) {
-    it(`${target.name} takes an input or refuses it`, async () => {
+    it(`${target.name} accepts or cleanly rejects every input`, async () => {
       await fuzz(target, seed, numRuns);
     });
   }
 
   for (const [i, [name, input]] of foundInputs.entries()) {
-    it(`${name} bears what it once did not, ${i + 1}`, async () => {
+    it(`${name} handles regression input ${i + 1}`, async () => {
       const fuzzer = await Fuzzer.create(targets.find((target) => target.name === name)!);
       const error = await fuzzer.try(new Uint8Array(Buffer.from(input, "base64")));
       assert.equal(error, null, error?.stack);
@@ -37,21 +37,21 @@ describe("fuzzed decoders", () => {
 });
 
 describe("the fuzzer", () => {
-  it("finds a mistake, and makes its input small", async () => {
+  it("finds a bug and minimizes its input", async () => {
     const fuzzer = await Fuzzer.create(careless);
     const fault = await fuzzer.run({ seed: 1, first: 0, count: 5_000 });
     assert.match(String(fault?.error), /did not expect/);
     assert.deepEqual([...fault!.input.subarray(3)], [0xff]);
   });
 
-  it("finds a decoder that allocates what an input announces", async () => {
+  it("finds a decoder that allocates from an untrusted length", async () => {
     const read = ([first = 0]: Uint8Array) => void new Uint8Array(2 ** 17 * first);
     const fuzzer = await Fuzzer.create({ ...careless, read });
     const fault = await fuzzer.run({ seed: 1, first: 0, count: 5_000 });
     assert.match(String(fault?.error), /make it allocate/);
   });
 
-  it("makes the same inputs of a seed on every runtime", async () => {
+  it("generates the same inputs from a seed on every runtime", async () => {
     const fuzzer = await Fuzzer.create(careless);
     let checksum = 0;
     for (let number = 0; number < 500; number += 1) {

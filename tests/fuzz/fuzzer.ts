@@ -140,7 +140,7 @@ export class Fuzzer {
       assert.deepEqual(
         await read(write(value as never)),
         value,
-        "what is written is what was read",
+        "the value changed in a round trip",
       );
       return null;
     } catch (caught) {

@@ -186,7 +186,7 @@ export const machineTargets: readonly Target[] = [
       assert.deepEqual(
         restored.gate.stateHash(),
         replica.gate.stateHash(),
-        "a snapshot has it all",
+        "the restored state differs",
       );
     },
     refusals: [],
@@ -219,7 +219,7 @@ export const machineTargets: readonly Target[] = [
     read: async (input) => {
       const replica = await Replica.restore(input);
       const again = await Replica.restore(replica.snapshot);
-      assert.deepEqual(again.gate.stateHash(), replica.gate.stateHash(), "a snapshot has it all");
+      assert.deepEqual(again.gate.stateHash(), replica.gate.stateHash(), "state differs");
       for (const payload of plainPayloads) replica.propose(payload);
     },
     refusals: [BadDataError],

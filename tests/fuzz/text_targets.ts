@@ -199,7 +199,7 @@ export const textTargets: readonly Target[] = [
   ),
   textTarget("address", ["127.0.0.1:7238", "[::1]:7238", "node-1.example:7238"], (text) => {
     const address = normalAddress(text);
-    assert.equal(normalAddress(address), address, "what is normal stays as it is");
+    assert.equal(normalAddress(address), address, "normalizing must be idempotent");
   }),
   textTarget(
     "node-list",
@@ -242,7 +242,7 @@ export const textTargets: readonly Target[] = [
     ["leader.id", "members.0.address", "members[0].id", "healthy", "lease"],
     (path) => {
       const value = readField(document, path);
-      assert.notEqual(JSON.stringify(value), undefined, "a field of the document, and no other");
+      assert.notEqual(JSON.stringify(value), undefined, "the field is not in the document");
     },
     { refusals: [NoSuchFieldError] },
   ),

@@ -155,7 +155,7 @@ export class WitnessRun {
     if (this.#counts.destroyedAtOnce === 0) {
       this.#recover();
       this.#counts.destroyedLater = this.#destroy();
-      assert(this.#counts.destroyedLater > 0, "progress: the cluster can spare no voter");
+      assert(this.#counts.destroyedLater > 0, "progress: no voter can be destroyed");
     }
     this.#write();
     // Write again later, to catch a leader that activates the witness only when it is elected.
@@ -342,7 +342,7 @@ export class WitnessRun {
       const made = checker.committed.slice(index).flatMap((entry) => entry.configuration ?? []);
       assert(
         before.witness === undefined || made.every((one) => hasVote(one) === isEven(one)),
-        "witness vote: at rest it gets none in the change that makes the servers even",
+        "witness vote: an idle witness must get a vote when the servers become even",
       );
       return false;
     });

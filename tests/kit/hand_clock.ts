@@ -44,7 +44,7 @@ export class HandClock implements Clock {
     for (let fired = 0;; fired += 1) {
       const [next] = [...this.timers].sort((a, b) => a.dueMs - b.dueMs);
       if (next === undefined || next.dueMs > toMs) return;
-      assert.ok(fired < TIMERS_IN_A_PASS_MAX, `timers fire for ever at ${this.atMs} ms`);
+      assert.ok(fired < TIMERS_IN_A_PASS_MAX, `endless timer loop at ${this.atMs} ms`);
       this.atMs = Math.max(this.atMs, next.dueMs);
       this.timers.delete(next);
       yield next.callback;

@@ -11,6 +11,6 @@ export async function settle<T>(
   promise.then(() => isSettled = true, () => isSettled = true);
   const untilMs = world.scheduler.nowMs + withinMs;
   await world.scheduler.run({ untilMs, until: () => isSettled });
-  assert.ok(isSettled, `nothing came of it in ${withinMs} ms`);
+  assert.ok(isSettled, `not settled after ${withinMs} ms`);
   return await promise;
 }

@@ -65,7 +65,7 @@ const requestErrors: readonly [RaftError, string, string, "no" | "yes" | "unknow
   [new QuotaError("A", { cause }), "QuotaError", "quota", "no"],
 ];
 
-it("a program of the first release: errors of requests", () => {
+it("first-release API: request errors keep their names, codes and fields", () => {
   for (const [error, name, code, applied] of requestErrors) {
     assert.ok(error instanceof Error && error instanceof RaftError, name);
     assert.deepEqual([error.name, error.code, error.applied], [name, code, applied]);
@@ -77,7 +77,7 @@ it("a program of the first release: errors of requests", () => {
   assert.deepEqual([why, fix, new DeniedError("A").fix], [["B"], ["C"], []]);
 });
 
-it("a program of the first release: errors of a node and its surroundings", () => {
+it("first-release API: data, storage and network errors keep their fields", () => {
   const bad = new BadDataError("A", ["B"], { cause });
   assert.deepEqual([bad.name, bad.message, bad.fix, bad.cause], [
     "BadDataError",

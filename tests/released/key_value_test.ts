@@ -163,7 +163,7 @@ async function useLeases(store: KeyValueClient): Promise<void> {
   });
 }
 
-it("a program of the first release: the key-value store", { timeout: 60_000 }, async () => {
+it("first-release API: reads and writes keys and leases", { timeout: 60_000 }, async () => {
   const dataPath = mkdtempSync(join(tmpdir(), "raft-released-"));
   const runtime = await detectRuntime();
   const stateMachine = new CountingStore();

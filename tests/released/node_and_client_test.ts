@@ -100,8 +100,8 @@ function optionsOf(name: string): RaftOptions {
   };
 }
 
-describe("a program of the first release: a node in process", () => {
-  it("proposes, asks, looks at the status, saves a snapshot and stops", limit, async () => {
+describe("first-release API: an embedded node", () => {
+  it("proposes, queries, reports status, snapshots and restarts", limit, async () => {
     const options = optionsOf("in_process");
     const raft: Raft = await Raft.start(runtime, options);
     const readiness: Readiness[] = ["listening", "joined", "leader"];
@@ -176,7 +176,7 @@ describe("a program of the first release: a node in process", () => {
     await restarted.stop();
   });
 
-  it("takes a learner by a change of the members", limit, async () => {
+  it("adds a learner", limit, async () => {
     const raft = await Raft.start(runtime, optionsOf("members"));
     await raft.ready("leader");
     await raft.propose(bytes("one"));
@@ -190,8 +190,8 @@ describe("a program of the first release: a node in process", () => {
   });
 });
 
-describe("a program of the first release: a node and its client", () => {
-  it("proposes, asks, and looks after the cluster", limit, async () => {
+describe("first-release API: a client", () => {
+  it("proposes, queries and manages the cluster", limit, async () => {
     const lines = new Lines();
     const nodeOptions: NodeOptions = { ...optionsOf("served"), logger: lines };
     const node: RunningNode = await startNode(runtime, nodeOptions);
@@ -291,7 +291,7 @@ describe("a program of the first release: a node and its client", () => {
   });
 });
 
-it("a program of the first release: the words of the field", () => {
+it("first-release API: the Raft types and entry kinds are unchanged", () => {
   const instanceId: InstanceId = "00".repeat(16);
   const member: Member = { id: 1, address: "127.0.0.1:7238", instanceId };
   const listed = (configuration: Configuration): NodeId[] => [

@@ -19,8 +19,8 @@ class Chunked implements StateMachine {
   }
 }
 
-describe("a state machine with parameters of its own", () => {
-  it("is one, and gets nothing for them", async () => {
+describe("a state machine with extra optional parameters", () => {
+  it("still compiles and receives no arguments for them", async () => {
     const machine = new Chunked();
     const gate = new CommandGate(machine);
     await gate.restoreSnapshot((async function* () {

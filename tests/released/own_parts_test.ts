@@ -259,8 +259,8 @@ async function withFolder(body: (folder: string) => Promise<void>): Promise<void
   }
 }
 
-describe("a program of the first release: parts of its own", () => {
-  it("run a node", { timeout: 60_000 }, () =>
+describe("first-release API: custom components", () => {
+  it("can run a node", { timeout: 60_000 }, () =>
     withFolder(async (dataPath) => {
       const { runtime, opened } = countingRuntime(await detectRuntime());
       const stateMachine = new Watched(new KeyValueStore());
@@ -287,7 +287,7 @@ describe("a program of the first release: parts of its own", () => {
       await node.stop();
     }));
 
-  it("are what the library's own parts are", () =>
+  it("use the same interfaces as the built-in components", () =>
     withFolder(async (path) => {
       const runtime = await detectRuntime();
       const log: Log = await SegmentedLog.open(runtime, { path, create: true });

@@ -74,7 +74,7 @@ import { Journal } from "./journal.ts";
 const bytes = (content: string): Uint8Array => new TextEncoder().encode(content);
 const quick: Latency = { minMs: 0.1, typicalMs: 0.2, tailChance: 0, tailMs: 1 };
 
-it("a program of the first release: its machine in a simulated cluster", async () => {
+it("first-release API: runs a custom state machine in a simulated cluster", async () => {
   const frameFault: FrameFault = (frame: ObservedFrame): FrameVerdict =>
     frame.bytes.length > 0 ? { kind: "deliver" } : { kind: "drop" };
   const network: Partial<NetworkFaults> = { latency: quick, frameFault, splitChance: 0.1 };
@@ -141,7 +141,7 @@ it("a program of the first release: its machine in a simulated cluster", async (
   assert.match(world.trace.digest(), /^[0-9a-f]{16}$/);
 });
 
-it("a program of the first release: faults of a disk", async () => {
+it("first-release API: simulates disk faults", async () => {
   const world = new SimulatedWorld({ seed: 7 });
   const kinds: DiskCallKind[] = [];
   const onCall = ({ kind, path, number }: DiskCall): DiskVerdict => {
@@ -161,7 +161,7 @@ it("a program of the first release: faults of a disk", async () => {
   assert.equal(new SimulatedCrashError("one").name, "SimulatedCrashError");
 });
 
-it("a program of the first release: a run of the simulator", async () => {
+it("first-release API: runs a simulation and reports the result", async () => {
   const kinds: FaultKind[] = ["kill", "partition"];
   assert.ok(kinds.every((kind) => faultKinds.includes(kind)));
   const options: SimulationOptions = {
@@ -192,7 +192,7 @@ it("a program of the first release: a run of the simulator", async () => {
   assert.ok(failure.violation.includes("A"));
 });
 
-it("a program of the first release: a history is checked", () => {
+it("first-release API: checks a history for linearizability", () => {
   let nowMs = 0;
   const history = new History<KeyValueInput, KeyValueOutput>(() => nowMs++);
   const condition: KeyValueCondition = { kind: "absent" };
@@ -223,7 +223,7 @@ it("a program of the first release: a history is checked", () => {
   assert.throws(check, PropertyViolation);
 });
 
-it("a program of the first release: observations are checked", () => {
+it("first-release API: checks the safety properties", () => {
   const checkers = new SafetyCheckers();
   const observations: Observations = checkers;
   const entry: ObservedEntry = { index: 1, term: 1, payloadHash: "a" };

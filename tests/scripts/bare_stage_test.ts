@@ -7,7 +7,7 @@ import { describe, it } from "node:test";
 import { linkOtherPrograms } from "../../scripts/test_runner/bare_stage.ts";
 
 describe("linkOtherPrograms", () => {
-  it("leaves out the tools, and finds the first of every other program", () => {
+  it("omits optional tools and links the first match of every other program", () => {
     const scratch = mkdtempSync(join(tmpdir(), "raft-bare-"));
     try {
       const programs = { a: ["sh", "chromium-browser"], b: ["sh", "node", "strace"] };

@@ -10,12 +10,12 @@ import { countJsonBytes, countWireBytes } from "../../scripts/bench/wire_bytes.t
 import type { Clock } from "../../src/base/runtime/runtime.ts";
 
 describe("median", () => {
-  it("is the middle one, or the mean of the two in the middle", () => {
+  it("returns the middle value, or the mean of the two middle values", () => {
     assert.equal(median([9, 1, 5]), 5);
     assert.equal(median([4, 1, 2, 100]), 3);
   });
 
-  it("is taken of each figure for itself", () => {
+  it("is computed separately for each figure", () => {
     const rounds = [{ a: 1, b: 30 }, { a: 2, b: 10 }, { a: 3, b: 20 }];
     assert.deepEqual(mediansOf(rounds), { a: 2, b: 20 });
   });
@@ -30,7 +30,7 @@ describe("Results", () => {
     }
   }
 
-  it("keeps the rounds, and says what the first is as a multiple of the others", () => {
+  it("keeps every round and computes the first system's ratio to the others", () => {
     const [raft, other] = results.list();
     assert.deepEqual([raft!.system, raft!.medians["opsPerSecond"], raft!.ratios], [
       "raft",
@@ -43,7 +43,7 @@ describe("Results", () => {
     assert.equal(other!.ratios!["p99Ms"], 0.2);
   });
 
-  it("compare what has one name in one scenario alone", () => {
+  it("does not compare results from different scenarios", () => {
     const both = new Results();
     for (const scenario of ["pauses", "many"]) {
       both.add({ scenario, system: "raft" }, [{ name: "leader", figures: { mostMiB: 1 } }]);
@@ -51,7 +51,7 @@ describe("Results", () => {
     assert.deepEqual(both.list().map(({ ratios }) => ratios), [undefined, undefined]);
   });
 
-  it("are a table with a line of ratios, of what is better or worse alone", () => {
+  it("prints ratios only for figures that can be better or worse", () => {
     const lines = tablesOf(results.list()).split("\n").filter((line) => line.includes("other"));
     const cells = lines.map((line) => line.split("│").map((cell) => cell.trim()).slice(2, -1));
     assert.deepEqual(cells, [
@@ -62,7 +62,7 @@ describe("Results", () => {
 });
 
 describe("checkWarmUp", () => {
-  it("fails a load that was measured before its warm-up was over", () => {
+  it("throws if measuring started before the warm-up ended", () => {
     checkWarmUp({ warmUpMs: 3_000, startedMs: 100, measuringMs: 3_100 });
     assert.throws(
       () => checkWarmUp({ warmUpMs: 3_000, startedMs: 100, measuringMs: 3_050 }),
@@ -109,7 +109,7 @@ class WaitingClock implements Clock {
 }
 
 describe("probePauses", () => {
-  it("counts a pause in every interval that it lasts, of the node that has it", async () => {
+  it("counts a pause in every interval it spans, for the paused node only", async () => {
     const clock = new WaitingClock();
     const quick = { ask: (): Promise<void> => Promise.resolve(), waitedMs: () => 0 };
     // The node is paused from 200 to 260 ms, and waits for a CPU from 210 to 230 ms.
@@ -136,7 +136,7 @@ describe("probePauses", () => {
     assert.equal(probe.mostMs, 0);
   });
 
-  it("fails where a node does not answer", async () => {
+  it("fails if a probe of a node fails", async () => {
     const options = { intervalMs: 1, warmUpMs: 1, durationMs: 10, longMs: 50 };
     const ask = (): Promise<void> => Promise.reject(new Error("The node is gone"));
     const nodes = [{ ask, waitedMs: () => 0 }];
@@ -145,7 +145,7 @@ describe("probePauses", () => {
 });
 
 describe("countWireBytes", () => {
-  it("is what a replicated put took when this was written: more is for a reason", () => {
+  it("matches the recorded size of a replicated put", () => {
     const client = { clientBytesPerPut: 328 };
     assert.deepEqual([1, 64, 256].map(countWireBytes), [
       { ...client, peerBytesPerPut: 784, bytesPerPut: 1_112 },
@@ -154,18 +154,18 @@ describe("countWireBytes", () => {
     ]);
   });
 
-  it("is less than the same takes as lines of JSON, even where bytes are text", () => {
+  it("is smaller than JSON lines, even if the values are text", () => {
     for (const batch of [1, 64, 256]) {
       const { clientBytesPerPut, peerBytesPerPut } = countWireBytes(batch);
       const json = countJsonBytes(batch, "text");
-      assert.ok(clientBytesPerPut < json.clientBytesPerPut, `a client's, ${batch}`);
-      assert.ok(peerBytesPerPut < json.peerBytesPerPut, `the nodes', ${batch}`);
+      assert.ok(clientBytesPerPut < json.clientBytesPerPut, `client, ${batch}`);
+      assert.ok(peerBytesPerPut < json.peerBytesPerPut, `peers, ${batch}`);
     }
   });
 });
 
 describe("drawPlot", () => {
-  it("places points between the ends of its axes", () => {
+  it("scales points to the range of the axes", () => {
     const svg = drawPlot({
       title: "a < b",
       x: { title: "in flight", scale: "log" },

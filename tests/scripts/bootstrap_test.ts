@@ -47,11 +47,11 @@ describe("bootstrap", () => {
   });
   after(() => rmSync(root, { recursive: true }));
 
-  it("leaves what npm has installed", () => {
+  it("skips the installation if the packages are up to date", () => {
     assert.equal(installs({ bun: wanted.bun, "bun-here": own }), false);
   });
 
-  it("installs what is missing, of another version or for another machine", () => {
+  it("installs if a package is missing, outdated or for another platform", () => {
     assert.equal(installs(), true);
     assert.equal(installs({ "bun-here": own }), true);
     assert.equal(installs({ bun: { integrity: "2" }, "bun-here": own }), true);

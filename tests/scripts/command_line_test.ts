@@ -12,15 +12,15 @@ function run(...words: string[]): { status: number | null; stdout: string; stder
   return spawnSync(program, [...first, ...words], { encoding: "utf8" });
 }
 
-describe("The command line of a script", () => {
-  it("is explained by --help with the comment that the script begins with", () => {
+describe("a script's command line", () => {
+  it("prints the script's header comment for --help", () => {
     const { status, stdout } = run("--help");
     assert.match(stdout, /^Crashes at every call.*\n\nUsage: bun scripts\/enumerate_crashes/);
     assert.doesNotMatch(stdout, /\*|import/);
     assert.equal(status, 0);
   });
 
-  it("is refused in one line where an option is unknown or its value is wrong", () => {
+  it("rejects an unknown option or invalid value with a one-line error", () => {
     const refused = [
       { words: ["--crushes=0"], reason: "Unknown option" },
       { words: ["--crashes=0"], reason: "not" },

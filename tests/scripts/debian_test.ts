@@ -35,7 +35,7 @@ function makePackages(place: string): SmallRelease {
 }
 
 describe("The Debian packages", () => {
-  it("have the same bytes wherever they are made, and all in its place", needs("dpkg-deb"), () => {
+  it("are reproducible and have the right paths and modes", needs("dpkg-deb"), () => {
     const place = mkdtempSync(join(tmpdir(), "debian_test-"));
     try {
       const [first, second] = ["one", "other"].map((name) => makePackages(join(place, name)));
@@ -57,13 +57,13 @@ describe("The Debian packages", () => {
     }
   });
 
-  it("have scripts in which shellcheck finds nothing", needs("shellcheck"), () => {
+  it("have scripts that pass shellcheck", needs("shellcheck"), () => {
     const scripts = ["postinst", "prerm", "postrm"]
       .map((name) => join(root, "scripts/release/debian", name));
     assert.equal(spawnSync("shellcheck", scripts, { encoding: "utf8" }).stdout, "");
   });
 
-  it("have a unit that systemd understands", needs("systemd-analyze"), () => {
+  it("have a valid systemd unit", needs("systemd-analyze"), () => {
     const place = mkdtempSync(join(tmpdir(), "debian_test-"));
     try {
       const path = join(place, "raft.service");

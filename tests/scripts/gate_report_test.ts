@@ -36,9 +36,9 @@ async function runFiles(runtime: RuntimeName, texts: Record<string, string>): Pr
   }
 }
 
-describe("gate reports", () => {
+describe("test result counting", () => {
   for (const runtime of runtimes) {
-    it(`fail what throws and a file without tests, pass no skip: ${runtime}`, async () => {
+    it(`fails throwing tests and empty files, and reports skips: ${runtime}`, async () => {
       const result = await runFiles(runtime, {
         "good_test.mjs": 'describe("good", () => { it("does", () => {}); });',
         "empty_test.mjs": "",
@@ -54,7 +54,7 @@ describe("gate reports", () => {
       assert.match(totals, /^1 passed, 2 failed/m);
     });
 
-    it(`fail a file that throws after it has registered a test: ${runtime}`, async () => {
+    it(`fails a file that throws after registering a test: ${runtime}`, async () => {
       const { failed } = await runFiles(runtime, {
         "late_test.mjs": 'describe("a", () => { it("does", () => {}); }); throw Error("why");',
       });
@@ -62,17 +62,17 @@ describe("gate reports", () => {
     });
   }
 
-  it("fail a file whose runner ended before it wrote a report", async () => {
+  it("fails a file if its runner exits without writing a report", async () => {
     const { passed, failed } = await runFiles("bun", { "exit_test.mjs": "process.exit(0);" });
     assert.deepEqual([passed, failed], [0, 1]);
   });
 
-  it("fail a test that Deno has cancelled", () => {
+  it("fails a test that Deno has cancelled", () => {
     const report = '<testcase name="exits"><error message="Cancelled"/></testcase>';
     assert.equal(countCases(parseJunit(report), "").failed, 1);
   });
 
-  it("fail a suite that failed in a hook, although its tests passed", () => {
+  it("fails a suite if a hook failed, even if its tests passed", () => {
     const { passed, failed } = countCases([
       { file: "a", path: ["outer", "passes"], outcome: "passed" },
       { file: "a", path: ["outer"], outcome: "failed" },
@@ -80,7 +80,7 @@ describe("gate reports", () => {
     assert.deepEqual([passed, failed], [1, 1]);
   });
 
-  it("fail a stage of which one part failed", () => {
+  it("fails a stage if one of its parts failed", () => {
     const { passed, failed } = mergeResults([onePassed(), oneFailed("no"), onePassed()]);
     assert.deepEqual([passed, failed], [2, 1]);
   });

@@ -42,7 +42,7 @@ function openRepository() {
 }
 
 describe("A release", () => {
-  it("is refused where files differ, nobody can read what is new, or it has been made", () => {
+  it("is refused for uncommitted files, a missing changelog entry or a wrong tag", () => {
     using repository = openRepository();
     const { root, git, write, commit } = repository;
     assert.deepEqual(whyUnready(root), []);
@@ -61,7 +61,7 @@ describe("A release", () => {
     assert.match(`${tag}`, /^This commit has the tag v1\.3\.0, and package\.json 1\.2$/);
   });
 
-  it("has archives that do not tell where, when and by whom they were made", () => {
+  it("has identical archives regardless of path, file order and file modes", () => {
     const [first, second] = [0o600, 0o664].map((mode) => {
       using repository = openRepository();
       const folder = join(repository.root, "raft-1.2.0");
@@ -78,7 +78,7 @@ describe("A release", () => {
   });
 
   const zipSkip = needsTool("zip");
-  it("has the same archive for Windows whatever the mask of its maker", { skip: zipSkip }, () => {
+  it("has the same Windows archive regardless of the umask", { skip: zipSkip }, () => {
     const [first, second] = [0o600, 0o644].map((mode) => {
       using repository = openRepository();
       const { root, write } = repository;
@@ -94,7 +94,7 @@ describe("A release", () => {
     assert.deepEqual(first, second);
   });
 
-  it("signs for macOS each page of an executable as it is in the end", () => {
+  it("signs every page of the final macOS executable", () => {
     const file = Buffer.alloc(10_000, 7);
     file.writeUInt32LE(3, 16);
     const commands = [["__TEXT", 72, 0x19], ["__LINKEDIT", 72, 0x19], ["", 16, 0x1d]] as const;

@@ -14,8 +14,8 @@ const files: Record<string, string> = {
   "tests/base/runtime/own_test.ts": 'import { it } from "node:test";',
 };
 
-describe("tests of the runtime", () => {
-  it("findRuntimeTests takes those that load it, by a helper too", () => {
+describe("findRuntimeTests", () => {
+  it("selects tests that import the runtime, directly or through a helper", () => {
     const tests = Object.keys(files).filter((file) => file.endsWith("_test.ts"));
     const found = findRuntimeTests(tests, (path) => files[path] ?? "");
     assert.deepEqual([...found], [
@@ -25,7 +25,7 @@ describe("tests of the runtime", () => {
     ]);
   });
 
-  it("findRuntimeTests knows where the runtimes are", () => {
+  it("recognizes the runtime modules in the real source tree", () => {
     const paths = [
       "tests/core/storage/log/real_log_contract_test.ts",
       "tests/core/consensus/commit_test.ts",

@@ -47,7 +47,7 @@ describe("runStages", () => {
     assert.deepEqual([results.get("a")?.passed, results.get("a")?.failed], [1, 1]);
   });
 
-  it("starts a stage after the stages that it names, even if they failed", async () => {
+  it("starts a stage after its dependencies, even if they failed", async () => {
     const events: string[] = [];
     const throwing = async () => {
       await nextTurn();

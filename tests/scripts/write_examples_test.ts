@@ -27,11 +27,11 @@ class Thing {
 `;
 
 describe("findExamples", () => {
-  it("reads the code of pages, with the line where it begins", () => {
+  it("returns each TypeScript block of a page with its first line number", () => {
     assert.deepEqual(findExamples(page), [{ line: 4, code: "first();\n\nsecond();\n" }]);
   });
 
-  it("takes the stars of comments away", () => {
+  it("strips the leading asterisks of doc comments", () => {
     assert.deepEqual(findExamples(source), [
       { line: 5, code: "if (isOuter) {\n  outer();\n\n}\n" },
       { line: 15, code: "inner();\n" },
@@ -40,7 +40,7 @@ describe("findExamples", () => {
 });
 
 describe("usesWorld", () => {
-  it("finds a name that the example does not make, and no text or field of that name", () => {
+  it("detects undeclared fixture names, but not in strings, comments or fields", () => {
     assert.equal(usesWorld(`import { Raft } from "raft";\nawait store.put("a", "b");`), true);
     assert.equal(usesWorld(`const store = new KeyValueClient(raft);`), true);
     assert.equal(usesWorld(`using client = connect(); // not raft\nawait client.leader();`), false);

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { complaintsOf, readNames } from "../../scripts/etcd/written_objects.ts";
 
 describe("readNames", () => {
-  it("takes whole lines that name an object", () => {
+  it("accepts only complete lines that name an object", () => {
     const output = "configmap/a created\nError from server: unavailable\nconfigmap/b\nconfigmap/c";
     assert.deepEqual([...readNames(output)], ["configmap/a", "configmap/b"]);
   });
@@ -12,7 +12,7 @@ describe("readNames", () => {
 describe("complaintsOf", () => {
   const [a, b] = ["configmap/a", "configmap/b"];
 
-  it("names what was lost, and what no watch has told", () => {
+  it("reports lost objects and objects that no watch delivered", () => {
     const objects = { acknowledged: new Set([a]), listed: new Set([b]), watched: new Set([a]) };
     assert.deepEqual(complaintsOf(objects), [
       "configmap/a was acknowledged and is lost",
@@ -20,7 +20,7 @@ describe("complaintsOf", () => {
     ]);
   });
 
-  it("has nothing against an object whose answer was lost", () => {
+  it("accepts an object that exists although its write was not acknowledged", () => {
     const both = new Set([a, b]);
     assert.deepEqual(complaintsOf({ acknowledged: new Set([a]), listed: both, watched: both }), []);
   });

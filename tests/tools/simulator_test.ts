@@ -70,7 +70,7 @@ describe("simulate", () => {
     });
   }
 
-  it("refuses a witness that would have no vote", async () => {
+  it("rejects a witness that would have no vote", async () => {
     const options = { seed: 1, durationMs: 0, witness: true, nodeCount: 4 };
     await assert.rejects(simulate(options), /witness with 4 nodes: use 3, 5/);
   });

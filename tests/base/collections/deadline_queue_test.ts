@@ -18,7 +18,7 @@ const stepArbitrary = fc.record({
 });
 
 describe("deadline_queue", () => {
-  it("gives items in the order of their deadlines, like a sorted array", () => {
+  it("returns items in deadline order, like a sorted array", () => {
     fc.assert(
       fc.property(fc.array(stepArbitrary, { maxLength: 200, size: "max" }), (steps) => {
         const queue = new DeadlineQueue<Item>((a, b) => a.name < b.name);

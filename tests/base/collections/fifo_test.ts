@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { Fifo } from "../../../src/base/collections/fifo.ts";
 
 describe("Fifo", () => {
-  it("keeps the order, whoever leaves from the middle or comes when it was empty", () => {
+  it("keeps the order after a deletion from the middle and after being empty", () => {
     const fifo = new Fifo<string>();
     assert.equal(fifo.first, null);
     for (const item of ["a", "b", "c", "d"]) fifo.add(item);

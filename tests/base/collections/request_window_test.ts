@@ -13,7 +13,7 @@ function request(): ConnectionRequest {
 }
 
 describe("RequestWindow", () => {
-  it("numbers requests from 1 and gives each out once", () => {
+  it("numbers requests from 1 and lets each be taken only once", () => {
     const window = new RequestWindow<ConnectionRequest>();
     const [first, second] = [request(), request()];
     assert.equal(window.next, 1);
@@ -28,14 +28,14 @@ describe("RequestWindow", () => {
     assert.deepEqual(window.requestIds(), [1]);
   });
 
-  it("has nothing at numbers that were not given yet", () => {
+  it("returns null for an id that has not been assigned", () => {
     const window = new RequestWindow<ConnectionRequest>();
     window.add(request());
     for (const requestId of [0, 2, 65, 129]) assert.equal(window.take(requestId), null);
     assert.equal(window.size, 1);
   });
 
-  it("finds every request among many, in whatever order they are taken out", () => {
+  it("finds each of many requests if they are taken out of order", () => {
     const window = new RequestWindow<ConnectionRequest>();
     const requests = Array.from({ length: 1_000 }, request);
     for (const each of requests) window.add(each);
@@ -50,7 +50,7 @@ describe("RequestWindow", () => {
     assert.deepEqual(window.requestIds(), []);
   });
 
-  it("keeps what waits for long beside what is answered at once", () => {
+  it("keeps slow requests while many later requests complete", () => {
     const window = new RequestWindow<ConnectionRequest>();
     const slow = [request(), request()];
     window.add(slow[0]!);
@@ -69,7 +69,7 @@ describe("RequestWindow", () => {
     assert.equal(window.size, 0);
   });
 
-  it("agrees with a Map, whatever comes and goes", () => {
+  it("matches a Map under random additions and removals", () => {
     const window = new RequestWindow<ConnectionRequest>();
     const model = new Map<number, ConnectionRequest>();
     let state = 1;

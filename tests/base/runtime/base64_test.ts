@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { it } from "node:test";
 import { fromBase64, toBase64 } from "../../../src/base/runtime/base64.ts";
 
-it("base64 is that of everybody else, in both alphabets and without padding too", () => {
+it("base64 matches Buffer, and decodes the unpadded URL-safe alphabet too", () => {
   for (let length = 0; length < 70; length += 1) {
     const bytes = Uint8Array.from({ length }, (_, at) => (length * 37 + at * 101) & 255);
     const text = Buffer.from(bytes).toString("base64");
@@ -13,6 +13,6 @@ it("base64 is that of everybody else, in both alphabets and without padding too"
   }
 });
 
-it("fromBase64 says where a text is none", () => {
+it("fromBase64 returns the position of the error in invalid input", () => {
   assert.deepEqual(["%", "YQ=", "Y", "YQ==YQ==", "YWJj=", "é"].map(fromBase64), [0, 2, 1, 2, 4, 0]);
 });

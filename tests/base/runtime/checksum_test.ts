@@ -4,7 +4,7 @@ import { crc32, crc32OfWords } from "../../../src/base/runtime/checksum.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 
 describe("crc32OfWords", () => {
-  it("is the checksum of the built-in, at any place and length", () => {
+  it("matches the built-in crc32 at any offset and length", () => {
     const bytes = new Prng(7).fill(new Uint8Array(512));
     for (let start = 0; start < 200; start += 1) {
       for (let end = start; end <= start + 160; end += 8) {

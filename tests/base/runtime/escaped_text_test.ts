@@ -7,13 +7,13 @@ import {
 } from "../../../src/base/runtime/escaped_text.ts";
 
 describe("escapeBytes", () => {
-  it("leaves text as it is, and escapes each byte that is none", () => {
+  it("keeps valid UTF-8 and escapes each invalid byte", () => {
     const utf8 = new TextEncoder().encode("\ufeffclé 日本 \u{1f600}\ufffd");
     assert.equal(escapeBytes(utf8), "\ufeffclé 日本 \u{1f600}\ufffd");
     assert.equal(escapeBytes(Uint8Array.of(99, 0xe9, 0xc3, 0xa9)), "c\udce9é");
   });
 
-  it("tells any two sequences of bytes apart, and gives them back", () => {
+  it("maps different bytes to different strings, and round-trips", () => {
     // Combine each first byte with tails that form valid, truncated and surrogate sequences.
     const ends = [[], [0x41], [0x80], [0xa0, 0x80], [0x9f, 0x98, 0x80], [0xe9, 0xa9]];
     const texts = new Set<string>();
@@ -31,7 +31,7 @@ describe("escapeBytes", () => {
 });
 
 describe("hasLostBytes", () => {
-  it("finds a surrogate that stands for no byte", () => {
+  it("detects a lone surrogate that is not an escaped byte", () => {
     assert.equal(hasLostBytes("a\ud800b\udce9"), true);
     assert.equal(hasLostBytes("\u{1f600}\udce9"), false);
   });

@@ -24,7 +24,7 @@ async function probesOf(port: number): Promise<number[]> {
 
 const skip = process.platform === "linux" ? false : "needs /proc/net/tcp";
 
-it("a connection at rest is probed from both sides", { skip }, async () => {
+it("both sides enable TCP keepalive on a connection", { skip }, async () => {
   const harness = await createRealHarness();
   try {
     await withOnePair(harness, async ({ listener }) => {

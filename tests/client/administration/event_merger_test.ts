@@ -29,8 +29,8 @@ function members(index: number, ...list: readonly (readonly [id: number, voter: 
   return { index, drained, format: index > 5 ? 2 : 1, members: entries };
 }
 
-describe("the events of a cluster", () => {
-  it("tell a raise once, and once why nodes are stuck", () => {
+describe("EventMerger", () => {
+  it("reports a version upgrade and the reason for an alarm only once", () => {
     const stuck = { index: 9, reason: "Why", stuck: true };
     assert.deepEqual(
       merged([
@@ -47,7 +47,7 @@ describe("the events of a cluster", () => {
     );
   });
 
-  it("are told once and in order, whatever the clocks of its nodes say", () => {
+  it("deduplicates and orders events despite clock skew", () => {
     assert.deepEqual(
       merged([
         [1, 9, "started", { version: "1.2.3" }],
@@ -80,7 +80,7 @@ describe("the events of a cluster", () => {
     );
   });
 
-  it("say what became of the members, also where no node saw each change", () => {
+  it("derives membership changes even if no node saw all of them", () => {
     assert.deepEqual(
       merged([
         [1, 9, "members", members(1, [1, true], [2, true])],
@@ -100,7 +100,7 @@ describe("the events of a cluster", () => {
     );
   });
 
-  it("wait for what another node may have seen before", () => {
+  it("holds back events that are newer than the cutoff time", () => {
     const tellings: Telling[] = [[1, 0.1, "stopping"], [2, 2, "stopping"]];
     assert.deepEqual(merged(tellings, NOW_MS - 1000), ["-2 stopping: node 2 is stopping"]);
   });

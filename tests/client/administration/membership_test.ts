@@ -15,7 +15,7 @@ const ADD: MemberChange = { action: "add", id: 4, address: "n4:7238", instanceId
 const REMOVE: MemberChange = { action: "remove", id: 3, address: "", instanceId: "" };
 
 describe("RaftClient.members", () => {
-  it("says what the leader says", async () => {
+  it("returns the members as the leader reports them", async () => {
     const cluster = await ScriptedCluster.start();
     const client = cluster.createClient();
     const [first, ...others] = membersOf(1, 2, 3);
@@ -51,7 +51,7 @@ describe("RaftClient.members", () => {
 });
 
 describe("RaftClient.changeMembership", () => {
-  it("asks the leader, whom it finds by a hint, and only once", async () => {
+  it("follows a leader hint and sends the change to the leader once", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     await cluster.settle(client.members());
@@ -70,7 +70,7 @@ describe("RaftClient.changeMembership", () => {
     assert.equal(exchange.request.force, true);
   });
 
-  it("tells a refusal with its reasons, and does not try again", async () => {
+  it("reports a refusal with its reasons and does not retry", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.on("changeMembership", (exchange, count) => {
@@ -84,7 +84,7 @@ describe("RaftClient.changeMembership", () => {
     assert.equal(cluster.received("changeMembership").length, 3);
   });
 
-  it("sends a leader nothing that one of its format may not know", async () => {
+  it("does not send an action that needs a newer format than the leader's", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     const instanceId = "f".repeat(32);
@@ -106,7 +106,7 @@ describe("RaftClient.changeMembership", () => {
     }
   });
 
-  it("waits for another change, until its deadline", async () => {
+  it("retries until its deadline while another change is in progress", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.on("changeMembership", (exchange, count) => {
@@ -124,7 +124,7 @@ describe("RaftClient.changeMembership", () => {
     assert.ok(cluster.nowMs - startMs <= 2_000, `took ${cluster.nowMs - startMs} ms`);
   });
 
-  it("is not made where no leader takes it", async () => {
+  it("fails without sending if there is no leader", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.leaderId = 0;
@@ -132,7 +132,7 @@ describe("RaftClient.changeMembership", () => {
     assert.equal(cluster.received("changeMembership").length, 0);
   });
 
-  it("looks for what became of it where the answer was lost, and sends nothing twice", async () => {
+  it("polls for the outcome instead of resending if the response is lost", async () => {
     for (const loss of ["connection", "leadership", "silence"]) {
       const cluster = await ScriptedCluster.start();
       using client = cluster.createClient();
@@ -165,7 +165,7 @@ describe("RaftClient.changeMembership", () => {
     }
   });
 
-  it("is of unknown outcome where it is never seen, and says what was found", async () => {
+  it("reports an unknown outcome and the members if the change never appears", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.on("changeMembership", (exchange) => exchange.stream.destroy());
@@ -174,7 +174,7 @@ describe("RaftClient.changeMembership", () => {
     for (const node of cluster.nodes) node.kill();
   });
 
-  it("knows each change when it sees it", async () => {
+  it("detects from the member list whether each action was applied", async () => {
     const cases: readonly (readonly [MemberChange["action"], object, boolean])[] = [
       ["add", { id: 4, voter: false }, true],
       ["add", { id: 4, address: "n9:7238" }, false],
@@ -207,7 +207,7 @@ describe("RaftClient.changeMembership", () => {
 });
 
 describe("RaftClient.transferLeadership", () => {
-  it("asks the leader; one that leads already needs no transfer", async () => {
+  it("sends the request to the leader, unless the target is already the leader", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.on("transferLeadership", ({ request, reply }) => {
@@ -222,7 +222,7 @@ describe("RaftClient.transferLeadership", () => {
     assert.equal(cluster.received("transferLeadership").length, 2);
   });
 
-  it("looks who leads where the answer was lost", async () => {
+  it("checks which node is the leader if the response is lost", async () => {
     for (const target of [2, undefined]) {
       const cluster = await ScriptedCluster.start();
       using client = cluster.createClient();
@@ -246,7 +246,7 @@ describe("RaftClient.transferLeadership", () => {
 });
 
 describe("RaftClient.triggerSnapshot", () => {
-  it("asks the node that is named, again where the answer was lost", async () => {
+  it("sends to the given node and retries if the response is lost", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.on("triggerSnapshot", ({ stream, reply }, count) => {
@@ -258,7 +258,7 @@ describe("RaftClient.triggerSnapshot", () => {
     assert.equal(cluster.node(3).received("triggerSnapshot").length, 2);
   });
 
-  it("is of unknown outcome where the answer does not come in time", async () => {
+  it("reports an unknown outcome if the response times out", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     cluster.on("triggerSnapshot", () => {});
@@ -268,8 +268,8 @@ describe("RaftClient.triggerSnapshot", () => {
   });
 });
 
-describe("an answer of another kind", () => {
-  it("ends a request instead of leaving it without an outcome", async () => {
+describe("a response of the wrong type", () => {
+  it("fails the request instead of leaving it pending", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     for (const node of cluster.nodes) {

@@ -22,7 +22,7 @@ function open(nodeId: number, exchange: Exchange): boolean {
 }
 
 describe("RaftClient.openSnapshot", () => {
-  it("takes it from the leader, and a stale one from a node that has less to do", async () => {
+  it("uses the leader if linearizable and a follower if stale", async () => {
     const { cluster, client } = await start();
     for (const [consistency, isLeader] of [["linearizable", true], ["stale", false]] as const) {
       const download = await cluster.settle(client.openSnapshot({ consistency }));
@@ -32,7 +32,7 @@ describe("RaftClient.openSnapshot", () => {
     client.close();
   });
 
-  it("tries again where a node cannot open it yet", async () => {
+  it("retries if the node cannot open the snapshot yet", async () => {
     const { cluster, client } = await start();
     let refusals = 2;
     cluster.node(1).script = (exchange) => {
@@ -49,7 +49,7 @@ describe("RaftClient.openSnapshot", () => {
     client.close();
   });
 
-  it("refuses a consistency and an endpoint that are none, and asks nobody", async () => {
+  it("rejects an invalid consistency or endpoint without sending a request", async () => {
     const { cluster, client } = await start();
     for (const options of [{ consistency: "fresh" as "stale" }, { endpoint: "nowhere" }]) {
       await cluster.rejectionOf(client.openSnapshot(options), InvalidRequestError);
@@ -58,7 +58,7 @@ describe("RaftClient.openSnapshot", () => {
     client.close();
   });
 
-  it("gives up when its time is over, and where the client was closed", async () => {
+  it("fails on timeout and after the client is closed", async () => {
     const { cluster, client } = await start();
     cluster.node(1).on("openSnapshot", (exchange) => exchange.refuse("noQuorum"));
     await cluster.rejectionOf(client.openSnapshot({ timeoutMs: 1_000 }), NoQuorumError);

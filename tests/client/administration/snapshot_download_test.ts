@@ -90,7 +90,7 @@ class Source {
 }
 
 describe("SnapshotDownload", () => {
-  it("hands out every piece in order, and says where it comes from", async () => {
+  it("yields every chunk in order and reports the source node", async () => {
     const source = await Source.start();
     const { chunks, error } = await source.draw();
     assert.equal(error, null);
@@ -107,7 +107,7 @@ describe("SnapshotDownload", () => {
     assert.equal(opening?.request.type === "openSnapshot" && opening.request.consistency, "stale");
   });
 
-  it("asks for a few pieces ahead, and for no more before one is taken", async () => {
+  it("prefetches a limited number of chunks ahead of the consumer", async () => {
     const source = await Source.start();
     const download = await source.cluster.settle(source.open());
     const chunks = download.chunks();
@@ -120,7 +120,7 @@ describe("SnapshotDownload", () => {
     download.close();
   });
 
-  it("ends at a piece where its signal is aborted", async () => {
+  it("stops at the next chunk if its signal is aborted", async () => {
     const source = await Source.start();
     const abort = new AbortController();
     const download = await source.cluster.settle(source.open(addressOf(1), abort.signal));
@@ -133,7 +133,7 @@ describe("SnapshotDownload", () => {
     assert.equal(source.cluster.world.network.connectionCount, 0);
   });
 
-  it("takes no piece for another one, and none that is too short", async () => {
+  it("rejects a chunk with the wrong offset or length", async () => {
     for (
       const wrong of [
         (at: number) => ({ offset: at + 1, data: pieceAt(at) }),
@@ -156,7 +156,7 @@ describe("SnapshotDownload", () => {
     }
   });
 
-  it("ends with an error where the node dies on the way", async () => {
+  it("fails if the node dies during the download", async () => {
     const source = await Source.start();
     source.onRead = (exchange) => {
       const piece = offsetOf(exchange) / SNAPSHOT_SEND_BYTES_MAX;
@@ -171,7 +171,7 @@ describe("SnapshotDownload", () => {
     assert.match(error.message, /Lost the connection to n1:7238/);
   });
 
-  it("gives up a node that lives and answers with no piece", async () => {
+  it("fails if the node is alive but sends no chunk", async () => {
     const source = await Source.start();
     source.onRead = () => true;
     const { chunks, error } = await source.draw();
@@ -179,7 +179,7 @@ describe("SnapshotDownload", () => {
     assert.ok(error instanceof UnreachableError, `${error}`);
   });
 
-  it("hands on what a refusal says", async () => {
+  it("maps a refusal to its error class and message", async () => {
     const cases = [
       ["overloaded", OverloadedError],
       ["shutdown", ShutdownError],
@@ -196,7 +196,7 @@ describe("SnapshotDownload", () => {
     }
   });
 
-  it("tells a node that cannot be reached from one that refuses this client", async () => {
+  it("distinguishes an unreachable node from one that refuses the client", async () => {
     const source = await Source.start();
     const denied = source.cluster.node(1);
     denied.helloReply = { refusal: "wrongCluster", reason: "another cluster" };
@@ -206,7 +206,7 @@ describe("SnapshotDownload", () => {
     assert.match(unreachable.message, /Cannot reach n1:9/);
   });
 
-  it("takes no other answer for the one that it wants", async () => {
+  it("rejects a response of the wrong type", async () => {
     const source = await Source.start();
     source.onOpen = (exchange) =>
       exchange.reply({ type: "snapshotData", offset: 0, data: new Uint8Array(1) });

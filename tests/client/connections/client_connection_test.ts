@@ -110,7 +110,7 @@ function reverseAnswers(exchanges: Exchange[], count: number) {
 }
 
 describe("ClientConnection", () => {
-  it("says hello as a client and reports the reply", async () => {
+  it("sends a client handshake and reports the reply", async () => {
     const cluster = await ScriptedCluster.start(1);
     const { connection, events } = connect(cluster);
     assert.equal(connection.isOpen, false);
@@ -125,7 +125,7 @@ describe("ClientConnection", () => {
     assert.equal(cluster.world.network.connectionCount, 0);
   });
 
-  it("pairs answers that come in another order with their requests", async () => {
+  it("matches out-of-order responses to their requests", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).script = reverseAnswers([], 1000);
     const { connection } = connect(cluster);
@@ -143,14 +143,14 @@ describe("ClientConnection", () => {
     connection.close();
   });
 
-  it("sends the requests of one turn with one write", async () => {
+  it("batches the requests of one event loop turn into one write", async () => {
     const cluster = await ScriptedCluster.start(1);
     const writes: Uint8Array[] = [];
     const { connection } = connect(cluster, countWrites(cluster.runtime, writes));
     const deadlineMs = cluster.runtime.clock.nowMs() + 5_000;
     for (let i = 0; i < 50; i++) connection.send(new RecordedRequest(deadlineMs));
     await cluster.run(100);
-    assert.equal(writes.length, 2, "the hello and the requests that waited for its reply");
+    assert.equal(writes.length, 2, "one write for the handshake, one for the requests");
     for (let i = 0; i < 50; i++) connection.send(new RecordedRequest(deadlineMs));
     await cluster.run(100);
     assert.equal(writes.length, 3);
@@ -158,7 +158,7 @@ describe("ClientConnection", () => {
     connection.close();
   });
 
-  it("fails each request at its own deadline, exactly, and ignores its late answer", async () => {
+  it("fails each request exactly at its deadline and ignores a late response", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).script = ({ request }) => request.type === "query";
     const { connection } = connect(cluster);
@@ -183,7 +183,7 @@ describe("ClientConnection", () => {
     connection.close();
   });
 
-  it("tells what was sent from what was not when the connection is lost", async () => {
+  it("reports whether a request was sent if the connection is lost", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).script = ({ request }) => request.type === "query";
     const { connection, events } = connect(cluster);
@@ -210,7 +210,7 @@ describe("ClientConnection", () => {
     second.close();
   });
 
-  it("never sends what failed while the connection was being made", async () => {
+  it("never sends a request that timed out while connecting", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).script = () => true;
     const { connection } = connect(cluster);
@@ -229,7 +229,7 @@ describe("ClientConnection", () => {
     await cluster.run(5_000);
   });
 
-  it("fails what waits when nobody listens, without having sent it", async () => {
+  it("fails queued requests as not sent if the connection is refused", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).kill();
     const { connection, events } = connect(cluster);
@@ -247,7 +247,7 @@ describe("ClientConnection", () => {
     assert.equal(connection.isClosed, true);
   });
 
-  it("gives up a node that never says hello", async () => {
+  it("closes if the handshake times out", async () => {
     const cluster = await ScriptedCluster.start(1);
     const { connection, events } = connect(cluster);
     cluster.node(1).machine.runtime?.process.pause();
@@ -258,7 +258,7 @@ describe("ClientConnection", () => {
     assert.equal(events.closed.sent, false);
   });
 
-  it("tells a refusal for good from one that passes", async () => {
+  it("distinguishes permanent refusals from temporary ones", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).helloReply = { refusal: "wrongCluster", reason: "this is cluster other" };
     const denied = connect(cluster).events;
@@ -276,23 +276,23 @@ describe("ClientConnection", () => {
     assert.match(strange.closed.reason, /protocol version 99/);
   });
 
-  it("asks a silent node for a sign of life, and gives it up without one", async () => {
+  it("probes a node that sends nothing and closes if the probe times out", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).script = ({ request }) => request.type === "query";
     const { connection, events } = connect(cluster);
     const request = new RecordedRequest(cluster.runtime.clock.nowMs() + 60_000);
     connection.send(request);
     await cluster.run(10_000);
-    assert.equal(connection.isOpen, true, "it answers questions for its status");
+    assert.equal(connection.isOpen, true, "the node responds to status probes");
     const questions = cluster.received("status").length;
-    assert.ok(questions >= 8 && questions <= 10, `${questions} questions`);
+    assert.ok(questions >= 8 && questions <= 10, `${questions} probes`);
     cluster.node(1).machine.runtime?.process.pause();
     await cluster.run(2_100);
     assert.equal(events.closed?.kind, "lost");
     assert.deepEqual([request.failure?.kind, request.failure?.sent], ["lost", true]);
   });
 
-  it("finds a node silent also where each request waits for less than that takes", async () => {
+  it("detects an unresponsive node even if all requests have short timeouts", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).script = () => true;
     const { connection, events } = connect(cluster);
@@ -303,7 +303,7 @@ describe("ClientConnection", () => {
     assert.match(events.closed?.kind === "lost" ? events.closed.reason : "", /unresponsive for/);
   });
 
-  it("does not take a pause of its own process for silence", async () => {
+  it("stays open after its own process was paused", async () => {
     const cluster = await ScriptedCluster.start(1);
     cluster.node(1).script = ({ request }) => request.type === "query";
     const { connection } = connect(cluster);
@@ -317,7 +317,7 @@ describe("ClientConnection", () => {
     connection.close();
   });
 
-  it("waits for the other side when it is closed only where something is under way", async () => {
+  it("closes gracefully only if requests are in flight", async () => {
     const question: ConnectionRequest = {
       message: { type: "status", requestId: 0 },
       deadlineMs: Infinity,
@@ -333,11 +333,11 @@ describe("ClientConnection", () => {
       connection.send(question);
       for (let sent = 0; sent < count; sent++) connection.send(new RecordedRequest(deadlineMs));
       connection.close();
-      assert.deepEqual(endings, [ending], `With ${count} requests under way`);
+      assert.deepEqual(endings, [ending], `With ${count} requests in flight`);
     }
   });
 
-  it("closes on garbage, and on an answer to nothing", async () => {
+  it("closes on invalid data and on a response to an unknown request", async () => {
     const cluster = await ScriptedCluster.start(1);
     const { connection, events } = connect(cluster);
     await cluster.run(100);
@@ -365,7 +365,7 @@ describe("ClientConnection", () => {
     assert.match(second.events.closed.reason, /request 77/);
   });
 
-  it("bounds the requests without an answer, and counts no watch among them", async () => {
+  it("limits the number of pending requests, not counting watches", async () => {
     const cluster = await ScriptedCluster.start(1);
     const { connection } = connect(cluster);
     const deadlineMs = cluster.runtime.clock.nowMs() + 100;

@@ -44,8 +44,8 @@ function sentCount(cluster: ScriptedCluster): number {
   return cluster.received("propose").length + cluster.received("query").length;
 }
 
-describe("a client whose endpoints lead to two clusters", () => {
-  it("refuses commands and queries, and names who belongs where", async () => {
+describe("a client with endpoints in two clusters", () => {
+  it("rejects commands and queries and names each endpoint's cluster", async () => {
     const { cluster, client } = await split();
     for (let i = 0; i < 3; i += 1) {
       await checkRefused(cluster, client.propose(COMMAND));
@@ -55,7 +55,7 @@ describe("a client whose endpoints lead to two clusters", () => {
     client.close();
   });
 
-  it("waits for late endpoints that the cluster which answers does not name", async () => {
+  it("waits for slow endpoints that are not members of the first cluster", async () => {
     const { cluster, client } = await split();
     for (const id of [2, 3]) cluster.node(id).delayMs = 1_500;
     await checkRefused(cluster, client.propose(COMMAND));
@@ -63,7 +63,7 @@ describe("a client whose endpoints lead to two clusters", () => {
     client.close();
   });
 
-  it("refuses as well while another endpoint is down", async () => {
+  it("still rejects while one endpoint is down", async () => {
     const { cluster, client } = await split();
     cluster.node(3).kill();
     await checkRefused(cluster, client.propose(COMMAND));
@@ -71,7 +71,7 @@ describe("a client whose endpoints lead to two clusters", () => {
     client.close();
   });
 
-  it("goes on as soon as they agree", async () => {
+  it("sends as soon as all reachable endpoints are in one cluster", async () => {
     const { cluster, client } = await split();
     await checkRefused(cluster, client.propose(COMMAND));
     cluster.node(1).kill();
@@ -81,7 +81,7 @@ describe("a client whose endpoints lead to two clusters", () => {
     client.close();
   });
 
-  it("leaves the one that answered alone when the others come back", async () => {
+  it("stops using a lone node after the other cluster becomes reachable", async () => {
     const { cluster, client } = await split();
     for (const id of [2, 3]) cluster.node(id).kill();
     await cluster.settle(client.propose(COMMAND));
@@ -95,7 +95,7 @@ describe("a client whose endpoints lead to two clusters", () => {
     client.close();
   });
 
-  it("stays with its cluster once it knows it, and passes the other one by", async () => {
+  it("keeps using a confirmed cluster and ignores the other one", async () => {
     const cluster = await ScriptedCluster.start();
     using client = cluster.createClient();
     await cluster.settle(client.propose(COMMAND));
@@ -111,7 +111,7 @@ describe("a client whose endpoints lead to two clusters", () => {
     assert.equal(cluster.node(1).received("propose").length, before);
   });
 
-  it("waits for no member that is out of reach", async () => {
+  it("does not wait for an unreachable member", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.world.network.cut({ from: ["client"], to: ["n3"], bothWays: true });
     using client = cluster.createClient();

@@ -28,7 +28,7 @@ async function clientOf(hosts: readonly string[]): Promise<[MembershipWorld, Raf
 }
 
 describe("checkNames", () => {
-  it("refuses a name of two clusters without waiting for a dead address", async () => {
+  it("rejects a name that resolves to two clusters, without waiting for a dead host", async () => {
     const [world, client] = await clientOf(["node-1", "node-9", "node-7"]);
     const { scheduler } = world.world;
     const startMs = scheduler.nowMs;
@@ -39,7 +39,7 @@ describe("checkNames", () => {
     await world.result(client.propose(Uint8Array.of(1)));
   });
 
-  it("sends if the name leads to one cluster and a dead address", async () => {
+  it("sends if the name resolves to one cluster and a dead address", async () => {
     const [world, client] = await clientOf(["node-1", "node-9", "node-2"]);
     await world.result(client.propose(Uint8Array.of(1)));
     await world.until(() => world.node(1).sum === 1);

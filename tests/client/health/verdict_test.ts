@@ -201,7 +201,7 @@ describe("the health verdict", () => {
     assert.ok(!actionsOf(survey({ hidden: [1], unreachable: [3] })).includes("replace_member"));
   });
 
-  it("suspects an older program if the leader cannot reach a member with an older format", () => {
+  it("suspects an old binary if a member with an older format is disconnected", () => {
     const probes = survey({ cuts: [[1, 2]], fields: { 1: { format: 4 }, 2: { format: 1 } } });
     assert.match(verdictOf(probes).reasons[0]!, /format 4/);
   });

@@ -63,7 +63,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("keeps the key that was asked for, though its memory serves another one", async () => {
+  it("returns the requested key even if the caller reuses its buffer", async () => {
     const { cluster, client, keyValue } = await startStore();
     await cluster.settle(keyValue.put("a", "one"));
     const key = Buffer.from("a");
@@ -73,7 +73,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("says what a failed condition met", async () => {
+  it("reports the current item if a condition fails", async () => {
     const { cluster, client, keyValue } = await startStore();
     await cluster.settle(keyValue.put("a", "one"));
     const put = keyValue.put("a", "two", { condition: { type: "absent" } });
@@ -87,7 +87,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("reads an item, text and JSON, and null where there is none", async () => {
+  it("reads an item, text and JSON, and returns null for a missing key", async () => {
     const { cluster, client, keyValue } = await startStore();
     for (const read of ["getItem", "getText", "getJson"] as const) {
       assert.equal(await cluster.settle(keyValue[read]("user")), null);
@@ -105,7 +105,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("reads a text as it was put, and JSON behind a byte order mark", async () => {
+  it("keeps a byte order mark in text and skips it in JSON", async () => {
     const { cluster, client, keyValue } = await startStore();
     const text = `\ufeff{"name":"Ada"}`;
     await cluster.settle(keyValue.put("user", text));
@@ -114,7 +114,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("writes only what nobody else has written since it was read", async () => {
+  it("writes with ifUnchanged only if the key is unchanged since the read", async () => {
     const { cluster, client, keyValue } = await startStore();
     const fails = async (write: Promise<unknown>) =>
       await cluster.rejectionOf(write, ConditionFailedError);
@@ -130,7 +130,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("changes several keys at once, and says what each step answers", async () => {
+  it("runs a transaction on several keys and returns each step's result", async () => {
     const { cluster, client, keyValue } = await startStore();
     await cluster.settle(keyValue.put("ada", "7"));
     const move = {
@@ -163,7 +163,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("compares whatever is known of a key", async () => {
+  it("compares every attribute of a key", async () => {
     const { cluster, client, keyValue } = await startStore();
     await cluster.settle(keyValue.put("a/1", "x"));
     await cluster.settle(keyValue.put("a/1", "y"));
@@ -179,7 +179,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("refuses transactions that cannot be meant, and says what is wanted", async () => {
+  it("rejects an invalid transaction and states what was expected", async () => {
     const { cluster, client, keyValue } = await startStore();
     const wrong: readonly (readonly [unknown, RegExp])[] = [
       [null, /Cannot use the transaction/],
@@ -204,7 +204,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("never takes a key for missing that an answer had no room for", async () => {
+  it("fails instead of omitting a key if the response is too large", async () => {
     const { cluster, client, keyValue } = await startStore();
     const large = "x".repeat(5 * 1024 * 1024);
     for (const key of ["a", "b"]) await cluster.settle(keyValue.put(key, large));
@@ -216,7 +216,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("reads what was, page by page, until that is forgotten", async () => {
+  it("pages through an old revision until it is compacted", async () => {
     const { cluster, client, keyValue } = await startStore();
     for (const key of ["a", "b", "c", "d"]) await cluster.settle(keyValue.put(key, "old"));
     const { revision } = await cluster.settle(keyValue.list());
@@ -246,7 +246,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("says that a node is to be upgraded which does not know what it is asked for", async () => {
+  it("reports that a node is too old if it does not know the request", async () => {
     const fromOlder = { type: "invalid", message: "The query cannot be decoded" } as const;
     const result = encodeKvResult(fromOlder);
     const older = new KeyValueClient({
@@ -265,7 +265,7 @@ describe("KeyValueClient", () => {
     }
   });
 
-  it("counts, and refuses to count what is no number", async () => {
+  it("increments integers and rejects other values", async () => {
     const { cluster, client, keyValue } = await startStore();
     assert.equal((await cluster.settle(keyValue.increment("n"))).value, 1);
     assert.equal((await cluster.settle(keyValue.increment("n", { amount: -5 }))).value, -4);
@@ -276,7 +276,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("lists pages, walks through all of them, and deletes a prefix", async () => {
+  it("lists and iterates in pages, and deletes a prefix", async () => {
     const { cluster, client, keyValue } = await startStore();
     for (const key of ["b", "a/3", "a/1", "a/2"]) await cluster.settle(keyValue.put(key, key));
     const page = await cluster.settle(keyValue.list("a/", { limit: 2, withValues: false }));
@@ -298,7 +298,7 @@ describe("KeyValueClient", () => {
     client.close();
   });
 
-  it("tells an answer that is not kept, or not of this kind, from a failure", async () => {
+  it("reports a write as applied if its result is evicted or undecodable", async () => {
     const { cluster, client, keyValue } = await startStore();
     cluster.node(1).on("propose", (exchange) => {
       exchange.refuse("answerForgotten", { applied: "yes" });

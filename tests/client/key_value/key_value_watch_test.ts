@@ -79,7 +79,7 @@ function tell({ reply }: Exchange, revision: number, changes: readonly KvChange[
 }
 
 describe("KeyValueClient.watch", () => {
-  it("waits for its turn beyond the client's time while others begin", async () => {
+  it("stays queued past the client's timeout while other watches start", async () => {
     const { cluster, client, store } = await WatchedWorld.start(1);
     const others = { timeoutMs: Infinity };
     for (let i = 0; i <= CLIENT_WATCHES_STARTING_MAX; i++) {
@@ -94,7 +94,7 @@ describe("KeyValueClient.watch", () => {
     client.close();
   });
 
-  it("begins many in turns, and says so to one whose turn does not come", async () => {
+  it("limits concurrent starts and times out a queued watch as overloaded", async () => {
     const { cluster, client, store } = await WatchedWorld.start(1);
     const count = CLIENT_WATCHES_STARTING_MAX;
     for (let i = 0; i <= count; i++) store.watch("key").ready().catch(() => {});
@@ -110,7 +110,7 @@ describe("KeyValueClient.watch", () => {
   });
 
   for (const isBusy of [true, false]) {
-    it(`blames ${isBusy ? "the opening of many" : "a silent cluster"} for its time`, async () => {
+    it(`attributes a timeout to ${isBusy ? "the opening of many" : "a silent cluster"}`, async () => {
       const { cluster, client, store } = await WatchedWorld.start(1);
       const open = () => store.watch("key", { timeoutMs: 500 }).ready().catch((error) => error);
       const opened = Array.from({ length: CLIENT_WATCHES_STARTING_MAX + 1 }, open);
@@ -126,7 +126,7 @@ describe("KeyValueClient.watch", () => {
     });
   }
 
-  it("goes on behind what a node has said to all its watches, up to its own end", async () => {
+  it("advances its revision on progress broadcasts until its request ends", async () => {
     const world = await WatchedWorld.start(1);
     const { cluster, client, store } = world;
     const watches = ["a", "b", "c", "d"].map((key) => store.watch(key));
@@ -143,7 +143,7 @@ describe("KeyValueClient.watch", () => {
     asked[1]!.refuse("overloaded");
     tellAll(9);
     tell(asked[3]!, 3);
-    assert.equal((await world.asked(4)).from, 8, "it had ended when 9 was said");
+    assert.equal((await world.asked(4)).from, 8, "it ended before revision 9");
     watches[2]!.close();
     tellAll(11);
     tell(asked[0]!, 12);
@@ -152,7 +152,7 @@ describe("KeyValueClient.watch", () => {
     client.close();
   });
 
-  it("goes on at another node, in the middle of a revision if need be", async () => {
+  it("resumes on another node, even in the middle of a revision", async () => {
     using world = await WatchedWorld.start();
     const watch = world.store.watch("key", { from: 5 });
     const first = watch.next();
@@ -175,7 +175,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal(watch.revision, 7);
   });
 
-  it("leaves a node that refuses, hangs or is silent, however long that takes", async () => {
+  it("fails over if a node refuses or hangs, and survives a long outage", async () => {
     using world = await WatchedWorld.start();
     const watch = world.store.watch("key");
     const waiting = watch.next();
@@ -198,7 +198,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal((await world.cluster.settle(waiting)).value?.revision, 11);
   });
 
-  it("does without a node while its program is busy", async () => {
+  it("cancels while the consumer is slow, and resumes later", async () => {
     using world = await WatchedWorld.start(1);
     const watch = world.store.watch("key", { from: 1 });
     const first = watch.next();
@@ -220,7 +220,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal((await world.cluster.settle(waiting)).value?.revision, 4);
   });
 
-  it("begins with what is there, page by page as of one revision", async () => {
+  it("starts with the existing keys, paged at one revision", async () => {
     using world = await WatchedWorld.start(1);
     const entries = ["a", "b", "c"].map((name): KvEntry => ({
       ...changeOf(name.charCodeAt(0) - 90),
@@ -250,7 +250,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal((await world.cluster.settle(waiting)).value?.revision, 21);
   });
 
-  it("says after its end from where another one goes on", async () => {
+  it("reports the revision to resume from after it is closed", async () => {
     using world = await WatchedWorld.start();
     const watch = world.store.watch("key", { from: 5 });
     const first = watch.next();
@@ -260,7 +260,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal(watch.revision, 5);
   });
 
-  it("ends where the loop is left, and tells the node so", async () => {
+  it("cancels on the node when the loop exits", async () => {
     using world = await WatchedWorld.start(1);
     const watch = world.store.watch("key");
     const left = (async () => {
@@ -282,7 +282,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal((await world.cluster.settle(nothing, 0)).done, true);
   });
 
-  it("fails where no node can help, after what was told", async () => {
+  it("delivers queued changes before it fails, and fails on abort or close", async () => {
     const world = await WatchedWorld.start(1);
     const watch = world.store.watch("key", { from: 2 });
     const first = watch.next();
@@ -310,7 +310,7 @@ describe("KeyValueClient.watch", () => {
     assert.ok(await world.cluster.rejection(closed, 0) instanceof ShutdownError);
   });
 
-  it("says in time that nobody serves it", async () => {
+  it("fails in time if all nodes are too old or unreachable", async () => {
     using world = await WatchedWorld.start(2);
     world.cluster.node(2).helloReply = { protocol: 4 };
     const old = new RaftClient({ runtime: world.cluster.runtime, endpoints: [addressOf(2)] });
@@ -326,7 +326,7 @@ describe("KeyValueClient.watch", () => {
     assert.equal(world.cluster.nowMs - startMs, 5_000);
   });
 
-  it("is spread over the nodes, and shares its answers with others", async () => {
+  it("spreads watches over the nodes and accepts shared responses", async () => {
     using world = await WatchedWorld.start();
     const watches = Array.from({ length: 6 }, () => world.store.watch("key"));
     const first = Promise.all(watches.map((watch) => watch.next()));
@@ -341,7 +341,7 @@ describe("KeyValueClient.watch", () => {
     assert.deepEqual(told.map(({ value }) => value?.revision), Array(6).fill(9));
   });
 
-  it("knows where to go when all nodes were replaced meanwhile", async () => {
+  it("resumes on a discovered member if its only endpoint dies", async () => {
     using world = await WatchedWorld.start();
     const { cluster } = world;
     using client = new RaftClient({ runtime: cluster.runtime, endpoints: [addressOf(1)] });

@@ -6,7 +6,7 @@ import { RaftClient } from "../../../src/client/raft_client.ts";
 import { ShutdownError } from "../../../src/base/errors.ts";
 
 describe("KeyValueClient on a wrapped client", () => {
-  it("calls no method of it but propose and query", async () => {
+  it("calls only propose and query on the wrapper", async () => {
     const client = new RaftClient({ endpoints: ["127.0.0.1:1"] });
     client.close();
     const own = { propose: client.propose.bind(client), query: client.query.bind(client) };

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { ByteSlab, splitChunk } from "../../../src/client/pending/byte_slab.ts";
 
 describe("ByteSlab", () => {
-  it("splitChunk copies many small answers a slab at a time, and large ones not at all", () => {
+  it("piecesOf copies many small responses into slabs, but no large ones", () => {
     const chunk = Uint8Array.from({ length: 20_000 }, (_, at) => at % 251);
     const pieces = splitChunk(chunk, 100);
     assert.deepEqual(pieces.map(({ buffer }) => buffer.byteLength), [8_192, 8_192, 3_616]);
@@ -11,7 +11,7 @@ describe("ByteSlab", () => {
     assert.equal(splitChunk(chunk, 2)[0], chunk);
   });
 
-  it("detach keeps no more memory than a slab, or twice the result", () => {
+  it("detach retains at most one slab or twice the size of the result", () => {
     for (const chunkBytes of [200, 8_192, 8_193, 65_536]) {
       for (const length of [33, 128, 1_025, 40_000].filter((bytes) => bytes <= chunkBytes)) {
         const view = new Uint8Array(chunkBytes).fill(7).subarray(0, length);
@@ -22,7 +22,7 @@ describe("ByteSlab", () => {
     }
   });
 
-  it("detach copies nothing out of a chunk that is no larger than a slab", () => {
+  it("detach does not copy if the chunk is no larger than a slab", () => {
     const view = new Uint8Array(8_192).subarray(72, 200);
     assert.equal(new ByteSlab().detach(view), view);
   });

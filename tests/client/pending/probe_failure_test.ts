@@ -42,7 +42,7 @@ describe("MemberStatus.failure", () => {
     assert.equal(hanging?.code, "no_response");
   });
 
-  it("reports an unknown host name, and an address that another member has now", async () => {
+  it("reports an unknown host name, and an address reused by another member", async () => {
     const movedTo = (address: string): Promise<ProbeFailure | null> =>
       failureAfter((cluster) => {
         const members = cluster.node(1).statusAnswer.members.map((member) =>
@@ -89,7 +89,7 @@ describe("MemberStatus.failure", () => {
 });
 
 describe("EndpointObservation", () => {
-  it("marks the leader, and has the failure of a node that is down", async () => {
+  it("marks the leader and reports the failure of a node that is down", async () => {
     const cluster = await ScriptedCluster.start();
     cluster.node(3).kill();
     cluster.node(1).script = ({ request }) => request.type === "propose";

@@ -91,8 +91,8 @@ async function start(): Promise<{
   return { cluster, watched, client };
 }
 
-describe("a client that is open", () => {
-  it("keeps the process alive while a request waits, and no longer", async () => {
+describe("an open client", () => {
+  it("keeps the process alive only while a request is pending", async () => {
     const { cluster, watched, client } = await start();
     assert.equal(watched.keepsAlive, false);
     cluster.leaderId = 0;
@@ -105,7 +105,7 @@ describe("a client that is open", () => {
     client.close();
   });
 
-  it("does not with a session at rest, even where nobody answers that it lives", async () => {
+  it("lets the process exit if a session is idle, even if keep-alives hang", async () => {
     const { cluster, watched, client } = await start();
     await cluster.settle(client.openSession({ sessionTimeoutMs: 30_000 }));
     for (const node of cluster.nodes) node.script = ({ request }) => request.type === "propose";
@@ -117,7 +117,7 @@ describe("a client that is open", () => {
     client.close();
   });
 
-  it("does with a watch while somebody waits for a change", async () => {
+  it("keeps the process alive while a caller waits on a watch", async () => {
     const { cluster, watched, client } = await start();
     const [node] = cluster.nodes;
     for (const { id } of cluster.nodes.slice(1)) cluster.node(id).kill();
@@ -137,7 +137,7 @@ describe("a client that is open", () => {
     client.close();
   });
 
-  it("gives up dials that nobody waits for", async () => {
+  it("aborts dials that no request needs", async () => {
     const { cluster, watched, client } = await start();
     cluster.world.network.cut({ from: ["client"], to: ["n1", "n2", "n3"], bothWays: true });
     await cluster.rejectionOf(client.propose(COMMAND), UnreachableError);
@@ -147,7 +147,7 @@ describe("a client that is open", () => {
   });
 });
 
-describe("a client that was closed", () => {
+describe("a closed client", () => {
   it("leaves no timer, no connection and no listener behind", async () => {
     const { cluster, watched } = await start();
     const { runtime } = watched;

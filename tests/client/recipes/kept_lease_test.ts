@@ -22,7 +22,7 @@ async function keeper(world: RecipeWorld): Promise<ClientMachine & { lease: Kept
 }
 
 describe("keepLease", () => {
-  it("keeps keys for long, also across changes of the leader", async () => {
+  it("keeps its keys beyond the TTL and across leader changes", async () => {
     const world = new RecipeWorld(1);
     const { store, lease } = await keeper(world);
     for (let round = 0; round < 2; round += 1) {
@@ -35,7 +35,7 @@ describe("keepLease", () => {
     assert.equal(await world.settle(store.getText("here")), null);
   });
 
-  it("is lost with a third of its time left, before any key of it is gone", async () => {
+  it("signals the loss with a third of the TTL left, before its keys expire", async () => {
     // Some seeds also change the leader, which may only slow down the cluster's clock.
     for (let seed = 1; seed <= 4; seed += 1) {
       const world = new RecipeWorld(seed);
@@ -51,12 +51,12 @@ describe("keepLease", () => {
       await world.pass(lease.remainingMs - 200);
       assert.equal(await world.settle(other.store.getText("here")), "yes");
       while (await world.settle(other.store.getText("here")) !== null) await world.pass(10);
-      assert.equal(lease.remainingMs, 0, `its key went ${lease.remainingMs} ms too early`);
+      assert.equal(lease.remainingMs, 0, `key expired ${lease.remainingMs} ms too early`);
       assert.ok(Math.abs(leftMs - TTL_MS / 3) < 20, `lost with ${leftMs} ms left`);
     }
   });
 
-  it("is lost soon after somebody has revoked it", async () => {
+  it("is lost soon after another client revokes it", async () => {
     const world = new RecipeWorld(3);
     const { lease } = await keeper(world);
     await world.settle(world.client("other").store.revokeLease(lease.id));
@@ -64,7 +64,7 @@ describe("keepLease", () => {
     assert.ok(lease.lost.reason instanceof LeaseNotFoundError);
   });
 
-  it("leaves a lease alone that was there before", async () => {
+  it("does not revoke a pre-existing lease on release", async () => {
     const world = new RecipeWorld(4);
     const { store, runtime, lease } = await keeper(world);
     const kept = await world.settle(keepLease(store, { leaseId: lease.id, runtime }));
@@ -82,7 +82,7 @@ describe("keepLease", () => {
     assert.ok(lease.remainingMs > TTL_MS / 2, `lost with ${lease.remainingMs} ms left`);
   });
 
-  it("is lost before its next renewal if it holds a lock or a leadership", async () => {
+  it("notices a new cluster before the next renewal in a lock or election", async () => {
     const world = new RecipeWorld(6);
     const { store, runtime } = world.client("holder");
     const options = { ttlMs: 3_600_000, runtime };

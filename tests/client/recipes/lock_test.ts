@@ -26,7 +26,7 @@ function waitFor({ store, runtime }: ClientMachine, signal?: AbortSignal): Promi
 }
 
 describe("acquireLock", () => {
-  it("goes from one to the next in the order in which they came", async () => {
+  it("grants the lock in order of arrival", async () => {
     const world = new RecipeWorld(1);
     const reader = world.client("reader");
     const order: string[] = [];
@@ -61,7 +61,7 @@ describe("acquireLock", () => {
     assert.deepEqual(await world.settle(lockPlaces(reader.store, "a")), []);
   });
 
-  it("has one holder at a time, and nothing of an earlier one is written late", async () => {
+  it("has one holder at a time and fences writes of a former holder", async () => {
     const world = new RecipeWorld(2);
     const former = world.client("former");
     const lock = given(await world.settle(waitFor(former)));
@@ -77,7 +77,7 @@ describe("acquireLock", () => {
     assert.equal(given(await world.settle(former.store.transaction(allowed))).succeeded, true);
   });
 
-  it("waits for clients of etcd, also where those have chosen the id of their lease", async () => {
+  it("waits for etcd clients, including those that chose their lease id", async () => {
     const world = new RecipeWorld(4);
     const { store, runtime } = world.client("other");
     const leases = [0x694dn, -0x1fn];
@@ -98,7 +98,7 @@ describe("acquireLock", () => {
     }
   });
 
-  it("takes any text for a name, also one that UTF-8 cannot hold", async () => {
+  it("accepts any name, even one that is not valid Unicode", async () => {
     const world = new RecipeWorld(4);
     const { store, runtime } = world.client("holder");
     for (const name of ["", "\ufeffa", "\ud800", "замок"]) {
@@ -108,7 +108,7 @@ describe("acquireLock", () => {
     }
   });
 
-  it("leaves the queue where it is given up, and lets the others pass", async () => {
+  it("leaves the queue on abort and does not block later waiters", async () => {
     const world = new RecipeWorld(3);
     const holder = given(await world.settle(waitFor(world.client("holder"))));
     const stop = new AbortController();
@@ -125,8 +125,8 @@ describe("acquireLock", () => {
   });
 });
 
-describe("who waits for a lock, or looks on", () => {
-  it("goes on where the history has passed it, or no node answers for long", async () => {
+describe("lock waiters and election observers", () => {
+  it("continue after a history compaction and a long outage", async () => {
     const world = new RecipeWorld(5);
     const { store } = world.client("other");
     const holder = given(await world.settle(waitFor(world.client("holder"))));
@@ -147,8 +147,8 @@ describe("who waits for a lock, or looks on", () => {
   });
 });
 
-describe("where the cluster is away for longer than a lease lives", () => {
-  it("those who wait keep their places, and need no other", async () => {
+describe("a cluster outage longer than the lease TTL", () => {
+  it("preserves the queue positions of waiters", async () => {
     const world = new RecipeWorld(11);
     const { store } = world.client("other");
     const holder = given(await world.settle(waitFor(world.client("holder"))));
@@ -168,7 +168,7 @@ describe("where the cluster is away for longer than a lease lives", () => {
   });
 
   for (const again of [acquireLock, tryLock]) {
-    it(`a holder that has let go is not in its own way with ${again.name}`, async () => {
+    it(`does not make a former holder wait for itself in ${again.name}`, async () => {
       const world = new RecipeWorld(12);
       const machine = world.client("holder");
       const { store, runtime } = machine;
@@ -181,7 +181,7 @@ describe("where the cluster is away for longer than a lease lives", () => {
     });
   }
 
-  it("nobody begins with a lock that is about to be lost", async () => {
+  it("does not return a lock whose lease is about to expire", async () => {
     const world = new RecipeWorld(14);
     const holder = given(await world.settle(waitFor(world.client("holder"))));
     const machine = world.client("waiting");
@@ -194,7 +194,7 @@ describe("where the cluster is away for longer than a lease lives", () => {
     assert.ok(given(await world.settle(waiting)) > TTL_MS * 0.9);
   });
 
-  it("a lease that was waited for is not lost when it comes", async () => {
+  it("does not expire a lease that was requested during it", async () => {
     const world = new RecipeWorld(13);
     const { store, runtime } = world.client("user");
     const kept = keepLease(store, { ttlMs: TTL_MS, runtime, timeoutMs: 10 * TTL_MS });
@@ -208,7 +208,7 @@ describe("where the cluster is away for longer than a lease lives", () => {
 describe("breakLock", () => {
   const patience = { graceMs: 5_000 };
 
-  it("lets the holder end its work before another one has the lock", async () => {
+  it("lets the holder finish before the next waiter gets the lock", async () => {
     const world = new RecipeWorld(6);
     const holder = given(await world.settle(waitFor(world.client("holder"))));
     const waiting = waitFor(world.client("waiting"));
@@ -222,7 +222,7 @@ describe("breakLock", () => {
     given(await world.settle(waiting));
   });
 
-  it("takes it away from one that does not answer", async () => {
+  it("removes the lock from an unreachable holder", async () => {
     const world = new RecipeWorld(7);
     const machine = world.client("holder");
     const holder = given(await world.settle(waitFor(machine)));
@@ -234,7 +234,7 @@ describe("breakLock", () => {
 });
 
 describe("campaign", () => {
-  it("tells who leads, and what that one says", async () => {
+  it("notifies observers of the leader and its value", async () => {
     const world = new RecipeWorld(4);
     // The name starts with a byte order mark.
     const name = "\ufeffb";

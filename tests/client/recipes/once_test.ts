@@ -73,7 +73,7 @@ async function formed(seed: number): Promise<OnceWorld> {
 }
 
 describe("runOnce", () => {
-  it("runs once for all who come within the span, and again for who comes later", async () => {
+  it("runs once for all callers within withinMs, and again for later callers", async () => {
     const world = await formed(1);
     const first = [world.come(), world.come(), world.come()];
     (await world.run(1)).end("here");
@@ -87,7 +87,7 @@ describe("runOnce", () => {
     assert.deepEqual([run.attempt, await world.told(second)], [1, ["again", "done"]]);
   });
 
-  it("has who came in time wait for a run that outlasts the span; the next follows", async () => {
+  it("makes callers wait for a run longer than withinMs, then starts the next", async () => {
     const world = await formed(2);
     const runner = world.come();
     const long = await world.run(1);
@@ -103,7 +103,7 @@ describe("runOnce", () => {
     assert.deepEqual(await world.told(late), ["done", "next"]);
   });
 
-  it("begins anew where a machine is gone, twice at most", async () => {
+  it("restarts the job at most twice if its runner is unreachable", async () => {
     const world = await formed(3);
     const comers = Array.from({ length: 5 }, () => world.come());
     for (const number of [1, 2, 3]) {
@@ -119,7 +119,7 @@ describe("runOnce", () => {
     assert.equal((await world.run(4)).attempt, 1);
   });
 
-  it("does not repeat a job that fails", async () => {
+  it("does not retry a failed job by default", async () => {
     const world = await formed(4);
     const comers = [world.come(), world.come()];
     (await world.run(1)).fail(new Error("no"));
@@ -127,7 +127,7 @@ describe("runOnce", () => {
     assert.deepEqual([await world.told([world.come()]), world.runs.length], [["failed"], 1]);
   });
 
-  it("repeats it where that is asked, on the next machine or the same", async () => {
+  it("retries on the next or the same machine if retries is set", async () => {
     const world = await formed(5);
     const comers = [world.come({ retries: 1 }), world.come({ retries: 1 })];
     const first = await world.run(1);
@@ -143,7 +143,7 @@ describe("runOnce", () => {
     assert.deepEqual([await world.told([alone]), world.runs.length], [["threw no 5"], 5]);
   });
 
-  it("tells the end of a run that came while the cluster was away", async () => {
+  it("records a run that finished during a cluster outage", async () => {
     const world = await formed(6);
     const comers = [world.come(), world.come()];
     const run = await world.run(1);
@@ -152,7 +152,7 @@ describe("runOnce", () => {
     assert.deepEqual([await world.told(comers), world.runs.length], [["done", "meanwhile"], 1]);
   });
 
-  it("takes a run of another cluster, whose revisions were higher, for a past one", async () => {
+  it("treats a run imported with a higher revision as expired", async () => {
     const world = await formed(9);
     const run = { state: "done", by: "", attempts: 1, failures: 0, startedAt: 1e6 };
     await world.settle(world.client("import").store.put("job.once", JSON.stringify(run)));
@@ -160,7 +160,7 @@ describe("runOnce", () => {
     assert.equal((await world.run(1)).attempt, 1);
   });
 
-  it("waits for who holds the lock of that name", async () => {
+  it("waits for the holder of the lock with the same name", async () => {
     const world = await formed(7);
     const { store, runtime } = world.client("holder");
     const lock = await world.settle(acquireLock(store, "job", { runtime }));
@@ -172,7 +172,7 @@ describe("runOnce", () => {
     await world.run(1);
   });
 
-  it("leaves a key alone that holds something else, and refuses what is no span", async () => {
+  it("does not overwrite an unrelated key, and rejects an invalid withinMs", async () => {
     const world = await formed(8);
     const { store, runtime } = world.client("user");
     await world.settle(store.put("job.once", "mine"));
@@ -204,7 +204,7 @@ describe("runOnce for a caller that reaches the cluster late", () => {
     });
   }
 
-  it("starts the next run if it called after the span, even if its clock is behind", async () => {
+  it("starts a new run if it called after withinMs, even with a slow clock", async () => {
     const world = await formed(11);
     void world.come({ withinMs: SHORT_MS });
     (await world.run(1)).end("here");

@@ -34,7 +34,7 @@ const savedIndex = (node: SimulatedNode) =>
   savedBy(node).findLast((one) => one.type === "effects")?.commitIndex;
 
 describe("BlackBox", () => {
-  it("leaves a killed node's last command behind, and the next start adds to it", async () => {
+  it("keeps the last command after a kill, and appends after a restart", async () => {
     const { world, node } = await loneWorld();
     await world.propose(COMMAND);
     await world.pass(400);
@@ -50,13 +50,13 @@ describe("BlackBox", () => {
     assert.deepEqual(marks, ["begin", "begin", "stopped"]);
   });
 
-  it("has trouble durable a moment later", async () => {
+  it("syncs a role change soon enough to survive a power loss", async () => {
     const { world, node } = await loneWorld();
     world.cluster.crash(node, "power_loss");
     assert.ok(savedBy(node).some((one) => one.type === "role" && one.role === "leader"));
   });
 
-  it("lets the disk of a node at rest alone, and catches up with the next command", async () => {
+  it("stops writing while the node is idle and catches up on the next command", async () => {
     const { world, node } = await loneWorld();
     await world.pass(61_000);
     const atRest = node.machine.disk.content(PATH)!.slice();
@@ -69,7 +69,7 @@ describe("BlackBox", () => {
     assert.deepEqual(stretches.map(({ isFollowed }) => isFollowed), [true, true, false]);
   });
 
-  it("costs a node nothing where its file cannot be written, and loses nothing", async () => {
+  it("keeps the node running if writes fail, and saves the records later", async () => {
     const { world, node } = await loneWorld();
     const { faults } = node.machine.disk;
     const before = savedIndex(node);
@@ -82,7 +82,7 @@ describe("BlackBox", () => {
     assert.equal(savedIndex(node), node.running!.status().commitIndex);
   });
 
-  it("lets a node start whose file cannot be opened", async () => {
+  it("lets the node start if the file cannot be opened", async () => {
     const { world, node } = await loneWorld();
     world.cluster.crash(node, "kill");
     const before = savedIndex(node);
@@ -92,7 +92,7 @@ describe("BlackBox", () => {
     assert.equal(savedIndex(node), before);
   });
 
-  it("does not hold up a stop where its disk does not answer", async () => {
+  it("does not delay shutdown if the disk hangs", async () => {
     const { world, node } = await loneWorld();
     const { scheduler } = world.world;
     node.machine.disk.faults.syncLatency = {
@@ -106,7 +106,7 @@ describe("BlackBox", () => {
     assert.ok(scheduler.nowMs - startMs < 300, `${scheduler.nowMs - startMs} ms`);
   });
 
-  it("notes a jump of the time of day", async () => {
+  it("records a jump of the wall clock", async () => {
     const { world, node } = await loneWorld();
     node.machine.clock.stepWall(-3_600_000);
     await world.pass(1_000);
@@ -114,7 +114,7 @@ describe("BlackBox", () => {
     assert.deepEqual(jumps.map((ms) => Math.round(ms / 1_000)), [-3_600]);
   });
 
-  it("says by which error a node ended, and not in which file", async () => {
+  it("records the error that stopped the node, but no file path", async () => {
     const { world, node } = await loneWorld();
     node.machine.disk.failNextSync();
     await world.settle(node.running!.raft.propose(COMMAND));

@@ -34,13 +34,13 @@ async function openBox() {
 }
 
 describe("BoxFile", () => {
-  it("copies no more than 64 pages at a time", async () => {
+  it("writes at most 64 pages at a time", async () => {
     const { disk, add } = await openBox();
     await add(150);
     assert.deepEqual(disk.writes, [64, 64, 22]);
   });
 
-  it("does not grow while the log lacks room", async () => {
+  it("does not grow while the disk is full", async () => {
     const { disk, box, add } = await openBox();
     await add(2);
     box.isDiskFull = true;
@@ -53,7 +53,7 @@ describe("BoxFile", () => {
 });
 
 describe("readLeftFile", () => {
-  it("keeps the newest stretches of a file that is to be smaller now", async () => {
+  it("keeps the newest sections if the size limit was reduced", async () => {
     const { disk, file, add } = await openBox();
     for (let i = 0; i < 10; i += 1) await add(10);
     const { previous } = await readSavedFile(file, 35 * PAGE_BYTES);

@@ -28,7 +28,7 @@ function packed(all: readonly { atMs: number; stored: readonly object[] }[]): Ui
 }
 
 describe("unpack", () => {
-  it("gives what was packed, and of bytes that are cut the turns that are whole", () => {
+  it("restores packed data, and only the complete turns of truncated data", () => {
     fc.assert(
       fc.property(turns, fc.nat(), (all, cut) => {
         const bytes = packed(all);
@@ -47,7 +47,7 @@ describe("unpack", () => {
 });
 
 describe("Packer", () => {
-  it("spends three bytes on a row that has one field a little larger than the last", () => {
+  it("uses three bytes for a row that differs slightly in one field", () => {
     const sent = (index: number) => [15, 2, 5_000_000_000 + index, 184, 7];
     const sizeOf = (count: number) =>
       packed([{ atMs: 0, stored: Array.from({ length: count }, (_, i) => sent(i)) }]).length;

@@ -26,7 +26,7 @@ function readAll(pages: Pages): Uint8Array {
 const numbersIn = (bytes: Uint8Array) => findSections(bytes).sections.map(({ number }) => number);
 
 describe("Pages", () => {
-  it("keeps the newest stretches that fit, and hands them out in parts", () => {
+  it("keeps the newest sections that fit and returns them in parts", () => {
     const pages = new Pages(200 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 50; number += 1) add(pages, number, { count: 10 });
     assert.notEqual(pages.read(0).nextStretch, 0);
@@ -40,7 +40,7 @@ describe("Pages", () => {
     assert.ok(Math.max(...pages.dirty) < 200);
   });
 
-  it("keeps trouble with its neighbours through a night, and of the calm the last minutes", () => {
+  it("retains fault sections and their neighbours, but only recent normal ones", () => {
     const pages = new Pages(100 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 200; number += 1) {
       add(pages, number, { atMs: number * BLACK_BOX_CALM_MS / 2, isTroubled: number === 7 });
@@ -48,13 +48,13 @@ describe("Pages", () => {
     assert.deepEqual(numbersIn(readAll(pages)), [6, 7, 8, 198, 199, 200]);
   });
 
-  it("leaves half of the pages to the last minutes, however much trouble there was", () => {
+  it("reserves half of the pages for recent sections despite many faults", () => {
     const pages = new Pages(12 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 60; number += 1) add(pages, number, { isTroubled: number < 30 });
     assert.deepEqual(numbersIn(readAll(pages)), [25, 26, 27, 28, 29, 30, 55, 56, 57, 58, 59, 60]);
   });
 
-  it("cuts a stretch that outgrows all pages, and says that the next does not follow it", () => {
+  it("truncates a section larger than all pages and marks the gap after it", () => {
     const pages = new Pages(4 * PAGE_BYTES, NOTHING);
     add(pages, 1, { count: 9 });
     const { sections: [cut] } = findSections(readAll(pages));
@@ -63,7 +63,7 @@ describe("Pages", () => {
     assert.deepEqual(numbersIn(readAll(pages)), [2]);
   });
 
-  it("goes on behind what was left, and never gives the number of a damaged stretch again", () => {
+  it("appends to existing data and never reuses a damaged section's number", () => {
     const before = new Pages(20 * PAGE_BYTES, NOTHING);
     for (const number of [1, 2, 3]) add(before, number, { count: 3 });
     const left = readAll(before);
@@ -80,7 +80,7 @@ describe("Pages", () => {
 });
 
 describe("findStretches", () => {
-  it("ends a stretch at a page of which the disk has an older state", () => {
+  it("ends a section at a page that is outdated on disk", () => {
     const pages = new Pages(20 * PAGE_BYTES, NOTHING);
     add(pages, 1);
     const older = pages.copy([0]);

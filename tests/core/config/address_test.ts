@@ -9,14 +9,14 @@ import {
 } from "../../../src/core/config/address.ts";
 
 describe("parseAddress", () => {
-  it("takes names, IPv4 and bracketed IPv6", () => {
+  it("accepts host names, IPv4 and bracketed IPv6", () => {
     assert.deepEqual(parseAddress("node-1.example:7238"), { host: "node-1.example", port: 7238 });
     assert.deepEqual(parseAddress("10.0.0.1:1"), { host: "10.0.0.1", port: 1 });
     assert.deepEqual(parseAddress("[fe80::1%eth0]:65535"), { host: "fe80::1%eth0", port: 65535 });
     assert.equal(normalAddress(" [::1]:7238 "), "[::1]:7238");
   });
 
-  it("says what is wrong", () => {
+  it("explains why an address is invalid", () => {
     const cases: readonly (readonly [string, RegExp])[] = [
       ["localhost", /the port is missing/],
       [":7238", /the host is missing/],
@@ -34,7 +34,7 @@ describe("parseAddress", () => {
 });
 
 describe("isWildcard", () => {
-  it("knows the addresses that nobody can be reached at", () => {
+  it("is true only for the unspecified IPv4 and IPv6 addresses", () => {
     assert.deepEqual(
       ["0.0.0.0:1", "[::]:1", "[0:0:0:0:0:0:0:0]:1", "127.0.0.1:1", "[::1]:1"].map(isWildcard),
       [true, true, true, false, false],
@@ -47,20 +47,20 @@ describe("parseAddressList", () => {
     assert.deepEqual(parseAddressList("a:1, b:2,a:1,"), ["a:1", "b:2"]);
   });
 
-  it("refuses an empty list", () => {
+  it("rejects an empty list", () => {
     assert.throws(() => parseAddressList(" , "), /empty list/);
   });
 });
 
 describe("parsePeers", () => {
-  it("sorts by id, as numbers", () => {
+  it("sorts numerically by id", () => {
     assert.deepEqual(
       parsePeers("10=c:3,2=b:2,1=a:1").map(({ id }) => id),
       [1, 2, 10],
     );
   });
 
-  it("refuses what is not a list of different nodes", () => {
+  it("rejects malformed entries and duplicate ids or addresses", () => {
     assert.throws(() => parsePeers("a:1"), /does not begin with an id/);
     assert.throws(() => parsePeers("0=a:1"), /does not begin with an id/);
     assert.throws(() => parsePeers("1=a:1,1=b:1"), /the id 1 is listed twice/);

@@ -14,20 +14,20 @@ function refusal(run: () => unknown): UsageError {
 }
 
 describe("parseDuration", () => {
-  it("reads every unit", () => {
+  it("parses every unit", () => {
     assert.deepEqual(
       ["500ms", "5s", "2m", "1h", "1d", "1.5s", " 3s "].map((text) => parseDuration(text)),
       [500, 5000, 120_000, 3_600_000, 86_400_000, 1500, 3000],
     );
   });
 
-  it("asks for the unit of a bare number", () => {
+  it("suggests units for a number without one", () => {
     const { message, fix } = refusal(() => parseDuration("5"));
     assert.match(message, /the unit is missing/);
     assert.match(fix.join("\n"), /write 5ms or 5s; .*500ms/);
   });
 
-  it("refuses everything else and shows the accepted forms", () => {
+  it("rejects malformed input and shows the accepted forms", () => {
     for (const text of ["", "s", "5 years", "-5s", "1e3s", "5S"]) {
       assert.match(refusal(() => parseDuration(text)).fix.join("\n"), /500ms, 5s/);
     }
@@ -35,19 +35,19 @@ describe("parseDuration", () => {
 });
 
 describe("parseSize", () => {
-  it("reads every unit", () => {
+  it("parses every unit", () => {
     assert.deepEqual(
       ["512B", "64KiB", "16MiB", "1GiB", "1kB", "2MB"].map((text) => parseSize(text)),
       [512, 65_536, 16_777_216, 1_073_741_824, 1000, 2_000_000],
     );
   });
 
-  it("asks for the unit of a bare number", () => {
+  it("suggests units for a number without one", () => {
     assert.match(refusal(() => parseSize("64")).fix.join("\n"), /^write 64B or 64MiB; accepted/);
     assert.match(refusal(() => parseSize("5000")).fix.join("\n"), /^write 5000B, which is 4.9KiB;/);
   });
 
-  it("advises nothing that it would refuse for its steps", () => {
+  it("does not suggest a size that is not a multiple of the step", () => {
     const range = { min: 4096, step: 512 };
     assert.match(
       refusal(() => parseSize("5000", range)).fix.join("\n"),
@@ -56,7 +56,7 @@ describe("parseSize", () => {
     assert.match(refusal(() => parseSize("5120", range)).fix.join("\n"), /^write 5120B, which/);
   });
 
-  it("advises nothing that is out of range", () => {
+  it("does not suggest a size that is out of range", () => {
     const range = { min: 4096, max: 2 ** 30 };
     assert.match(refusal(() => parseSize("64", range)).fix.join("\n"), /^write 64MiB; accepted/);
     assert.match(refusal(() => parseSize("1500", range)).fix.join("\n"), /^expected 4KiB to 1GiB$/);
@@ -65,7 +65,7 @@ describe("parseSize", () => {
 });
 
 describe("formatDuration and formatSize", () => {
-  it("write what the parsers read", () => {
+  it("round-trip with the parsers", () => {
     for (const text of ["350ms", "5s", "2.5m", "3h", "2d"]) {
       assert.equal(formatDuration(parseDuration(text)), text);
     }

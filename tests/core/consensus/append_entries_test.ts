@@ -23,23 +23,23 @@ function answerTo(node: CoreNode, fields: Parameters<typeof appendEntries>[0]) {
 /** Delivers a request from node 2, expects success and returns the match index. */
 function matchOf(node: CoreNode, fields: Parameters<typeof appendEntries>[0]): number {
   const answer = answerTo(node, fields);
-  assert.ok(answer.accepted, "the request is refused");
+  assert.ok(answer.accepted, "the request was rejected");
   return answer.matchIndex;
 }
 
 describe("append_entries", () => {
-  it("rejects an older term in every role, and names its own", () => {
+  it("rejects an older term in every role and responds with its own term", () => {
     for (const node of nodesOfEveryRole()) {
       const before = [roleOf(node), node.core.leaderId];
       const armed = node.timers.get("election");
       const answer = answerTo(node, { term: 0, terms: [0] });
       assert.deepEqual([answer.accepted, answer.term], [false, 1]);
       assert.deepEqual([roleOf(node), node.core.leaderId], before);
-      assert.equal(node.timers.get("election"), armed, "a stale leader holds off no election");
+      assert.equal(node.timers.get("election"), armed, "a stale leader must not reset the timer");
     }
   });
 
-  it("rejects when prevLogTerm differs or the log is shorter, and still hears the leader", () => {
+  it("rejects a log mismatch, but records the leader and resets the election timer", () => {
     for (const [prevLogIndex, prevLogTerm] of [[1, 2], [2, 1], [3, 2]] as const) {
       const node = loneNode({ terms: [1, 2] });
       const armed = node.timers.get("election");
@@ -51,7 +51,7 @@ describe("append_entries", () => {
     }
   });
 
-  it("names the round of confirmation in every answer to its leader, and in no other", () => {
+  it("returns the highest read sequence to the current leader only", () => {
     const node = loneNode({ currentTerm: 2 });
     assert.equal(answerTo(node, { term: 2, readSequence: 7 }).readSequence, 7);
     const refused = answerTo(node, { term: 2, readSequence: 8, prevLogIndex: 5, prevLogTerm: 2 });
@@ -72,7 +72,7 @@ describe("append_entries", () => {
     assert.ok(answer.accepted && answer.matchIndex === 3);
   });
 
-  it("acknowledges every sync, not the first one only", () => {
+  it("acknowledges after every sync, not only the first", () => {
     const node = loneNode({ syncsAtOnce: false });
     node.receive(2, appendEntries({ terms: [1] }));
     node.receive(2, appendEntries({ prevLogIndex: 1, prevLogTerm: 1, terms: [1] }));
@@ -84,7 +84,7 @@ describe("append_entries", () => {
     }
   });
 
-  it("acknowledges to the leader what an earlier leader sent, once it is durable", () => {
+  it("acknowledges a previous leader's entries to the new leader once they are durable", () => {
     const node = loneNode({ syncsAtOnce: false });
     node.receive(2, appendEntries({ terms: [1] }));
     node.receive(3, appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1 }));
@@ -96,7 +96,7 @@ describe("append_entries", () => {
     assert.deepEqual([late.matchIndex, late.term], [1, 2]);
   });
 
-  it("acknowledges nothing after it stopped following", () => {
+  it("does not acknowledge a sync after it has started an election", () => {
     const node = loneNode({ syncsAtOnce: false });
     node.receive(2, appendEntries({ terms: [1] }));
     node.fire("election");
@@ -105,11 +105,11 @@ describe("append_entries", () => {
     assert.deepEqual(node.takeOutgoing(), []);
   });
 
-  it("trap 16: acknowledges what the request proved, not its own last index", () => {
+  it("trap 16: acknowledges the index that the request matched, not its last index", () => {
     const node = loneNode({ terms: [1, 1, 2, 2, 2], currentTerm: 3 });
     assert.equal(matchOf(node, { term: 3, prevLogIndex: 2, prevLogTerm: 1 }), 2);
     assert.equal(matchOf(node, { term: 3, prevLogIndex: 2, prevLogTerm: 1, terms: [2] }), 3);
-    assert.equal(node.core.lastIndex, 5, "nothing conflicts, so nothing goes");
+    assert.equal(node.core.lastIndex, 5, "no conflict, so no truncation");
   });
 
   it("trap 18, ancestor A2: a longer stale tail is neither acknowledged nor committed", () => {
@@ -118,7 +118,7 @@ describe("append_entries", () => {
     assert.equal(node.core.commitIndex, 1);
   });
 
-  it("trap 16: what one leader proved says nothing to the next", () => {
+  it("trap 16: does not carry the match index over to a new leader", () => {
     const node = loneNode({ terms: [1, 1, 1], currentTerm: 1 });
     assert.equal(matchOf(node, { prevLogIndex: 3, prevLogTerm: 1 }), 3);
     node.receive(3, appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1 }));
@@ -126,7 +126,7 @@ describe("append_entries", () => {
     assert.ok(answer.accepted && answer.matchIndex === 1);
   });
 
-  it("trap 17, ancestor A6: commits min(leaderCommit, last new entry), and never less", () => {
+  it("trap 17, ancestor A6: commit index only rises, to min(leaderCommit, last new entry)", () => {
     const node = loneNode({ terms: [1, 1, 1, 1], currentTerm: 1 });
     const commitAfter = (fields: Parameters<typeof appendEntries>[0]): number => {
       matchOf(node, fields);
@@ -139,7 +139,7 @@ describe("append_entries", () => {
     assert.equal(commitAfter({ prevLogIndex: 4, prevLogTerm: 1, leaderCommit: 0 }), 3);
   });
 
-  it("trap 19: appends what it lacks, and an old or shorter request removes nothing", () => {
+  it("trap 19: appends missing entries and never truncates for a stale or shorter request", () => {
     const node = loneNode();
     matchOf(node, { terms: [1, 1] });
     matchOf(node, { terms: [1, 1, 1, 1] });
@@ -150,7 +150,7 @@ describe("append_entries", () => {
     assert.equal(node.core.lastIndex, 4);
   });
 
-  it("trap 19: truncates from the first entry that differs, and only from there", () => {
+  it("trap 19: truncates exactly from the first conflicting entry", () => {
     for (const terms of [[1, 2, 3], [2, 3]]) {
       const kept = [1, ...terms.slice(0, -1)];
       const node = loneNode({ terms: [...kept, 2, 2], currentTerm: 3 });
@@ -160,7 +160,7 @@ describe("append_entries", () => {
     }
   });
 
-  it("trap 20: fails rather than truncate what is committed", () => {
+  it("trap 20: throws instead of truncating committed entries", () => {
     const node = loneNode({ terms: [1, 1], currentTerm: 1 });
     matchOf(node, { prevLogIndex: 2, prevLogTerm: 1, leaderCommit: 2 });
     assert.throws(
@@ -170,7 +170,7 @@ describe("append_entries", () => {
     );
   });
 
-  it("trap 25: a sync of overwritten entries acknowledges nothing of the new ones", () => {
+  it("trap 25: a sync of overwritten entries does not acknowledge their replacements", () => {
     const node = loneNode({ syncsAtOnce: false, terms: [1], currentTerm: 1 });
     node.receive(2, appendEntries({ prevLogIndex: 1, prevLogTerm: 1, terms: [1, 1] }));
     node.receive(3, appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1, terms: [2, 2] }));
@@ -184,7 +184,7 @@ describe("append_entries", () => {
     assert.equal(late.matchIndex, 3);
   });
 
-  it("trap 26: refuses entries that do not follow prevLogIndex", () => {
+  it("trap 26: throws if entries do not follow prevLogIndex or have a future term", () => {
     const node = loneNode({ terms: [1], currentTerm: 1 });
     const { entries } = appendEntries({ prevLogIndex: 2, terms: [1] });
     const broken = { ...appendEntries({ prevLogIndex: 1, prevLogTerm: 1 }), entries };
@@ -193,7 +193,7 @@ describe("append_entries", () => {
     assert.throws(() => loneNode({ terms: [1] }).receive(2, future), /later term/);
   });
 
-  it("trap 29: the hint skips every term that the leader's prevLogTerm rules out", () => {
+  it("trap 29: the rejection hint skips all terms above prevLogTerm", () => {
     const node = loneNode({ terms: [1, 1, 3, 3, 3], currentTerm: 4 });
     const answer = answerTo(node, { term: 4, prevLogIndex: 5, prevLogTerm: 2 });
     assert.ok(!answer.accepted);
@@ -201,7 +201,7 @@ describe("append_entries", () => {
     assert.equal(answer.prevLogIndex, 5);
   });
 
-  it("trap 33: truncating a configuration goes back to the one before", () => {
+  it("trap 33: reverts to the previous configuration if the latest is truncated", () => {
     const node = loneNode({ currentTerm: 1 });
     const added = { term: 1, payload: "add", configuration: configurationOf([1, 2, 3, 4]) };
     node.receive(2, appendEntries({ slice: [...entriesOfTerms([1]), added] }));
@@ -212,7 +212,7 @@ describe("append_entries", () => {
     assert.equal(node.core.status().configurationIndex, 0);
   });
 
-  it("trap 34: a configuration takes effect at its append, and again after a restart", () => {
+  it("trap 34: an uncommitted configuration is still in effect after a restart", () => {
     const node = loneNode({ currentTerm: 1 });
     const alone = { term: 1, payload: "alone", configuration: configurationOf([1]) };
     node.receive(2, appendEntries({ slice: [alone] }));
@@ -223,7 +223,7 @@ describe("append_entries", () => {
     assert.equal(node.core.isLeader, true, "it is the only voter");
   });
 
-  it("two leaders of one term are a defect that stops the node", () => {
+  it("throws if it detects two leaders in one term", () => {
     const follower = loneNode();
     follower.receive(2, appendEntries());
     assert.throws(() => follower.receive(3, appendEntries()), /two leaders in term 1: 2 and 3/);
@@ -231,7 +231,7 @@ describe("append_entries", () => {
     assert.throws(() => leader.receive(2, appendEntries()), /two leaders in term 1: 1 and 2/);
   });
 
-  it("trap 4: the record of effects puts the hard state before the entries of its term", () => {
+  it("trap 4: persists a new term before the entries of that term", () => {
     const node = loneNode();
     node.step({ type: "message", from: 2, message: appendEntries({ term: 4, terms: [4] }) });
     node.crash({ point: "hardState" });
@@ -244,7 +244,7 @@ describe("append_entries", () => {
     assert.equal(node.storage.entries.length, 1);
   });
 
-  it("a crash loses what was not synced, and the leader sends it again", () => {
+  it("the leader resends unsynced entries that a follower lost in a crash", () => {
     const cluster = new CoreCluster({ nodes: 3, syncsAtOnce: false });
     cluster.elect(1);
     cluster.propose(1, "a", "b", "c");

@@ -97,7 +97,7 @@ describe("a leadership transfer", () => {
     });
   }
 
-  it("by a leader that is removed prefers a voter that is not behind", () => {
+  it("prefers a voter that is not behind if the leader is removed", () => {
     const cluster = clusterWith([2]);
     change(cluster, ["remove", 1]);
     assert.deepEqual(leaders(cluster), [3]);
@@ -105,7 +105,7 @@ describe("a leadership transfer", () => {
 });
 
 describe("a leader that is behind", () => {
-  it("hands over to a current voter if it was behind when it was elected", () => {
+  it("transfers leadership to a caught-up voter if it was already behind when elected", () => {
     const cluster = clusterWith([1, 2, 3]);
     transfer(cluster, 2);
     passElectionTimeout(cluster, 2);

@@ -23,7 +23,7 @@ const PLAIN = [undefined, "Object", "Array"];
 const copyOf = (value: unknown) => JSON.parse(JSON.stringify(value));
 
 describe("Consensus.checkpoint", () => {
-  it("has every private field of the core's classes", () => {
+  it("stores every private field of the core's classes", () => {
     const files = readdirSync(FOLDER).filter((name) =>
       name.endsWith(".ts") && name !== "tracing.ts"
     );
@@ -65,7 +65,7 @@ describe("Consensus.checkpoint", () => {
     assert.deepEqual(markers.filter((marker) => !stored.includes(marker)), []);
   });
 
-  it("is plain data: JSON would empty a map or a set", () => {
+  it("contains only plain data, because JSON drops the contents of maps and sets", () => {
     JSON.stringify(loneLeader().core.checkpoint(), (name, value) => {
       const maker = typeof value === "object" ? value?.constructor.name : undefined;
       assert.ok(PLAIN.includes(maker), `${name} is a ${maker}`);
@@ -75,14 +75,14 @@ describe("Consensus.checkpoint", () => {
 });
 
 describe("Consensus.resume", () => {
-  it("gives a core that knows the same", () => {
+  it("restores the same state and status", () => {
     const { core } = loneLeader({ terms: [1, 1, 2] });
     const resumed = Consensus.resume(copyOf(core.checkpoint()));
     assert.deepEqual(copyOf(resumed.checkpoint()), copyOf(core.checkpoint()));
     assert.deepEqual(resumed.status(), core.status());
   });
 
-  it("takes the checkpoint of a core with other fields", () => {
+  it("accepts a checkpoint with missing or unknown fields", () => {
     const checkpoint = copyOf(loneLeader().core.checkpoint());
     delete checkpoint.fields.waitHeartbeats;
     Object.assign(checkpoint.fields, { gone: 7, mayCampaign: false });

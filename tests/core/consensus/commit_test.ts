@@ -6,7 +6,7 @@ import { acknowledgeAll, loneLeader, loneNode } from "../../kit/core_lone_node.t
 import { accepted, appendEntries } from "../../kit/core_messages.ts";
 
 describe("commit", () => {
-  it("commits what a quorum holds durably", () => {
+  it("commits entries that are durable on a quorum", () => {
     const node = loneLeader({ voters: [1, 2, 3, 4, 5] });
     node.run(proposalOf(["a"]));
     node.receive(2, accepted({ matchIndex: 2 }));
@@ -18,15 +18,15 @@ describe("commit", () => {
     assert.equal(node.appliedIndex, 2);
   });
 
-  it("trap 1: an entry of an older term is not committed by counting", () => {
+  it("trap 1: does not commit an entry of an older term by counting replicas", () => {
     const node = loneLeader({ terms: [1, 2], voters: [1, 2, 3] });
     for (const from of [2, 3]) node.receive(from, accepted({ term: 3, matchIndex: 2 }));
-    assert.equal(node.core.commitIndex, 0, "everybody holds entry 2, and that is not enough");
+    assert.equal(node.core.commitIndex, 0, "entry 2 on all nodes is not enough");
     node.receive(2, accepted({ term: 3, matchIndex: 3 }));
     assert.equal(node.core.commitIndex, 3);
   });
 
-  it("ancestor A1: Figure 8 overwrites an entry that only looked committed", () => {
+  it("ancestor A1: Figure 8: an old-term entry on a majority can still be overwritten", () => {
     // (a), (b): S1 led term 2 and replicated entry 2 to S2. S5 led term 3 and has its own entry 2.
     const logs = { 1: [1, 2], 2: [1, 2], 3: [1], 4: [1], 5: [1, 3] };
     const cluster = new CoreCluster({ nodes: 5, logs });
@@ -54,7 +54,7 @@ describe("commit", () => {
     cluster.drop();
     cluster.node(5).fire("election");
     cluster.stabilize();
-    assert.equal(cluster.node(5).core.term, 4, "its first attempt teaches it the term");
+    assert.equal(cluster.node(5).core.term, 4, "its first attempt updates its term");
     cluster.elect(5);
     assert.deepEqual([2, 3, 4, 5].map((id) => cluster.node(id).terms[1]), [3, 3, 3, 3]);
     cluster.heal();
@@ -70,15 +70,15 @@ describe("commit", () => {
     assert.deepEqual(node.log[3], { term: 2, payload: "noop@2", isNoop: true });
   });
 
-  it("trap 24: a leader counts itself after its own sync", () => {
+  it("trap 24: a leader counts itself only after its own sync", () => {
     const node = loneLeader({ syncsAtOnce: false });
     node.receive(2, accepted({ matchIndex: 1 }));
-    assert.equal(node.core.commitIndex, 0, "one of three holds it durably");
+    assert.equal(node.core.commitIndex, 0, "durable on only one of three");
     node.sync();
     assert.equal(node.core.commitIndex, 1);
   });
 
-  it("trap 24: a leader commits what others hold, and applies it after its sync", () => {
+  it("trap 24: a leader can commit before its own sync, but applies only after it", () => {
     const node = loneLeader({ syncsAtOnce: false });
     for (const from of [2, 3]) node.receive(from, accepted({ matchIndex: 1 }));
     assert.equal(node.core.commitIndex, 1);
@@ -97,7 +97,7 @@ describe("commit", () => {
     assert.equal(node.core.status().durableIndex, 2);
   });
 
-  it("a follower applies what is committed once it is durable there", () => {
+  it("a follower applies committed entries only after its own sync", () => {
     const node = loneNode({ syncsAtOnce: false });
     node.receive(2, appendEntries({ terms: [1, 1], leaderCommit: 2 }));
     assert.equal(node.core.commitIndex, 2);
@@ -106,7 +106,7 @@ describe("commit", () => {
     assert.equal(node.appliedIndex, 2);
   });
 
-  it("trap 12: learners are sent everything and counted never", () => {
+  it("trap 12: learners receive entries but do not count towards the quorum", () => {
     const configuration = configurationOf([1, 2, 3], { learners: [4, 5] });
     const node = loneLeader({ configuration });
     assert.deepEqual(node.core.status().followers.map(({ id }) => id), [2, 3, 4, 5]);
@@ -116,7 +116,7 @@ describe("commit", () => {
     assert.equal(node.core.commitIndex, 1);
   });
 
-  it("trap 22: the median of match indexes is taken by number", () => {
+  it("trap 22: sorts match indexes numerically to find the median", () => {
     const node = loneLeader({ voters: [1, 2, 3, 4, 5] });
     for (let count = 0; count < 11; count += 1) node.run(proposalOf(Array(10).fill("a")));
     for (const [from, matchIndex] of [[2, 9], [3, 100], [4, 10], [5, 2]] as const) {

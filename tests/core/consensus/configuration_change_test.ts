@@ -143,7 +143,7 @@ describe("planChange", () => {
   }
 
   for (const [current, text, want] of refusals) {
-    it(`refuses ${text} of ${show(current)}`, () => {
+    it(`rejects ${text} for ${show(current)}`, () => {
       assert.match(plan(current, text.split(",")), want);
     });
   }
@@ -152,19 +152,19 @@ describe("planChange", () => {
     assert.match(plan(voters123, []), /^invalid: .*at least one/);
   });
 
-  it("a change of voters that would lose the quorum is refused with the numbers", () => {
+  it("rejects a change that would lose the quorum and reports the voter counts", () => {
     assert.equal(
       plan(voters123, ["remove 1"], facts({ down: [3] })),
       "refused: Cannot change the voters because the quorum would be lost: after the change, " +
         "1 of 2 voters would be reachable, and 2 are needed; unreachable: node 3",
     );
-    assert.equal(plan(voters123, ["remove 3"], facts({ down: [3] })), "1 2 |", "the one down");
+    assert.equal(plan(voters123, ["remove 3"], facts({ down: [3] })), "1 2 |", "node 3 is down");
     const five = configurationOf([1, 2, 3, 4, 5]);
     assert.equal(plan(five, ["remove 1"], facts({ down: [5] })), "2 3 4 5 |");
     assert.match(plan(five, ["remove 1"], facts({ down: [4, 5] })), /2 of 4 voters/);
   });
 
-  it("who was asked just now and may still answer is waited for, if that can help", () => {
+  it("waits for a member that was just contacted if its response could allow the change", () => {
     const asked = (...ids: NodeId[]) => ({ isAwaited: (id: NodeId) => ids.includes(id) });
     assert.equal(
       plan(voters123, ["demote 1"], { ...facts({ down: [3] }), ...asked(3) }),
@@ -192,20 +192,20 @@ describe("planChange", () => {
         ...given,
       });
 
-    it("takes the vote of what was lost away, and is to give it back", () => {
+    it("demotes the member and schedules its promotion", () => {
       const { target } = ask(voters123, {});
       assert.equal(show(target!), "1 2 | 3+");
       assert.deepEqual(target!.learners, [{ id: 3, address, instanceId: "fresh" }]);
     });
 
-    it("leaves a learner that it was, and changes nothing when it is asked again", () => {
+    it("keeps a learner as a learner, and is idempotent", () => {
       const learner = configurationOf([1, 2], { learners: [3] });
       assert.equal(show(ask(learner, {}).target!), "1 2 | 3");
       const { target } = ask(voters123, {}, known);
       assert.equal(show(target!), "1 2 3 |");
     });
 
-    it("takes a place that was reserved after a removal, as an empty directory does", () => {
+    it("fills a member slot that was reserved after a removal", () => {
       const members = configurationOf([1, 2], { learners: [3] });
       const free = { ...member!, instanceId: "" };
       const reserved = { ...members, learners: [free], promotions: [3] };
@@ -216,32 +216,32 @@ describe("planChange", () => {
       assert.match(ask(voting, {}).refusal!.message, /another data directory \(none, /);
     });
 
-    it("is refused for another directory than the one that is known", () => {
+    it("is rejected if it replaces a data directory other than the registered one", () => {
       const { refusal } = ask(voters123, { replaces: ["older"] });
       assert.match(refusal!.message, /with another data directory .* replaces older/);
     });
 
-    it("is refused while the one that is known answers", () => {
+    it("is rejected while the registered data directory is still reachable", () => {
       assert.equal(ask(voters123, { isUp: () => true }).refusal!.reason, "in_progress");
     });
 
-    it("is refused where the others are no majority of the voters, the lost one among them", () => {
+    it("is rejected unless the other reachable voters are a majority of all voters", () => {
       const { refusal } = ask(voters123, { isUp: (id) => id === 1 });
       assert.match(refusal!.message, /1 of 3 voters is reachable, and 2 are needed/);
-      assert.equal(refusal!.reason, "in_progress", "the other one may come up");
+      assert.equal(refusal!.reason, "in_progress", "node 2 may still come up");
       const two = configurationOf([2, 3]);
-      assert.equal(ask(two, {}).refusal!.reason, "refused", "nobody else can come up");
+      assert.equal(ask(two, {}).refusal!.reason, "refused", "there is no third voter");
     });
   });
 
-  it("who gets another address counts as down until it is reached there", () => {
+  it("counts a member as down until it is reachable at its new address", () => {
     const set = (current: Configuration, id: NodeId, given: ChangeFacts) => {
       const change = memberChange({ action: "setAddress", id, address: "other:1" });
       return planChange(current, [change], given).refusal;
     };
     assert.equal(set(voters123, 3, allUp), null, "the two others are a quorum");
-    assert.equal(set(learners45, 4, facts({ down: [2] })), null, "a learner costs no quorum");
-    assert.equal(set(configurationOf([1]), 1, allUp), null, "nobody has to reach a single voter");
+    assert.equal(set(learners45, 4, facts({ down: [2] })), null, "a learner has no vote");
+    assert.equal(set(configurationOf([1]), 1, allUp), null, "a single voter is its own quorum");
     const refusal = set(voters123, 3, facts({ down: [2] }));
     assert.equal(
       refusal?.message,
@@ -258,26 +258,26 @@ describe("planChange", () => {
     assert.equal(planChange(voters123, [same], facts({ down: [2] })).refusal, null, "no change");
   });
 
-  it("--force skips the protection of the quorum, and nothing else", () => {
+  it("--force skips only the quorum check", () => {
     const forced = { ...facts({ down: [2, 3], behind: [4] }), force: true };
     assert.equal(plan(voters123, ["remove 1"], forced), "2 3 |");
     assert.match(plan(voters123, ["remove 9"], forced), /^not_found/);
     assert.match(plan(configurationOf([1]), ["remove 1"], forced), /^refused: .*last voter/);
   });
 
-  it("changes that leave the voters as they are need no quorum of those who are up", () => {
+  it("skips the quorum check if the voters do not change", () => {
     const down = facts({ down: [2, 3] });
     assert.equal(plan(voters123, ["add 4"], down), "1 2 3 | 4+");
     assert.equal(plan(learners45, ["remove 4"], down), "1 2 3 | 5");
   });
 
-  it("a learner that is behind is promoted later, and never in place of a voter that goes", () => {
+  it("defers promoting a lagging learner, and rejects it as a voter's replacement", () => {
     const behind = facts({ behind: [4] });
     assert.equal(plan(learners45, ["promote 4"], behind), "1 2 3 | 4+ 5");
     assert.match(plan(learners45, ["promote 4", "remove 1"], behind), /4 has not caught up$/);
   });
 
-  it("trap 14: a known id with another data directory is refused, with the way out", () => {
+  it("trap 14: rejects a known id with another data directory and suggests a fix", () => {
     const change = memberChange({ action: "add", id: 2, instanceId: "f".repeat(32) });
     const { refusal } = planChange(voters123, [change], allUp);
     assert.equal(refusal?.reason, "refused");
@@ -286,16 +286,16 @@ describe("planChange", () => {
     assert.match(refusal!.fix!.map(cliText).join("\n"), /^[^\n]*raft start --id 4 [^\n]*$/);
   });
 
-  it("a member that joins binds its data directory and its address, and keeps its part", () => {
+  it("a join into a reserved slot records the data directory and address, and keeps the role", () => {
     const pending = { ...membersOf([4])[0]!, instanceId: "" };
     const current: Configuration = { ...voters123, learners: [pending] };
     const change = memberChange({ action: "add", id: 4, address: "other:1" });
     const { target } = planChange(current, [change], allUp);
     assert.deepEqual(target?.learners, [{ ...membersOf([4])[0]!, address: "other:1" }]);
-    assert.deepEqual(target?.promotions, [], "who was added as a learner stays one");
+    assert.deepEqual(target?.promotions, [], "a learner must stay a learner");
   });
 
-  it("one that was taken in and removed since is not added again, but takes a place", () => {
+  it("rejects a repeated join of a removed node unless a slot is reserved for it", () => {
     const again = { ...allUp, joinIndex: 7 };
     assert.match(
       plan(voters123, ["add 4"], again),
@@ -307,14 +307,14 @@ describe("planChange", () => {
     assert.deepEqual(target?.learners, membersOf([4]));
   });
 
-  it("trap 14: a voter whose data directory is not known can be bound to none", () => {
+  it("trap 14: rejects a join as a voter whose data directory is unknown", () => {
     const voters = voters123.voters.map((member) => ({ ...member, instanceId: "" }));
     const change = memberChange({ action: "add", id: 3 });
     const { refusal } = planChange({ ...voters123, voters }, [change], allUp);
     assert.match(refusal!.message, /another data directory \(unknown\)/);
   });
 
-  it("adding the same member at the same address once more changes nothing", () => {
+  it("adding an existing member is a no-op at the same address and an error at another", () => {
     const again = memberChange({ action: "add", id: 2, instanceId: "" });
     assert.deepEqual(planChange(voters123, [again], allUp).target, voters123);
     const elsewhere = { ...again, address: "other:1" };
@@ -323,7 +323,7 @@ describe("planChange", () => {
     assert.match(cliText(refusal!.fix![0]!), /raft member set 2 --address other:1/);
   });
 
-  it("an address is one, and nobody else's", () => {
+  it("rejects a malformed address or another member's address", () => {
     const set = (address: string) =>
       planChange(voters123, [memberChange({ action: "setAddress", id: 2, address })], allUp);
     assert.equal(set("other:1").target!.voters[1]!.address, "other:1");
@@ -334,7 +334,7 @@ describe("planChange", () => {
     );
   });
 
-  it("the count of members is bounded", () => {
+  it("limits the number of members", () => {
     const ids = Array.from({ length: MEMBERS_MAX }, (_, i) => i + 1);
     const full = configurationOf([1], { learners: ids.slice(1) });
     assert.match(plan(full, ["add 99"]), /Cannot have 65 members: the limit is 64/);
@@ -348,15 +348,15 @@ describe("planChange", () => {
     const listed = (texts: readonly string[], given = allUp) =>
       planChange(drained, changes(...texts), given).target!.drained;
 
-    it("are listed from format 2 on, and learners like others before", () => {
+    it("are listed from format 2 on, and are plain learners in older formats", () => {
       assert.deepEqual(drained.drained, [2]);
       const earlier = planChange(voters123, changes("demote 2"), drain).target!;
       assert.deepEqual([earlier.drained, show(earlier)], [[], "1 3 | 2"]);
-      assert.deepEqual(listed(["demote 4"], drain), [2], "a read replica has no vote to get back");
-      assert.deepEqual(listed(["demote 2"], drain), [2], "the same once more");
+      assert.deepEqual(listed(["demote 4"], drain), [2], "a read replica has no vote to restore");
+      assert.deepEqual(listed(["demote 2"], drain), [2], "draining twice");
     });
 
-    it("are off the list once they are promoted, demoted for good, removed or back anew", () => {
+    it("leave the list when they are promoted, permanently demoted, removed or rejoin", () => {
       for (const action of ["promote", "demote", "remove"]) {
         assert.deepEqual(listed([`${action} 2`]), [], action);
       }
@@ -369,7 +369,7 @@ describe("planChange", () => {
     });
   });
 
-  it("who joins and cannot read the format of the log is refused", () => {
+  it("rejects a joining node that does not support the log format", () => {
     const later = { ...voters123, format: 2 };
     const join = (joinerFormatMax: number) => plan(later, ["add 4"], { ...allUp, joinerFormatMax });
     assert.match(
@@ -393,13 +393,13 @@ describe("planChange with a witness", () => {
     return outcome(pair, [change], { ...facts({ down: [id] }), replaces: [instanceId], isWitness });
   }
 
-  it("takes it in without a vote, and not among those to be promoted", () => {
+  it("adds the witness as a learner and does not schedule its promotion", () => {
     const { target } = planChange(without, changes("addWitness 9"), allUp);
     assert.deepEqual([show(target!), target!.witness], ["1 2 | 9", 9]);
     assert.equal(outcome(target!, changes("addWitness 9"), facts({ behind: [9] })), "1 2 | 9");
   });
 
-  it("gives it a vote exactly while the voting servers are even", () => {
+  it("gives the witness a vote only if the number of voting servers is even", () => {
     assert.equal(outcome(single, changes("promote 2")), "1 2 9 |");
     assert.equal(outcome(pair, changes("remove 2")), "1 | 9");
     assert.equal(outcome(pair, changes("demote 2")), "1 | 2 9");
@@ -409,29 +409,29 @@ describe("planChange with a witness", () => {
     assert.equal(outcome(four, changes("remove 3", "remove 4")), "1 2 9 |");
   });
 
-  it("gives none to one that is not ready, and takes none from one that is down", () => {
+  it("does not promote a lagging witness or demote an unreachable one", () => {
     assert.equal(outcome(three, changes("remove 3"), facts({ behind: [9] })), "1 2 | 9");
     assert.equal(outcome(pair, changes("addLearner 3"), facts({ down: [9] })), "1 2 9 | 3");
   });
 
-  it("knows one that is removed as the witness while it is an old voter", () => {
+  it("keeps a removed witness marked as the witness during joint consensus", () => {
     const { target } = planChange(pair, changes("remove 9"), allUp);
     const joint = jointOf(pair, target!);
     assert.equal(joint.witness, 9);
     assert.deepEqual(withoutJoint(joint), without);
   });
 
-  it("leaves the vote to one of two servers that is drained, and takes that of one of four", () => {
+  it("draining removes a server's vote if there are four servers, but not if there are two", () => {
     assert.equal(outcome(pair, changes("demote 2"), { isDrain: true }), "1 2 9 |");
     assert.equal(outcome(four, changes("demote 4"), { isDrain: true }), "1 2 3 | 4 9");
   });
 
-  it("takes the vote of who rejoins, and with that of a server its own", () => {
+  it("a rejoin demotes the member, and a server's rejoin also demotes the witness", () => {
     assert.equal(rejoin(9, true), "1 2 | 9");
     assert.equal(rejoin(2, false), "1 | 2+ 9");
   });
 
-  it("refuses to promote or demote it", () => {
+  it("rejects promoting or demoting the witness", () => {
     assert.match(
       outcome(three, changes("promote 9")),
       /^invalid: Cannot promote node 9 as it is the/,
@@ -439,7 +439,7 @@ describe("planChange with a witness", () => {
     assert.match(outcome(pair, changes("demote 9")), /^invalid: Cannot demote node 9 as it is the/);
   });
 
-  it("refuses to make a server of it, or a witness of a server", () => {
+  it("rejects turning the witness into a server or a server into a witness", () => {
     const toServer = /^refused: Cannot make node 9 a server as it is the witness: remove it first/;
     const toWitness = /^refused: Cannot make node 2 a witness as it is a server: remove it first/;
     assert.match(outcome(pair, changes("add 9")), toServer);
@@ -449,7 +449,7 @@ describe("planChange with a witness", () => {
     assert.match(rejoin(2, true), toWitness);
   });
 
-  it("refuses a second one, also in the change that adds or removes the first", () => {
+  it("rejects a second witness, even in the change that adds or removes the first", () => {
     const second =
       /^refused: Cannot add node 8 as a witness because node 9 is already the witness: remove it first$/;
     assert.match(outcome(pair, changes("addWitness 8")), second);
@@ -457,7 +457,7 @@ describe("planChange with a witness", () => {
     assert.match(outcome(without, changes("addWitness 9", "addWitness 8")), second);
   });
 
-  it("refuses one before its format, and says for whom that waits", () => {
+  it("rejects a witness if the format is too old, and names the blocking node", () => {
     assert.equal(
       outcome(voters123, changes("addWitness 9"), {
         formatWaits: [{ id: 2, cause: "older_release" }],
@@ -467,11 +467,11 @@ describe("planChange with a witness", () => {
     );
   });
 
-  it("refuses one that was removed since it was taken in", () => {
+  it("rejects a repeated join of a removed witness", () => {
     assert.match(outcome(without, changes("addWitness 9"), { joinIndex: 5 }), /^not_found: /);
   });
 
-  it("refuses to leave it without a server, also by force", () => {
+  it("rejects removing the last server, even with force", () => {
     assert.match(
       outcome(pair, changes("remove 1", "remove 2"), { force: true }),
       /^refused: Cannot remove or demote the last voter/,
@@ -497,10 +497,10 @@ function after(
   return withoutJoint(jointOf(current, target ?? assert.fail(refusal.message)));
 }
 
-describe("planChange for a data directory that asks for any id", () => {
+describe("planChange with automatic id assignment", () => {
   const four = after(latest, [asking(1)]);
 
-  it("gives the next one, to the kind of member that it asks to be", () => {
+  it("assigns the next id and the requested role", () => {
     assert.deepEqual([show(four), four.spares, four.lastId], ["1 2 3 | 4", [4], undefined]);
     const as = (action: MemberAction) => after(latest, [asking(1, { action })]);
     assert.equal(show(as("add")), "1 2 3 | 4+");
@@ -508,20 +508,20 @@ describe("planChange for a data directory that asks for any id", () => {
     assert.equal(as("addWitness").witness, 4);
   });
 
-  it("gives who asks again the same, also from another address", () => {
+  it("assigns the same id on a retry, even from another address", () => {
     assert.deepEqual(after(four, [asking(1)], facts({ down: [4] })), four);
     const moved = after(four, [asking(1, { address: "other:1" })], facts({ down: [4] }));
     assert.deepEqual(moved.learners, [{ ...four.learners[0]!, address: "other:1" }]);
   });
 
-  it("refuses a copy of a directory that runs with its id", () => {
+  it("rejects a copy of a running member's data directory", () => {
     assert.match(
       outcome(four, [asking(1, { address: "other:1" })]),
       /^refused: .* to a copy of the data directory of node 4, which runs at new1:1$/,
     );
   });
 
-  it("remembers the highest when its member leaves, and until a higher one is given", () => {
+  it("records the highest id after its member leaves, until a higher id is used", () => {
     const left = after(four, changes("remove 4"));
     assert.deepEqual([left.lastId, left.spares], [4, undefined]);
     assert.equal(after(left, changes("remove 3")).lastId, 4);
@@ -530,14 +530,14 @@ describe("planChange for a data directory that asks for any id", () => {
     assert.equal(show(after(after(left, changes("add 9")), [asking(2)])), "1 2 3 | 9+ 10");
   });
 
-  it("remembers it in both entries of a change of voters, and when the leader moves votes", () => {
+  it("keeps the highest id through joint consensus, demotion and promotion", () => {
     const { target } = planChange(latest, changes("remove 3"), allUp);
     assert.equal(jointOf(latest, target!).lastId, 3);
     const left = withoutVotes(withoutJoint(jointOf(latest, target!)), [2]);
     assert.deepEqual([left.lastId, withPromoted(left, [2]).lastId], [3, 3]);
   });
 
-  it("remembers nothing before its format, gives none, and says for whom that waits", () => {
+  it("records and assigns no ids if the format is too old, and names the blocking node", () => {
     const earlier = { ...latest, format: SPARE_FORMAT - 1 };
     assert.equal(after(earlier, changes("remove 3")).lastId, undefined);
     assert.equal(
@@ -548,7 +548,7 @@ describe("planChange for a data directory that asks for any id", () => {
     assert.match(outcome(earlier, changes("addSpare 4")), /^in_progress: Cannot add a spare /);
   });
 
-  it("gives the largest integer, and refuses beyond it", () => {
+  it("assigns ids up to the largest safe integer", () => {
     const last = after({ ...latest, lastId: INTEGER_MAX - 1 }, [asking(1)]);
     assert.deepEqual(last.spares, [INTEGER_MAX]);
     assert.deepEqual(after(last, [asking(1)], facts({ down: [INTEGER_MAX] })), last);
@@ -558,7 +558,7 @@ describe("planChange for a data directory that asks for any id", () => {
     );
   });
 
-  it("is invalid without a directory, for another action, and beside another change", () => {
+  it("is invalid without a data directory, for other actions, or with a second change", () => {
     const wrong = [
       [asking(1, { instanceId: "" })],
       [asking(1, { action: "remove" })],
@@ -571,7 +571,7 @@ describe("planChange for a data directory that asks for any id", () => {
     }
   });
 
-  it("property: none is given twice, whatever else is changed, and all can be stored", () => {
+  it("property: never assigns an id twice, and every configuration can be encoded", () => {
     const action = fc.constantFrom<MemberAction>(
       ...["addSpare", "addSpare", "add", "addLearner", "remove", "remove"] as const,
       ...["promote", "demote", "suspend"] as const,
@@ -611,18 +611,18 @@ describe("planChange for a data directory that asks for any id", () => {
 describe("planChange with spares", () => {
   const spares = after(latest, changes("addSpare 5", "addSpare 4", "addLearner 6"));
 
-  it("lists them in ascending order, and gives them no vote by itself", () => {
+  it("lists spares in ascending order and does not schedule their promotion", () => {
     assert.deepEqual([show(spares), spares.spares], ["1 2 3 | 4 5 6", [4, 5]]);
   });
 
-  it("has one take the place of a voter in one change, if it has caught up", () => {
+  it("replaces a voter with a spare in one change if the spare has caught up", () => {
     const swap = changes("promote 4", "remove 3");
     const replaced = after(spares, swap, facts({ down: [3] }));
     assert.deepEqual([show(replaced), replaced.spares], ["1 2 4 | 5 6", [5]]);
     assert.match(outcome(spares, swap, facts({ behind: [4] })), /4 has not caught up$/);
   });
 
-  it("takes off the list whom a person promotes, demotes or removes", () => {
+  it("drops a spare from the list if an operator promotes, demotes or removes it", () => {
     for (const given of [{}, facts({ behind: [4] })]) {
       for (const action of ["promote", "demote", "remove"]) {
         assert.deepEqual(after(spares, changes(`${action} 4`), given).spares, [5], action);
@@ -630,7 +630,7 @@ describe("planChange with spares", () => {
     }
   });
 
-  it("keeps one that is drained, and gives it no vote when that ends", () => {
+  it("a drained spare stays a spare, also after the drain ends", () => {
     const drained = after(spares, changes("demote 4"), { isDrain: true });
     assert.deepEqual(drained, { ...spares, drained: [4] });
     assert.deepEqual(after(drained, changes("promote 4"), { isDrain: true }), spares);
@@ -643,7 +643,7 @@ describe("planChange with spares", () => {
     assert.deepEqual([show(back), back.spares, back.drained], ["1 2 3 | 4 5 6", [4, 5], []]);
   });
 
-  it("keeps one that moves or rejoins, and makes none of a member", () => {
+  it("a spare that moves or rejoins stays a spare, and existing members do not become spares", () => {
     const { address, instanceId } = membersOf([4])[0]!;
     const kept: MemberChange[] = [
       { action: "setAddress", id: 4, address: "other:1", instanceId: "" },
@@ -657,19 +657,19 @@ describe("planChange with spares", () => {
   });
 });
 
-describe("planChange for a member that gives up its vote", () => {
+describe("planChange for a member that suspends its vote", () => {
   const suspend = (id: NodeId): MemberChange[] => [{ ...membersOf([id])[0]!, action: "suspend" }];
   const five = configurationOf([1, 2, 3, 4, 5]);
   const pair = configurationWithWitness([1, 2], 9);
 
-  it("takes it until it has caught up, and changes nothing when it is asked again", () => {
+  it("demotes the member until it has caught up, and is idempotent", () => {
     const target = after(voters123, suspend(3), facts({ down: [3] }));
     assert.equal(show(target), "1 2 | 3+");
     assert.deepEqual(after(target, suspend(3), facts({ down: [3] })), target);
     assert.deepEqual(after(learners45, suspend(4), facts({ down: [4] })), learners45);
   });
 
-  it("is for its own data directory alone", () => {
+  it("rejects a request that does not match the member's data directory", () => {
     const down = facts({ down: [3] });
     const [own] = suspend(3);
     assert.match(outcome(voters123, [{ ...own!, instanceId: "f" }], down), /^refused: .*another/);
@@ -678,7 +678,7 @@ describe("planChange for a member that gives up its vote", () => {
     assert.match(outcome(voters123, suspend(4)), /^not_found: /);
   });
 
-  it("is for whoever names its address, who may then take its id without a vote", () => {
+  it("accepts the member's address as identification, then allows a rejoin as a learner", () => {
     const down = facts({ down: [3] });
     const unknown = { ...suspend(3)[0]!, instanceId: "" };
     assert.match(outcome(voters123, [{ ...unknown, address: "other:1" }], down), /^invalid: /);
@@ -688,7 +688,7 @@ describe("planChange for a member that gives up its vote", () => {
     assert.equal(outcome(after(voters123, [unknown], down), rejoin, any), "1 2 | 3+");
   });
 
-  it("waits while the leader could give it a vote for what it has said before", () => {
+  it("waits while a recent response could make the leader promote the member again", () => {
     const waits =
       /^in_progress: Cannot suspend the vote of node \d for a repair because it responded recently$/;
     assert.match(outcome(voters123, suspend(3)), waits);
@@ -697,7 +697,7 @@ describe("planChange for a member that gives up its vote", () => {
     assert.match(outcome(pair, suspend(9), { isUp: (id) => id !== 9 }), waits);
   });
 
-  it("lets one at a time do so, and waits for no place that is only reserved", () => {
+  it("suspends one member at a time, but does not wait for a reserved slot", () => {
     const down = facts({ down: [4, 5] });
     assert.equal(
       outcome(after(five, suspend(5), down), suspend(4), down),
@@ -707,7 +707,7 @@ describe("planChange for a member that gives up its vote", () => {
     assert.equal(outcome(reserved, suspend(4), down), "1 2 3 5 | 4+ 6+");
   });
 
-  it("waits for a majority of the voters without it, where there can be one", () => {
+  it("waits for a quorum of the other voters, and rejects if none is possible", () => {
     assert.match(
       outcome(voters123, suspend(3), facts({ down: [2, 3] })),
       /^in_progress: Cannot let node 3 rejoin because the other voters have no quorum/,
@@ -718,7 +718,7 @@ describe("planChange for a member that gives up its vote", () => {
     );
   });
 
-  it("settles the vote of a witness as a rejoin does", () => {
+  it("adjusts the witness's vote in the same way as a rejoin", () => {
     assert.equal(outcome(pair, suspend(9), facts({ down: [9] })), "1 2 | 9");
     assert.equal(outcome(pair, suspend(2), facts({ down: [2] })), "1 | 2+ 9");
     const three = configurationWithWitness([1, 2, 3], 9);
@@ -726,12 +726,12 @@ describe("planChange for a member that gives up its vote", () => {
   });
 });
 
-describe("planChange for the address of another member", () => {
+describe("planChange with an address that another member uses", () => {
   const address = "node3:7000";
   const taken = /^refused: Nodes \d and 3 cannot|^refused: Nodes 3 and \d cannot/;
   const move = [memberChange({ action: "setAddress", id: 2, address })];
 
-  it("refuses whoever was given its id by a person, even if that member is down", () => {
+  it("rejects a node with an explicit id, even if the other member is down", () => {
     const given = { ...facts({ down: [3] }), force: true };
     for (const action of ["add", "addLearner", "addSpare", "addWitness"] as const) {
       assert.match(outcome(latest, [memberChange({ action, id: 4, address })], given), taken);
@@ -745,7 +745,7 @@ describe("planChange for the address of another member", () => {
     );
   });
 
-  it("lets one that asks for any id inherit it once that member is down", () => {
+  it("lets a node with an automatic id take the address once the other member is down", () => {
     const heir = [asking(1, { address })];
     assert.match(
       outcome(latest, heir),
@@ -753,11 +753,11 @@ describe("planChange for the address of another member", () => {
     );
     const down = facts({ down: [3] });
     const shared = after(latest, heir, down);
-    assert.equal(outcome(shared, changes("add 5"), down), "1 2 3 | 4 5+", "other changes go on");
+    assert.equal(outcome(shared, changes("add 5"), down), "1 2 3 | 4 5+", "not blocked");
     assert.equal(outcome(shared, changes("promote 4", "remove 3"), down), "1 2 4 |");
   });
 
-  it("lets members swap theirs where they are found by a name, from its format on", () => {
+  it("lets members swap addresses if they use discovery and the format supports it", () => {
     const given = { isReached: () => true, isFound: true };
     assert.equal(after(latest, move, given).voters[1]!.address, address);
     assert.match(outcome(latest, move, { isFound: true }), taken);

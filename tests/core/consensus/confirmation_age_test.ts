@@ -25,18 +25,18 @@ function toldTo(node: CoreNode, to: number): number[] {
   });
 }
 
-describe("confirmation of the age of a state", () => {
-  it("proves a token by a quorum's answers to a round that started after it was heard", () => {
+describe("confirmation of age tokens", () => {
+  it("proves a token once a quorum acknowledges a round that started after it arrived", () => {
     const node = leader();
     answer(node, 2, 0, 71);
     assert.deepEqual(toldTo(node, 2), [0], "round 1 starts");
     answer(node, 3, 0);
-    assert.deepEqual(toldTo(node, 2), [0], "an answer to what was sent before proves nothing");
+    assert.deepEqual(toldTo(node, 2), [0], "a response to an older round proves nothing");
     answer(node, 3, 1);
     assert.deepEqual(toldTo(node, 2), [71]);
   });
 
-  it("does not prove a token by the round whose answer brought it", () => {
+  it("does not prove a token with the round whose response carried it", () => {
     const node = leader();
     assert.deepEqual(toldTo(node, 2), [0]);
     answer(node, 2, 1, 71);
@@ -47,7 +47,7 @@ describe("confirmation of the age of a state", () => {
     assert.deepEqual(toldTo(node, 2), [72]);
   });
 
-  it("keeps what a round is to prove until it is answered, by it or a later one", () => {
+  it("keeps a round's tokens until that round or a later one is acknowledged", () => {
     const node = leader();
     answer(node, 2, 0, 71);
     node.fire("heartbeat");
@@ -60,7 +60,7 @@ describe("confirmation of the age of a state", () => {
     assert.deepEqual(toldTo(node, 2), [72]);
   });
 
-  it("forgets the tokens of a node whose connection was lost: it may have started again", () => {
+  it("discards a node's tokens on connection loss, because it may have restarted", () => {
     const node = leader();
     answer(node, 2, 0, 71);
     node.fire("heartbeat");
@@ -70,7 +70,7 @@ describe("confirmation of the age of a state", () => {
     assert.deepEqual(toldTo(node, 2), [0]);
   });
 
-  it("proves a leader's own token, and those of no earlier leadership", () => {
+  it("proves the leader's own token, and clears it when the leader steps down", () => {
     const node = leader();
     node.run({ type: "ageToken", token: 5 });
     node.fire("heartbeat");
@@ -82,7 +82,7 @@ describe("confirmation of the age of a state", () => {
     assert.equal(node.core.provenToken, 0, "a follower proves nothing");
   });
 
-  it("puts the latest token into each answer that accepts", () => {
+  it("a follower includes its latest token in every successful response", () => {
     const node = loneNode();
     for (const token of [8, 9]) {
       node.run({ type: "ageToken", token });

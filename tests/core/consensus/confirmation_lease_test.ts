@@ -31,7 +31,7 @@ function promise(readSequence: number, promiseMs = PROMISE_MS) {
 }
 
 describe("lease", () => {
-  it("each heartbeat asks for promises, and a quorum of them is told", () => {
+  it("starts a round with each heartbeat and reports when a quorum has promised", () => {
     const node = readyLeader();
     node.fire("heartbeat");
     assert.deepEqual(node.roundsStarted, [{ term: 1, readSequence: 1 }]);
@@ -42,10 +42,10 @@ describe("lease", () => {
     assert.equal(node.core.mayUseLease, true);
     node.fire("heartbeat");
     assert.equal(node.roundsStarted.length, 2);
-    assert.deepEqual(node.roundPromised, told, "the next round is not answered");
+    assert.deepEqual(node.roundPromised, told, "round 2 has no responses yet");
   });
 
-  it("trap 42: an answer without a promise, or to an older round, counts for nothing", () => {
+  it("trap 42: ignores a response without a promise or for an older round", () => {
     const node = readyLeader();
     node.fire("heartbeat");
     node.receive(2, promise(1, 0));
@@ -53,10 +53,10 @@ describe("lease", () => {
     assert.equal(node.core.mayUseLease, false);
     assert.deepEqual([node.roundPromised], [null]);
     node.receive(3, rejected({ prevLogIndex: 1, readSequence: 1, promiseMs: PROMISE_MS }));
-    assert.equal(promisedRound(node), 1, "who rejects entries promises all the same");
+    assert.equal(promisedRound(node), 1, "a rejection also carries a promise");
   });
 
-  it("trap 12: a learner's promise counts for nothing", () => {
+  it("trap 12: ignores a learner's promise", () => {
     const configuration = configurationOf([1, 2, 3], { learners: [4] });
     const node = readyLeader({ configuration });
     node.fire("heartbeat");
@@ -64,7 +64,7 @@ describe("lease", () => {
     assert.equal(node.roundPromised, null);
   });
 
-  it("needs both halves of a joint configuration", () => {
+  it("needs both majorities of a joint configuration", () => {
     const configuration = configurationOf([1, 2, 3], { votersOld: [1, 4, 5] });
     const node = readyLeader({ configuration });
     node.fire("heartbeat");
@@ -74,7 +74,7 @@ describe("lease", () => {
     assert.equal(promisedRound(node), 1);
   });
 
-  it("trap 39: is not used before an entry of the own term is committed", () => {
+  it("trap 39: is not used until an entry of the current term is committed", () => {
     const node = loneLeader({ promiseMs: PROMISE_MS });
     node.fire("heartbeat");
     for (const id of [2, 3]) node.receive(id, accepted({ readSequence: 1, promiseMs: 1_000 }));
@@ -83,7 +83,7 @@ describe("lease", () => {
     assert.equal(node.core.mayUseLease, true);
   });
 
-  it("trap 42: a transfer voids it at once, and for the rest of the term once it was asked", () => {
+  it("trap 42: is unusable during a transfer, and for the rest of the term after TimeoutNow", () => {
     const node = readyLeader();
     node.fire("heartbeat");
     for (const id of [2, 3]) node.receive(id, promise(1));
@@ -92,10 +92,10 @@ describe("lease", () => {
     node.fire("transfer");
     node.fire("heartbeat");
     for (const id of [2, 3]) node.receive(id, promise(2));
-    assert.equal(node.core.mayUseLease, false, "TimeoutNow may still be on its way");
+    assert.equal(node.core.mayUseLease, false, "TimeoutNow may still be in flight");
   });
 
-  it("a transfer that asked nobody leaves the promises as they are", () => {
+  it("is usable again if a transfer ends without sending TimeoutNow", () => {
     const node = readyLeader();
     node.fire("heartbeat");
     node.receive(2, promise(1));
@@ -106,7 +106,7 @@ describe("lease", () => {
     assert.equal(node.core.mayUseLease, true);
   });
 
-  it("asks for nothing where lease reads are off", () => {
+  it("starts no rounds if lease reads are disabled", () => {
     const node = readyLeader({ promiseMs: 0 });
     node.fire("heartbeat");
     for (const id of [2, 3]) node.receive(id, promise(1));
@@ -123,7 +123,7 @@ describe("promise", () => {
     return node;
   }
 
-  it("is given with every answer, also with one that rejects", () => {
+  it("is included in every response to the current leader, even a rejection", () => {
     const node = promised();
     const answer = onlyAnswer(node, "appendEntriesResponse");
     assert.deepEqual([answer.readSequence, answer.promiseMs], [7, PROMISE_MS]);
@@ -135,7 +135,7 @@ describe("promise", () => {
     assert.equal(onlyAnswer(off, "appendEntriesResponse").promiseMs, 0);
   });
 
-  it("trap 42: lasts although the leader is forgotten, for votes, pre-votes and itself", () => {
+  it("trap 42: blocks votes, pre-votes and campaigns even after the leader id is cleared", () => {
     const node = promised();
     // A late response with a higher term clears the leader id, but not the promise.
     node.receive(3, accepted({ term: 5 }));
@@ -144,7 +144,7 @@ describe("promise", () => {
       node.receive(3, requestVote({ term: 9, preVote }));
       assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
     }
-    assert.equal(node.core.term, 5, "nor does it take the candidate's term");
+    assert.equal(node.core.term, 5, "the candidate's term is not adopted");
     node.fire("election");
     assert.deepEqual([node.takeOutgoing(), roleOf(node)], [[], "follower"]);
     node.fire("promise");
@@ -152,7 +152,7 @@ describe("promise", () => {
     assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
   });
 
-  it("trap 42: outlasts an expiry that was overtaken by what renewed it", () => {
+  it("trap 42: ignores a stale timer expiry that arrives after a renewal", () => {
     const node = promised();
     node.takeOutgoing();
     // After a process pause, a renewal and the old timer's expiry arrive in the same batch.
@@ -165,7 +165,7 @@ describe("promise", () => {
     assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
   });
 
-  it("trap 42: may have been given before a crash, so a node elects nobody at first", () => {
+  it("trap 42: is assumed after a restart, so the node does not vote or campaign at first", () => {
     const node = promised();
     node.crash();
     node.restart();
@@ -179,7 +179,7 @@ describe("promise", () => {
     assert.equal(roleOf(node), "preCandidate");
   });
 
-  it("does not bind against who the leader itself asks to stand", () => {
+  it("does not block the election of a leadership transfer target", () => {
     const node = promised();
     node.takeOutgoing();
     node.receive(3, requestVote({ term: 2, leadershipTransfer: true }));
@@ -190,7 +190,7 @@ describe("promise", () => {
     assert.equal(target.core.isLeader, true);
   });
 
-  it("a cluster with promises transfers leadership and elects again", () => {
+  it("does not prevent transfers and later elections in a cluster", () => {
     const cluster = new CoreCluster({ nodes: 3, promiseMs: PROMISE_MS });
     cluster.elect(1);
     cluster.heartbeat(1);

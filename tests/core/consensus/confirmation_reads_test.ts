@@ -32,7 +32,7 @@ function readAnswer(fields: { term: number; readId: number; readIndex: number | 
 }
 
 describe("read_index", () => {
-  it("serves a leader's read once a quorum answered a message that was sent after it", () => {
+  it("serves a read once a quorum acknowledges a message sent after the read arrived", () => {
     const node = readyLeader();
     ask(node, 1);
     assert.deepEqual(node.reads, []);
@@ -41,13 +41,13 @@ describe("read_index", () => {
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: 1 }]);
   });
 
-  it("a single voter serves its reads at once", () => {
+  it("a single voter serves reads immediately", () => {
     const node = loneLeader({ configuration: configurationOf([1], { learners: [2] }) });
     ask(node, 1);
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: 1 }]);
   });
 
-  it("ancestor A4: a leader that nobody confirms serves nothing", () => {
+  it("ancestor A4: a leader serves no reads without confirmation from a quorum", () => {
     const node = readyLeader();
     ask(node, 1);
     node.fire("heartbeat");
@@ -57,7 +57,7 @@ describe("read_index", () => {
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: null, reason: "lost" }]);
   });
 
-  it("trap 39: a new leader lets reads wait until its no-op is committed", () => {
+  it("trap 39: a new leader delays reads until its no-op is committed", () => {
     const node = loneLeader({ terms: [1, 1] });
     ask(node, 1);
     node.fire("heartbeat");
@@ -66,12 +66,12 @@ describe("read_index", () => {
     assert.deepEqual(node.reads, []);
     acknowledgeAll(node, [2]);
     node.receive(2, accepted({ term: 2, matchIndex: 3, readSequence: 1 }));
-    assert.deepEqual(node.reads, [], "the round of the heartbeat was sent before");
+    assert.deepEqual(node.reads, [], "round 1 started before the commit");
     node.receive(2, accepted({ term: 2, matchIndex: 3, readSequence: 2 }));
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: 3 }]);
   });
 
-  it("a new leader has all that is committed, and does not know how far that goes", () => {
+  it("a new leader has all committed entries, but a stale commit index at first", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
     const index = cluster.propose(1, "a");
@@ -83,20 +83,20 @@ describe("read_index", () => {
     cluster.node(3).fire("leaderContact");
     cluster.node(2).fire("election");
     while (!cluster.node(2).core.isLeader && cluster.inFlight.length > 0) cluster.deliver();
-    assert.ok(cluster.node(2).core.lastIndex > index && before < index, `it knows of ${before}`);
+    assert.ok(cluster.node(2).core.lastIndex > index && before < index, `commit is ${before}`);
     assert.equal(cluster.node(2).core.commitIndex, before);
     cluster.stabilize();
     assert.equal(cluster.node(2).core.commitIndex, index + 1, "with the no-op of its term");
   });
 
-  it("trap 40: an answer to an older message confirms nothing", () => {
+  it("trap 40: a response to an older round does not confirm a read", () => {
     const node = readyLeader();
     ask(node, 1);
     for (const from of [2, 3]) node.receive(from, accepted({ matchIndex: 1, readSequence: 0 }));
     assert.deepEqual(node.reads, []);
   });
 
-  it("trap 40: reads that come while a round is under way wait for the next one", () => {
+  it("trap 40: reads that arrive during a round wait for the next round", () => {
     const node = readyLeader();
     ask(node, 1);
     ask(node, 2);
@@ -104,12 +104,12 @@ describe("read_index", () => {
     assert.deepEqual(roundsTo2(node), [1]);
     node.receive(2, accepted({ matchIndex: 1, readSequence: 1 }));
     assert.deepEqual(node.reads.map(({ readId }) => readId), [1]);
-    assert.deepEqual(roundsTo2(node), [2], "the next round starts with the answer of the first");
+    assert.deepEqual(roundsTo2(node), [2], "round 2 starts when round 1 completes");
     node.receive(3, accepted({ matchIndex: 1, readSequence: 2 }));
     assert.deepEqual(node.reads.map(({ readId }) => readId), [1, 2, 3]);
   });
 
-  it("trap 40: rounds of an earlier leadership confirm nothing", () => {
+  it("trap 40: rounds from an earlier term do not confirm a read", () => {
     const node = readyLeader();
     for (let readId = 1; readId <= 3; readId += 1) {
       ask(node, readId);
@@ -127,7 +127,7 @@ describe("read_index", () => {
     assert.deepEqual(node.reads[3], { readId: 4, readIndex: 2 });
   });
 
-  it("trap 40: a follower that restarts answers for rounds that it heard of since", () => {
+  it("trap 40: a restarted follower confirms only rounds received since the restart", () => {
     const node = loneNode();
     node.receive(2, appendEntries({ readSequence: 8 }));
     node.crash();
@@ -138,7 +138,7 @@ describe("read_index", () => {
     assert.ok(answer?.type === "appendEntriesResponse" && answer.readSequence === 3);
   });
 
-  it("trap 40: a follower confirms the rounds of one leader only", () => {
+  it("trap 40: a follower resets its read sequence for a new leader", () => {
     const node = loneNode();
     node.receive(2, appendEntries({ readSequence: 8 }));
     node.receive(3, appendEntries({ term: 2, readSequence: 1 }));
@@ -146,7 +146,7 @@ describe("read_index", () => {
     assert.ok(answer?.type === "appendEntriesResponse" && answer.readSequence === 1);
   });
 
-  it("trap 41: the index is taken before leadership is confirmed, and not raised after", () => {
+  it("trap 41: uses the commit index from the start of the round, not a later one", () => {
     const node = readyLeader();
     ask(node, 1);
     node.run({ type: "propose", kind: 2, count: 1, bytes: 1, source: ["a"] });
@@ -156,14 +156,14 @@ describe("read_index", () => {
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: 1 }]);
   });
 
-  it("trap 12: learners confirm no read", () => {
+  it("trap 12: learners do not count towards confirming a read", () => {
     const node = readyLeader({ configuration: configurationOf([1, 2, 3], { learners: [4, 5] }) });
     ask(node, 1);
     for (const from of [4, 5]) node.receive(from, accepted({ matchIndex: 1, readSequence: 1 }));
     assert.deepEqual(node.reads, []);
   });
 
-  it("a refused AppendEntries of the term confirms leadership as well", () => {
+  it("an AppendEntries rejection in the current term also confirms leadership", () => {
     const node = readyLeader();
     ask(node, 1);
     node.receive(2, rejected({ prevLogIndex: 1, readSequence: 1 }));
@@ -179,7 +179,7 @@ describe("read_index", () => {
     assert.equal(cluster.outcome(1, readId)?.readIndex, 1);
   });
 
-  it("a read at any node includes every write that was answered before it", () => {
+  it("a read at any node includes every previously acknowledged write", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
     for (const payload of ["a", "b", "c"]) {
@@ -193,7 +193,7 @@ describe("read_index", () => {
     }
   });
 
-  it("a follower's reads that were lost with the connection to the leader end", () => {
+  it("a follower fails its pending reads if it loses the connection to the leader", () => {
     for (const isAsked of [false, true]) {
       const cluster = new CoreCluster({ nodes: 3 });
       cluster.elect(1);
@@ -202,11 +202,11 @@ describe("read_index", () => {
       cluster.disconnect(1, 2);
       assert.deepEqual(cluster.outcome(2, readId), { readId, readIndex: null, reason: "lost" });
       cluster.stabilize();
-      assert.equal(cluster.checker.readsWaiting, 0, "an answer that comes late is ignored");
+      assert.equal(cluster.checker.readsWaiting, 0, "a late response is ignored");
     }
   });
 
-  it("a follower keeps its reads when it loses another connection", () => {
+  it("a follower keeps its reads if it loses the connection to another follower", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
     const readId = cluster.read(2);
@@ -215,13 +215,13 @@ describe("read_index", () => {
     assert.equal(cluster.outcome(2, readId)?.readIndex, 1);
   });
 
-  it("reads fail at once where no leader is known", () => {
+  it("reads fail immediately if no leader is known", () => {
     const node = loneNode();
     ask(node, 1);
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: null, reason: "no_leader" }]);
   });
 
-  it("reads fail when who leads changes", () => {
+  it("pending reads fail if the leader changes", () => {
     const follower = loneNode();
     follower.receive(2, appendEntries());
     ask(follower, 1);
@@ -239,7 +239,7 @@ describe("read_index", () => {
     assert.deepEqual(sentTo(leader, 2), [readAnswer({ term: 9, readId: 7, readIndex: null })]);
   });
 
-  it("a refusal of the leader ends a read in any term, an index only in its own", () => {
+  it("a follower accepts a refusal from any term, but a read index only from its own", () => {
     const node = loneNode();
     node.receive(2, appendEntries({ term: 4 }));
     ask(node, 1);
@@ -248,10 +248,10 @@ describe("read_index", () => {
     node.receive(2, readAnswer({ term: 5, readId: 1, readIndex: null }));
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: null, reason: "lost" }]);
     node.receive(2, readAnswer({ term: 4, readId: 1, readIndex: 9 }));
-    assert.equal(node.reads.length, 1, "an answer to nobody");
+    assert.equal(node.reads.length, 1, "the read has ended");
   });
 
-  it("a node that does not lead the asker's term refuses", () => {
+  it("refuses a read request unless it is the leader of the request's term", () => {
     const refusalOf = (node: CoreNode, term: number): Message | undefined => {
       node.takeOutgoing();
       node.receive(2, { type: "readIndexRequest", term, readId: 7 });
@@ -267,7 +267,7 @@ describe("read_index", () => {
     }
   });
 
-  it("a leader forgets the reads of a peer whose connection it lost", () => {
+  it("a leader drops a peer's reads if it loses the connection to that peer", () => {
     const node = readyLeader();
     node.receive(2, { type: "readIndexRequest", term: 1, readId: 7 });
     node.receive(2, { type: "readIndexRequest", term: 1, readId: 8 });
@@ -281,7 +281,7 @@ describe("read_index", () => {
     assert.deepEqual(answers, []);
   });
 
-  it("trap 30: reads beyond the limit fail at once", () => {
+  it("trap 30: reads beyond the limit fail immediately", () => {
     const follower = loneNode();
     follower.receive(2, appendEntries());
     const leader = readyLeader();
@@ -323,7 +323,7 @@ describe("ReadQueue", () => {
     new ReadQueue().forget(2);
   });
 
-  it("drain takes every read out, the round's first", () => {
+  it("drain removes and returns all reads, those of the current round first", () => {
     const queue = filledQueue();
     assert.deepEqual(queue.drain().map(({ readId }) => readId), [1, 2, 3, 4]);
     assert.deepEqual([queue.round, queue.waiting, queue.readSequence], [null, [], 0]);

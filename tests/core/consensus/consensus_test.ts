@@ -25,7 +25,7 @@ const fresh: ConsensusOptions = {
 };
 
 describe("consensus", () => {
-  it("starts as a follower of nobody with its election timer armed", () => {
+  it("starts as a follower with no leader and with its election timer armed", () => {
     const core = new Consensus(fresh);
     const effects = core.takeEffects();
     assert.deepEqual(effects.softState, { role: "follower", term: 0, leaderId: null });
@@ -33,7 +33,7 @@ describe("consensus", () => {
     assert.deepEqual([effects.hardState, effects.logChanges, effects.messagesNow], [null, [], []]);
   });
 
-  it("takeEffects hands everything out once, and numbers the records", () => {
+  it("takeEffects returns each effect once and increments the sequence number", () => {
     const core = new Consensus(fresh);
     const first = core.takeEffects();
     const second = core.takeEffects();
@@ -46,7 +46,7 @@ describe("consensus", () => {
     assert.throws(() => new Consensus({ ...fresh, commitIndex: 1 }), /commit 1 > last 0/);
   });
 
-  it("trap 31: refuses to start with a log of a later term than its hard state", () => {
+  it("trap 31: refuses to start if the log has a later term than the hard state", () => {
     const termRuns = [{ term: 4, firstIndex: 1 }];
     assert.throws(
       () => new Consensus({ ...fresh, currentTerm: 3, lastIndex: 1, termRuns }),
@@ -54,7 +54,7 @@ describe("consensus", () => {
     );
   });
 
-  it("trap 4: the last of several terms and votes in one batch is the one to save", () => {
+  it("trap 4: persists only the last term and vote of a batch", () => {
     const core = new Consensus({ ...fresh, currentTerm: 1 });
     core.takeEffects();
     core.step({ type: "message", from: 2, message: requestVote({ term: 2 }) });
@@ -65,7 +65,7 @@ describe("consensus", () => {
     assert.equal(effects.logChanges.length, 1);
   });
 
-  it("a step whose effects were not taken is not heard of", () => {
+  it("a step has no visible result until its effects are taken", () => {
     const node = loneNode();
     node.step({ type: "message", from: 2, message: appendEntries({ terms: [1] }) });
     assert.deepEqual([node.outgoing, node.log, node.storage.currentTerm], [[], [], 0]);
@@ -73,7 +73,7 @@ describe("consensus", () => {
     assert.deepEqual([node.log.length, node.storage.currentTerm], [1, 1]);
   });
 
-  it("a message with a newer term makes a follower of that term, in every role", () => {
+  it("becomes a follower on a message with a newer term, in every role", () => {
     const messages = [
       appendEntries({ term: 9 }),
       accepted({ term: 9 }),
@@ -95,7 +95,7 @@ describe("consensus", () => {
     }
   });
 
-  it("status tells what a leader knows of the others", () => {
+  it("status reports the leader's state and each follower's progress", () => {
     const node = loneLeader();
     acknowledgeAll(node, [3]);
     const status = node.core.status();
@@ -119,7 +119,7 @@ describe("consensus", () => {
     assert.deepEqual(loneNode().core.status().followers, []);
   });
 
-  it("refuses a message from itself", () => {
+  it("throws on a message from itself", () => {
     assert.throws(() => loneNode().receive(1, requestVote()), /to itself/);
   });
 

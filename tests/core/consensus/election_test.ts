@@ -22,7 +22,7 @@ function nodeOfSilentLeader(promiseMs = 0): CoreNode {
 }
 
 describe("election", () => {
-  it("asks every voter for a pre-vote first, and no learner", () => {
+  it("first requests pre-votes from all voters, but not from learners", () => {
     const configuration = configurationOf([1, 2, 3], { learners: [4] });
     const node = loneNode({ configuration, terms: [1, 3], currentTerm: 5 });
     node.fire("election");
@@ -39,7 +39,7 @@ describe("election", () => {
     assert.deepEqual(node.storage.currentTerm, 5, "a pre-vote raises no term");
   });
 
-  it("with a quorum of pre-votes raises its term, votes for itself, and asks everybody", () => {
+  it("after winning the pre-vote, increments its term, votes for itself and requests votes", () => {
     const node = loneNode({ terms: [1], currentTerm: 4, voters: [1, 2, 3, 4, 5] });
     node.fire("election");
     node.takeOutgoing();
@@ -54,14 +54,14 @@ describe("election", () => {
     for (const { message } of requests) assert.deepEqual(message, expected);
   });
 
-  it("a candidate begins another election at its timeout", () => {
+  it("a candidate starts a new election after a timeout", () => {
     const node = nodesOfEveryRole()[2]!;
     node.fire("election");
     node.receive(3, vote({ term: 2, preVote: true }));
     assert.deepEqual([roleOf(node), node.core.term], ["candidate", 2]);
   });
 
-  it("a node without a vote never campaigns and keeps its timer", () => {
+  it("a non-voter never campaigns and keeps its election timer armed", () => {
     const node = loneNode({ voters: [2, 3] });
     node.fire("election");
     assert.deepEqual(node.takeOutgoing(), []);
@@ -69,7 +69,7 @@ describe("election", () => {
     assert.equal(node.core.status().role, "follower");
   });
 
-  it("a lost election waits for the next timeout, in the same term", () => {
+  it("after losing a pre-vote, keeps its term and waits for the next timeout", () => {
     const node = loneNode();
     node.fire("election");
     const refusal = vote({ term: 0, preVote: true, voteGranted: false });
@@ -82,7 +82,7 @@ describe("election", () => {
     assert.equal(node.takeOutgoing().length, 2);
   });
 
-  it("trap 12: learners elect nobody and keep nobody in office", () => {
+  it("trap 12: learners do not count towards elections or check-quorum", () => {
     const configuration = configurationOf([1, 2, 3], { learners: [4, 5] });
     const node = loneNode({ configuration });
     node.fire("election");
@@ -98,7 +98,7 @@ describe("election", () => {
     assert.equal(node.core.isLeader, false, "two learners are no quorum");
   });
 
-  it("trap 8: a node at a higher term that is ignored raises the term of the leader", () => {
+  it("trap 8: a node with a higher term raises the leader's term and rejoins", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
     // Node 3 won an earlier pre-vote and raised its term, but its vote requests were lost.
@@ -107,28 +107,28 @@ describe("election", () => {
     cluster.restart(3);
     cluster.node(3).fire("election");
     cluster.stabilize();
-    assert.equal(cluster.leader?.id, 1, "its pre-vote is refused by those who hear the leader");
+    assert.equal(cluster.leader?.id, 1, "nodes with a live leader reject its pre-vote");
     cluster.heartbeat(1);
-    assert.equal(cluster.leader, null, "its answer to the leader carries the newer term");
+    assert.equal(cluster.leader, null, "its response carries the newer term");
     assert.equal(cluster.node(1).core.term, 8);
     cluster.elect(1);
     assert.equal(cluster.node(3).core.leaderId, 1);
     assert.equal(cluster.node(1).core.term, 9);
   });
 
-  it("trap 15, ancestor A11: a single node leads after a restart, whomever it voted for", () => {
+  it("trap 15, ancestor A11: a single node leads after a restart, regardless of its last vote", () => {
     for (const votedFor of [0, 1, 2]) {
       const node = loneNode({ voters: [1], terms: [1, 1], currentTerm: 3, votedFor });
       node.fire("election");
       assert.equal(node.core.isLeader, true);
       assert.deepEqual([node.storage.currentTerm, node.storage.votedFor], [4, 1]);
-      assert.equal(node.core.commitIndex, 3, "the no-op commits what was there");
+      assert.equal(node.core.commitIndex, 3, "the no-op commits older entries");
       assert.deepEqual(node.terms, [1, 1, 4]);
       assert.equal(node.appliedIndex, 3);
     }
   });
 
-  it("trap 15: a single node that crashed in its own election leads in the next term", () => {
+  it("trap 15: a single node that crashed during its election leads in the next term", () => {
     for (const point of ["hardState", "logChanges"] as const) {
       const node = loneNode({ voters: [1] });
       node.step({ type: "timer", timer: "election" });
@@ -140,7 +140,7 @@ describe("election", () => {
     }
   });
 
-  it("check-quorum: a leader that no quorum answers steps down at the second check", () => {
+  it("check-quorum: a leader steps down at the second check if no quorum responds", () => {
     const node = loneLeader();
     node.fire("quorum");
     assert.equal(node.core.isLeader, true);
@@ -150,7 +150,7 @@ describe("election", () => {
     assert.ok(node.timers.has("election"));
   });
 
-  it("check-quorum: any answer of the term counts, a refusal too", () => {
+  it("check-quorum: any response in the current term counts, even a rejection", () => {
     for (const answer of [accepted(), rejected()]) {
       const node = loneLeader();
       for (let round = 0; round < 4; round += 1) {
@@ -161,7 +161,7 @@ describe("election", () => {
     }
   });
 
-  it("check-quorum: answers of an older term do not count", () => {
+  it("check-quorum: responses from an older term do not count", () => {
     const node = loneLeader({ currentTerm: 4 });
     node.fire("quorum");
     node.receive(2, accepted({ term: 4 }));
@@ -169,7 +169,7 @@ describe("election", () => {
     assert.equal(node.core.isLeader, false);
   });
 
-  it("check-quorum: a single node keeps itself", () => {
+  it("check-quorum: a single node remains leader", () => {
     const node = loneLeader({ voters: [1] });
     for (let round = 0; round < 3; round += 1) node.fire("quorum");
     assert.equal(node.core.isLeader, true);
@@ -187,17 +187,17 @@ describe("election", () => {
     }
   });
 
-  it("ancestor A7: a newer term names no leader until one speaks", () => {
+  it("ancestor A7: in a newer term, the leader is unknown until it sends AppendEntries", () => {
     const node = loneNode();
     node.receive(2, appendEntries());
     node.fire("leaderContact");
     node.receive(3, vote({ term: 9, voteGranted: false }));
-    assert.equal(node.core.leaderId, null, "whoever sends a term is not its leader");
+    assert.equal(node.core.leaderId, null, "a vote response names no leader");
     node.receive(2, appendEntries({ term: 9 }));
     assert.equal(node.core.leaderId, 2);
   });
 
-  it("succeeds a leader whose process is gone, without an election timeout", () => {
+  it("campaigns before the election timeout if the leader's process has exited", () => {
     const node = loneNode({ voters: [1, 2, 3], currentTerm: 1 });
     node.receive(2, appendEntries({ term: 2 }));
     node.takeOutgoing();
@@ -218,7 +218,7 @@ describe("election", () => {
     assert.equal(node.core.status().role, "preCandidate");
   });
 
-  it("has one turn to succeed a silent leader, which puts off no timeout", () => {
+  it("starts one early pre-vote if the leader is unreachable, without resetting its timer", () => {
     const node = nodeOfSilentLeader();
     const arming = node.timers.get("election");
     node.run({ type: "leaderSilent" });
@@ -230,7 +230,7 @@ describe("election", () => {
     assert.equal(node.timers.has("election"), true);
   });
 
-  it("leaves out its turn where it is bound, unfit to lead, or has granted a pre-vote", () => {
+  it("skips the early pre-vote if it is unnecessary, not allowed, or the node is unfit to lead", () => {
     const cases: Record<string, (node: CoreNode) => void> = {
       "heard again": (node) => node.receive(4, appendEntries({ term: 2 })),
       "a later term": (node) => node.receive(3, requestVote({ term: 3 })),
@@ -249,7 +249,7 @@ describe("election", () => {
     }
   });
 
-  it("gives way in its turn to a smaller id that asks at the same time, and to no other", () => {
+  it("yields its early pre-vote only to a concurrent pre-candidate with a lower id", () => {
     for (const [from, role] of [[1, "follower"], [3, "preCandidate"]] as const) {
       const node = nodeOfSilentLeader();
       node.run({ type: "leaderSilent" });
@@ -258,7 +258,7 @@ describe("election", () => {
     }
   });
 
-  it("does not stand in succession where the leader is heard again, or another stood", () => {
+  it("does not campaign early if the leader returns or it voted for another node", () => {
     for (const what of ["leader", "candidate"] as const) {
       const node = loneNode({ voters: [1, 2, 3], currentTerm: 1 });
       node.receive(2, appendEntries({ term: 2 }));
@@ -272,7 +272,7 @@ describe("election", () => {
     }
   });
 
-  it("stands once a quorum is connected, where it heard of no leader and promised nothing", () => {
+  it("after a restart, campaigns once a quorum is connected, unless it has a leader, vote or promise", () => {
     const voters = [1, 2, 3, 4, 5];
     const cases = [
       { what: "free", run: () => {}, stands: true },
@@ -295,7 +295,7 @@ describe("election", () => {
       node.run({ type: "peerReached", peer: 2 });
       node.run({ type: "connectionLost", peer: 2 });
       node.run({ type: "peerReached", peer: 3 });
-      assert.equal(node.timers.has("succession"), false, "two of five stand");
+      assert.equal(node.timers.has("succession"), false, "only 2 of 5 are up");
       node.run({ type: "peerReached", peer: 4 });
       assert.equal(node.timers.has("succession"), true);
       run(node);
@@ -305,7 +305,7 @@ describe("election", () => {
     }
   });
 
-  it("stands again in its turn where votes were split, until it votes for another", () => {
+  it("retries an early election after a split vote, until it votes for another node", () => {
     const node = loneNode({ voters: [1, 2, 3], currentTerm: 1 });
     node.run({ type: "peerReached", peer: 2 });
     for (const term of [2, 3]) {
@@ -321,10 +321,10 @@ describe("election", () => {
     node.takeOutgoing();
     node.fire("succession");
     assert.deepEqual(node.takeOutgoing(), []);
-    assert.equal(node.timers.has("succession"), false, "node 3 stands again itself");
+    assert.equal(node.timers.has("succession"), false, "node 3 does the retrying");
   });
 
-  it("a candidate that nobody has refused goes on when its turn comes again", () => {
+  it("a candidate restarts its election early only after a rejection", () => {
     const node = loneNode({ voters: [1, 2, 3], currentTerm: 1 });
     node.run({ type: "peerReached", peer: 2 });
     node.fire("succession");
@@ -336,7 +336,7 @@ describe("election", () => {
     assert.equal(node.core.status().role, "preCandidate", "the votes may be split");
   });
 
-  it("has no turn in succession any more once a leader is heard", () => {
+  it("cancels the early election once a leader contacts it", () => {
     const node = loneNode({ voters: [1, 2, 3], currentTerm: 1 });
     node.receive(3, requestVote({ term: 2 }));
     assert.equal(node.timers.has("succession"), true);
@@ -344,7 +344,7 @@ describe("election", () => {
     assert.equal(node.timers.has("succession"), false);
   });
 
-  it("a leader that is deposed by a term without a leader stands in its turn", () => {
+  it("a leader deposed by a higher term campaigns early if no leader is known", () => {
     const node = loneLeader();
     acknowledgeAll(node, [2]);
     node.receive(3, rejected({ term: 5 }));
@@ -353,7 +353,7 @@ describe("election", () => {
     assert.equal(node.core.status().role, "preCandidate");
   });
 
-  it("grants votes once the leader's process is gone, but for a promise to it", () => {
+  it("grants pre-votes after the leader's process exits, unless it has a lease promise", () => {
     for (const promiseMs of [0, 1000]) {
       const node = loneNode({ voters: [1, 2, 3], currentTerm: 1, promiseMs });
       node.receive(2, appendEntries({ term: 2 }));
@@ -368,7 +368,7 @@ describe("election", () => {
     }
   });
 
-  it("timers of nodes that do not lead do nothing", () => {
+  it("a follower ignores leader timers", () => {
     const node = loneNode();
     for (const timer of ["heartbeat", "quorum", "commitNotice"] as const) {
       node.core.step({ type: "timer", timer });

@@ -67,7 +67,7 @@ function restoring(snapshot: CoreSnapshot): { node: CoreNode; matchIndex: number
 }
 
 describe("install_snapshot at a follower", () => {
-  it("trap 43: answers what is committed here, and changes nothing", () => {
+  it("trap 43: acknowledges an already committed snapshot without changing the log", () => {
     const node = loneNode({ terms: [1, 1, 1] });
     node.receive(2, appendEntries({ prevLogIndex: 3, prevLogTerm: 1, leaderCommit: 3 }));
     node.takeOutgoing();
@@ -76,7 +76,7 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([node.terms, node.baseIndex, node.core.commitIndex], [[1, 1, 1], 0, 3]);
   });
 
-  it("trap 43: keeps a log that holds the last entry, and commits up to it", () => {
+  it("trap 43: keeps a log that has the snapshot's last entry, and commits up to it", () => {
     const node = loneNode({ terms: [1, 1, 1, 1] });
     receive(node, installSnapshot(snapshotOf([1, 1, 1])));
     assert.equal(onlyAnswer(node, "installSnapshotResponse").status, "installed");
@@ -84,7 +84,7 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([node.core.commitIndex, node.appliedIndex], [3, 3]);
   });
 
-  it("trap 43: replaces a log that conflicts, with all that is behind", () => {
+  it("trap 43: discards a conflicting log, including entries after the snapshot", () => {
     const node = loneNode({ terms: [1, 1, 2, 2, 2], currentTerm: 3 });
     receive(node, installSnapshot(snapshotOf([1, 1, 3])));
     const answer = onlyAnswer(node, "installSnapshotResponse");
@@ -93,29 +93,29 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([node.core.commitIndex, node.core.lastIndex], [3, 3]);
   });
 
-  it("replaces a log that lacks the last entry, and checks what comes by the snapshot", () => {
+  it("replaces a log that lacks the last entry, then matches appends against the snapshot", () => {
     for (const terms of [[], [1], [1, 1, 1], [1, 1, 1, 1, 1]]) {
       const node = loneNode({ terms, currentTerm: 2 });
       receive(node, installSnapshot(snapshotOf([1, 2, 2])));
-      assert.deepEqual([node.core.lastIndex, node.baseIndex], [3, 3], `it was ${terms}`);
+      assert.deepEqual([node.core.lastIndex, node.baseIndex], [3, 3], `log was ${terms}`);
       node.takeOutgoing();
       const behind = { term: 3, prevLogIndex: 3, terms: [3, 3] };
       node.receive(2, appendEntries({ ...behind, prevLogTerm: 3 }));
-      assert.equal(onlyAnswer(node, "appendEntriesResponse").accepted, false, "of another term");
+      assert.equal(onlyAnswer(node, "appendEntriesResponse").accepted, false, "term mismatch");
       node.receive(2, appendEntries({ ...behind, prevLogTerm: 2 }));
       const answer = onlyAnswer(node, "appendEntriesResponse");
       assert.ok(answer.accepted && answer.matchIndex === 5);
     }
   });
 
-  it("a leader of an older term is refused, and told the newer one", () => {
+  it("rejects a snapshot from an older term and responds with the newer term", () => {
     const node = loneNode({ terms: [1], currentTerm: 4 });
     node.receive(2, installSnapshot(snapshotOf([1, 1]), { term: 3 }));
     const answer = onlyAnswer(node, "installSnapshotResponse");
     assert.deepEqual([answer.status, answer.term, node.receptions], ["refused", 4, []]);
   });
 
-  it("a chunk is word of the leader: it sets back the election timer and ends a candidacy", () => {
+  it("a chunk resets the election timer and ends a campaign", () => {
     const node = loneNode({ terms: [1] });
     node.fire("election");
     const armed = node.timers.get("election");
@@ -124,7 +124,7 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([roleOf(node), node.core.leaderId], ["follower", 2]);
   });
 
-  it("promises nothing that is not durable, and acknowledges it when it is", () => {
+  it("does not acknowledge a snapshot of entries in its log until they are durable", () => {
     const node = loneNode({ syncsAtOnce: false });
     node.receive(2, appendEntries({ terms: [1, 1] }));
     node.takeOutgoing();
@@ -135,7 +135,7 @@ describe("install_snapshot at a follower", () => {
     assert.ok(answer.accepted && answer.matchIndex === 2);
   });
 
-  it("a late completion of a sync says nothing of the log that came after", () => {
+  it("a late sync of the replaced log does not mark new entries as durable", () => {
     const node = loneNode({ syncsAtOnce: false, currentTerm: 1 });
     node.receive(2, appendEntries({ terms: [1, 1, 1, 1] }));
     receive(node, installSnapshot(snapshotOf([1, 2, 2]), { term: 2 }));
@@ -146,7 +146,7 @@ describe("install_snapshot at a follower", () => {
     assert.equal(node.core.status().durableIndex, 4);
   });
 
-  it("trap 35: takes the configuration of the snapshot, with its index", () => {
+  it("trap 35: adopts the snapshot's configuration and its index", () => {
     const old = configurationOf([1, 2, 3, 4]);
     const node = loneNode({ currentTerm: 1 });
     const entry = { term: 1, payload: "configuration", configuration: old };
@@ -162,7 +162,7 @@ describe("install_snapshot at a follower", () => {
     assert.equal(node.core.status().configurationIndex, 2);
   });
 
-  it("trap 44: a crash before the log was discarded starts from the snapshot", () => {
+  it("trap 44: restarts from the snapshot after a crash before the log was discarded", () => {
     const node = loneNode({ terms: [1, 1, 2, 2, 2], currentTerm: 3, syncsAtOnce: false });
     receive(node, installSnapshot(snapshotOf([1, 1, 3])));
     assert.equal(onlyAnswer(node, "installSnapshotResponse").status, "installed");
@@ -171,7 +171,7 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual([node.terms, node.appliedIndex], [[1, 1, 3], 3]);
   });
 
-  it("a learner that restores says nothing of what is behind, or it would be promoted", () => {
+  it("a learner withholds later acknowledgements while restoring, to delay its promotion", () => {
     const snapshot = snapshotOf([1, 1], { index: 1, configuration: LEARNING });
     const { node, matchIndex } = restoring(snapshot);
     assert.equal(matchIndex, 2);
@@ -183,7 +183,7 @@ describe("install_snapshot at a follower", () => {
     assert.ok(answer.accepted && answer.matchIndex === 4);
   });
 
-  it("a voter that restores acknowledges what is behind, for a quorum may need it", () => {
+  it("a voter acknowledges later entries while restoring, because a quorum may need it", () => {
     const { node, matchIndex } = restoring(snapshotOf([1, 1]));
     assert.equal(matchIndex, 4);
     node.step({ type: "snapshotRestored", index: 2 });
@@ -191,7 +191,7 @@ describe("install_snapshot at a follower", () => {
     assert.deepEqual(sentTo(node, 2), []);
   });
 
-  it("a candidate that installs gives its election up", () => {
+  it("a candidate abandons its election when it installs a snapshot", () => {
     const node = loneNode({ currentTerm: 1 });
     node.receive(2, installSnapshot(snapshotOf([1, 1])));
     node.fire("leaderContact");
@@ -202,7 +202,7 @@ describe("install_snapshot at a follower", () => {
     assert.equal(node.core.lastIndex, 2);
   });
 
-  it("a leader never installs", () => {
+  it("a leader never installs a snapshot", () => {
     const node = loneNode({ terms: [1, 1] });
     node.receive(2, installSnapshot(snapshotOf([1, 1, 1, 1])));
     node.fire("leaderContact");
@@ -216,7 +216,7 @@ describe("install_snapshot at a follower", () => {
 });
 
 describe("install_snapshot at a leader", () => {
-  it("a follower that needs compacted entries gets a snapshot, and heartbeats", () => {
+  it("sends a snapshot and heartbeats to a follower that needs compacted entries", () => {
     const node = compactedLeader();
     node.fetchesAtOnce = false;
     discover(node);
@@ -224,7 +224,7 @@ describe("install_snapshot at a leader", () => {
     node.fire("heartbeat");
     const [heartbeat, ...others] = sentTo(node, 3);
     assert.ok(heartbeat?.type === "appendEntriesRequest" && heartbeat.entries === null);
-    assert.deepEqual([heartbeat.prevLogIndex, others], [5, []], "it is a prefix that is held");
+    assert.deepEqual([heartbeat.prevLogIndex, others], [5, []], "prevLogIndex is the base");
     node.receive(3, rejected({ term: 2, prevLogIndex: 5, hintIndex: 1, hintTerm: 1 }));
     assert.equal(node.snapshotSends.length, 1, "its rejection changes nothing");
     node.receive(3, installed({ term: 2, lastIncludedIndex: 6 }));
@@ -233,7 +233,7 @@ describe("install_snapshot at a leader", () => {
     assert.equal(node.fetches.at(-1)?.message.prevLogIndex, 6);
   });
 
-  it("an attempt that failed is followed by the next after a heartbeat", () => {
+  it("retries a failed snapshot transfer after the next heartbeat", () => {
     const node = compactedLeader();
     node.fetchesAtOnce = false;
     discover(node);
@@ -244,19 +244,19 @@ describe("install_snapshot at a leader", () => {
     assert.equal(node.snapshotSends.length, 1);
   });
 
-  it("a lost connection asks anew where the follower stands", () => {
+  it("probes the follower again after a lost connection", () => {
     const node = compactedLeader();
     discover(node);
     node.takeOutgoing();
     node.run({ type: "connectionLost", peer: 3 });
     const [probe] = sentTo(node, 3);
     assert.ok(probe?.type === "appendEntriesRequest");
-    assert.deepEqual([probe.prevLogIndex, probe.entries], [6, null], "it may have all by now");
+    assert.deepEqual([probe.prevLogIndex, probe.entries], [6, null], "it may be caught up");
     node.receive(3, accepted({ term: 2, matchIndex: 6 }));
     assert.equal(node.core.status().followers.find(({ id }) => id === 3)?.matchIndex, 6);
   });
 
-  it("compaction makes no snapshot necessary for who keeps up, or is being served", () => {
+  it("retains the entries needed by followers that keep up or are receiving a snapshot", () => {
     const node = loneLeader({ terms: [1, 1, 1, 1, 1] });
     node.receive(2, accepted({ term: 2, matchIndex: 6 }));
     node.receive(3, accepted({ term: 2, matchIndex: 4 }));
@@ -269,7 +269,7 @@ describe("install_snapshot at a leader", () => {
     assert.equal(served.core.compactableIndex, 5);
   });
 
-  it("only what is applied, and so committed, is discarded", () => {
+  it("compacts only applied entries", () => {
     const node = loneLeader({ terms: [1, 1, 1] });
     acknowledgeAll(node, [2]);
     node.run(proposalOf(["not committed"]));
@@ -280,7 +280,7 @@ describe("install_snapshot at a leader", () => {
     );
   });
 
-  it("trap 27: drops the answers of another session", () => {
+  it("trap 27: ignores responses from another replication session", () => {
     const node = compactedLeader();
     const matchIndex = () => node.core.status().followers.find(({ id }) => id === 3)?.matchIndex;
     node.receive(3, accepted({ term: 2, matchIndex: 6, session: 4 }));
@@ -292,7 +292,7 @@ describe("install_snapshot at a leader", () => {
 });
 
 describe("replication sessions", () => {
-  it("trap 27: a member that was removed and added again has another session", () => {
+  it("trap 27: a member that is removed and added again gets a new session", () => {
     const all = configurationOf([1, 2, 3]);
     const membership = new Membership([{ index: 1, configuration: all }]);
     membership.append({ index: 5, configuration: configurationOf([1, 2]) });

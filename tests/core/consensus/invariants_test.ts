@@ -66,7 +66,7 @@ describe("invariants", () => {
   });
 
   for (const [message, create, change] of broken) {
-    it(`checkBasic notices: ${message.source}`, () => {
+    it(`checkBasic detects: ${message.source}`, () => {
       const state = create();
       change(state);
       assert.throws(() => checkBasic(state), message);
@@ -74,7 +74,7 @@ describe("invariants", () => {
   }
 
   for (const [message, create, change] of brokenDeltas) {
-    it(`checkDelta notices: ${message.source}`, () => {
+    it(`checkDelta detects: ${message.source}`, () => {
       const state = create();
       const before = observe(state);
       checkDelta(before, state);
@@ -83,7 +83,7 @@ describe("invariants", () => {
     });
   }
 
-  it("checkDelta notices a commit index that falls", () => {
+  it("checkDelta detects a decreasing commit index", () => {
     const state = followerState();
     state.commitIndex = 2;
     const before = observe(state);

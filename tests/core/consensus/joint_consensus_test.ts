@@ -96,7 +96,7 @@ describe("joint consensus", () => {
     }
   });
 
-  it("an election needs a majority of the old and one of the new, each by itself", () => {
+  it("an election needs separate majorities of the old and the new voters", () => {
     const cases: { votes: NodeId[]; role: string }[] = [
       { votes: [2], role: "preCandidate" },
       // Three of five nodes in total, but only one of the new voters.
@@ -112,7 +112,7 @@ describe("joint consensus", () => {
     }
   });
 
-  it("trap 12: commitment needs a majority of the old and one of the new, each by itself", () => {
+  it("trap 12: a commit needs separate majorities of the old and the new voters", () => {
     const cases: { from: NodeId[]; commitIndex: number }[] = [
       { from: [2], commitIndex: 0 },
       { from: [2, 3], commitIndex: 0 },
@@ -135,10 +135,10 @@ describe("joint consensus", () => {
     assert.deepEqual([votersAt(node), node.core.commitIndex], [[NEW, OLD], 0]);
     node.fire("leaderContact");
     standWith(node, [2, 3]);
-    assert.equal(roleOf(node), "preCandidate", "the old voters alone decide nothing now");
+    assert.equal(roleOf(node), "preCandidate", "the old voters alone are no quorum");
   });
 
-  it("a leader that crashes leaves the old or the joint one; the new alone decides nothing", () => {
+  it("after a leader crash during a change, the new voters alone cannot elect a leader", () => {
     for (const reached of [[], [4, 5]]) {
       const cluster = oldCluster();
       beginChange(cluster);
@@ -153,7 +153,7 @@ describe("joint consensus", () => {
         cluster.node(id).fire("election");
         cluster.stabilize();
       }
-      assert.equal(cluster.leader, null, `all of the new, reached was ${reached}`);
+      assert.equal(cluster.leader, null, `new voters only, reached ${reached}`);
       cluster.heal();
       const id = reached[0] ?? 2;
       cluster.elect(id);
@@ -161,7 +161,7 @@ describe("joint consensus", () => {
     }
   });
 
-  it("once the joint one is committed, only a server that has it can be elected", () => {
+  it("once the joint configuration is committed, only a server that has it can be elected", () => {
     const cluster = oldCluster();
     beginChange(cluster);
     cluster.cut(1, 2);
@@ -175,11 +175,11 @@ describe("joint consensus", () => {
     }
     cluster.node(2).fire("election");
     cluster.stabilize();
-    assert.equal(cluster.leader, null, "node 2 goes by the old one");
+    assert.equal(cluster.leader, null, "node 2 lacks the joint one");
     cluster.elect(3);
   });
 
-  it("the new one is created only when the joint one is committed", () => {
+  it("appends the new configuration only after the joint one is committed", () => {
     const node = loneLeader();
     acknowledgeAll(node, [2, 3]);
     node.run(proposalOf(["before it"]));
@@ -196,7 +196,7 @@ describe("joint consensus", () => {
     assert.equal(node.core.membership.committed?.index, 3);
   });
 
-  it("once the new one is committed, servers that are not in it can be shut down", () => {
+  it("once the new configuration is committed, removed servers can be shut down", () => {
     const cluster = oldCluster();
     beginChange(cluster);
     cluster.stabilize();
@@ -211,7 +211,7 @@ describe("joint consensus", () => {
     assert.deepEqual([cluster.node(id).core.commitIndex, NEW.includes(id)], [index, true]);
   });
 
-  it("a leader that is not in the new one manages it without counting itself", () => {
+  it("a leader outside the new configuration replicates it without counting itself", () => {
     const node = loneLeader({ voters: [1, 2, 3] });
     acknowledgeAll(node, [2, 3]);
     const changes = [{ action: "remove", id: 1, address: "", instanceId: "" }] as const;
@@ -228,7 +228,7 @@ describe("joint consensus", () => {
     assert.deepEqual([node.core.commitIndex, roleOf(node)], [3, "follower"]);
   });
 
-  it("who was removed and is not told deposes nobody, however often it tries", () => {
+  it("a node that is unaware of its removal cannot depose the leader", () => {
     const cluster = oldCluster();
     cluster.cut(1, 3);
     cluster.change(1, [{ action: "remove", id: 3 }]);

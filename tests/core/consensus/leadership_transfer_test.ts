@@ -25,7 +25,7 @@ function asked(node: CoreNode): number[] {
 }
 
 describe("leadership_transfer", () => {
-  it("has the target lead in the next term, and says so", () => {
+  it("makes the target the leader of the next term and reports success", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
     transfer(cluster.node(1), 3);
@@ -37,7 +37,7 @@ describe("leadership_transfer", () => {
     assert.equal(cluster.node(1).timers.has("transfer"), false);
   });
 
-  it("trap 9: brings the target up to date before it asks it to stand", () => {
+  it("trap 9: brings the target up to date before it sends TimeoutNow", () => {
     const node = readyLeader();
     node.run(proposalOf(["a"]));
     node.receive(3, accepted({ matchIndex: 2 }));
@@ -48,10 +48,10 @@ describe("leadership_transfer", () => {
     node.receive(2, accepted({ matchIndex: 2 }));
     assert.deepEqual(asked(node), [2]);
     node.fire("heartbeat");
-    assert.deepEqual(asked(node), [], "it is asked once");
+    assert.deepEqual(asked(node), [], "sent only once");
   });
 
-  it("refuses at once to wait for a voter that is down, and goes on", () => {
+  it("fails immediately if the target is down, and keeps accepting proposals", () => {
     const node = readyLeader();
     node.run({ type: "connectionLost", peer: 3 });
     transfer(node, 3);
@@ -67,7 +67,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual(alone.transfers, [{ source: "asked", failure: "target_down" }]);
   });
 
-  it("waits until this node has applied its log, so that its clients are answered", () => {
+  it("waits until the leader has applied its log, so that its clients get responses", () => {
     const node = readyLeader({ syncsAtOnce: false });
     node.sync();
     node.run(proposalOf(["a"]));
@@ -78,7 +78,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual(asked(node), [2]);
   });
 
-  it("trap 9: takes no proposals meanwhile, and takes them again when it gives up", () => {
+  it("trap 9: rejects proposals during a transfer and accepts them after it times out", () => {
     const node = readyLeader();
     transfer(node);
     node.run(proposalOf(["a"]));
@@ -92,7 +92,7 @@ describe("leadership_transfer", () => {
     assert.equal(node.refusals.length, 1);
   });
 
-  it("trap 9: the election of a transfer passes stickiness, a common one does not", () => {
+  it("trap 9: only a transfer's election bypasses leader stickiness", () => {
     const follower = loneNode({ currentTerm: 1 });
     follower.receive(2, appendEntries());
     follower.takeOutgoing();
@@ -108,7 +108,7 @@ describe("leadership_transfer", () => {
     assert.equal(leader.core.isLeader, false);
   });
 
-  it("stands at once, without a pre-vote, where the leader of its term asks", () => {
+  it("campaigns without a pre-vote on TimeoutNow from the current leader", () => {
     const node = loneNode({ terms: [1] });
     node.receive(2, appendEntries({ prevLogIndex: 1, prevLogTerm: 1 }));
     node.takeOutgoing();
@@ -126,7 +126,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual([node.storage.currentTerm, node.storage.votedFor], [2, 1]);
   });
 
-  it("does not stand where another term, another node or a leader is asked", () => {
+  it("ignores TimeoutNow from another term or a non-leader, or if it is the leader", () => {
     const node = loneNode({ currentTerm: 5 });
     node.receive(2, appendEntries({ term: 5 }));
     node.takeOutgoing();
@@ -140,7 +140,7 @@ describe("leadership_transfer", () => {
     assert.equal(leader.core.isLeader, true);
   });
 
-  it("does not stand without a vote", () => {
+  it("a learner ignores TimeoutNow", () => {
     const node = loneNode({ configuration: configurationOf([2, 3], { learners: [1] }) });
     node.receive(2, appendEntries());
     node.takeOutgoing();
@@ -148,7 +148,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual(node.takeOutgoing(), []);
   });
 
-  it("a later election of the same node passes no stickiness", () => {
+  it("a later election by the target does not bypass leader stickiness", () => {
     const node = loneNode({ currentTerm: 1 });
     node.receive(2, appendEntries());
     node.receive(2, { type: "timeoutNow", term: 1 });
@@ -161,7 +161,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual(flags, [false, false, false, false]);
   });
 
-  it("chooses the voter that is furthest where none is named, active ones first", () => {
+  it("by default chooses the most up-to-date voter, preferring active ones", () => {
     const configuration = configurationOf([1, 2, 3, 4], { learners: [5] });
     const node = loneLeader({ configuration });
     node.run(proposalOf(["a", "b"]));
@@ -178,7 +178,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual(asked(node), [3]);
   });
 
-  it("says why it cannot: no leader, no voter, nobody else", () => {
+  it("fails on a non-leader, for a non-voter target, or if there is no other voter", () => {
     for (const node of nodesOfEveryRole()) {
       if (node.core.isLeader) continue;
       transfer(node);
@@ -194,21 +194,21 @@ describe("leadership_transfer", () => {
     assert.equal(alone.core.status().transferTarget, null);
   });
 
-  it("is done at once where this node is the target", () => {
+  it("succeeds immediately if the leader is the target", () => {
     const node = readyLeader();
     transfer(node, 1);
     assert.deepEqual(node.transfers, [{ source: "asked", failure: null, leaderId: 1, term: 1 }]);
     assert.deepEqual(asked(node), []);
   });
 
-  it("does not hand over to a voter that is being removed", () => {
+  it("rejects a target that is being removed", () => {
     const configuration = configurationOf([1, 2], { votersOld: [1, 2, 3] });
     const node = readyLeader({ configuration });
     transfer(node, 3);
     assert.deepEqual(node.transfers, [{ source: "asked", failure: "not_a_voter" }]);
   });
 
-  it("another transfer takes the place of one under way", () => {
+  it("a new transfer replaces the one in progress", () => {
     const node = loneLeader();
     transfer(node, 2, "first");
     transfer(node, 3, "second");
@@ -218,14 +218,14 @@ describe("leadership_transfer", () => {
     assert.deepEqual(asked(node), [3]);
   });
 
-  it("tells who leads although it is not who was meant", () => {
+  it("reports the new leader even if it is not the target", () => {
     const node = readyLeader();
     transfer(node);
     node.receive(3, appendEntries({ term: 4, prevLogIndex: 1, prevLogTerm: 1 }));
     assert.deepEqual(node.transfers, [{ source: "asked", failure: null, leaderId: 3, term: 4 }]);
   });
 
-  it("waits for the next leader after it stepped down, and not for ever", () => {
+  it("after stepping down, waits for the next leader until the timeout", () => {
     const node = readyLeader();
     transfer(node);
     const flagged = { term: 2, lastLogIndex: 1, lastLogTerm: 1, leadershipTransfer: true };
@@ -235,7 +235,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual(node.transfers, [{ source: "asked", failure: "leader_unknown" }]);
   });
 
-  it("fails where this node is elected again", () => {
+  it("fails if this node is elected again", () => {
     const node = readyLeader();
     transfer(node);
     node.receive(3, vote({ term: 2, voteGranted: false }));

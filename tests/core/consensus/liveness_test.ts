@@ -45,7 +45,7 @@ describe("liveness", () => {
     }
   });
 
-  it("split votes end: elections take few timeouts, whatever the jitter", () => {
+  it("elects a leader within a few timeouts, despite split votes", () => {
     for (const nodes of [3, 5]) {
       const ticks: number[] = [];
       for (let seed = 1; seed <= 200; seed += 1) {
@@ -60,7 +60,7 @@ describe("liveness", () => {
     }
   });
 
-  it("a leader that crashes is replaced, soon", () => {
+  it("replaces a crashed leader within a few timeouts", () => {
     const ticks: number[] = [];
     for (let seed = 1; seed <= 200; seed += 1) {
       const all = timed({ nodes: 3 }, seed);
@@ -77,7 +77,7 @@ describe("liveness", () => {
     assert.ok(ticks[199]! <= 10 * ELECTION_TIMEOUT_TICKS, `worst ${ticks[199]}`);
   });
 
-  it("a settled cluster keeps its leader and its term for ever", () => {
+  it("a stable cluster keeps its leader and its term", () => {
     const all = timed({ nodes: 5 });
     const leader = untilLed(all);
     const { term } = leader.core;
@@ -86,7 +86,7 @@ describe("liveness", () => {
     assert.equal(leader.core.term, term);
   });
 
-  it("an isolated leader steps down within two timeouts, and follows when it is back", () => {
+  it("an isolated leader steps down within two timeouts and later rejoins as a follower", () => {
     const all = timed({ nodes: 3 });
     const old = untilLed(all);
     all.cluster.isolate(old.id);
@@ -102,7 +102,7 @@ describe("liveness", () => {
     assert.deepEqual([all.cluster.leader, second.core.term], [second, term]);
   });
 
-  it("trap 38: a follower that was away disturbs nobody when it returns", () => {
+  it("trap 38: an isolated follower does not disrupt the leader when it returns", () => {
     const all = timed({ nodes: 5 });
     const leader = untilLed(all);
     const { term } = leader.core;
@@ -117,7 +117,7 @@ describe("liveness", () => {
     assert.deepEqual([all.cluster.leader, leader.core.term], [leader, term]);
   });
 
-  it("a leader that hears nobody steps down although all hear it", () => {
+  it("replaces a leader that can send but not receive", () => {
     const all = timed({ nodes: 3 });
     const deaf = untilLed(all);
     for (const node of all.cluster.nodesUp) all.cluster.cuts.add(`${node.id}>${deaf.id}`);
@@ -129,7 +129,7 @@ describe("liveness", () => {
     untilApplied(all, untilLed(all));
   });
 
-  it("a leader that nobody hears is replaced, and learns it", () => {
+  it("a leader that can receive but not send is replaced and steps down", () => {
     const all = timed({ nodes: 3 });
     const mute = untilLed(all);
     for (const node of all.cluster.nodesUp) all.cluster.cuts.add(`${mute.id}>${node.id}`);
@@ -141,7 +141,7 @@ describe("liveness", () => {
     untilApplied(all, untilLed(all));
   });
 
-  it("two followers that cannot reach each other need only the leader", () => {
+  it("a partition between two followers does not affect the cluster", () => {
     const all = timed({ nodes: 3 });
     const leader = untilLed(all);
     const [a, b] = all.cluster.nodesUp.filter((node) => node !== leader);
@@ -163,7 +163,7 @@ describe("liveness", () => {
     }
   });
 
-  it("all nodes restarting at once lose nothing and go on", () => {
+  it("loses no entries and resumes after all nodes restart at the same time", () => {
     const all = timed({ nodes: 3 });
     const leader = untilLed(all);
     untilApplied(all, leader);
@@ -175,7 +175,7 @@ describe("liveness", () => {
     assert.ok(all.cluster.nodesUp.every((node) => node.appliedIndex > index));
   });
 
-  it("a single node restarts by itself, again and again", () => {
+  it("a single node becomes leader again after every restart", () => {
     const all = timed({ nodes: 1 });
     for (let round = 1; round <= 5; round += 1) {
       untilApplied(all, untilLed(all));
@@ -185,7 +185,7 @@ describe("liveness", () => {
     }
   });
 
-  it("one slow disk slows nobody but itself, and catches up", () => {
+  it("a follower with a slow disk does not delay commits, and catches up", () => {
     const all = timed({ nodes: 3, entriesPerMessageMax: 2 });
     const leader = untilLed(all);
     const slow = all.cluster.nodesUp.find((node) => node !== leader)!;
@@ -199,7 +199,7 @@ describe("liveness", () => {
     assert.equal(all.cluster.leader, leader);
   });
 
-  it("a leader with a slow disk commits by the disks of the others", () => {
+  it("a leader with a slow disk commits once the followers have synced", () => {
     const all = timed({ nodes: 3 });
     const leader = untilLed(all);
     all.clock.diskTicks.set(leader.id, 1000);
@@ -224,7 +224,7 @@ describe("liveness", () => {
     assert.ok(ticks <= 3, `${ticks} ticks`);
   });
 
-  it("reads at every node end, with leaders coming and going", () => {
+  it("every read completes or fails despite repeated leader crashes", () => {
     for (let seed = 1; seed <= 30; seed += 1) {
       const all = timed({ nodes: 3 }, seed);
       const { cluster, clock } = all;
@@ -246,7 +246,7 @@ describe("liveness", () => {
     }
   });
 
-  it("a late vote cannot split a cluster for ever: slow networks still elect", () => {
+  it("elects a leader on a slow network", () => {
     // Messages take a quarter of an election timeout each way.
     const all = timed({ nodes: 3 });
     const { cluster } = all;

@@ -71,7 +71,7 @@ function check(view: LogView, { naive, baseIndex }: Model): void {
 }
 
 describe("log_view", () => {
-  it("answers like a list of terms, whatever is appended and truncated", () => {
+  it("agrees with a plain list of terms after any appends and truncations", () => {
     fc.assert(
       fc.property(bases, changes, (base, steps) => {
         const view = viewOf([], base);
@@ -100,7 +100,7 @@ describe("log_view", () => {
     );
   });
 
-  it("starts like it grew", () => {
+  it("agrees with a plain list of terms when it is built from existing entries", () => {
     const terms = fc.array(fc.integer({ min: 1, max: 4 })).map((drawn) =>
       [...drawn].sort((a, b) => a - b)
     );
@@ -116,7 +116,7 @@ describe("log_view", () => {
     assert.ok(!viewOf([1, 2]).matches(3, 2));
   });
 
-  it("trap 21: matches whatever is before the base, for that is committed", () => {
+  it("trap 21: matches any index before the base, because it is committed", () => {
     const view = viewOf([4], { index: 7, term: 3 });
     assert.ok(view.matches(6, 1));
     assert.ok(view.matches(7, 3));
@@ -124,17 +124,17 @@ describe("log_view", () => {
     assert.ok(!view.matches(9, 4));
   });
 
-  it("append refuses a falling term and nothing at all", () => {
+  it("append rejects a lower term or zero entries", () => {
     assert.throws(() => viewOf([2]).append(1, 1, 1), /below the last term/);
     assert.throws(() => viewOf([2]).append(2, 0, 1), /cannot append 0/);
   });
 
-  it("truncateSuffix refuses to cut the base, and to cut nothing", () => {
+  it("truncateSuffix throws if it would remove the base or no entries", () => {
     assert.throws(() => viewOf([4], { index: 7, term: 3 }).truncateSuffix(6), /cut the base/);
     assert.throws(() => viewOf([4]).truncateSuffix(1), /nothing to cut/);
   });
 
-  it("refuses runs that do not start behind the base", () => {
+  it("rejects term runs that do not start directly after the base", () => {
     const options = { baseIndex: 3, baseTerm: 1, lastIndex: 5 };
     assert.throws(() => new LogView({ ...options, termRuns: [] }), /without a run/);
     const termRuns = [{ term: 1, firstIndex: 5 }];
@@ -167,7 +167,7 @@ describe("durability", () => {
     assert.equal(durability.durableIndex, 4);
   });
 
-  it("appended joins the appends of one record", () => {
+  it("appended merges appends with the same sequence number", () => {
     const durability = new Durability(0);
     durability.appended(1, 2);
     durability.appended(1, 4);
@@ -175,7 +175,7 @@ describe("durability", () => {
     assert.equal(durability.durableIndex, 4);
   });
 
-  it("trap 25: a completion does not cover entries that overwrote its own", () => {
+  it("trap 25: a completed sync does not cover entries that overwrote the synced ones", () => {
     const durability = new Durability(1);
     durability.appended(1, 5);
     durability.truncated(2);
@@ -186,7 +186,7 @@ describe("durability", () => {
     assert.equal(durability.durableIndex, 6);
   });
 
-  it("trap 25: a truncation takes back what was durable", () => {
+  it("trap 25: a truncation lowers the durable index", () => {
     const durability = new Durability(9);
     durability.truncated(4);
     assert.equal(durability.durableIndex, 4);
@@ -194,7 +194,7 @@ describe("durability", () => {
     assert.equal(durability.durableIndex, 4);
   });
 
-  it("equals a log that knows who wrote each entry", () => {
+  it("agrees with a model that tracks which record wrote each entry", () => {
     const step = fc.oneof(
       fc.record({ type: fc.constant("append" as const), count: fc.integer({ min: 1, max: 3 }) }),
       fc.record({ type: fc.constant("truncate" as const), part: fc.nat(100) }),

@@ -43,7 +43,7 @@ function checkQuorums(cluster: CoreCluster, id: NodeId, times = 2): void {
 }
 
 describe("membership change", () => {
-  it("a learner is added by one entry, gets the whole log, and becomes a voter by itself", () => {
+  it("a new node joins as a learner, catches up and is promoted automatically", () => {
     const cluster = ledCluster(1, 2);
     cluster.propose(1, "a", "b");
     assert.equal(cluster.change(1, [{ action: "add", id: 2 }])?.type, "done");
@@ -61,12 +61,12 @@ describe("membership change", () => {
     const before = core.membershipVersion;
     cluster.isolate(core.nodeId);
     assert.equal(cluster.change(1, [{ action: "remove", id: 3 }]), undefined);
-    assert.notEqual(core.membershipVersion, before, "by which its driver notices");
+    assert.notEqual(core.membershipVersion, before, "the driver watches this");
     assert.equal(seenBy(cluster, 1), "1 2 < 1 2 3");
     assert.equal(seenBy(cluster, 2), "1 2 3");
   });
 
-  it("the outcome tells when the last entry of the change is committed, with its index", () => {
+  it("reports the outcome and index once the last entry of the change is committed", () => {
     const cluster = ledCluster(3, 3);
     const node = cluster.node(1);
     assert.equal(cluster.change(1, [{ action: "demote", id: 3 }]), undefined);
@@ -78,7 +78,7 @@ describe("membership change", () => {
     assert.equal(configurationIndex, 3, "no-op, joint, new");
   });
 
-  it("trap 32: nothing begins before the leader has committed in its term", () => {
+  it("trap 32: rejects a change until the leader has committed an entry in its term", () => {
     const node = loneLeader({ voters: [1, 2, 3] });
     const change = { action: "addLearner", id: 4, address: "node4:7000", instanceId: "" } as const;
     const input = { type: "changeMembership", changes: [change], force: true, source: 1 } as const;
@@ -88,7 +88,7 @@ describe("membership change", () => {
     assert.equal(node.core.lastIndex, 1);
   });
 
-  it("trap 32: one change at a time", () => {
+  it("trap 32: allows only one change at a time", () => {
     const cluster = ledCluster(3, 5);
     cluster.isolate(1);
     cluster.change(1, [{ action: "addLearner", id: 4 }]);
@@ -105,7 +105,7 @@ describe("membership change", () => {
     assert.equal(seenBy(cluster, 1), "1 2 | 4 5");
   });
 
-  it("trap 32: two leaders that change one configuration never both commit", () => {
+  it("trap 32: concurrent changes by two leaders never both commit", () => {
     // The scenario from the raft-dev mailing list: two leaders each add a different voter.
     const cluster = ledCluster(4, 6);
     cluster.change(1, [{ action: "addLearner", id: 5 }, { action: "addLearner", id: 6 }]);
@@ -131,7 +131,7 @@ describe("membership change", () => {
     );
   });
 
-  it("trap 33: a change that another leader replaces is rolled back, and told as lost", () => {
+  it("trap 33: a change overwritten by a new leader is rolled back and reported as lost", () => {
     const cluster = ledCluster(3, 4);
     cluster.isolate(1);
     cluster.change(1, [{ action: "addLearner", id: 4 }]);
@@ -144,7 +144,7 @@ describe("membership change", () => {
     assert.deepEqual(cluster.node(1).changes.at(-1)?.type, "lost");
   });
 
-  it("trap 36: a new leader leaves a joint configuration that it found in its log", () => {
+  it("trap 36: a new leader completes a joint configuration that it finds in its log", () => {
     const cluster = ledCluster(4, 4);
     cluster.change(1, [{ action: "remove", id: 4 }], true);
     cluster.deliver();
@@ -153,10 +153,10 @@ describe("membership change", () => {
     cluster.drop();
     cluster.elect(2);
     assert.equal(seenBy(cluster, 2), "1 2 3");
-    assert.equal(cluster.node(2).changes.length, 0, "nobody waits at this leader");
+    assert.equal(cluster.node(2).changes.length, 0, "this leader has no caller");
   });
 
-  it("trap 36: who is removed stands while only it holds the new configuration", () => {
+  it("trap 36: a removed node campaigns while only it has the new configuration", () => {
     const cluster = ledCluster(2, 2);
     cluster.change(1, [{ action: "remove", id: 1 }]);
     cluster.deliver();
@@ -175,21 +175,21 @@ describe("membership change", () => {
     assert.deepEqual([seenBy(cluster, 1), seenBy(cluster, 2)], ["2", "2"]);
     assert.equal(cluster.node(1).core.membership.isRemoved, true);
     cluster.node(1).fire("election");
-    assert.equal(cluster.node(1).core.status().role, "follower", "now that it is committed");
+    assert.equal(cluster.node(1).core.status().role, "follower", "its removal is committed");
   });
 
-  it("trap 36: no back-pressure refuses the entry that leaves a joint configuration", () => {
+  it("trap 36: back-pressure does not block the entry that ends joint consensus", () => {
     const cluster = ledCluster(3, 3);
     const full = { ...proposalOf(["a"]), bytes: 1e12 } as ReturnType<typeof proposalOf>;
     cluster.change(1, [{ action: "demote", id: 3 }]);
     cluster.node(1).run(full);
     cluster.node(1).run(full);
-    assert.equal(cluster.node(1).refusals.length, 1, "the tail is full");
+    assert.equal(cluster.node(1).refusals.length, 1, "the log is full");
     cluster.stabilize();
     assert.equal(seenBy(cluster, 1), "1 2 | 3");
   });
 
-  it("trap 37: a removed leader counts itself no more, and goes once it is committed", () => {
+  it("trap 37: a removed leader does not count itself, and steps down after the commit", () => {
     const cluster = ledCluster(3, 3);
     cluster.change(1, [{ action: "remove", id: 1 }]);
     // The joint configuration needs two of three and both of 2 and 3.
@@ -204,11 +204,11 @@ describe("membership change", () => {
     assert.equal(cluster.node(1).changes.at(-1)?.type, "done");
     assert.equal(cluster.node(1).core.membership.isRemoved, true);
     cluster.node(1).fire("election");
-    assert.equal(cluster.node(1).core.status().role, "follower", "it campaigns no more");
+    assert.equal(cluster.node(1).core.status().role, "follower", "it must not campaign");
     assert.equal(cluster.node(2).core.membership.isRemoved, false);
   });
 
-  it("trap 37: a leader that is demoted hands over to a voter and follows as a learner", () => {
+  it("trap 37: a demoted leader transfers leadership to a voter and becomes a learner", () => {
     const cluster = ledCluster(3, 3);
     const sent: string[] = [];
     cluster.change(1, [{ action: "demote", id: 1 }]);
@@ -221,7 +221,7 @@ describe("membership change", () => {
     assert.equal(cluster.node(1).core.membership.isRemoved, false);
   });
 
-  it("a voter that is removed is sent to until it knows, then forgotten", () => {
+  it("replicates to a removed voter until it learns of its removal", () => {
     const cluster = ledCluster(3, 3);
     cluster.cut(1, 3);
     cluster.change(1, [{ action: "remove", id: 3 }]);
@@ -238,7 +238,7 @@ describe("membership change", () => {
     assert.deepEqual(cluster.node(1).core.status().followers.map(({ id }) => id), [2]);
   });
 
-  it("a voter that is removed while it is away is forgotten after two checks", () => {
+  it("drops an unreachable removed voter after two quorum checks", () => {
     const cluster = ledCluster(3, 3);
     cluster.crash(3);
     checkQuorums(cluster, 1);
@@ -248,7 +248,7 @@ describe("membership change", () => {
     assert.deepEqual(cluster.node(1).core.peers.map(({ id }) => id), [2]);
   });
 
-  it("a learner is promoted once it has what there was an election timeout ago", () => {
+  it("promotes a learner once it has the entries from one election timeout ago", () => {
     const cluster = ledCluster(3, 4);
     cluster.propose(1, "a", "b", "c");
     cluster.stabilize();
@@ -266,7 +266,7 @@ describe("membership change", () => {
       assert.ok(cluster.node(4).core.lastIndex <= lastIndex);
       cluster.deliver();
     }
-    assert.equal(cluster.node(4).core.lastIndex, lastIndex, "not before it had all");
+    assert.equal(cluster.node(4).core.lastIndex, lastIndex, "promoted too early");
     cluster.stabilize();
     assert.equal(seenBy(cluster, 1), "1 2 3 4");
   });
@@ -283,7 +283,7 @@ describe("membership change", () => {
     assert.equal(seenBy(cluster, 4), "1 2 3 | 4");
   });
 
-  it("trap 14: a place is promoted once a data directory has taken it, from nothing on", () => {
+  it("trap 14: promotes a reserved slot only after a node has joined it and caught up", () => {
     const cluster = ledCluster(3, 4);
     cluster.propose(1, "a", "b", "c");
     cluster.change(1, [{ action: "add", id: 4, instanceId: "" }]);
@@ -296,12 +296,12 @@ describe("membership change", () => {
     assert.equal(seenBy(cluster, 1), "1 2 3 | 4");
 
     cluster.change(1, [{ action: "add", id: 4 }]);
-    assert.equal(follower().matchIndex, 0, "what was known is of another directory");
+    assert.equal(follower().matchIndex, 0, "progress is reset by the join");
     checkQuorums(cluster, 1, 4);
     assert.equal(seenBy(cluster, 1), "1 2 3 4");
   });
 
-  it("a removal that would lose the quorum is refused while a voter is away", () => {
+  it("rejects a removal that would lose the quorum while a voter is down", () => {
     const cluster = ledCluster(3, 3);
     cluster.crash(3);
     checkQuorums(cluster, 1);
@@ -316,7 +316,7 @@ describe("membership change", () => {
     assert.equal(seenBy(cluster, 1), "1 3");
   });
 
-  it("a voter whose connection was lost counts as down until it answers", () => {
+  it("a voter counts as down after a lost connection, until it responds", () => {
     const cluster = ledCluster(3, 3);
     cluster.node(1).run({ type: "connectionLost", peer: 3 });
     assert.equal(reasonOf(cluster.change(1, [{ action: "remove", id: 2 }])), "refused");
@@ -324,18 +324,18 @@ describe("membership change", () => {
     assert.equal(cluster.change(1, [{ action: "remove", id: 2 }]), undefined);
   });
 
-  it("a new leader asks the voters before it says that one is down", () => {
+  it("a new leader waits for a voter's response before it counts the voter as down", () => {
     const cluster = new CoreCluster({ nodes: 3, configuration: configurationOf([1, 2, 3]) });
     cluster.crash(3);
     cluster.elect(1);
     cluster.heartbeat(1);
     const drain = () => reasonOf(cluster.change(1, [{ action: "demote", id: 2 }]));
-    assert.equal(drain(), "in_progress", "node 3 may answer yet");
+    assert.equal(drain(), "in_progress", "node 3 may respond");
     checkQuorums(cluster, 1, 1);
-    assert.equal(drain(), "refused", "it had an election timeout to answer");
+    assert.equal(drain(), "refused", "no response within the timeout");
     cluster.restart(3);
     cluster.node(1).run({ type: "connectionLost", peer: 3 });
-    assert.equal(drain(), "refused", "there is no connection to ask it on");
+    assert.equal(drain(), "refused", "node 3 is not connected");
     cluster.node(1).run({ type: "peerReached", peer: 3 });
     assert.equal(drain(), "in_progress");
     cluster.heartbeat(1);
@@ -344,12 +344,12 @@ describe("membership change", () => {
     assert.equal(seenBy(cluster, 1), "1 3 | 2");
   });
 
-  it("only a leader changes members", () => {
+  it("rejects a change at a follower", () => {
     const cluster = ledCluster(3, 3);
     assert.equal(reasonOf(cluster.change(2, [{ action: "remove", id: 3 }])), "not_leader");
   });
 
-  it("a node that comes back under its id starts anew at the leader", () => {
+  it("resets the progress of a node that is removed and added again", () => {
     const cluster = ledCluster(3, 3);
     cluster.propose(1, "a", "b");
     cluster.stabilize();
@@ -362,7 +362,7 @@ describe("membership change", () => {
     assert.equal(seenBy(cluster, 3), "1 2 | 3");
   });
 
-  it("trap 11, trap 38: who does not know that it is a voter votes all the same", () => {
+  it("trap 11, trap 38: a node votes even if it does not know yet that it is a voter", () => {
     const cluster = ledCluster(3, 4);
     cluster.change(1, [{ action: "addLearner", id: 4 }]);
     cluster.stabilize();

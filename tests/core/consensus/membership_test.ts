@@ -8,7 +8,7 @@ const second = { index: 5, configuration: configurationOf([1, 2, 3, 4]) };
 const third = { index: 8, configuration: configurationOf([2, 3, 4]) };
 
 describe("membership", () => {
-  it("trap 34: a configuration is in effect from its append on", () => {
+  it("trap 34: a configuration takes effect when it is appended", () => {
     const membership = new Membership([first]);
     membership.append(second);
     assert.equal(membership.latest, second);
@@ -16,7 +16,7 @@ describe("membership", () => {
     assert.equal(membership.latest, third);
   });
 
-  it("trap 33: a truncated configuration gives way to the one before", () => {
+  it("trap 33: truncation restores the previous configuration", () => {
     const membership = new Membership([first]);
     membership.append(second);
     membership.append(third);
@@ -26,7 +26,7 @@ describe("membership", () => {
     assert.equal(membership.latest, first);
   });
 
-  it("trap 33: the committed configuration stays to fall back to", () => {
+  it("trap 33: retains the committed configuration as a fallback for truncation", () => {
     const membership = new Membership([first]);
     membership.append(second);
     membership.append(third);
@@ -44,7 +44,7 @@ describe("membership", () => {
     assert.equal(membership.latest, second);
   });
 
-  it("refuses to be empty and to go backwards", () => {
+  it("throws if no configuration would remain or the index decreases", () => {
     assert.throws(() => new Membership([]), /without a configuration/);
     assert.throws(() => new Membership([second]).append(first), /falls/);
     assert.throws(() => new Membership([second]).truncateSuffix(4), /no configuration is left/);

@@ -34,11 +34,11 @@ function askedInTurn(node: CoreNode, followers?: number[]): number[][] {
 }
 
 describe("notices", () => {
-  it("half of the followers answer a heartbeat, which is a quorum with the leader", () => {
+  it("half of the followers respond to each heartbeat, forming a quorum with the leader", () => {
     assert.deepEqual(askedInTurn(leader()), [[2, 4], [3, 5]]);
   });
 
-  it("a quorum answers each heartbeat, however many vote and whoever is down", () => {
+  it("a quorum responds to each heartbeat at any cluster size, even if a voter is down", () => {
     for (const count of [2, 3, 4, 5, 6, 7]) {
       const voters = Array.from({ length: count }, (_, position) => position + 1);
       const others = voters.slice(1);
@@ -61,14 +61,14 @@ describe("notices", () => {
     }
   });
 
-  it("everybody answers each heartbeat unless told otherwise", () => {
+  it("all followers respond to each heartbeat by default", () => {
     const node = loneLeader({ voters: [1, 2, 3, 4, 5] });
     acknowledgeAll(node, [2, 3, 4, 5]);
     node.takeOutgoing();
     assert.deepEqual(askedInTurn(node), [[2, 3, 4, 5], [2, 3, 4, 5]]);
   });
 
-  it("whoever lacks something, or was not heard since its connection was lost, answers all", () => {
+  it("a lagging or disconnected follower must respond to every heartbeat", () => {
     const node = leader();
     node.run(proposalOf(["a"]));
     acknowledgeAll(node, [2, 3, 4]);
@@ -82,20 +82,20 @@ describe("notices", () => {
     assert.deepEqual(askedInTurn(node), [[2, 4], [3, 5]]);
   });
 
-  it("whoever has no room answers all, so that its leader learns when it has", () => {
+  it("a follower with a full disk must respond to every heartbeat", () => {
     const node = leader();
     node.receive(4, accepted({ matchIndex: 1, storageFull: true }));
     for (const asked of askedInTurn(node)) assert.ok(asked.includes(4), String(asked));
   });
 
-  it("reads are confirmed by everybody, also with the heartbeats that come while they wait", () => {
+  it("all followers must respond to every heartbeat while a read is pending", () => {
     const node = leader();
     node.run({ type: "readIndex", readId: 1 });
     assert.deepEqual(askedBy(node), [2, 3, 4, 5]);
     assert.deepEqual(askedInTurn(node), [[2, 3, 4, 5], [2, 3, 4, 5]]);
   });
 
-  it("a commit index that is told alone wants no answer", () => {
+  it("a message that only updates the commit index needs no response", () => {
     const node = leader();
     node.run(proposalOf(["a"]));
     acknowledgeAll(node, [2, 3, 4, 5]);
@@ -104,7 +104,7 @@ describe("notices", () => {
     assert.deepEqual(askedBy(node), []);
   });
 
-  it("a follower is silent about a notice, and refuses one that does not match", () => {
+  it("a follower responds to a notice only to reject a log mismatch", () => {
     const node = loneNode({ terms: [1, 1], currentTerm: 1 });
     node.receive(2, appendEntries({ prevLogIndex: 2, prevLogTerm: 1, isNotice: true }));
     assert.deepEqual(sentTo(node, 2), []);
@@ -114,7 +114,7 @@ describe("notices", () => {
     assert.ok(refusal?.type === "appendEntriesResponse" && !refusal.accepted);
   });
 
-  it("a leader that is answered by turns stays one, and finds out when nobody answers", () => {
+  it("check-quorum passes with rotating responses and fails without responses", () => {
     const cluster = new CoreCluster({ nodes: 3, heartbeatsPerAnswer: 2 });
     cluster.elect(1);
     cluster.stabilize();

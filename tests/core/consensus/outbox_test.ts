@@ -4,7 +4,7 @@ import { Outbox } from "../../../src/core/consensus/outbox.ts";
 import { vote } from "../../kit/core_messages.ts";
 
 describe("outbox", () => {
-  it("take hands out everything once and starts the next record", () => {
+  it("take returns all effects once and starts the next record", () => {
     const outbox = new Outbox();
     assert.equal(outbox.record.sequence, 1);
     outbox.record.hardState = { currentTerm: 2, votedFor: 3 };
@@ -69,7 +69,7 @@ describe("outbox", () => {
     assert.deepEqual(counts.map((list) => list.length), [1, 0, 0, 0, 0]);
   });
 
-  it("the last word on a timer counts", () => {
+  it("the last arm or cancel of a timer wins", () => {
     const outbox = new Outbox();
     outbox.arm("election");
     outbox.arm("heartbeat");

@@ -17,7 +17,7 @@ describe("proposal", () => {
     assert.deepEqual(node.log.slice(2), [{ term: 2, payload: "a" }, { term: 2, payload: "b" }]);
   });
 
-  it("is refused by everybody but a leader, and appends nothing", () => {
+  it("is rejected by a non-leader without appending anything", () => {
     const node = loneNode();
     const source = ["a"];
     const propose = { ...bytesOf(1), source };
@@ -29,11 +29,11 @@ describe("proposal", () => {
     node.receive(3, appendEntries());
     node.run(propose);
     assert.deepEqual(node.refusals, Array(4).fill({ source, reason: "not_leader" }));
-    assert.equal(node.refusals[0]!.source, source, "what was handed in comes back");
+    assert.equal(node.refusals[0]!.source, source, "the same source is returned");
     assert.deepEqual(node.log, []);
   });
 
-  it("trap 30: is refused once the uncommitted bytes reach their limit, and taken again", () => {
+  it("trap 30: is rejected while the uncommitted bytes would exceed the limit", () => {
     const node = loneLeader();
     node.run(bytesOf(UNCOMMITTED_BYTES_MAX - 1));
     node.run(bytesOf(2));
@@ -44,7 +44,7 @@ describe("proposal", () => {
     assert.equal(node.core.lastIndex, 3);
   });
 
-  it("trap 30: one batch of any size is taken where nothing is uncommitted", () => {
+  it("trap 30: accepts one batch of any size if nothing is uncommitted", () => {
     const node = loneLeader();
     node.run(bytesOf(2 * UNCOMMITTED_BYTES_MAX));
     assert.equal(node.core.lastIndex, 2);
@@ -52,7 +52,7 @@ describe("proposal", () => {
     assert.equal(node.refusals.length, 1);
   });
 
-  it("ancestor A12: what a deposed leader held is not counted against its next term", () => {
+  it("ancestor A12: resets the count of uncommitted bytes when a leader is re-elected", () => {
     const node = loneLeader({ voters: [1] });
     const other = loneLeader();
     other.run(bytesOf(UNCOMMITTED_BYTES_MAX));
@@ -72,11 +72,11 @@ describe("proposal", () => {
     assert.deepEqual(node.log[1], { term: 1, payload: "" });
   });
 
-  it("refuses to append nothing at all", () => {
+  it("throws for an empty batch", () => {
     assert.throws(() => loneLeader().run(proposalOf([])), /cannot propose 0/);
   });
 
-  it("ancestor A10: losing the leadership is told at once, with the term and no leader", () => {
+  it("ancestor A10: reports lost leadership immediately, with the new term and no leader", () => {
     const node = loneLeader();
     node.run(proposalOf(["a"]));
     node.core.step({ type: "message", from: 2, message: vote({ term: 4, voteGranted: false }) });

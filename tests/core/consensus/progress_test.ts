@@ -23,10 +23,10 @@ describe("progress", () => {
     assert.equal(progress.ready, true);
     send(progress, 9);
     assert.equal(progress.ready, false);
-    assert.equal(progress.nextIndex, 5, "what a probe carried may be refused");
+    assert.equal(progress.nextIndex, 5, "the probe may be rejected");
   });
 
-  it("accept lets it replicate without waiting", () => {
+  it("accept switches to pipelined replication", () => {
     const progress = new Progress(5, 0);
     send(progress, 9);
     progress.accept(9, 0);
@@ -38,20 +38,20 @@ describe("progress", () => {
     assert.equal(progress.ready, true);
   });
 
-  it("accept never takes a match back", () => {
+  it("accept never lowers the match index", () => {
     const progress = replicating(9);
     progress.accept(4, 0);
     assert.deepEqual([progress.matchIndex, progress.nextIndex], [9, 10]);
   });
 
-  it("is not ready while a send is under way, in either mode", () => {
+  it("is not ready while a send is in progress, in either mode", () => {
     for (const progress of [new Progress(1, 0), replicating(3)]) {
       progress.sending = true;
       assert.equal(progress.ready, false);
     }
   });
 
-  it("trap 30: stops at a full window and goes on when it is freed", () => {
+  it("trap 30: pauses when the window is full and resumes after an acknowledgement", () => {
     const progress = replicating(0);
     for (let index = 1; index <= INFLIGHT_MESSAGES_MAX; index += 1) send(progress, index);
     assert.equal(progress.ready, false);
@@ -59,7 +59,7 @@ describe("progress", () => {
     assert.equal(progress.ready, true);
   });
 
-  it("probeFrom forgets what is in flight", () => {
+  it("probeFrom clears the in-flight messages", () => {
     const progress = replicating(3);
     send(progress, 8);
     progress.probeFrom(4);
@@ -69,7 +69,7 @@ describe("progress", () => {
     assert.throws(() => progress.probeFrom(3), /not above match/);
   });
 
-  it("ask sends no entries before an answer", () => {
+  it("probeEmpty holds back entries until the follower responds", () => {
     const progress = replicating(3);
     send(progress, 8);
     progress.probeEmpty(20);
@@ -88,7 +88,7 @@ describe("progress", () => {
     ]);
   });
 
-  it("sent does not block the probe that overtook it", () => {
+  it("sent does not block a probe that started during the send", () => {
     const progress = replicating(3);
     progress.sending = true;
     progress.probeFrom(4);
@@ -96,10 +96,10 @@ describe("progress", () => {
     progress.sent(8, 1);
     assert.equal(progress.ready, true);
     send(progress, 8);
-    assert.equal(progress.ready, false, "now the probe is out");
+    assert.equal(progress.ready, false, "probe is in flight");
   });
 
-  it("sent does not skip what was never sent", () => {
+  it("sent does not advance nextIndex past unsent entries", () => {
     const progress = replicating(3);
     send(progress, 50);
     progress.sending = true;
@@ -110,7 +110,7 @@ describe("progress", () => {
     assert.equal(progress.nextIndex, 4);
   });
 
-  it("sent with nothing sent waits for a heartbeat instead of asking at once", () => {
+  it("sent waits for the next heartbeat if the driver sent nothing", () => {
     for (const progress of [new Progress(4, 0), replicating(3)]) {
       progress.sending = true;
       progress.sent(3, 0);
@@ -121,7 +121,7 @@ describe("progress", () => {
     }
   });
 
-  it("sent leaves alone what an acknowledgement has overtaken", () => {
+  it("sent ignores entries that are already acknowledged", () => {
     const progress = replicating(3);
     progress.sending = true;
     progress.accept(9, 0);
@@ -140,14 +140,14 @@ function windowOf(messages: number): Inflights {
 }
 
 describe("inflights", () => {
-  it("trap 30: is full at the limit of messages", () => {
+  it("trap 30: is full at the message limit", () => {
     assert.equal(windowOf(INFLIGHT_MESSAGES_MAX - 1).full, false);
     const inflights = windowOf(INFLIGHT_MESSAGES_MAX);
     assert.equal(inflights.full, true);
     assert.throws(() => inflights.add(INFLIGHT_MESSAGES_MAX + 1, 1), /full/);
   });
 
-  it("trap 30: is full at the limit of bytes", () => {
+  it("trap 30: is full at the byte limit", () => {
     const inflights = new Inflights();
     inflights.add(1, INFLIGHT_BYTES_MAX - 1);
     assert.equal(inflights.full, false);
@@ -155,7 +155,7 @@ describe("inflights", () => {
     assert.equal(inflights.full, true);
   });
 
-  it("freeTo frees whole messages only", () => {
+  it("freeTo frees only fully acknowledged messages", () => {
     const inflights = new Inflights();
     inflights.add(10, INFLIGHT_BYTES_MAX / 2);
     inflights.add(20, INFLIGHT_BYTES_MAX / 2);
@@ -168,7 +168,7 @@ describe("inflights", () => {
     assert.equal(inflights.count, 0);
   });
 
-  it("freeTo counts right over a long life", () => {
+  it("freeTo keeps the count correct over many messages", () => {
     const inflights = windowOf(INFLIGHT_MESSAGES_MAX);
     for (let index = INFLIGHT_MESSAGES_MAX + 1; index < 10 * INFLIGHT_MESSAGES_MAX; index += 1) {
       inflights.freeTo(index - INFLIGHT_MESSAGES_MAX);
@@ -177,7 +177,7 @@ describe("inflights", () => {
     }
   });
 
-  it("reset forgets messages and bytes", () => {
+  it("reset clears the message and byte counts", () => {
     const inflights = new Inflights();
     inflights.add(1, INFLIGHT_BYTES_MAX);
     inflights.reset();
@@ -186,7 +186,7 @@ describe("inflights", () => {
     inflights.add(1, 1);
   });
 
-  it("add refuses an index that does not ascend", () => {
+  it("add throws if the index does not increase", () => {
     assert.throws(() => windowOf(3).add(3, 1), /does not ascend/);
   });
 });

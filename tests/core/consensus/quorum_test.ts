@@ -36,19 +36,19 @@ function naiveQuorum(configuration: Configuration, test: (id: NodeId) => boolean
 }
 
 describe("quorum", () => {
-  it("majority is more than half, and one of one", () => {
+  it("majority is more than half of the voters", () => {
     assert.deepEqual([1, 2, 3, 4, 5, 6, 7].map(majority), [1, 2, 2, 3, 3, 4, 4]);
     assert.throws(() => majority(0), /no voters/);
   });
 
-  it("hasQuorum equals counting", () => {
+  it("hasQuorum agrees with a naive count", () => {
     fc.assert(fc.property(configurations, fc.array(fc.integer({ min: 1, max: 9 })), (one, yes) => {
       const test = (id: NodeId): boolean => yes.includes(id);
       assert.equal(hasQuorum(one, test), naiveQuorum(one, test));
     }));
   });
 
-  it("quorumIndex equals trying every index", () => {
+  it("quorumIndex agrees with a brute-force search", () => {
     fc.assert(fc.property(configurations, indexes, (one, reached) => {
       const candidates = [...reached].sort((a, b) => b - a);
       const naive = candidates.find((index) => naiveQuorum(one, (id) => reached[id]! >= index));
@@ -56,7 +56,7 @@ describe("quorum", () => {
     }));
   });
 
-  it("voteResult equals trying both extremes of the missing answers", () => {
+  it("voteResult agrees with the best and worst cases for the missing votes", () => {
     fc.assert(fc.property(configurations, answers, (one, given) => {
       const votes = new Map<NodeId, boolean>();
       given.forEach((answer, id) => answer === undefined || votes.set(id, answer));
@@ -74,7 +74,7 @@ describe("quorum", () => {
     }));
   });
 
-  it("isVoter and allMembers agree with the lists", () => {
+  it("isVoter and allMembers agree with the member lists", () => {
     fc.assert(fc.property(configurations, (one) => {
       const listed = [...one.voters, ...one.votersOld, ...one.learners].map(({ id }) => id);
       const expected = [...new Set(listed)].sort((a, b) => a - b);
@@ -89,7 +89,7 @@ describe("quorum", () => {
     assert.equal(quorumIndex(configurationOf([1, 2, 3]), (id) => reached[id]!), 10);
   });
 
-  it("trap 12: learners are in no quorum", () => {
+  it("trap 12: learners do not count towards a quorum", () => {
     const one = configurationOf([1, 2, 3], { learners: [4, 5, 6] });
     assert.equal(hasQuorum(one, (id) => id === 1 || id >= 4), false);
     assert.equal(quorumIndex(one, (id) => id === 1 || id >= 4 ? 7 : 0), 0);
@@ -110,26 +110,26 @@ describe("quorum", () => {
     assert.equal(hasQuorum(joint, (id) => id >= 2 && id <= 4), true);
   });
 
-  it("a member that rejoins counts for nothing in the place of what it lost", () => {
+  it("a rejoining member does not count as the old voter that it replaces", () => {
     const before = configurationOf([1, 2], { votersOld: [1, 2, 3], learners: [3] });
     const [learner] = before.learners;
     const rejoining = { ...before, learners: [{ ...learner!, instanceId: "another directory" }] };
     assert.equal(hasQuorum(before, (id) => id !== 2), false, "both of the new voters are needed");
     assert.equal(hasQuorum(rejoining, (id) => id === 1 || id === 3), false);
-    assert.equal(hasQuorum(rejoining, (id) => id <= 2), true, "both that are left agree");
+    assert.equal(hasQuorum(rejoining, (id) => id <= 2), true, "both remaining voters");
     assert.equal(quorumIndex(rejoining, (id) => id === 2 ? 5 : 9), 5, "of 9, 5 and none");
     assert.equal(quorumIndex(before, (id) => id === 2 ? 5 : 9), 5);
     assert.deepEqual([isVoter(before, 3), isVoter(rejoining, 3)], [true, false]);
   });
 
-  it("of five, two that rejoin leave three to agree: all of them", () => {
+  it("if two of five voters rejoin, a quorum needs all three others", () => {
     const ids = [1, 2, 3, 4, 5];
     const joint = configurationOf([1, 2, 3], { votersOld: ids, learners: [4, 5] });
     const learners = joint.learners.map((member) => ({ ...member, instanceId: "another" }));
     const rejoining = { ...joint, learners };
-    assert.equal(hasQuorum(rejoining, (id) => id !== 3), false, "2 of 5 old voters, with 4 and 5");
+    assert.equal(hasQuorum(rejoining, (id) => id !== 3), false, "only 2 of 5 old voters count");
     assert.equal(hasQuorum(joint, (id) => id !== 3), true);
     assert.equal(hasQuorum(rejoining, (id) => id <= 3), true);
-    assert.equal(quorumIndex(rejoining, (id) => id), 1, "the third of the old voters that count");
+    assert.equal(quorumIndex(rejoining, (id) => id), 1, "the lowest of the three others");
   });
 });

@@ -19,7 +19,7 @@ function seedsFor(runs: Runs): number[] {
 }
 
 describe("consensus", () => {
-  it("keeps every promise under random faults", () => {
+  it("stays safe and recovers under random faults", () => {
     const seeds = seedsFor(CORE_SEEDS);
     const reports = seeds.map((seed) => runCores(drawCorePlan(seed)));
     if (seeds.length === 1) return console.log(reports[0]);
@@ -30,13 +30,13 @@ describe("consensus", () => {
     }
   });
 
-  it("keeps them with spares, and with members that give up their votes", () => {
+  it("stays safe with spares and with members that suspend their votes", () => {
     for (const seed of seedsFor({ whole: 1_000, slice: 10 })) {
       runCores({ ...drawCorePlan(seed), members: true, spares: true });
     }
   });
 
-  it("loses nothing with a witness, and writes on when a disk is destroyed", () => {
+  it("with a witness, loses no data and keeps accepting writes if a disk is destroyed", () => {
     const seeds = seedsFor(WITNESS_CORE_SEEDS);
     const reports = seeds.map((seed) => runCores(drawCorePlan(seed, { witness: true })));
     if (seeds.length === 1) return console.log(reports[0]);

@@ -30,7 +30,7 @@ function leaderOf2(options: Parameters<typeof loneLeader>[0] = {}): CoreNode {
 }
 
 describe("replication", () => {
-  it("a new leader sends its no-op to everybody at once", () => {
+  it("a new leader sends its no-op to all followers immediately", () => {
     const cluster = new CoreCluster({ nodes: 3, logs: { 1: [1, 1] } });
     cluster.node(1).fire("election");
     cluster.deliver();
@@ -45,7 +45,7 @@ describe("replication", () => {
     }));
   });
 
-  it("sends without waiting for answers once a follower's log is known to match", () => {
+  it("pipelines entries once a follower's log is known to match", () => {
     const node = leaderOf2();
     for (let count = 0; count < 3; count += 1) node.run(proposalOf(["a"]));
     assert.deepEqual(rangesTo2(node), ["1:2", "2:3", "3:4"]);
@@ -55,18 +55,18 @@ describe("replication", () => {
     const node = loneLeader({ terms: [1, 1] });
     node.run(proposalOf(["a"]));
     node.run(proposalOf(["b"]));
-    assert.deepEqual(rangesTo2(node), [], "the no-op is not answered yet");
+    assert.deepEqual(rangesTo2(node), [], "the no-op is unacknowledged");
     node.receive(2, accepted({ term: 2, matchIndex: 3 }));
     assert.deepEqual(rangesTo2(node), ["3:5"]);
   });
 
-  it("a heartbeat wakes a probe whose message or answer was lost", () => {
+  it("a heartbeat retries a probe whose request or response was lost", () => {
     const node = loneLeader({ terms: [1, 1] });
     node.fire("heartbeat");
     assert.deepEqual(rangesTo2(node), ["2:3"]);
   });
 
-  it("ancestor A15: heartbeats go on whether or not anybody answers", () => {
+  it("ancestor A15: keeps sending heartbeats even if no follower responds", () => {
     const node = leaderOf2();
     for (let round = 0; round < 5; round += 1) {
       assert.ok(node.timers.has("heartbeat"));
@@ -76,7 +76,7 @@ describe("replication", () => {
     }
   });
 
-  it("entries take the place of a heartbeat", () => {
+  it("skips a heartbeat if it sends entries at the same time", () => {
     const node = leaderOf2();
     node.step({ type: "timer", timer: "heartbeat" });
     node.step(proposalOf(["a"]));
@@ -91,7 +91,7 @@ describe("replication", () => {
     assert.deepEqual(rangesTo2(node), ["1:"]);
   });
 
-  it("trap 30: asks for no further entries before the last ones are sent", () => {
+  it("trap 30: fetches no more entries until the previous ones are sent", () => {
     const node = leaderOf2({ entriesPerMessageMax: 2 });
     node.fetchesAtOnce = false;
     node.run(proposalOf(["a", "b", "c"]));
@@ -100,13 +100,13 @@ describe("replication", () => {
     node.fetches = node.fetches.filter(({ to }) => to === 2);
     node.stepFetch();
     node.perform();
-    assert.deepEqual(rangesTo2(node), ["1:3"], "as many as the driver put into one message");
+    assert.deepEqual(rangesTo2(node), ["1:3"], "limited by the driver's message size");
     node.stepFetch();
     node.perform();
     assert.deepEqual(rangesTo2(node), ["3:5"]);
   });
 
-  it("trap 30: stops at a full window and goes on with the next acknowledgement", () => {
+  it("trap 30: pauses when the window is full and resumes after an acknowledgement", () => {
     const node = leaderOf2();
     for (let count = 0; count <= INFLIGHT_MESSAGES_MAX; count += 1) node.run(proposalOf(["a"]));
     assert.equal(appendsTo2(node).length, INFLIGHT_MESSAGES_MAX);
@@ -114,7 +114,7 @@ describe("replication", () => {
     assert.equal(appendsTo2(node).length, 1);
   });
 
-  it("ancestor A12: a silent follower is sent one window, then heartbeats only", () => {
+  it("ancestor A12: an unresponsive follower gets one window, then only heartbeats", () => {
     const node = leaderOf2();
     for (let count = 0; count < 2 * INFLIGHT_MESSAGES_MAX; count += 1) node.run(proposalOf(["a"]));
     node.takeOutgoing();
@@ -122,7 +122,7 @@ describe("replication", () => {
     assert.ok(appendsTo2(node).every((message) => message.entries === null));
   });
 
-  it("a window full of lost messages is found by the next heartbeat", () => {
+  it("the next heartbeat recovers from a full window of lost messages", () => {
     const cluster = new CoreCluster({ nodes: 2, entriesPerMessageMax: 1 });
     cluster.elect(1);
     for (let count = 0; count < 2 * INFLIGHT_MESSAGES_MAX; count += 1) cluster.propose(1, "a");
@@ -132,7 +132,7 @@ describe("replication", () => {
     assert.equal(cluster.node(1).core.commitIndex, 2 * INFLIGHT_MESSAGES_MAX + 1);
   });
 
-  it("lost acknowledgements are made up for by the next heartbeat", () => {
+  it("the next heartbeat recovers from lost acknowledgements", () => {
     const cluster = new CoreCluster({ nodes: 2 });
     cluster.elect(1);
     const index = cluster.propose(1, "a", "b");
@@ -143,17 +143,17 @@ describe("replication", () => {
     assert.equal(cluster.node(1).core.commitIndex, index);
   });
 
-  it("a lost connection sends again what was lost, and not what came through", () => {
+  it("after a lost connection, resends only the entries that did not arrive", () => {
     const node = leaderOf2();
     for (let count = 0; count < 3; count += 1) node.run(proposalOf(["a"]));
     node.takeOutgoing();
     node.run({ type: "connectionLost", peer: 2 });
-    assert.deepEqual(rangesTo2(node), ["4:"], "it is asked where it stands");
+    assert.deepEqual(rangesTo2(node), ["4:"], "an empty probe comes first");
     node.receive(2, rejected({ prevLogIndex: 4, hintIndex: 2, hintTerm: 1 }));
     assert.deepEqual(rangesTo2(node), ["2:4"]);
   });
 
-  it("a new leader sends nobody again what he has, whenever he connects", () => {
+  it("a new leader does not resend entries that a reconnecting follower has", () => {
     for (const lastIndex of [100, 101]) {
       const node = loneLeader({ terms: Array(100).fill(1) });
       node.run({ type: "connectionLost", peer: 2 });
@@ -164,7 +164,7 @@ describe("replication", () => {
     }
   });
 
-  it("one that lags behind a new leader is sent what it lacks, from nothing on", () => {
+  it("a new leader catches up a lagging or empty follower in a few messages", () => {
     const terms = [1, 1, 1, ...Array(50).fill(2)];
     for (const own of [[], [1, 1], [1, 1, 1, 1, 1], terms.slice(0, 40)]) {
       const cluster = new CoreCluster({ nodes: 3, logs: { 1: terms, 2: own, 3: terms } });
@@ -179,20 +179,20 @@ describe("replication", () => {
     }
   });
 
-  it("whoever is asked where it stands is sent no entries before it answers", () => {
+  it("sends no entries until the follower responds to an empty probe", () => {
     const node = leaderOf2();
     node.run({ type: "connectionLost", peer: 2 });
     node.run(proposalOf(["a"]));
     assert.deepEqual(rangesTo2(node), ["1:"]);
     node.fire("heartbeat");
-    assert.deepEqual(rangesTo2(node), ["1:"], "the question, or its answer, may be lost");
+    assert.deepEqual(rangesTo2(node), ["1:"], "the probe or its response may be lost");
     node.run(proposalOf(["b"]));
     assert.deepEqual(rangesTo2(node), []);
     node.receive(2, accepted({ matchIndex: 1 }));
     assert.deepEqual(rangesTo2(node), ["1:3"]);
   });
 
-  it("a question that heartbeats repeat is answered once", () => {
+  it("sends entries only once for duplicate rejections of a probe", () => {
     const node = loneLeader({ terms: Array(100).fill(1) });
     node.run({ type: "connectionLost", peer: 2 });
     for (let count = 0; count < 2; count += 1) node.fire("heartbeat");
@@ -201,13 +201,13 @@ describe("replication", () => {
     node.receive(2, refusal);
     assert.deepEqual(rangesTo2(node), ["90:101"]);
     for (let count = 0; count < 2; count += 1) node.receive(2, refusal);
-    assert.deepEqual(rangesTo2(node), [], "it is on its way");
+    assert.deepEqual(rangesTo2(node), [], "still in flight");
     node.fire("heartbeat");
     node.receive(2, refusal);
     assert.deepEqual(rangesTo2(node), ["101:", "90:"], "it was lost");
   });
 
-  it("a window that is refused is sent again once", () => {
+  it("resends a rejected window only once", () => {
     const node = leaderOf2();
     for (let count = 0; count < 3; count += 1) node.run(proposalOf(["a"]));
     assert.deepEqual(rangesTo2(node), ["1:2", "2:3", "3:4"]);
@@ -219,14 +219,14 @@ describe("replication", () => {
     assert.deepEqual(rangesTo2(node), ["1:4"]);
   });
 
-  it("an answer from before a lost connection skips nothing for long", () => {
+  it("recovers from a stale response that was sent before a lost connection", () => {
     const node = leaderOf2();
     for (let count = 0; count < 3; count += 1) node.run(proposalOf(["a"]));
     node.run({ type: "connectionLost", peer: 2 });
     node.receive(2, accepted({ matchIndex: 2 }));
     node.takeOutgoing();
     node.run(proposalOf(["b"]));
-    assert.deepEqual(rangesTo2(node), ["4:5"], "as if the three had come through");
+    assert.deepEqual(rangesTo2(node), ["4:5"], "assumes that all three arrived");
     node.receive(2, rejected({ prevLogIndex: 4, hintIndex: 2, hintTerm: 1 }));
     node.fire("heartbeat");
     node.receive(2, rejected({ prevLogIndex: 5, hintIndex: 2, hintTerm: 1 }));
@@ -236,7 +236,7 @@ describe("replication", () => {
     assert.equal(node.core.commitIndex, 2);
   });
 
-  it("a fetch that outlives its connection does not hold up the next probe", () => {
+  it("a fetch that outlives its connection does not delay the next probe", () => {
     const node = leaderOf2();
     node.fetchesAtOnce = false;
     node.run(proposalOf(["a"]));
@@ -249,7 +249,7 @@ describe("replication", () => {
     assert.equal(node.fetches.length, 1, "the probe does not wait for a heartbeat");
   });
 
-  it("a driver that cannot reach a peer is not asked again before the next heartbeat", () => {
+  it("waits for the next heartbeat if the driver could not reach the peer", () => {
     const node = leaderOf2();
     node.fetchesAtOnce = false;
     node.run(proposalOf(["a"]));
@@ -261,7 +261,7 @@ describe("replication", () => {
     assert.equal(node.fetches.filter(({ to }) => to === 2).length, 1);
   });
 
-  it("trap 16: takes what a follower acknowledges, and a shorter one takes nothing back", () => {
+  it("trap 16: the match index follows acknowledgements and never decreases", () => {
     const node = leaderOf2();
     node.run(proposalOf(["a", "b"]));
     const matchOf2 = (): number | undefined =>
@@ -274,13 +274,13 @@ describe("replication", () => {
     assert.equal(matchOf2(), 2);
   });
 
-  it("trap 16: an acknowledgement beyond the leader's log proves nothing", () => {
+  it("trap 16: an acknowledgement beyond the leader's log commits nothing", () => {
     const node = leaderOf2();
     node.receive(2, accepted({ matchIndex: 99 }));
     assert.equal(node.core.commitIndex, 1);
   });
 
-  it("acknowledgements of another term, or of a stranger, are ignored", () => {
+  it("ignores acknowledgements from an older term or a non-member", () => {
     const node = loneLeader({ terms: [1], currentTerm: 1 });
     node.receive(2, accepted({ term: 1, matchIndex: 2 }));
     node.receive(9, accepted({ term: 2, matchIndex: 2 }));
@@ -288,7 +288,7 @@ describe("replication", () => {
     assert.equal(node.core.isLeader, true);
   });
 
-  it("a refusal that something newer overtook changes nothing", () => {
+  it("ignores a stale rejection", () => {
     const node = leaderOf2();
     node.receive(2, rejected({ prevLogIndex: 1, hintIndex: 0 }));
     node.run(proposalOf(["a"]));
@@ -308,7 +308,7 @@ describe("replication", () => {
     assert.deepEqual(node.log, before);
   });
 
-  it("trap 29: finds the match in one round trip for each term that differs", () => {
+  it("trap 29: finds the match index in one round trip per conflicting term", () => {
     const terms1 = [1, 1, 1, ...Array(50).fill(4), ...Array(50).fill(5), ...Array(50).fill(6)];
     const terms2 = [1, 1, 1, ...Array(70).fill(2), ...Array(80).fill(3)];
     const cluster = new CoreCluster({ nodes: 3, logs: { 1: terms1, 2: terms2, 3: terms1 } });
@@ -329,7 +329,7 @@ describe("replication", () => {
     assert.equal(rejections?.length, 1);
   });
 
-  it("tells followers the commit index once, when the notice is due", () => {
+  it("sends a new commit index once, when the commit notice timer fires", () => {
     const node = leaderOf2();
     assert.ok(node.timers.has("commitNotice"));
     node.fire("commitNotice");
@@ -338,10 +338,10 @@ describe("replication", () => {
     assert.deepEqual(appendsTo2(node), []);
     node.run(proposalOf(["a"]));
     node.receive(2, accepted({ matchIndex: 2 }));
-    assert.ok(node.timers.has("commitNotice"), "every commitment is worth a notice");
+    assert.ok(node.timers.has("commitNotice"), "every commit arms the timer");
   });
 
-  it("a commit notice is not needed where entries carry the news", () => {
+  it("skips the commit notice if entries already carried the commit index", () => {
     const node = leaderOf2();
     node.run(proposalOf(["a"]));
     assert.deepEqual(appendsTo2(node).map((message) => message.leaderCommit), [1]);
@@ -349,7 +349,7 @@ describe("replication", () => {
     assert.deepEqual(appendsTo2(node), []);
   });
 
-  it("after a burst every log commits everything without a heartbeat", () => {
+  it("after a burst, all nodes apply every entry without a heartbeat", () => {
     const cluster = new CoreCluster({ nodes: 3, syncsAtOnce: false, fetchesAtOnce: false });
     cluster.elect(1);
     for (let count = 0; count < 10; count += 1) {

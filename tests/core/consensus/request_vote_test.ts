@@ -37,7 +37,7 @@ function votesAs(instanceId: string, hasJoined = false): boolean {
 }
 
 describe("request_vote", () => {
-  it("grants its first vote of a term, durably, and to nobody else", () => {
+  it("votes for only one candidate per term and persists the vote", () => {
     const node = loneNode();
     node.receive(2, requestVote());
     assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
@@ -49,14 +49,14 @@ describe("request_vote", () => {
     assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true, "asked again");
   });
 
-  it("refuses an older term and names its own", () => {
+  it("rejects an older term and responds with its own term", () => {
     const node = loneNode({ currentTerm: 3 });
     node.receive(2, requestVote({ term: 2, lastLogTerm: 2, lastLogIndex: 9 }));
     const answer = onlyAnswer(node, "requestVoteResponse");
     assert.deepEqual([answer.voteGranted, answer.term], [false, 3]);
   });
 
-  it("re-arms the election timer when it grants, and not when it refuses", () => {
+  it("resets the election timer only if it grants the vote", () => {
     const node = loneNode({ currentTerm: 1, votedFor: 2 });
     const armed = node.timers.get("election");
     node.receive(3, requestVote());
@@ -65,7 +65,7 @@ describe("request_vote", () => {
     assert.notEqual(node.timers.get("election"), armed);
   });
 
-  it("trap 3: keeps its vote over a crash, in one record with the term", () => {
+  it("trap 3: keeps its term and vote across a crash", () => {
     const node = loneNode();
     node.receive(2, requestVote({ term: 7 }));
     node.crash();
@@ -76,10 +76,10 @@ describe("request_vote", () => {
     assert.deepEqual([answer.voteGranted, answer.term], [false, 7]);
   });
 
-  it("trap 3: a crash before the hard state is durable leaves no answer behind", () => {
+  it("trap 3: sends no response if it crashes before the hard state is durable", () => {
     const node = loneNode();
     node.step({ type: "message", from: 2, message: requestVote({ term: 7 }) });
-    assert.deepEqual(node.outgoing, [], "nothing leaves before the effects are performed");
+    assert.deepEqual(node.outgoing, [], "nothing is sent before the effects run");
     node.crash();
     node.restart();
     node.receive(3, requestVote({ term: 7 }));
@@ -104,14 +104,14 @@ describe("request_vote", () => {
     }
   });
 
-  it("trap 14: who joins votes once its log names its own data directory, not its id alone", () => {
-    assert.equal(votesAs("a".repeat(32)), false, "its predecessor is the member");
-    assert.equal(votesAs(""), false, "a place that its predecessor may have taken");
+  it("trap 14: a joiner votes only once its log lists its id with its own data directory", () => {
+    assert.equal(votesAs("a".repeat(32)), false, "another directory is the member");
+    assert.equal(votesAs(""), false, "the reserved slot may belong to another");
     assert.equal(votesAs("b".repeat(32)), true);
-    assert.equal(votesAs("", true), true, "what named it is compacted");
+    assert.equal(votesAs("", true), true, "its join entry is compacted");
   });
 
-  it("trap 6: a newer term resets the vote, does not grant it, and the same term keeps it", () => {
+  it("trap 6: a newer term clears the vote, and the same term keeps it", () => {
     const node = loneNode({ terms: [2], currentTerm: 2, votedFor: 3 });
     // The candidate's log is behind, so the node adopts the term but does not vote.
     node.receive(2, requestVote({ term: 3 }));
@@ -123,7 +123,7 @@ describe("request_vote", () => {
     assert.equal(node.storage.votedFor, 3, "following a leader of the term keeps the vote");
   });
 
-  it("trap 7: a pre-vote changes nothing at the voter, granted or refused", () => {
+  it("trap 7: a pre-vote request never changes the voter's state", () => {
     for (const lastLogIndex of [0, 9]) {
       const node = loneNode({ terms: [1], currentTerm: 4, votedFor: 3 });
       const before = observable(node);
@@ -135,7 +135,7 @@ describe("request_vote", () => {
     }
   });
 
-  it("trap 7: a pre-vote for the current term or an older one is refused", () => {
+  it("trap 7: rejects a pre-vote for the current or an older term", () => {
     for (const term of [3, 4]) {
       const node = loneNode({ currentTerm: 4 });
       node.receive(2, requestVote({ term, preVote: true }));
@@ -144,7 +144,7 @@ describe("request_vote", () => {
     }
   });
 
-  it("trap 7: a pre-vote is granted to several, for it binds nobody", () => {
+  it("trap 7: grants pre-votes to several candidates in one term", () => {
     const node = loneNode();
     for (const from of [2, 3]) {
       node.receive(from, requestVote({ preVote: true }));
@@ -152,25 +152,25 @@ describe("request_vote", () => {
     }
   });
 
-  it("trap 7: the two kinds of answer are told apart", () => {
+  it("trap 7: counts votes and pre-votes separately", () => {
     const node = loneNode({ voters: [1, 2, 3, 4, 5] });
     node.fire("election");
     node.receive(2, vote({ term: 1 }));
     node.receive(3, vote({ term: 1 }));
-    assert.equal(node.core.status().role, "preCandidate", "votes are no pre-votes");
+    assert.equal(node.core.status().role, "preCandidate", "a vote is not a pre-vote");
     for (const from of [2, 3]) node.receive(from, vote({ term: 1, preVote: true }));
     assert.equal(node.core.status().role, "candidate");
     for (const from of [4, 5]) node.receive(from, vote({ term: 2, preVote: true }));
-    assert.equal(node.core.status().role, "candidate", "pre-votes are no votes");
+    assert.equal(node.core.status().role, "candidate", "a pre-vote is not a vote");
   });
 
-  it("trap 11: a learner votes, for the candidate may know a newer configuration", () => {
+  it("trap 11: a learner votes, because the candidate may have a newer configuration", () => {
     const node = loneNode({ voters: [2, 3, 4] });
     node.receive(2, requestVote());
     assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
   });
 
-  it("trap 38: a follower that hears its leader refuses and keeps its term", () => {
+  it("trap 38: a follower with a live leader rejects the request and keeps its term", () => {
     for (const preVote of [true, false]) {
       const node = loneNode();
       node.receive(2, appendEntries());
@@ -185,7 +185,7 @@ describe("request_vote", () => {
     }
   });
 
-  it("trap 38: a leader refuses and keeps its term", () => {
+  it("trap 38: a leader rejects the request and keeps its term", () => {
     const node = loneLeader();
     node.receive(3, requestVote({ term: 9, lastLogIndex: 9, lastLogTerm: 8 }));
     assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
@@ -193,7 +193,7 @@ describe("request_vote", () => {
     assert.equal(node.core.term, 1);
   });
 
-  it("trap 9: an election that the leader asked for passes stickiness", () => {
+  it("trap 9: a leadership transfer's election bypasses leader stickiness", () => {
     const node = loneNode();
     node.receive(2, appendEntries());
     node.takeOutgoing();
@@ -206,7 +206,7 @@ describe("request_vote", () => {
     assert.equal(leader.core.isLeader, false);
   });
 
-  it("trap 9: an early election does not pass a log that is ahead", () => {
+  it("trap 9: rejects a transfer target whose log is behind", () => {
     const node = loneNode({ terms: [1, 1] });
     node.receive(3, requestVote({ term: 2, leadershipTransfer: true, lastLogIndex: 1 }));
     assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
@@ -224,7 +224,7 @@ describe("request_vote", () => {
     assert.equal(node.core.isLeader, true);
   });
 
-  it("a candidate has given its vote to itself", () => {
+  it("a candidate does not vote for another candidate in its term", () => {
     const [, , candidate] = nodesOfEveryRole();
     candidate!.receive(3, requestVote());
     assert.equal(onlyAnswer(candidate!, "requestVoteResponse").voteGranted, false);
@@ -240,7 +240,7 @@ describe("request_vote", () => {
     assert.equal(node.core.term, 5);
   });
 
-  it("a candidate counts a vote that follows a late refusal of an older election", () => {
+  it("a candidate counts a vote that follows a late rejection from an older term", () => {
     const node = loneNode({ currentTerm: 4 });
     node.fire("election");
     node.receive(2, vote({ term: 5, preVote: true }));

@@ -31,7 +31,7 @@ function stateOf(options: { voters?: NodeId[]; terms?: Term[]; votedFor?: NodeId
 }
 
 describe("role", () => {
-  it("trap 6: becomeFollower resets the vote with a new term only, and saves both", () => {
+  it("trap 6: becomeFollower clears the vote only in a new term, and persists both", () => {
     const state = stateOf({ votedFor: 3 });
     becomeFollower(state, 1, 2);
     assert.equal(state.votedFor, 3);
@@ -41,7 +41,7 @@ describe("role", () => {
     assert.deepEqual(state.outbox.take().hardState, { currentTerm: 2, votedFor: 0 });
   });
 
-  it("becomeFollower refuses a falling term and itself as leader", () => {
+  it("becomeFollower throws for a lower term or for itself as leader", () => {
     assert.throws(() => becomeFollower(stateOf(), 0, null), /term falls/);
     assert.throws(() => becomeFollower(stateOf(), 1, 1), /does not follow itself/);
   });
@@ -62,12 +62,12 @@ describe("role", () => {
     assert.deepEqual([...state.candidate.votes], [[1, true]]);
   });
 
-  it("a node without a vote becomes no candidate", () => {
+  it("a non-voter cannot become a pre-candidate or a candidate", () => {
     assert.throws(() => becomePreCandidate(stateOf({ voters: [2, 3] })), /has no vote/);
     assert.throws(() => becomeCandidate(stateOf({ voters: [2, 3] })), /has no vote/);
   });
 
-  it("becomeLeader appends its no-op and knows nothing of the others", () => {
+  it("becomeLeader appends a no-op and resets the progress of all followers", () => {
     const state = stateOf({ terms: [1, 1] });
     becomeCandidate(state);
     becomeLeader(state);
@@ -81,7 +81,7 @@ describe("role", () => {
     assert.deepEqual([change.append.firstIndex, change.append.term], [3, 2]);
   });
 
-  it("becomeLeader is for candidates that voted for themselves", () => {
+  it("a follower cannot become leader directly, and a leader cannot campaign", () => {
     assert.throws(() => becomeLeader(stateOf()), /a follower does not become leader/);
     const leader = stateOf();
     becomeCandidate(leader);
@@ -91,7 +91,7 @@ describe("role", () => {
     }
   });
 
-  it("ancestor A10: leaving leadership forgets what only a leader keeps", () => {
+  it("ancestor A10: stepping down clears the leader's state and timers", () => {
     const state = stateOf();
     becomeCandidate(state);
     becomeLeader(state);

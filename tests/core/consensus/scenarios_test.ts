@@ -14,7 +14,7 @@ const isRewriting = process.env.SCENARIOS === "rewrite";
 const names = readdirSync(folder).filter((name) => name.endsWith(".txt"));
 
 describe("scenario", () => {
-  it("files are there", () => assert.ok(names.length > 0, `no file in ${folder}`));
+  it("files exist", () => assert.ok(names.length > 0, `no file in ${folder}`));
 
   for (const name of names) {
     it(name, () => {
@@ -29,7 +29,7 @@ describe("scenario", () => {
       for (const [i, { expected, command, line }] of steps.entries()) {
         assert.equal(outputs[i], expected, `${name}:${line}: ${command}`);
       }
-      assert.equal(printScenario(steps, outputs), text, `${name} is not in its printed form`);
+      assert.equal(printScenario(steps, outputs), text, `${name} is not formatted`);
     });
   }
 });

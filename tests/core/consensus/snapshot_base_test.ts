@@ -19,7 +19,7 @@ function coreBehindSnapshot(): Consensus {
   });
 }
 
-describe("a log behind a snapshot", () => {
+describe("a log that starts after a snapshot", () => {
   for (
     const [prevLogIndex, prevLogTerm, terms, lastIndex] of [
       [2, 1, [1, 2, 2, 2, 2, 3], 8],
@@ -29,7 +29,7 @@ describe("a log behind a snapshot", () => {
       [3, 1, [], 7],
     ] as const
   ) {
-    it(`trap 21: accepts ${terms.length} entries after the compacted ${prevLogIndex}`, () => {
+    it(`trap 21: accepts ${terms.length} entries after compacted index ${prevLogIndex}`, () => {
       const core = coreBehindSnapshot();
       const message = appendEntries({ term: 3, prevLogIndex, prevLogTerm, terms });
       core.step({ type: "message", from: 2, message });
@@ -46,7 +46,7 @@ describe("a log behind a snapshot", () => {
     });
   }
 
-  it("trap 21: never hints below what the snapshot covers", () => {
+  it("trap 21: a rejection hint is never below the snapshot index", () => {
     const core = coreBehindSnapshot();
     const message = appendEntries({ term: 3, prevLogIndex: 7, prevLogTerm: 1 });
     core.step({ type: "message", from: 2, message });

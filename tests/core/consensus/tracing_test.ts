@@ -49,7 +49,7 @@ function elect(core: Consensus): void {
 }
 
 describe("tracing", () => {
-  it("shows the start with the whole state", () => {
+  it("traces the complete initial state", () => {
     const { lines } = traced();
     assert.deepEqual(lines[0], {
       name: "InitState",
@@ -61,7 +61,7 @@ describe("tracing", () => {
     });
   });
 
-  it("shows an election: the own vote is a message, the pre-vote is not shown", () => {
+  it("traces an election with the self-vote as a message and without the pre-vote", () => {
     const { core, take } = traced();
     take();
     elect(core);
@@ -74,7 +74,7 @@ describe("tracing", () => {
     ]);
   });
 
-  it("shows replication to commitment", () => {
+  it("traces replication with the commit index", () => {
     const { core, lines, take } = traced();
     elect(core);
     core.step({
@@ -103,7 +103,7 @@ describe("tracing", () => {
     assert.deepEqual(take().slice(0, 3), ["Replicate", "Replicate", "SendAppendEntriesResponse"]);
   });
 
-  it("shows a change of the members, in effect when it is appended", () => {
+  it("traces a membership change when it is appended", () => {
     const { core, lines, take } = traced();
     elect(core);
     const message = accepted({ term: 2, matchIndex: 2, session: 1 });
@@ -123,7 +123,7 @@ describe("tracing", () => {
     ]);
   });
 
-  it("shows each change once: no learner that was there, a learner that goes, no address", () => {
+  it("traces each added or removed member once, and omits address changes", () => {
     const { core, lines } = traced();
     elect(core);
     const acknowledge = () => {
@@ -156,7 +156,7 @@ describe("tracing", () => {
     ]);
   });
 
-  it("shows a follower whose configuration comes, is truncated, and comes with a snapshot", () => {
+  it("traces a follower's configuration after an append, a truncation and a snapshot", () => {
     const { core, lines } = traced();
     const confs = () =>
       lines.splice(0).flatMap(({ name, prop }) =>
@@ -179,7 +179,7 @@ describe("tracing", () => {
     assert.deepEqual(confs(), ["13"]);
   });
 
-  it("shows a leader that sends a snapshot in place of what it compacted", () => {
+  it("traces a snapshot that is sent instead of compacted entries", () => {
     const { core, lines } = traced();
     elect(core);
     const message = accepted({ term: 2, matchIndex: 2, session: 1 });
@@ -194,7 +194,7 @@ describe("tracing", () => {
     assert.deepEqual([sent?.msg?.type, sent?.msg?.to, sent?.msg?.entries], ["MsgSnap", "3", 2]);
   });
 
-  it("shows a follower that adopts a term and a configuration, and answers", () => {
+  it("traces a follower that adopts a newer term and responds", () => {
     const { core, lines, take } = traced();
     take();
     core.step({

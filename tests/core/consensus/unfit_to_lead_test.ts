@@ -9,21 +9,21 @@ const FULL = { type: "storageRoom", isFull: true } as const;
 const ROOM = { type: "storageRoom", isFull: false } as const;
 
 describe("a node whose disk is full", () => {
-  it("a leader without room takes no command, takes ticks, and goes on with room", () => {
+  it("as leader, rejects commands until space is freed, but still appends ticks", () => {
     const node = loneLeader({ configuration: configurationOf([1]) });
     const { lastIndex } = node.core;
     node.run(FULL);
     node.run(proposalOf(["a"]));
     assert.deepEqual(node.refusals.map(({ reason }) => reason), ["no_room"]);
-    assert.equal(node.core.lastIndex, lastIndex, "nothing of it is in the log");
+    assert.equal(node.core.lastIndex, lastIndex, "nothing is appended");
     node.run({ type: "propose", kind: 4, count: 1, bytes: 40, source: null });
-    assert.equal(node.core.lastIndex, lastIndex + 1, "what is due must not wait for a disk");
+    assert.equal(node.core.lastIndex, lastIndex + 1, "ticks must not wait for free space");
     node.run(ROOM);
     node.run(proposalOf(["b"]));
     assert.equal(node.core.lastIndex, lastIndex + 2);
   });
 
-  it("a leader learns at once who has no room, whoever answers its heartbeats", () => {
+  it("notifies the leader immediately, without waiting for a heartbeat", () => {
     const cluster = new CoreCluster({ nodes: 3, heartbeatsPerAnswer: 2 });
     cluster.elect(1);
     cluster.heartbeat(1);
@@ -35,7 +35,7 @@ describe("a node whose disk is full", () => {
     assert.deepEqual(cluster.node(1).core.status().withoutRoom, [3]);
   });
 
-  it("a leader without room has a voter with room lead", () => {
+  it("transfers leadership to a voter with free space", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
     cluster.node(2).run(FULL);
@@ -48,7 +48,7 @@ describe("a node whose disk is full", () => {
     assert.deepEqual(cluster.leader?.core.status().withoutRoom, [1, 2]);
   });
 
-  it("a leader leads on where nobody else has room, and hands over once somebody has", () => {
+  it("remains leader until another voter has free space", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
     for (const id of [2, 3]) cluster.node(id).run(FULL);
@@ -63,12 +63,12 @@ describe("a node whose disk is full", () => {
     assert.equal(cluster.leader?.id, 3);
   });
 
-  it("a leader with room takes no command that too few others could store", () => {
+  it("makes the leader reject commands if no quorum has free space", () => {
     const node = loneLeader({});
     node.receive(2, accepted({ matchIndex: node.core.lastIndex, storageFull: true }));
     node.receive(3, accepted({ matchIndex: node.core.lastIndex }));
     node.run(proposalOf(["a"]));
-    assert.deepEqual(node.refusals, [], "two of three have room");
+    assert.deepEqual(node.refusals, [], "2 of 3 have space");
     node.receive(3, accepted({ matchIndex: 1, storageFull: true }));
     node.run(proposalOf(["b"]));
     assert.deepEqual(node.refusals.map(({ reason }) => reason), ["no_room"]);
@@ -77,7 +77,7 @@ describe("a node whose disk is full", () => {
     assert.equal(node.refusals.length, 1);
   });
 
-  it("one that is down does not count as room", () => {
+  it("makes the leader reject commands if the other follower is down", () => {
     const node = loneLeader({});
     for (const id of [2, 3]) node.receive(id, accepted({ matchIndex: 1, storageFull: id === 2 }));
     node.run({ type: "connectionLost", peer: 3 });
@@ -85,7 +85,7 @@ describe("a node whose disk is full", () => {
     assert.deepEqual(node.refusals.map(({ reason }) => reason), ["no_room"]);
   });
 
-  it("without room a node grants votes and pre-votes, also where a sync waits for it", () => {
+  it("grants votes and pre-votes, even if the full disk stalls a sync", () => {
     const node = loneNode({ syncsAtOnce: false });
     node.run(FULL);
     node.run({ type: "storageStalled" });
@@ -97,7 +97,7 @@ describe("a node whose disk is full", () => {
     assert.equal(roleOf(node), "follower", "it could not lead");
   });
 
-  it("a follower says with each answer whether it has room", () => {
+  it("reports in each response whether its disk is full", () => {
     const node = loneNode();
     node.run(FULL);
     node.receive(2, appendEntries());
@@ -110,7 +110,7 @@ describe("a node whose disk is full", () => {
     assert.equal(onlyAnswer(node, "appendEntriesResponse").storageFull, false);
   });
 
-  it("a stalled leader asks a voter with room to lead, though its log is shorter", () => {
+  it("as a stalled leader, prefers a target with free space to one with a longer log", () => {
     const node = loneLeader({ syncsAtOnce: false });
     node.receive(2, accepted({ matchIndex: 1, storageFull: true }));
     node.receive(3, accepted({ matchIndex: 0 }));
@@ -122,7 +122,7 @@ describe("a node whose disk is full", () => {
 });
 
 describe("a node whose storage stalls", () => {
-  it("trap 50: a leader whose disk stalls has another lead, without an election timeout", () => {
+  it("trap 50: transfers leadership without waiting for an election timeout", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
     const node = cluster.node(1);
@@ -137,10 +137,10 @@ describe("a node whose storage stalls", () => {
     for (let round = 0; round < 10; round += 1) cluster.deliver();
     assert.equal(cluster.leader?.id, 2);
     assert.equal(cluster.leader?.core.term, 2);
-    assert.equal(node.core.leaderId, 2, "it follows, as far as it can");
+    assert.equal(node.core.leaderId, 2, "it follows the new leader");
   });
 
-  it("trap 50: nobody stands for election before its disk makes progress", () => {
+  it("trap 50: does not campaign until its disk makes progress", () => {
     const node = loneNode({ syncsAtOnce: false });
     node.receive(2, appendEntries({ terms: [1] }));
     node.run({ type: "storageStalled" });
@@ -156,14 +156,14 @@ describe("a node whose storage stalls", () => {
     assert.equal(roleOf(node), "preCandidate");
   });
 
-  it("grants no pre-vote, for the vote could not be written", () => {
+  it("grants no pre-vote, because it could not persist the vote", () => {
     const node = loneNode();
     node.run({ type: "storageStalled" });
     node.receive(2, requestVote({ preVote: true }));
     assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
   });
 
-  it("a candidate gives up", () => {
+  it("abandons its campaign", () => {
     const node = loneNode();
     node.fire("election");
     node.run({ type: "storageStalled" });
@@ -171,15 +171,15 @@ describe("a node whose storage stalls", () => {
     assert.equal(roleOf(node), "follower");
   });
 
-  it("a leader without other voters stays", () => {
+  it("remains leader if there is no other voter", () => {
     const node = loneLeader({ configuration: configurationOf([1], { learners: [2] }) });
     node.run({ type: "storageStalled" });
     assert.equal(node.core.isLeader, true);
   });
 });
 
-describe("a node whose state deviates", () => {
-  it("has another lead, votes, and never stands again", () => {
+describe("a node whose state has diverged", () => {
+  it("transfers leadership and still votes, but never campaigns again", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
     const node = cluster.node(1);

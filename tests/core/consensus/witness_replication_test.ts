@@ -36,7 +36,7 @@ function wordsOf(outcome: ChangeOutcome | undefined): string | undefined {
 }
 
 describe("steerWitness", () => {
-  it("calls it at an election, and rests it an election timeout later with an empty log", () => {
+  it("activates the witness at an election, and idles and empties it one timeout later", () => {
     const configuration = configurationWithWitness([1, 2], 3);
     const cluster = new CoreCluster({ nodes: 3, configuration });
     cluster.elect(1);
@@ -46,7 +46,7 @@ describe("steerWitness", () => {
     assert.deepEqual([isCalled(cluster), heldBy(cluster, 3)], [false, []]);
   });
 
-  it("lets it write nothing at rest, also when the leader's log forgets", () => {
+  it("an idle witness writes nothing, even if the leader compacts its log", () => {
     const cluster = restingWitness();
     const before = structuredClone(cluster.node(3).storage);
     write(cluster, "a", "b");
@@ -59,13 +59,13 @@ describe("steerWitness", () => {
     assert.deepEqual(cluster.node(3).storage, before);
   });
 
-  it("sends it no round of a read at rest", () => {
+  it("does not send read confirmation rounds to an idle witness", () => {
     const cluster = restingWitness();
     cluster.read(1);
     assert.deepEqual(cluster.inFlight.map(({ to }) => to), [2]);
   });
 
-  it("calls it when a needed server is lost, with a base that is committed", () => {
+  it("activates the witness from a committed base if a needed server is lost", () => {
     const cluster = restingWitness();
     write(cluster, "committed");
     const index = cluster.propose(1, "open");
@@ -75,7 +75,7 @@ describe("steerWitness", () => {
     assert.equal(cluster.node(1).core.commitIndex, index);
   });
 
-  it("does not call it for one of four servers", () => {
+  it("activates the witness only after two of four servers are down", () => {
     const cluster = restingWitness(4);
     stop(cluster, 4);
     passTimeout(cluster);
@@ -84,7 +84,7 @@ describe("steerWitness", () => {
     assert.equal(isCalled(cluster), true);
   });
 
-  it("calls it where an entry stays uncommitted from one heartbeat to the next", () => {
+  it("activates the witness if an entry stays uncommitted between two heartbeats", () => {
     const cluster = restingWitness();
     cluster.isolate(2);
     assert.equal(write(cluster, "a"), false);
@@ -94,7 +94,7 @@ describe("steerWitness", () => {
     assert.equal(cluster.checker.committed.at(-1)?.payload, "a");
   });
 
-  it("gives a slow server an election timeout for the no-op that sends it to rest", () => {
+  it("gives a slow server one election timeout to store the no-op that idles the witness", () => {
     const cluster = calledWitness();
     const leader = cluster.node(1);
     cluster.restart(2);
@@ -109,7 +109,7 @@ describe("steerWitness", () => {
     assert.deepEqual([isCalled(cluster), leader.core.commitIndex], [true, leader.core.lastIndex]);
   });
 
-  it("repeats a base that was lost with the next heartbeat", () => {
+  it("resends a lost base with the next heartbeat", () => {
     const cluster = restingWitness();
     write(cluster, "a");
     cluster.crash(2);
@@ -120,7 +120,7 @@ describe("steerWitness", () => {
     assert.deepEqual(heldBy(cluster, 3), ["b"]);
   });
 
-  it("keeps it called until the server is back for a whole election timeout", () => {
+  it("keeps the witness active until the server has been back for a full election timeout", () => {
     const cluster = calledWitness();
     for (let passed = 0; passed < 3; passed += 1) passTimeout(cluster);
     cluster.restart(2);
@@ -130,7 +130,7 @@ describe("steerWitness", () => {
     assert.deepEqual([isCalled(cluster), heldBy(cluster, 3)], [false, []]);
   });
 
-  it("tells it each configuration at rest", () => {
+  it("sends each new configuration to an idle witness", () => {
     const cluster = restingWitness(2, 1);
     cluster.change(1, [{ action: "addLearner", id: 4 }]);
     cluster.stabilize();
@@ -138,7 +138,7 @@ describe("steerWitness", () => {
     assert.deepEqual(heldBy(cluster, 3), []);
   });
 
-  it("goes on alone when it is full, and gives both votes back in one change", () => {
+  it("demotes a full witness and the lost server, and later promotes both in one change", () => {
     const cluster = calledWitness();
     cluster.node(3).run({ type: "storageRoom", isFull: true });
     cluster.stabilize();
@@ -156,7 +156,7 @@ describe("steerWitness", () => {
     assert.deepEqual(votersSoFar(cluster), ["1", "1 2 and the witness"]);
   });
 
-  it("gives a full one the base of its no-op, also where it says so by a refusal", () => {
+  it("a new leader moves a full witness's base to its no-op, even after a rejection", () => {
     const cluster = calledWitness();
     cluster.restart(2);
     cluster.heartbeat(1);
@@ -173,7 +173,7 @@ describe("steerWitness", () => {
     assert.equal(cluster.node(3).baseIndex, cluster.node(2).core.lastIndex);
   });
 
-  it("rests a full one at once where the server is back, and takes no vote", () => {
+  it("idles a full witness immediately, without a demotion, if the server is back", () => {
     const cluster = calledWitness();
     cluster.restart(2);
     cluster.heartbeat(1);
@@ -204,19 +204,19 @@ describe("stepChangeMembership with a witness", () => {
     return cluster;
   }
 
-  it("lets the commit index wait for a server that keeps up, and then begins", () => {
+  it("holds back the commit index until a lagging server catches up, then proceeds", () => {
     const cluster = waiting();
     cluster.stabilize();
     assert.deepEqual(cluster.node(1).changes.map(wordsOf), ["done"]);
     assert.deepEqual(votersSoFar(cluster), ["1 2 and the witness"]);
   });
 
-  it("takes no other change meanwhile", () => {
+  it("rejects another change while one is waiting", () => {
     const outcome = waiting().change(1, [{ action: "remove", id: 4 }]);
     assert.match(wordsOf(outcome)!, /^in_progress: Another membership change is in progress/);
   });
 
-  it("gives the wait up after a heartbeat, and commits what it held back", () => {
+  it("stops waiting after one heartbeat and commits the entries that it held back", () => {
     const leader = waiting().node(1);
     leader.fire("heartbeat");
     assert.match(wordsOf(leader.changes[0])!, /^in_progress: .* node 2 lacks committed entries/);
@@ -232,7 +232,7 @@ describe("stepChangeMembership with a witness", () => {
     return cluster;
   }
 
-  it("waits longer the next time, for a server may always be more than a heartbeat behind", () => {
+  it("waits longer on a retry, because a server may always lag by more than a heartbeat", () => {
     const cluster = waitingAgain();
     cluster.node(1).fire("heartbeat");
     cluster.stabilize();
@@ -247,7 +247,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.match(wordsOf(cluster.node(1).changes[1])!, /^refused: .* start it first$/);
   });
 
-  it("refuses a change that waits when it is deposed, and holds nothing back later", () => {
+  it("fails a waiting change on step-down, and does not hold back later commits", () => {
     const cluster = waiting();
     cluster.node(1).fire("quorum");
     cluster.node(1).fire("quorum");
@@ -258,7 +258,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.deepEqual(votersSoFar(cluster), []);
   });
 
-  it("refuses at once, also by force, where the server that lags is down", () => {
+  it("rejects a change immediately, even with force, if the lagging server is down", () => {
     const cluster = restingWitness(3);
     stop(cluster, 2);
     write(cluster, "a");
@@ -267,7 +267,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.ok(write(cluster, "b"));
   });
 
-  it("judges by no commit index of an earlier term", () => {
+  it("rejects a change until the new leader has committed an entry in its term", () => {
     const cluster = restingWitness(3);
     stop(cluster, 2);
     write(cluster, "a");
@@ -282,7 +282,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.match(wordsOf(outcome)!, /^in_progress: The new leader has not committed/);
   });
 
-  it("gives the witness its vote with that of a server which joins before it hears of that", () => {
+  it("promotes the witness with a joining server, without waiting for the witness", () => {
     const cluster = restingWitness(1, 1);
     write(cluster, "a");
     passTimeout(cluster);
@@ -291,7 +291,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.deepEqual(votersSoFar(cluster), ["1", "1 3 and the witness"]);
   });
 
-  it("gives one that joins two servers its vote once it knows that it is a member", () => {
+  it("promotes a witness that joins two servers once it knows that it is a member", () => {
     const cluster = restingWitness();
     cluster.change(1, [{ action: "remove", id: 3 }]);
     cluster.stabilize();
@@ -304,7 +304,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.deepEqual(heldBy(cluster, 3), []);
   });
 
-  it("answers the drain of one of two servers without an entry", () => {
+  it("drains one of two servers without appending an entry", () => {
     const cluster = restingWitness();
     const leader = cluster.node(1);
     const { lastIndex } = leader.core;
@@ -315,7 +315,7 @@ describe("stepChangeMembership with a witness", () => {
     assert.ok(write(cluster, "a"));
   });
 
-  it("refuses the drain of one of two servers while the witness is down", () => {
+  it("rejects draining one of two servers while the witness is down", () => {
     const cluster = restingWitness();
     const leader = cluster.node(1);
     stop(cluster, 3);

@@ -48,7 +48,7 @@ function leadingWitness(): CoreCluster {
 }
 
 describe("witness", () => {
-  it("takes the base of an entry that it lacks, in place of its log", () => {
+  it("replaces its log with a new base if it lacks the base entry", () => {
     for (const terms of [[1], [1, 1, 1, 1]]) {
       const witness = loneWitness(terms);
       sendBase(witness, [1, 2, 2]);
@@ -57,7 +57,7 @@ describe("witness", () => {
     }
   });
 
-  it("does not even store the base of an entry that it holds", () => {
+  it("does not store a new base if it already has the base entry", () => {
     const witness = loneWitness([1, 1, 1]);
     sendBase(witness, [1, 1]);
     assert.equal(onlyAnswer(witness, "installSnapshotResponse").status, "installed");
@@ -66,13 +66,13 @@ describe("witness", () => {
     assert.deepEqual([witness.baseIndex, witness.core.lastIndex], [0, 3]);
   });
 
-  it("offers nothing for compaction, however much is committed", () => {
+  it("does not compact committed entries by itself", () => {
     const witness = loneWitness([1, 1, 1]);
     witness.receive(1, appendEntries({ prevLogIndex: 3, prevLogTerm: 1, leaderCommit: 3 }));
     assert.deepEqual([witness.core.commitIndex, witness.core.compactableIndex], [3, 0]);
   });
 
-  it("counts for an entry when that is on its disk, and has it after a crash", () => {
+  it("counts towards a commit only after its sync, and keeps the entry across a crash", () => {
     const cluster = calledWitness();
     cluster.node(3).syncsAtOnce = false;
     const index = cluster.propose(1, "b");
@@ -86,7 +86,7 @@ describe("witness", () => {
     assert.deepEqual(heldBy(cluster, 3), ["a", "b"]);
   });
 
-  it("votes by its base where it has no entries", () => {
+  it("compares a candidate's log with its base if it has no entries", () => {
     const granted = ([[2, 2], [9, 1], [3, 2]] as const).map(([lastLogIndex, lastLogTerm]) => {
       const witness = loneWitness([]);
       sendBase(witness, [1, 2, 2]);
@@ -97,7 +97,7 @@ describe("witness", () => {
     assert.deepEqual(granted, [false, false, true]);
   });
 
-  it("stands at once for a newer log, unless it hears a leader", () => {
+  it("campaigns immediately if a candidate's log is behind, unless it has a live leader", () => {
     const witness = loneWitness([1, 1]);
     const older = requestVote({ term: 2, lastLogIndex: 1, lastLogTerm: 1, preVote: true });
     witness.receive(1, appendEntries({ prevLogIndex: 2, prevLogTerm: 1 }));
@@ -110,7 +110,7 @@ describe("witness", () => {
     assert.equal(roleOf(witness), "preCandidate");
   });
 
-  it("has no turn in the succession of a leader that is gone", () => {
+  it("does not campaign early after the leader's process exits", () => {
     const cluster = restingWitness();
     stop(cluster, 1);
     cluster.notifyGone(1, [3]);
@@ -118,7 +118,7 @@ describe("witness", () => {
     assert.equal(roleOf(cluster.node(3)), "follower");
   });
 
-  it("brings a server up to date that then leads, with what the witness alone had", () => {
+  it("as leader, replicates its entries to a server and transfers leadership to it", () => {
     const cluster = leadingWitness();
     cluster.stabilize();
     assert.equal(cluster.leader?.id, 2);
@@ -126,14 +126,14 @@ describe("witness", () => {
     assert.ok(write(cluster, "b"));
   });
 
-  it("asks a server to stand again with the next heartbeat", () => {
+  it("resends a lost TimeoutNow with the next heartbeat", () => {
     const cluster = leadingWitness();
     cluster.drop();
     cluster.heartbeat(3);
     assert.equal(cluster.leader?.id, 2);
   });
 
-  it("takes no command, read, change or transfer while it leads", () => {
+  it("rejects commands, reads, changes and transfers while it leads", () => {
     const cluster = leadingWitness();
     const witness = cluster.node(3);
     cluster.drop();
@@ -148,13 +148,13 @@ describe("witness", () => {
     assert.deepEqual(witness.transfers.map(({ failure }) => failure), ["not_leader"]);
   });
 
-  it("asks its leader for no read", () => {
+  it("fails a local read without contacting the leader", () => {
     const cluster = restingWitness();
     assert.equal(cluster.outcome(3, cluster.read(3))?.readIndex, null);
     assert.deepEqual(cluster.inFlight, []);
   });
 
-  it("hands over without a commit where one of the two servers left lacks its base", () => {
+  it("transfers leadership without a commit if one of two remaining servers lacks its base", () => {
     const cluster = restingWitness(4);
     stop(cluster, 4);
     write(cluster, "without 4");
@@ -171,7 +171,7 @@ describe("witness", () => {
     assert.ok(write(cluster, "again"));
   });
 
-  it("is no target of a transfer, named or not", () => {
+  it("is never the target of a leadership transfer", () => {
     const cluster = calledWitness();
     const leader = cluster.node(1);
     for (const target of [3, null]) {

@@ -96,7 +96,7 @@ class HandHardState implements HardStateStore {
 
   complete(error?: Error): void {
     const saving = this.#saving;
-    assert.ok(saving !== null, "nothing is being saved");
+    assert.ok(saving !== null, "no save is pending");
     this.#saving = null;
     if (error !== undefined) return saving.reject(error);
     this.state = saving.state;

@@ -62,7 +62,7 @@ async function startLeader(): Promise<DriverWorld> {
 }
 
 describe("effect order", () => {
-  it("trap 3: a vote goes out only when it is durable", async () => {
+  it("trap 3: sends a vote only after it is durable", async () => {
     const world = await start();
     await world.receive(2, voteRequest(5));
     assert.deepEqual(world.takeEvents(), ["save term 5 vote 2"]);
@@ -70,7 +70,7 @@ describe("effect order", () => {
     assert.deepEqual(world.takeEvents(), ["send requestVoteResponse of term 5 to 2"]);
   });
 
-  it("trap 3: a refusal that names a new term waits until it is durable", async () => {
+  it("trap 3: sends a vote rejection only after the new term is durable", async () => {
     const world = await start(3);
     await world.receive(2, { ...voteRequest(9), lastLogTerm: 1 });
     assert.deepEqual(world.takeEvents(), ["save term 9 vote 0"]);
@@ -78,7 +78,7 @@ describe("effect order", () => {
     assert.deepEqual(world.takeEvents(), ["send requestVoteResponse of term 9 to 2"]);
   });
 
-  it("trap 3: a candidate asks once its own vote is durable, a pre-vote at once", async () => {
+  it("trap 3: sends pre-votes at once, vote requests after its own vote is durable", async () => {
     const world = await start();
     await world.expire("election");
     assert.deepEqual(world.takeEvents(), [
@@ -94,7 +94,7 @@ describe("effect order", () => {
     ]);
   });
 
-  it("trap 4: entries of a new term come behind the hard state, answers behind sync", async () => {
+  it("trap 4: saves a new term before appending, and syncs before responding", async () => {
     const world = await start();
     await world.receive(2, appendEntries(4, { prevLogIndex: 1, prevLogTerm: 1, count: 2 }));
     assert.deepEqual(world.takeEvents(), ["save term 4 vote 0"]);
@@ -105,7 +105,7 @@ describe("effect order", () => {
     assert.deepEqual(world.takeEvents(), ["send appendEntriesResponse of term 4 to 2"]);
   });
 
-  it("trap 3: while a hard state is being saved, nothing that comes is acted upon", async () => {
+  it("trap 3: processes no input while the hard state is being saved", async () => {
     const world = await start();
     await world.receive(2, voteRequest(5));
     world.takeEvents();
@@ -124,7 +124,7 @@ describe("effect order", () => {
     assert.equal(world.errorOf(proposal).code, "not_leader");
   });
 
-  it("trap 23: a follower acknowledges what is durable, a heartbeat no more", async () => {
+  it("trap 23: a follower acknowledges entries only after they are durable", async () => {
     const world = await start(2);
     await world.receive(2, appendEntries(2, { prevLogIndex: 4, prevLogTerm: 2, count: 1 }));
     assert.deepEqual(world.takeEvents(), ["append 5 to 5", "sync"]);
@@ -136,7 +136,7 @@ describe("effect order", () => {
     assert.deepEqual([...new Set(answers)], ["send appendEntriesResponse of term 2 to 2"]);
   });
 
-  it("a conflict is truncated before the entries that replace it are appended", async () => {
+  it("truncates conflicting entries before appending their replacements", async () => {
     const world = await start(2);
     await world.receive(2, appendEntries(3, { prevLogIndex: 2, prevLogTerm: 2, count: 3 }));
     await world.saved();
@@ -150,7 +150,7 @@ describe("effect order", () => {
     assert.deepEqual(readBatch(batch).map(({ term }) => term), [1, 2, 3, 3, 3]);
   });
 
-  it("a leader sends its entries before its own sync, and counts itself after it", async () => {
+  it("a leader sends entries before its sync, and counts its own copy after it", async () => {
     const world = await startLeader();
     await world.receive(2, accepted({ term: 2, matchIndex: 2, session: 1 }));
     world.takeEvents();
@@ -160,7 +160,7 @@ describe("effect order", () => {
     assert.deepEqual(events.slice(0, 1), ["append 3 to 3"]);
     const sentAt = events.indexOf("send appendEntriesRequest of term 2 to 2");
     assert.ok(sentAt > 0 && sentAt < events.indexOf("sync"), events.join(", "));
-    assert.equal(world.unflushedAtSync, 0, "the entries leave before the log is written");
+    assert.equal(world.unflushedAtSync, 0, "entries are sent before the log is synced");
     await world.receive(2, accepted({ term: 2, matchIndex: 3, session: 1 }));
     assert.equal(world.endings.size, 0, "trap 24: the leader's own copy is not durable");
     await world.synced();
@@ -169,7 +169,7 @@ describe("effect order", () => {
     assert.deepEqual([ending.outcome.index, ending.outcome.term], [3, 2]);
   });
 
-  it("asks at once for the reads that came while those before them were confirmed", async () => {
+  it("starts the next read confirmation as soon as the previous one completes", async () => {
     const world = await startLeader();
     const acknowledge = (readSequence: number) =>
       world.receive(2, accepted({ term: 2, matchIndex: 2, readSequence, session: 1 }));
@@ -189,7 +189,7 @@ describe("effect order", () => {
     assert.equal(world.queryEndings.get(second), "answered");
   });
 
-  it("answers a query that gathers when a save begins that does not end", async () => {
+  it("ends a queued query even if a hard state save starts and then hangs", async () => {
     const world = await startLeader();
     const query = world.query();
     const request = { term: 3, lastLogIndex: 100, lastLogTerm: 2, preVote: false };
@@ -200,10 +200,10 @@ describe("effect order", () => {
     await world.clock.settle();
     assert.equal(world.hardState.isSaving, true);
     await world.clock.pass(10 * ELECTION_TIMEOUT_MS);
-    assert.ok(world.queryEndings.has(query), "it waits for ever");
+    assert.ok(world.queryEndings.has(query), "it never ended");
   });
 
-  it("trap 24: a cluster of one applies nothing before its sync", async () => {
+  it("trap 24: a single-node cluster applies entries only after its sync", async () => {
     const world = await start(undefined, 1);
     await world.expire("election");
     assert.deepEqual(world.takeEvents(), ["save term 2 vote 1"]);
@@ -218,8 +218,8 @@ describe("effect order", () => {
   });
 });
 
-describe("a driver loop that fails", () => {
-  it("fails queries that come while a save hangs, so that another node is asked", async () => {
+describe("a driver loop that fails or stops", () => {
+  it("fails queries while a save hangs, so that clients try another node", async () => {
     const world = await start();
     await world.receive(2, voteRequest(5));
     assert.ok(world.hardState.isSaving);
@@ -230,7 +230,7 @@ describe("a driver loop that fails", () => {
     await world.saved();
   });
 
-  it("says nothing of a record whose save failed, and answers everybody", async () => {
+  it("sends nothing and fails all requests if a hard state save fails", async () => {
     const world = await start();
     const refused = world.propose();
     world.driver.push({ type: "message", from: 2, message: voteRequest(5) });
@@ -248,7 +248,7 @@ describe("a driver loop that fails", () => {
     assert.deepEqual(world.takeEvents(), []);
   });
 
-  it("does nothing of a record when stopped during the save, answers everybody", async () => {
+  it("sends nothing and fails proposals if stopped during a hard state save", async () => {
     const world = await start();
     const refused = world.propose();
     world.driver.push({ type: "message", from: 2, message: voteRequest(5) });
@@ -261,7 +261,7 @@ describe("a driver loop that fails", () => {
     assert.deepEqual(world.failures, []);
   });
 
-  it("stopped while its first election is saved, answers what came with it", async () => {
+  it("fails queued proposals if stopped while saving its first election", async () => {
     const world = await start(undefined, 1);
     const proposal = world.propose();
     await world.expire("election");
@@ -273,7 +273,7 @@ describe("a driver loop that fails", () => {
     assert.equal(world.errorOf(proposal).applied, "no");
   });
 
-  it("trap 47, trap 50: stops when a sync fails; what it held is unknown", async () => {
+  it("trap 47, trap 50: stops if a sync fails; logged proposals end as unknown", async () => {
     const world = await startLeader();
     const logged = world.propose();
     await world.clock.settle();
@@ -290,7 +290,7 @@ describe("a driver loop that fails", () => {
     assert.equal(world.failures.length, 1);
   });
 
-  it("stops when the log takes no entries", async () => {
+  it("stops if a log append fails", async () => {
     const world = await startLeader();
     const proposal = world.propose();
     world.appendFault = new StorageError("No space is left");
@@ -298,10 +298,10 @@ describe("a driver loop that fails", () => {
     assert.deepEqual(world.failures.map(({ message }) => message), ["No space is left"]);
     assert.equal(world.errorOf(proposal).applied, "unknown");
     const events = ["append 3 to 3", "send timeoutNow of term 2 to 2"];
-    assert.deepEqual(world.takeEvents(), events, "nothing was sent of it");
+    assert.deepEqual(world.takeEvents(), events, "the entry was not sent");
   });
 
-  it("refuses what comes after it stopped", async () => {
+  it("rejects requests after it has stopped", async () => {
     const world = await startLeader();
     world.driver.stop();
     const proposal = world.propose();
@@ -311,7 +311,7 @@ describe("a driver loop that fails", () => {
     assert.equal(world.clock.waiting, 0, "a timer is left");
   });
 
-  it("applies nothing after it stopped, also what it was reading", async () => {
+  it("applies no entries if it is stopped while reading them", async () => {
     const world = await start(2);
     world.reading = () => world.driver.stop();
     const message = appendEntries(2, { prevLogIndex: 4, prevLogTerm: 2, count: 0 });
@@ -322,7 +322,7 @@ describe("a driver loop that fails", () => {
 });
 
 describe("a driver loop that loses leadership", () => {
-  it("ancestor A10: answers its proposals as unknown at once, and no foreign entry", async () => {
+  it("ancestor A10: fails pending proposals at once with an unknown outcome", async () => {
     const world = await startLeader();
     const proposal = world.propose();
     await world.clock.settle();

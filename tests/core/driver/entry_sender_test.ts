@@ -54,7 +54,7 @@ class SenderWorld {
 }
 
 describe("EntrySender", () => {
-  it("sends what it has read, and says how far that goes", async () => {
+  it("sends the entries that it read and reports the last index sent", async () => {
     const world = new SenderWorld();
     await world.complete();
     const [message] = world.messages;
@@ -69,17 +69,17 @@ describe("EntrySender", () => {
     }]);
   });
 
-  it("sends nothing under a term that was over when the entries were read", async () => {
+  it("sends nothing if its leadership ended while it was reading the entries", async () => {
     for (const [isLeader, term] of [[false, 7], [true, 9]] as const) {
       const world = new SenderWorld();
       Object.assign(world.driver, { isLeader, term });
       await world.complete();
-      assert.deepEqual(world.messages, [], "the log may be another leader's by now");
-      assert.equal(world.driver.inputs.length, 1, "the core waits to hear that the send is over");
+      assert.deepEqual(world.messages, [], "another leader may have changed the log");
+      assert.equal(world.driver.inputs.length, 1, "the core is notified that the send ended");
     }
   });
 
-  it("takes no harm from a read that fails as the log was replaced", async () => {
+  it("tolerates a read that fails after leadership was lost", async () => {
     const world = new SenderWorld();
     world.driver.isLeader = false;
     await world.complete(new Error("gone"));

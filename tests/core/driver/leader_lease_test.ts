@@ -38,7 +38,7 @@ function heldLease(clock: TestClock, promiseMs = PROMISE_MS): LeaderLease {
 }
 
 describe("LeaderLease", () => {
-  it("is held from the answers on, counted from when the round was sent", () => {
+  it("is held after the acknowledgements, but counts from when the round was sent", () => {
     const clock = new TestClock();
     const lease = new LeaderLease(clock);
     lease.roundStarted({ term: 3, readSequence: 1 });
@@ -50,10 +50,10 @@ describe("LeaderLease", () => {
     clock.trueMs = leaseDurationMs(PROMISE_MS) - 1;
     assert.equal(lease.isHeldIn(3), true);
     clock.trueMs += 1;
-    assert.equal(lease.isHeldIn(3), false, "not a moment from when the answers came");
+    assert.equal(lease.isHeldIn(3), false, "it counts from the send, not the response");
   });
 
-  it("is renewed by later rounds, and by none that was not answered", () => {
+  it("is renewed only by later rounds that are acknowledged", () => {
     const clock = new TestClock();
     const lease = heldLease(clock);
     clock.trueMs = 500;
@@ -64,7 +64,7 @@ describe("LeaderLease", () => {
     assert.equal(lease.isHeldIn(3), true);
   });
 
-  it("knows nothing of rounds and promises of another term", () => {
+  it("ignores rounds and promises from another term", () => {
     const clock = new TestClock();
     const lease = heldLease(clock);
     lease.roundStarted({ term: 4, readSequence: 1 });
@@ -73,7 +73,7 @@ describe("LeaderLease", () => {
     assert.deepEqual([lease.isHeldIn(3), lease.isHeldIn(4)], [false, false]);
   });
 
-  it("trap 42: ends before a promise while no clock is faster by more than the margin", () => {
+  it("trap 42: expires before the promise if clock drift is within the margin", () => {
     for (const [leaderRate, followerRate] of [[1, 1], [0.95, 1.05], [1, 1.11], [0.9, 1]] as const) {
       assert.ok(followerRate / leaderRate <= 1 / (1 - LEASE_DRIFT_SHARE));
       const clock = new TestClock(leaderRate);
@@ -91,7 +91,7 @@ describe("LeaderLease", () => {
     }
   });
 
-  it("trap 42: beyond the margin it outlives the promise: that is what lease reads assume", () => {
+  it("trap 42: outlives the promise if clock drift exceeds the assumed margin", () => {
     const clock = new TestClock(0.5);
     clock.wallOffsetMs = -10 * PROMISE_MS;
     const lease = heldLease(clock);
@@ -100,7 +100,7 @@ describe("LeaderLease", () => {
     assert.equal(lease.isHeldIn(3), true);
   });
 
-  it("trap 42: ends with a pause, also one in which only the clock of the day went on", () => {
+  it("trap 42: expires during a pause, even if only the wall clock advances", () => {
     const stopped = new TestClock();
     const paused = heldLease(stopped);
     stopped.trueMs = 60_000;
@@ -111,12 +111,12 @@ describe("LeaderLease", () => {
     assert.equal(lease.isHeldIn(3), false);
   });
 
-  it("a promise that is shorter than the margin gives no lease", () => {
+  it("is not granted by a promise that is no longer than the drift margin", () => {
     assert.equal(leaseDurationMs(LEASE_DRIFT_MS), 0);
     assert.equal(heldLease(new TestClock(), LEASE_DRIFT_MS).isHeldIn(3), false);
   });
 
-  it("keeps the times of so many rounds: without the oldest it never counts from too late", () => {
+  it("keeps a limited number of send times and ignores promises for older rounds", () => {
     const clock = new TestClock();
     const lease = new LeaderLease(clock);
     for (let readSequence = 1; readSequence <= LEASE_ROUNDS_MAX + 1; readSequence += 1) {

@@ -54,7 +54,7 @@ function codeOf(error: unknown): string {
 }
 
 describe("leadership transfer by a driver", () => {
-  it("asks the target, takes no commands, and tells who leads", async () => {
+  it("sends TimeoutNow, rejects proposals, and resolves with the new leader", async () => {
     const world = await startLeader();
     const transfer = world.driver.transferLeadership(null);
     const other = world.driver.transferLeadership(null);
@@ -66,10 +66,10 @@ describe("leadership transfer by a driver", () => {
     await world.receive(2, heartbeatOf2(3));
     await world.saved();
     assert.deepEqual(await transfer, { leaderId: 2, term: 3 });
-    assert.deepEqual(await other, { leaderId: 2, term: 3 }, "it shares the one under way");
+    assert.deepEqual(await other, { leaderId: 2, term: 3 }, "it joins the first transfer");
   });
 
-  it("says why it failed, and whether anything is known of it", async () => {
+  it("reports why a transfer failed and that it had no effect", async () => {
     const world = await startLeader();
     const silent = world.driver.transferLeadership(3);
     await world.clock.settle();
@@ -86,7 +86,7 @@ describe("leadership transfer by a driver", () => {
     assert.equal(codeOf(await late.catch((error) => error)), "shutdown no");
   });
 
-  it("drains: refuses what is new, and resolves once what it took is answered", async () => {
+  it("drain rejects new requests and resolves after accepted ones complete", async () => {
     const world = await startLeader();
     const taken = world.propose();
     await world.clock.settle();
@@ -100,7 +100,7 @@ describe("leadership transfer by a driver", () => {
     assert.deepEqual([isDrained, "outcome" in world.endings.get(taken)!], [true, true]);
   });
 
-  it("drains: a query that waited for a snapshot may be the last of all", async () => {
+  it("drain resolves if the last request is a query waiting for a snapshot", async () => {
     const world = await new DriverWorld({ voters: 3 }).start();
     let restore = () => {};
     const allowed = new Promise<void>((resolve) => restore = resolve);
@@ -125,17 +125,17 @@ describe("leadership transfer by a driver", () => {
     restore();
     await world.clock.settle();
     assert.equal(isDrained, true);
-    assert.ok(world.queryEndings.get(query) instanceof StaleReadError, "no leader proved its age");
+    assert.ok(world.queryEndings.get(query) instanceof StaleReadError, "the state age is unknown");
     assert.equal(world.driver.appliedIndex, 9);
   });
 });
 
 describe("lease reads by a driver", () => {
-  it("answers without a message while the promises last, then asks a quorum", async () => {
+  it("serves reads locally while the lease is valid, then contacts a quorum", async () => {
     const world = await startLeaderWithLease();
     world.takeEvents();
     const first = world.query("lease");
-    assert.equal(world.queryEndings.get(first), "answered", "in the call itself");
+    assert.equal(world.queryEndings.get(first), "answered", "synchronously");
     await world.clock.settle();
     assert.deepEqual(world.takeEvents(), []);
     // Advance time without firing timers, as in a paused process.
@@ -147,7 +147,7 @@ describe("lease reads by a driver", () => {
     assert.deepEqual(world.takeEvents(), confirmation);
   });
 
-  it("trap 41: waits until everything committed is applied", async () => {
+  it("trap 41: waits until all committed entries are applied", async () => {
     const world = await startLeaderWithLease();
     world.propose();
     await world.clock.settle();
@@ -169,7 +169,7 @@ describe("lease reads by a driver", () => {
 });
 
 describe("a driver whose storage stalls", () => {
-  it("trap 50: gives leadership up, answers what waits as unknown, and is silent", async () => {
+  it("trap 50: steps down, fails proposals as unknown, and does not campaign", async () => {
     const world = await startLeader();
     const proposal = world.propose();
     await world.clock.settle();

@@ -14,7 +14,7 @@ function contentsOf(log: Log, snapshot: SnapshotMeta | null): LogContents {
 }
 
 describe("logContents", () => {
-  it("is the whole log where there is no snapshot", async () => {
+  it("returns the entire log if there is no snapshot", async () => {
     const log = await foundLog(1, [1, 1, 2], [1, 3]);
     assert.deepEqual(contentsOf(log, null), {
       baseIndex: 0,
@@ -27,7 +27,7 @@ describe("logContents", () => {
     });
   });
 
-  it("has the first entry held as its base where the prefix was removed", async () => {
+  it("uses the first retained entry as the base if the log was compacted", async () => {
     const log = await foundLog(5, [2, 2, 3, 3, 3, 4]);
     const { baseIndex, baseTerm, commitIndex, termRuns } = contentsOf(log, snapshotAt(8));
     assert.deepEqual({ baseIndex, baseTerm, commitIndex }, {
@@ -42,7 +42,7 @@ describe("logContents", () => {
     ]);
   });
 
-  it("has a single entry as its base", async () => {
+  it("uses the only entry as the base if the log has just one", async () => {
     const log = await foundLog(8, [3]);
     const { baseIndex, baseTerm, lastIndex, termRuns } = contentsOf(log, snapshotAt(8));
     assert.deepEqual({ baseIndex, baseTerm, lastIndex, termRuns }, {
@@ -53,7 +53,7 @@ describe("logContents", () => {
     });
   });
 
-  it("has the snapshot as its base where the log starts behind it", async () => {
+  it("uses the snapshot as the base if the log starts right after it", async () => {
     const log = await foundLog(9, [3, 5]);
     const { baseIndex, baseTerm, termRuns } = contentsOf(log, snapshotAt(8));
     assert.deepEqual({ baseIndex, baseTerm, termRuns }, {
@@ -63,14 +63,14 @@ describe("logContents", () => {
     });
   });
 
-  it("keeps the base of a log that still starts at 1", async () => {
+  it("keeps base index 0 if the log still starts at index 1", async () => {
     const log = await foundLog(1, [1, 1, 3, 3], [1]);
     const { baseIndex, baseTerm, termRuns } = contentsOf(log, snapshotAt(3));
     assert.deepEqual({ baseIndex, baseTerm }, { baseIndex: 0, baseTerm: 0 });
     assert.equal(termRuns[0]!.firstIndex, 1);
   });
 
-  it("takes everything from the snapshot where the log was emptied", async () => {
+  it("takes all values from the snapshot if the log was discarded", async () => {
     const log = await foundLog(1, [1, 1], [1, 2]);
     const snapshot = snapshotAt(8, 6);
     await discardStaleLog(log, snapshot);
@@ -85,7 +85,7 @@ describe("logContents", () => {
     });
   });
 
-  it("refuses a log without a configuration, with the way out of where it lies", async () => {
+  it("rejects a log without a configuration, with a fix for its storage type", async () => {
     const log = await foundLog(1, []);
     for (const [isOnDisk, fix] of [[true, /raft recover rejoin/], [false, /in-memory/]] as const) {
       assert.throws(
@@ -95,7 +95,7 @@ describe("logContents", () => {
     }
   });
 
-  it("trap 35: has the snapshot's configuration, and only those of the log behind it", async () => {
+  it("trap 35: returns the snapshot's configuration and only later ones of the log", async () => {
     const log = await foundLog(4, [2, 2, 3, 3, 4, 4], [5, 8]);
     const { configurations } = contentsOf(log, snapshotAt(6, 5));
     assert.deepEqual(configurations.map(({ index }) => index), [5, 8]);

@@ -16,12 +16,12 @@ class HandClock implements Clock {
 }
 
 describe("LogTime", () => {
-  it("starts at 1 for an empty log, whatever the clocks of the machine show", () => {
+  it("starts at 1 for an empty log, regardless of the system clocks", () => {
     const logTime = new LogTime(new HandClock(), 0);
     assert.equal(logTime.now(), 1);
   });
 
-  it("stands still at a follower, but for what the leader writes", () => {
+  it("advances on a follower only with entries from the leader", () => {
     const clock = new HandClock();
     const logTime = new LogTime(clock, 1_000);
     clock.atMs += 60_000;
@@ -30,7 +30,7 @@ describe("LogTime", () => {
     assert.equal(logTime.now(), 1_200);
   });
 
-  it("runs at a leader from the last entry on, in whole milliseconds", () => {
+  it("advances on a leader from the last entry's time, in whole milliseconds", () => {
     const clock = new HandClock();
     const logTime = new LogTime(clock, 1_000);
     clock.atMs += 60_000;
@@ -42,7 +42,7 @@ describe("LogTime", () => {
     assert.equal(logTime.now(), 1_251);
   });
 
-  it("never falls: not by an election, not by a leader whose clock is slower", () => {
+  it("never decreases across a step-down and a new election", () => {
     const clock = new HandClock();
     const logTime = new LogTime(clock, 1_000);
     logTime.elected();
@@ -52,12 +52,12 @@ describe("LogTime", () => {
     assert.equal(logTime.now(), 1_500);
     clock.atMs += 10_000;
     logTime.elected();
-    assert.equal(logTime.now(), 1_500, "the time without a leader does not count");
+    assert.equal(logTime.now(), 1_500, "time without a leader does not count");
     clock.atMs += 3;
     assert.equal(logTime.now(), 1_503);
   });
 
-  it("goes back to what is in the log when what was said of it is gone with the leadership", () => {
+  it("returns to the last entry's time after the leader steps down", () => {
     const clock = new HandClock();
     const logTime = new LogTime(clock, 1_000);
     logTime.elected();
@@ -67,7 +67,7 @@ describe("LogTime", () => {
     assert.equal(logTime.now(), 1_000);
   });
 
-  it("is elected once a leadership", () => {
+  it("throws if elected twice without stepping down", () => {
     const logTime = new LogTime(new HandClock(), 0);
     logTime.elected();
     assert.throws(() => logTime.elected(), AssertionError);
@@ -109,7 +109,7 @@ class TickWorld {
 }
 
 describe("TickTimer", () => {
-  it("appends a tick when the deadline has passed, not earlier, and only at a leader", async () => {
+  it("appends a tick only after the deadline has passed, and only on a leader", async () => {
     const world = new TickWorld();
     world.watch(6_000);
     await world.clock.pass(999);
@@ -125,7 +125,7 @@ describe("TickTimer", () => {
     assert.equal(world.ticks.length, 1);
   });
 
-  it("waits again for a deadline that moved back, hurries for one that came forward", async () => {
+  it("reschedules the tick if the deadline moves later or earlier", async () => {
     const world = new TickWorld();
     world.watch(5_500);
     world.watch(5_900);
@@ -136,12 +136,12 @@ describe("TickTimer", () => {
     assert.deepEqual(world.ticks, [5_800]);
   });
 
-  it("appends at most a few ticks a second, but what was left over is due at once", async () => {
+  it("rate-limits ticks unless overdue items remain after a tick", async () => {
     const world = new TickWorld();
     world.watch(5_001);
     await world.clock.pass(1);
     for (let i = 0; i < 5; i += 1) world.applied(5_001), await world.clock.pass(1);
-    assert.equal(world.ticks.length, 6, "each tick left something over");
+    assert.equal(world.ticks.length, 6, "each tick left overdue items");
     world.applied(world.logTime.now() + 1);
     await world.clock.pass(TICK_INTERVAL_MS_MIN - 10);
     assert.equal(world.ticks.length, 6);
@@ -152,7 +152,7 @@ describe("TickTimer", () => {
     assert.ok(world.ticks.length <= 7 + 2_000 / TICK_INTERVAL_MS_MIN, `${world.ticks.length}`);
   });
 
-  it("writes the time down a second, a tenth or a minute after the last entry", async () => {
+  it("logs the time at intervals that grow from one second to one minute", async () => {
     const world = new TickWorld();
     const apartMs = () => world.ticks.map((atMs, i) => atMs - (world.ticks[i - 1] ?? 5_000));
     world.watch(25_000);
@@ -165,12 +165,12 @@ describe("TickTimer", () => {
     world.watch(5_000 + 24 * 60 * 60 * 1000);
     await world.clock.pass(60_000);
     const sinceMs = world.ticks.at(-1)! - 5_000;
-    assert.ok(sinceMs > 72_000, `a tenth of the 80 s that it leads is forgotten: ${sinceMs}`);
+    assert.ok(sinceMs > 72_000, `at most a tenth of 80 s as leader is unlogged: ${sinceMs}`);
     await world.clock.pass(60 * 60 * 1000);
     assert.equal(apartMs().at(-1), TIME_LOSS_MS_MAX);
   });
 
-  it("writes no time down where other entries do, or where nothing has a deadline", async () => {
+  it("appends no tick if other entries log the time or there is no deadline", async () => {
     const world = new TickWorld();
     world.watch(60_000);
     for (let i = 0; i < 20; i += 1) {

@@ -54,7 +54,7 @@ class Watched {
 }
 
 describe("LogWriter", () => {
-  it("trap 50: tells of a sync that does not complete, again and again", async () => {
+  it("trap 50: repeatedly reports a sync that does not complete", async () => {
     const watched = new Watched();
     watched.started();
     await watched.clock.pass(STALL_MS - 1);
@@ -65,7 +65,7 @@ describe("LogWriter", () => {
     assert.equal(watched.stalls, 2);
   });
 
-  it("says that it is stalled while it is, and how long each sync took", async () => {
+  it("exposes whether it is stalled and how long each sync took", async () => {
     const watched = new Watched();
     const { clock, writer } = watched;
     watched.started();
@@ -75,11 +75,11 @@ describe("LogWriter", () => {
     assert.equal(writer.isStalled, true);
     watched.started();
     watched.completed();
-    assert.equal(writer.isStalled, false, "one is under way, and one completed just now");
+    assert.equal(writer.isStalled, false, "one is pending, but one just completed");
     await clock.pass(3);
     watched.completed();
     await clock.pass(2 * STALL_MS);
-    assert.equal(writer.isStalled, false, "none is under way");
+    assert.equal(writer.isStalled, false, "no sync is pending");
     const { count, totalSeconds, buckets } = writer.durations.read();
     assert.deepEqual([count, totalSeconds], [2, (STALL_MS + 3) / 1000]);
     assert.deepEqual(buckets.filter((bucket) => bucket.count === 1).map(({ seconds }) => seconds), [
@@ -87,7 +87,7 @@ describe("LogWriter", () => {
     ]);
   });
 
-  it("is calm while syncs complete, however many are under way", async () => {
+  it("reports no stall while overlapping syncs keep completing", async () => {
     const watched = new Watched();
     watched.started();
     for (let i = 0; i < 20; i += 1) {
@@ -101,7 +101,7 @@ describe("LogWriter", () => {
     assert.equal(watched.stalls, 1);
   });
 
-  it("counts a sync from its own start, and idles without a timer", async () => {
+  it("times each sync from its own start, and has no timer when idle", async () => {
     const watched = new Watched();
     watched.started();
     watched.completed();
@@ -114,17 +114,17 @@ describe("LogWriter", () => {
     assert.deepEqual([watched.stalls, watched.clock.waiting], [0, 0]);
   });
 
-  it("trap 13: does not take its own pause for a stall", async () => {
+  it("trap 13: does not report a process pause as a stall", async () => {
     const watched = new Watched();
     watched.started();
     watched.clock.atMs += 10 * STALL_MS;
     await watched.clock.pass(0);
-    assert.equal(watched.stalls, 0, "the completion may wait to be read");
+    assert.equal(watched.stalls, 0, "the completion may still be queued");
     await watched.clock.pass(STALL_MS);
     assert.equal(watched.stalls, 1);
   });
 
-  it("does not fire for ever at a moment that no subtraction finds", async () => {
+  it("does not spin if floating-point rounding shortens the elapsed time", async () => {
     const watched = new Watched();
     const startMs = 1_000 + 1 / 7;
     assert.ok(startMs + STALL_MS - startMs < STALL_MS, "the span is not rounded down");
@@ -134,7 +134,7 @@ describe("LogWriter", () => {
     assert.equal(watched.stalls, 1);
   });
 
-  it("ends the node where a sync fails, and calls nothing durable", () => {
+  it("fails the node and reports nothing as durable if a sync fails", () => {
     const watched = new Watched();
     watched.started();
     watched.completed(new Error("The disk is gone"));
@@ -142,7 +142,7 @@ describe("LogWriter", () => {
     assert.deepEqual(watched.inputs, []);
   });
 
-  it("leaves no timer behind", () => {
+  it("cancels its timer when closed", () => {
     const watched = new Watched();
     watched.started();
     watched.writer.close();

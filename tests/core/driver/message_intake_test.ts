@@ -177,7 +177,7 @@ const bad: readonly { name: string; source: AppendEntriesFrame; reason: RegExp }
 ];
 
 describe("verifiedMessage", () => {
-  it("hands on what carries no entries as it is", () => {
+  it("passes through messages without entries", () => {
     const vote = {
       type: "requestVoteResponse",
       term: 3,
@@ -200,7 +200,7 @@ describe("verifiedMessage", () => {
     });
   });
 
-  it("tells the core indexes, terms and configurations", () => {
+  it("extracts the indexes, terms and configurations of the entries", () => {
     const entries = entriesOf(frame());
     assert.deepEqual([entries.firstIndex, entries.lastIndex], [5, 8]);
     assert.deepEqual(entries.termRuns, [{ term: 2, firstIndex: 5 }, { term: 3, firstIndex: 7 }]);
@@ -208,13 +208,13 @@ describe("verifiedMessage", () => {
   });
 
   for (const { name, source, reason } of bad) {
-    it(`trap 55: refuses ${name}`, () => {
+    it(`trap 55: rejects ${name}`, () => {
       const error = thrownBy(() => verifiedMessage(source), ProtocolError);
       assert.match(error.message, reason);
     });
   }
 
-  it("trap 55: refuses every record with any bit flipped, and throws nothing else", () => {
+  it("trap 55: rejects a record with any bit flipped, always with ProtocolError", () => {
     const good = createBatch({ firstIndex: 5, count: 1, term: 2, payloadBytes: 9 }).bytes;
     for (let bit = 0; bit < good.length * 8; bit += 1) {
       const bytes = good.slice();
@@ -226,7 +226,7 @@ describe("verifiedMessage", () => {
 });
 
 describe("receivedBatch", () => {
-  it("gives the records from an index on, as they were received", () => {
+  it("returns the received records from a given index on", () => {
     const source = frame();
     const received = entriesOf(source).source as ReceivedRecords;
     const whole = receivedBatch(received, 5);
@@ -243,7 +243,7 @@ describe("receivedBatch", () => {
 });
 
 describe("lastTimestampMs", () => {
-  it("is the log time of the last record", () => {
+  it("returns the log time of the last record", () => {
     const received = entriesOf(frame()).source as ReceivedRecords;
     assert.equal(lastTimestampMs(received), batchTimestampMs(8));
   });

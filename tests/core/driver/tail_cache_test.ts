@@ -37,7 +37,7 @@ function indexesOf(found: RecordParts | null): number[] {
 }
 
 describe("TailCache", () => {
-  it("holds nothing at first", () => {
+  it("is initially empty", () => {
     const cache = new TailCache(1_000);
     assert.equal(cache.firstIndex, Infinity);
     assert.equal(cache.batchAt(1), null);
@@ -45,13 +45,13 @@ describe("TailCache", () => {
     cache.truncateSuffix(0);
   });
 
-  it("finds the batch of an index", () => {
+  it("finds the batch that contains an index", () => {
     const cache = cacheOf(1e6, 3, 1, 5, 2);
     const found = Array.from({ length: 13 }, (_, i) => cache.batchAt(i)?.firstIndex ?? null);
     assert.deepEqual(found, [null, 1, 1, 1, 4, 5, 5, 5, 5, 5, 10, 10, null]);
   });
 
-  it("drops the oldest batches beyond its size, but never the last", () => {
+  it("evicts the oldest batches if over its size, but never the last one", () => {
     const cache = cacheOf(4 * RECORD_BYTES, 2, 2, 1);
     assert.equal(cache.firstIndex, 3);
     cache.push(batch(6, 100));
@@ -63,13 +63,13 @@ describe("TailCache", () => {
     assert.equal(cache.batchAt(3_999)?.firstIndex, 3_999);
   });
 
-  it("releases what nobody needs, but for the latest few and what comes after", () => {
+  it("releases unneeded batches, but keeps a minimum number of recent bytes", () => {
     const half = Math.ceil(TAIL_CACHE_BYTES_KEPT / 2 / RECORD_BYTES);
     const cache = cacheOf(1e9, 1, half, 1, half, half);
     cache.release(0);
     assert.equal(cache.firstIndex, 1);
     cache.release(half);
-    assert.equal(cache.firstIndex, 2, "the second batch ends behind what is not needed");
+    assert.equal(cache.firstIndex, 2, "the second batch still has needed entries");
     cache.release(3 * half + 2);
     assert.equal(cache.firstIndex, half + 3, "two halves stay");
     assert.equal(cache.batchAt(half + 2), null);
@@ -84,13 +84,13 @@ describe("TailCache", () => {
     assert.equal(cache.firstIndex, Infinity);
   });
 
-  it("refuses a batch that does not follow", () => {
+  it("rejects a batch that does not directly follow the last one", () => {
     for (const firstIndex of [2, 3, 5, 9]) {
       assert.throws(() => cacheOf(1e6, 3).push(batch(firstIndex, 1)), AssertionError);
     }
   });
 
-  it("starts again anywhere once it is empty", () => {
+  it("accepts any first index after it was emptied", () => {
     const cache = cacheOf(1e6, 3);
     cache.truncateSuffix(0);
     assert.equal(cache.firstIndex, Infinity);
@@ -98,7 +98,7 @@ describe("TailCache", () => {
     assert.equal(cache.firstIndex, 1);
   });
 
-  it("gives a range in whole batches where it can, without a copy", () => {
+  it("returns a range as whole batches where possible, without copying", () => {
     const cache = cacheOf(1e6, 3, 2, 4);
     const found = cache.range(1, 9, 1e6)!;
     assert.deepEqual(found.parts, [1, 4, 6].map((index) => cache.batchAt(index)!.bytes));
@@ -106,7 +106,7 @@ describe("TailCache", () => {
     assert.deepEqual(indexesOf(cache.range(2, 7, 1e6)), [2, 3, 4, 5, 6, 7]);
   });
 
-  it("gives at least one record, then as many as fit", () => {
+  it("returns at least one record, and as many as fit the byte limit", () => {
     const cache = cacheOf(1e6, 3, 3);
     assert.deepEqual(indexesOf(cache.range(2, 6, 1)), [2]);
     assert.deepEqual(indexesOf(cache.range(2, 6, 2 * RECORD_BYTES)), [2, 3]);
@@ -114,7 +114,7 @@ describe("TailCache", () => {
     assert.deepEqual(indexesOf(cache.range(2, 6, 3 * RECORD_BYTES)), [2, 3, 4]);
   });
 
-  it("forgets what was truncated, in the middle of a batch too", () => {
+  it("drops truncated entries, even in the middle of a batch", () => {
     const cache = cacheOf(1e6, 3, 3, 3);
     cache.truncateSuffix(20);
     cache.truncateSuffix(5);
@@ -127,7 +127,7 @@ describe("TailCache", () => {
     assert.deepEqual(indexesOf(cache.range(3, 99, 1e6)), [3]);
   });
 
-  it("counts its bytes right after a truncation", () => {
+  it("counts its bytes correctly after a truncation", () => {
     const cache = cacheOf(6 * RECORD_BYTES, 6);
     cache.truncateSuffix(4);
     cache.push(batch(5, 2, 2));
@@ -136,7 +136,7 @@ describe("TailCache", () => {
     assert.equal(cache.firstIndex, 5);
   });
 
-  it("behaves as the end of an array, whatever is pushed and truncated", () => {
+  it("matches the tail of an array model under random pushes and truncations", () => {
     const step = fc.oneof(
       fc.record({ push: fc.integer({ min: 1, max: 6 }) }),
       fc.record({ keep: fc.nat(40) }),

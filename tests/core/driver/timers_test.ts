@@ -92,7 +92,7 @@ class TimersWorld {
 }
 
 describe("Timers", () => {
-  it("no promise ends one of an earlier life that lasts longer", () => {
+  it("a new promise does not shorten a longer one from before the restart", () => {
     for (const [owedMs, wanted] of [[0, [1_400, 7_000]], [5_000, [5_000, 7_000]]] as const) {
       const world = new TimersWorld(owedMs);
       world.arm("promise");
@@ -120,7 +120,7 @@ describe("Timers", () => {
     assert.equal(world.clock.waiting, 0);
   });
 
-  it("draw the election timeout between one and two of it", () => {
+  it("choose a random election timeout between 1 and 2 times the setting", () => {
     const cases = [[0, 1_000, 1_000], [0.5, 1_499, 1_501], [1, 1_999, 2_000]] as const;
     for (const [fraction, fromMs, toMs] of cases) {
       const world = new TimersWorld();
@@ -132,7 +132,7 @@ describe("Timers", () => {
     }
   });
 
-  it("armed again, count from then on", () => {
+  it("restart their delay when armed again", () => {
     const world = new TimersWorld();
     world.arm("election");
     for (let atMs = 100; atMs <= 3_000; atMs += 100) {
@@ -146,7 +146,7 @@ describe("Timers", () => {
     assert.ok(atMs >= 4_499 && atMs <= 4_501, `expired at ${atMs}`);
   });
 
-  it("trap 42: tell that an expiry was overtaken before it was passed on", () => {
+  it("trap 42: report an expiry that was superseded before it was processed", () => {
     const world = new TimersWorld();
     world.arm("promise");
     world.clock.advance(1_000);
@@ -161,7 +161,7 @@ describe("Timers", () => {
     assert.deepEqual(world.names(), ["promise", "promise", "promise"]);
   });
 
-  it("armed often, set few timers of the runtime", () => {
+  it("create few runtime timers even if armed often", () => {
     const world = new TimersWorld();
     for (let atMs = 1; atMs <= 3_000; atMs += 1) {
       world.clock.advance(atMs);
@@ -172,7 +172,7 @@ describe("Timers", () => {
     assert.deepEqual(world.expired, []);
   });
 
-  it("armed for an earlier time than before, expire at that time", () => {
+  it("expire earlier if armed again with an earlier deadline", () => {
     const world = new TimersWorld();
     world.fraction = 1;
     world.arm("election");
@@ -184,7 +184,7 @@ describe("Timers", () => {
     assert.equal(world.expired.length, 1);
   });
 
-  it("cancelled, do not expire; armed after that, they do", () => {
+  it("do not expire after cancellation unless armed again", () => {
     const world = new TimersWorld();
     world.arm("heartbeat");
     world.cancel("heartbeat");
@@ -201,7 +201,7 @@ describe("Timers", () => {
     assert.equal(world.clock.waiting, 0);
   });
 
-  it("that the runtime fires a little early expire, and do not spin", () => {
+  it("expire without spinning if the runtime fires slightly early", () => {
     const world = new TimersWorld();
     world.arm("heartbeat");
     world.clock.fireEarly(0.6);
@@ -209,7 +209,7 @@ describe("Timers", () => {
     assert.equal(world.clock.setCount, 1);
   });
 
-  it("that the runtime fires much too early are set again", () => {
+  it("are rescheduled if the runtime fires much too early", () => {
     const world = new TimersWorld();
     world.arm("heartbeat");
     world.clock.fireEarly(40);
@@ -219,7 +219,7 @@ describe("Timers", () => {
     assert.equal(world.clock.setCount, 2);
   });
 
-  it("trap 13: an election timer that is late by a timeout waits again", () => {
+  it("trap 13: an election timer that is late by a full timeout restarts", () => {
     const world = new TimersWorld();
     world.arm("election");
     world.clock.pause(10_000);
@@ -230,7 +230,7 @@ describe("Timers", () => {
     assert.deepEqual(world.names(), ["election"]);
   });
 
-  it("trap 13: an election timer that is a little late expires", () => {
+  it("trap 13: an election timer that is slightly late expires", () => {
     const world = new TimersWorld();
     world.fraction = 0;
     world.arm("election");
@@ -238,7 +238,7 @@ describe("Timers", () => {
     assert.deepEqual(world.expired, [["election", 2_000]]);
   });
 
-  it("trap 13: a leader that stood still hears its other timers at once", () => {
+  it("trap 13: heartbeat and quorum timers expire at once after a pause", () => {
     const world = new TimersWorld();
     world.arm("heartbeat");
     world.arm("quorum");
@@ -246,7 +246,7 @@ describe("Timers", () => {
     assert.deepEqual(world.expired, [["heartbeat", 60_000], ["quorum", 60_000]]);
   });
 
-  it("closed, expire no more", () => {
+  it("do not expire after close", () => {
     const world = new TimersWorld();
     world.arm("heartbeat");
     world.arm("election");
@@ -257,10 +257,10 @@ describe("Timers", () => {
   });
 });
 
-describe("Timers of a node whose leader is silent", () => {
+describe("Timers of a node whose leader is unreachable", () => {
   const FOLLOWER = { voters: [1, 2, 3], nodeId: 3, leaderId: 2 };
 
-  it("give it a turn behind the promise, by id, and draw the timeout behind all turns", () => {
+  it("schedule campaign turns by id, after the promise and before the timeout", () => {
     for (const [nodeId, turn] of [[1, "turn 1050"], [3, "turn 1100"]] as const) {
       const world = new TimersWorld(0, factsOf({ ...FOLLOWER, nodeId }));
       world.fraction = 0.1;
@@ -269,13 +269,13 @@ describe("Timers of a node whose leader is silent", () => {
     }
   });
 
-  it("give a witness none", () => {
+  it("give a witness no campaign turn", () => {
     const world = new TimersWorld(0, factsOf({ ...FOLLOWER, witness: 3 }));
     world.hear(0);
     assert.deepEqual(world.rest(), ["leaderContact 1000", "election 2500"]);
   });
 
-  it("give none for a while where the leader has faltered, and draw from the later half", () => {
+  it("skip the turn and use a later timeout if a heartbeat was recently late", () => {
     for (const [untilMs, hasTurn] of [[29_000, false], [31_000, true]] as const) {
       const world = new TimersWorld(0, factsOf(FOLLOWER));
       world.hear(0);
@@ -285,7 +285,7 @@ describe("Timers of a node whose leader is silent", () => {
     }
   });
 
-  it("do not hold the time without a leader against the next one", () => {
+  it("do not count time without a leader as a late heartbeat of the next one", () => {
     const facts = factsOf(FOLLOWER);
     const world = new TimersWorld(0, facts);
     world.hear(0);
@@ -294,7 +294,7 @@ describe("Timers of a node whose leader is silent", () => {
     assert.deepEqual(world.rest(), ["leaderContact 1000", "turn 1100", "election 1575"]);
   });
 
-  it("trap 13: give none where this process stood still", () => {
+  it("trap 13: give no campaign turn if this process was paused", () => {
     for (const fromMs of [0, 1_050]) {
       const world = new TimersWorld(0, factsOf(FOLLOWER));
       world.hear(0);
@@ -314,7 +314,7 @@ async function untilSucceeded(world: MembershipWorld, id: number): Promise<numbe
 }
 
 describe("SuccessionTurns", () => {
-  it("come by id, and later each time until somebody leads", () => {
+  it("orders turns by id and backs off until a leader is elected", () => {
     const voters = [1, 2, 3].map((id) => ({ id, address: `node-${id}:1`, instanceId: "" }));
     const configuration = configurationWith(voters);
     const consensus = { nodeId: 3, leaderId: 1 as number | null, configuration };
@@ -333,7 +333,7 @@ describe("SuccessionTurns", () => {
 });
 
 describe("succession", () => {
-  it("another node leads soon after the leader's process was killed", async () => {
+  it("elects a new leader soon after the leader's process is killed", async () => {
     for (const [count, seed] of [[3, "a"], [3, "b"], [5, "c"], [5, "d"]] as const) {
       const world = await MembershipWorld.grown(seed, count);
       await world.pass(2_000);
@@ -346,7 +346,7 @@ describe("succession", () => {
     }
   });
 
-  it("waits for the election timeout where the leader is only out of reach", async () => {
+  it("waits for the election timeout if the leader is only partitioned", async () => {
     const world = await MembershipWorld.grown("cut", 3);
     await world.pass(2_000);
     const { id } = world.leader!;
@@ -355,7 +355,7 @@ describe("succession", () => {
     assert.ok(tookMs >= 900, `it took ${tookMs} ms`);
   });
 
-  it("deposes nobody whose connections break while its process lives", async () => {
+  it("keeps the leader if its connections break while it is still running", async () => {
     const world = await MembershipWorld.grown("broken", 3);
     await world.pass(2_000);
     const { id, raft } = world.leader!;
@@ -365,7 +365,7 @@ describe("succession", () => {
     assert.deepEqual([world.leader?.id, world.leader?.raft?.status().term], [id, term]);
   });
 
-  it("nodes that were all killed elect as soon as a quorum is connected", async () => {
+  it("elects a leader as soon as a quorum connects after all nodes restart", async () => {
     for (const [count, seed] of [[3, "e"], [5, "f"]] as const) {
       const world = await MembershipWorld.grown(seed, count);
       await world.pass(2_000);
@@ -380,7 +380,7 @@ describe("succession", () => {
     }
   });
 
-  it("a node that starts beside a leader deposes nobody", async () => {
+  it("keeps the leader if a follower restarts", async () => {
     const world = await MembershipWorld.grown("beside", 3);
     await world.pass(2_000);
     const { id, raft } = world.leader!;

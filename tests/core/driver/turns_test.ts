@@ -58,7 +58,7 @@ class GatheringWorld {
 }
 
 describe("Gathering", () => {
-  it("has commands that are answered together share the next batch, however they arrive", () => {
+  it("batches the next commands of clients whose commands completed together", () => {
     const world = new GatheringWorld();
     world.arrive(8);
     world.arrive(56);
@@ -73,7 +73,7 @@ describe("Gathering", () => {
     assert.equal(world.timersFired, 0);
   });
 
-  it("waits a millisecond at most, and then not for a while, longer each time", () => {
+  it("waits at most 1 ms, and backs off if waiting did not grow the batch", () => {
     const world = new GatheringWorld();
     const seen: number[] = [];
     for (let round = 0; round < 20; round += 1) {
@@ -87,10 +87,10 @@ describe("Gathering", () => {
       world.answer();
     }
     assert.equal(world.batches.reduce((sum, size) => sum + size), 20 * 15);
-    assert.ok(seen.length >= 2 && seen.length <= 5, `it waited in vain in rounds ${seen}`);
+    assert.ok(seen.length >= 2 && seen.length <= 5, `it timed out in rounds ${seen}`);
   });
 
-  it("never holds a few commands, nor enough of them", () => {
+  it("does not delay a batch that is very small or already large", () => {
     const world = new GatheringWorld();
     for (const count of [1, 2, 1, 1]) {
       world.arrive(count);
@@ -111,18 +111,18 @@ function createSchedule() {
   return { clock, turns, schedule };
 }
 
-describe("the schedule of turns", () => {
-  it("gathers until the events that are ready were handled", async () => {
+describe("the driver's turn schedule", () => {
+  it("delays the turn until all ready events were handled", async () => {
     const { clock, turns, schedule } = createSchedule();
     schedule.wake();
     schedule.wake();
     await Promise.resolve();
-    assert.deepEqual(turns, [], "no turn within the code that runs now");
+    assert.deepEqual(turns, [], "no turn during the current task");
     await clock.settle();
     assert.deepEqual(turns, [false]);
   });
 
-  it("hurries one turn behind the code that runs now; requests go on gathering", async () => {
+  it("runs one urgent turn in a microtask while requests are still batched", async () => {
     const { clock, turns, schedule } = createSchedule();
     schedule.wake();
     schedule.wakeNow();
@@ -134,7 +134,7 @@ describe("the schedule of turns", () => {
     assert.deepEqual(turns, [true, false]);
   });
 
-  it("starts anew behind each turn", async () => {
+  it("can be triggered again after each turn", async () => {
     const { clock, turns, schedule } = createSchedule();
     for (const turnsSoFar of [1, 2]) {
       schedule.wakeNow();

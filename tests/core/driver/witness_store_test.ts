@@ -7,7 +7,7 @@ import { createBatch } from "../../../src/tools/testing/log_batches.ts";
 import { syncLog } from "../../../src/tools/testing/log_contract.ts";
 import { MemoryFiles } from "../storage/memory_files.ts";
 
-test("WitnessStore says the same after a restart as before it", async () => {
+test("WitnessStore reports the same status after a restart", async () => {
   const { runtime } = new MemoryFiles();
   const open = async () => {
     const log = await SegmentedLog.open(runtime, {

@@ -7,7 +7,7 @@ import { nodeReadings, withHealth } from "./fake_readings.ts";
 import { sampleOf } from "./prometheus_text.ts";
 
 describe("etcdMetrics", () => {
-  it("has what etcd's own alerts ask for", async () => {
+  it("exports the metrics that etcd's own alerts use", async () => {
     const readings = {
       ...withHealth(nodeReadings({ status: { role: "follower", leaderId: 0 } })),
       process: null,
@@ -34,7 +34,7 @@ describe("etcdMetrics", () => {
     for (const [sample, value] of wanted) assert.equal(sampleOf(text, sample), value, sample);
   });
 
-  it("calls streams what etcd calls them", async () => {
+  it("labels streaming calls with the same gRPC types as etcd", async () => {
     const names = { Watch: "bidi_stream", Snapshot: "server_stream", Observe: "server_stream" };
     const methods = Object.keys(names);
     const etcdCalls = methods.map((method) => (
@@ -57,7 +57,7 @@ describe("etcdMetrics", () => {
     }
   });
 
-  it("has an endless quota where there is none: to an alert 0 is a full database", async () => {
+  it("reports no quota as infinite, because alerts would treat 0 as full", async () => {
     const quota = { usedBytes: 5, quotaBytes: 0, fullness: 0 } as const;
     const readings = { ...withHealth(nodeReadings({ quota })), process: null };
     const text = await (await loadPrometheusMetrics(() => readings, etcdMetrics)).text();

@@ -5,8 +5,8 @@ import { Journal } from "../../../src/core/observability/journal.ts";
 import { type LogFields, silentLogger } from "../../../src/core/observability/logger.ts";
 import { DriverClock } from "../driver/driver_world.ts";
 
-describe("what a node remembers", () => {
-  it("is each line with an event, which the line itself does not show", async () => {
+describe("the event journal", () => {
+  it("records log lines that have an event field, and logs them without it", async () => {
     const lines: unknown[] = [];
     const info = (message: string, fields?: LogFields): void => void lines.push([message, fields]);
     const journal = new Journal({ ...silentLogger, info }, new DriverClock());
@@ -23,7 +23,7 @@ describe("what a node remembers", () => {
     assert.deepEqual(await journal.since(event!.number), []);
   });
 
-  it("is bounded, and numbered in order where much happens at once", async () => {
+  it("limits the number and size of events, and numbers them in order", async () => {
     const journal = new Journal(silentLogger, new DriverClock());
     for (let i = 1; i <= 3 * EVENTS_KEPT + 1; i += 1) {
       journal.note("n", "m".repeat(10_000), { i, text: "d".repeat(i % 2 === 0 ? 10 : 10_000) });
@@ -35,7 +35,7 @@ describe("what a node remembers", () => {
     assert.ok(events.every(({ message, details }) => message.length + details.length < 10_000));
   });
 
-  it("is told at once to who waits for it, and nothing where the time is over", async () => {
+  it("notifies a waiting reader at once, or returns nothing after the timeout", async () => {
     const clock = new DriverClock();
     const journal = new Journal(silentLogger, clock);
     const waiting = journal.since(0, 1_000);
@@ -46,7 +46,7 @@ describe("what a node remembers", () => {
     assert.deepEqual((await waiting).map(({ name }) => name), ["stopping"]);
   });
 
-  it("is told whole to who heard of an earlier run, whose clock was ahead", async () => {
+  it("returns all events if the cursor is from an earlier run with a later clock", async () => {
     const clock = new DriverClock();
     const journal = new Journal(silentLogger, clock);
     journal.note("leader", "Leads");
@@ -55,7 +55,7 @@ describe("what a node remembers", () => {
     assert.deepEqual(await journal.since(event!.number), []);
   });
 
-  it("lets go of whoever waits where the node stops", async () => {
+  it("releases waiting readers when it is closed", async () => {
     const clock = new DriverClock();
     const journal = new Journal(silentLogger, clock);
     const waiting = journal.since(0, 10_000);

@@ -13,7 +13,7 @@ function recordingLogger(options: Pick<Options, "level" | "format"> & Partial<Op
 }
 
 describe("createLogtapeLogger", () => {
-  it("writes text with the fields behind the message", () => {
+  it("writes text with the fields after the message", () => {
     const { logger, lines } = recordingLogger({ level: "info", format: "text" });
     logger.info("Connected", { peer: 2, address: "a:1", reason: "two words", list: [1, 2] });
     logger.warn("Slow");
@@ -24,7 +24,7 @@ describe("createLogtapeLogger", () => {
     assert.match(lines[1] ?? "", /^[\d:.]{12} WARN {2}Slow\n$/);
   });
 
-  it("writes one JSON object a line", () => {
+  it("writes one JSON object per line", () => {
     const { logger, lines } = recordingLogger({ level: "debug", format: "json", isColored: true });
     logger.error("Braces {are} text", { reason: new Error("broken\nline"), peer: 3 });
     assert.equal(lines.length, 1);
@@ -53,7 +53,7 @@ describe("createLogtapeLogger", () => {
     });
   });
 
-  it("drops what is below the level, which can change", () => {
+  it("drops messages below the current level, which can be changed", () => {
     const { logger, lines } = recordingLogger({ level: "warn", format: "text" });
     logger.info("one");
     logger.setLevel("debug");
@@ -65,12 +65,12 @@ describe("createLogtapeLogger", () => {
 });
 
 describe("silentLogger", () => {
-  it("says nothing", () => {
+  it("accepts a message without throwing", () => {
     silentLogger.error("nobody hears this", { peer: 1 });
   });
 });
 
-it("LogOutput leaves lines out while nobody reads, and says how many", async () => {
+it("LogOutput drops lines while the output is blocked, and reports the count", async () => {
   const written: string[] = [];
   const takers: (() => void)[] = [];
   const lost: number[] = [];
@@ -91,7 +91,7 @@ it("LogOutput leaves lines out while nobody reads, and says how many", async () 
   takers.shift()?.();
   await Promise.resolve();
   output.write("d");
-  assert.deepEqual([written.length, lost], [2, []], "what was left out is told first");
+  assert.deepEqual([written.length, lost], [2, []], "the loss must be reported first");
 
   takers.shift()?.();
   await new Promise((resolve) => setImmediate(resolve));

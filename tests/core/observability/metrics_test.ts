@@ -48,7 +48,7 @@ describe("loadPrometheusMetrics", () => {
     }
   });
 
-  it("says of a leader what it is, and of each peer how far it is", async () => {
+  it("reports the leader's state and the progress of each peer", async () => {
     const text = await textOf(nodeReadings());
     const wanted: readonly [string, number][] = [
       ["raft_is_leader", 1],
@@ -79,10 +79,10 @@ describe("loadPrometheusMetrics", () => {
     for (const [sample, value] of wanted) {
       assert.equal(sampleOf(text, sample), value, sample);
     }
-    assert.equal(sampleOf(text, 'raft_peer_connected{peer="1"}'), undefined, "no peer of itself");
+    assert.equal(sampleOf(text, 'raft_peer_connected{peer="1"}'), undefined, "self is not a peer");
   });
 
-  it("says nothing of what is not known", async () => {
+  it("omits metrics whose values are unknown", async () => {
     const status = { role: "follower" as const, leaderId: 0 };
     const text = await textOf(nodeReadings({ status, raft: null, keys: null, log: null }));
     const silent = ["raft_keys", "raft_log_bytes", "raft_durable_index", "raft_proposals_total"];
@@ -92,7 +92,7 @@ describe("loadPrometheusMetrics", () => {
     assert.equal(sampleOf(text, "raft_has_leader"), 0);
   });
 
-  it("reads anew for each text", async () => {
+  it("takes new readings for each scrape", async () => {
     let commitIndex = 1;
     const metrics = await loadPrometheusMetrics(() => ({
       ...withHealth(nodeReadings({ status: { commitIndex } })),
@@ -104,7 +104,7 @@ describe("loadPrometheusMetrics", () => {
     assert.equal(sampleOf(await metrics.text(), "raft_proposals_total"), 90, "not added up");
   });
 
-  it("raises each alarm for what it is about, and no other", async () => {
+  it("raises each alarm only for its own condition", async () => {
     const raised: readonly [string, NodeReadings][] = [
       [
         "state_divergence",
@@ -175,7 +175,7 @@ describe("loadPrometheusMetrics", () => {
     for (const name of alarmNames) assert.equal(sampleOf(well, alarm(name)), 0, name);
   });
 
-  it("hands out durations as they were counted", async () => {
+  it("exports durations as cumulative histogram buckets", async () => {
     const syncs = new DurationHistogram();
     for (const ms of [0.4, 0.5, 3, 9_000]) syncs.add(ms);
     const text = await textOf(nodeReadings({ raft: raftReadings({ syncs: syncs.read() }) }));
@@ -188,7 +188,7 @@ describe("loadPrometheusMetrics", () => {
     assert.ok(Math.abs(sampleOf(text, `${name}_sum`)! - 9.0039) < 1e-9);
   });
 
-  it("escapes the name of a cluster", async () => {
+  it("escapes the cluster name", async () => {
     const text = await textOf(nodeReadings({ status: { clusterName: 'a "b"\\\nc' } }));
     const [sample] = parsePrometheusText(text).get("raft_build_info")!.samples.keys();
     assert.match(sample!, /cluster="a \\"b\\"\\\\\\nc"/);
@@ -198,12 +198,12 @@ describe("loadPrometheusMetrics", () => {
 describe("docs/reference/metrics.md", () => {
   const { found, wanted } = readMetricsPage();
 
-  it("has the alarms and metrics of a node: `npm run metrics` writes them", () => {
+  it("lists all alarms and metrics (regenerate with `npm run metrics`)", () => {
     assert.equal(found, wanted);
     for (const { name } of [...alarms, ...metricCatalogue]) assert.match(found, RegExp(name));
   });
 
-  it("tells the type of each metric by its name", () => {
+  it("lets the reader derive the type of each metric from its name", () => {
     for (const { name, type } of metricCatalogue) {
       if (type === "histogram") assert.ok(found.includes(`\`${name}\` is a histogram`), name);
       else assert.equal(type === "counter", name.endsWith("_total"), name);

@@ -14,7 +14,7 @@ const dashboard = readFileSync("ops/grafana_dashboard.json", "utf8");
 const METRIC = /\b((?:raft|process)(?:_[a-z]+)+?)(?:_bucket)?\b/g;
 
 describe("ops", () => {
-  it("asks for metrics that nodes have", () => {
+  it("queries only metrics that nodes export", () => {
     const names = new Set<string>(metricCatalogue.map(({ name }) => name));
     for (const text of [rules.replaceAll("raft_alerts.yml", ""), dashboard]) {
       const asked = Array.from(text.matchAll(METRIC), ([, name = ""]) => name);
@@ -23,7 +23,7 @@ describe("ops", () => {
     }
   });
 
-  it("says with each rule what to do, by commands that there are", () => {
+  it("gives each alert a description that mentions only existing commands", () => {
     const commands = new Set(catalogue.map(({ name }) => name));
     const [, ...each] = rules.split("- alert: ");
     assert.ok(each.length > 5);
@@ -37,7 +37,7 @@ describe("ops", () => {
     }
   });
 
-  it("has rules that Prometheus takes", { skip: needsTool("promtool") }, () => {
+  it("has rules that promtool accepts", { skip: needsTool("promtool") }, () => {
     const words = ["check", "rules", "ops/raft_alerts.yml"];
     const { status, stdout, stderr } = spawnSync("promtool", words, { encoding: "utf8" });
     assert.equal(status, 0, stdout + stderr);

@@ -16,21 +16,21 @@ const SUFFIXES = /_(?:bucket|sum|count)$/;
 export function parsePrometheusText(text: string): Map<string, ParsedMetric> {
   const metrics = new Map<string, ParsedMetric>();
   let help = { name: "", text: "" };
-  assert.ok(text.endsWith("\n"), "the last line ends");
+  assert.ok(text.endsWith("\n"), "no final newline");
   for (const line of text.split("\n")) {
     if (line === "") continue;
     const [, comment, name = "", rest = ""] = /^# (HELP|TYPE) (\S+) (.+)$/.exec(line) ?? [];
     if (comment === "HELP") help = { name, text: rest };
     else if (comment === "TYPE") {
       assert.equal(help.name, name, `no help before ${line}`);
-      assert.ok(!metrics.has(name), `${name} comes twice`);
+      assert.ok(!metrics.has(name), `duplicate ${name}`);
       metrics.set(name, { help: help.text, type: rest, samples: new Map() });
     } else {
       const [, full = "", labels = "", value = ""] = SAMPLE.exec(line) ?? [];
       assert.ok(full !== "", `cannot read ${JSON.stringify(line)}`);
       const metric = metrics.get(full) ?? metrics.get(full.replace(SUFFIXES, ""));
       assert.ok(metric !== undefined, `no type before ${line}`);
-      assert.ok(!metric.samples.has(full + labels), `${full}${labels} comes twice`);
+      assert.ok(!metric.samples.has(full + labels), `duplicate ${full}${labels}`);
       metric.samples.set(full + labels, value === "+Inf" ? Infinity : Number(value));
     }
   }

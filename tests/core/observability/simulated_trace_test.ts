@@ -113,7 +113,7 @@ describe("the trace of a simulated cluster", () => {
   const run = traced();
   after(() => changing.clear());
 
-  it("has every event, and what is received was sent before", async () => {
+  it("contains every event type, and a send before each receive", async () => {
     const names = new Set<TransitionName>();
     for (let seed = FIRST_SEED; NAMES.some((name) => !names.has(name)); seed += 1) {
       assert.ok(seed < FIRST_SEED + SEEDS_MAX, `only ${[...names]}`);
@@ -132,7 +132,7 @@ describe("the trace of a simulated cluster", () => {
     assert.notDeepEqual(early(unsynced), [], "the check finds an acknowledgement before its sync");
   });
 
-  it("shows a joint change in order: taken, in effect, committed, left, committed", async () => {
+  it("shows a joint change in order: proposed, applied, committed, left", async () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS_MAX; seed += 1) {
       const lines = await linesOfChanges(seed);
       const begins = lines.findIndex(({ name, conf }) =>
@@ -158,13 +158,13 @@ describe("the trace of a simulated cluster", () => {
     assert.fail(`none of ${SEEDS_MAX} seeds took a joint change from its begin to its end`);
   });
 
-  it("changes nothing of the run, and is the same for the same seed", async () => {
+  it("does not affect the run, and is identical for the same seed", async () => {
     const { lines, traceHash } = await run;
     assert.deepEqual((await traced()).lines, lines);
     assert.equal((await simulate(OPTIONS, { drain })).traceHash, traceHash);
   });
 
-  it("shows terms and commit indexes of one node that never fall while it lives", async () => {
+  it("shows that a node's term and commit index never decrease while it runs", async () => {
     const { lines } = await run;
     const last = new Map<string, Transition>();
     for (const line of lines) {

@@ -29,7 +29,7 @@ async function inWorld(
 }
 
 describe("TraceWriter", () => {
-  it("writes a line a transition, behind what the file holds", () =>
+  it("appends one line per transition to an existing file", () =>
     inWorld(async (world, path) => {
       const runtime = world.addMachine("one").boot();
       for (const nid of ["1", "2"]) {
@@ -51,7 +51,7 @@ describe("TraceWriter", () => {
       assert.ok(keys[0]! < keys[1]! && keys[1]!.startsWith(`"${second}"`), keys.join("\n"));
     }));
 
-  it("says once that a full disk ends the trace, and harms nobody", () =>
+  it("logs one error and does not throw if the disk is full", () =>
     inWorld(async (world, path) => {
       const errors: LogFields[] = [];
       const machine = world.addMachine("one");

@@ -28,7 +28,7 @@ describe("content_hash", () => {
     assert.equal(seen.size, 1 + 8 * BYTES.length + 2 * BYTES.length - 2);
   });
 
-  it("does not see the same of two values where both lose the same bit", () => {
+  it("does not cancel out if the same bit flips in two summed values", () => {
     const sums = new Set<number>();
     for (let bit = 0; bit < 8 * BYTES.length; bit += 1) {
       const flipped = BYTES.slice();
@@ -39,7 +39,7 @@ describe("content_hash", () => {
     assert.equal(sums.size, 8 * BYTES.length);
   });
 
-  it("changes with every bit of large bytes", () => {
+  it("changes if a bit of a large input flips", () => {
     const bytes = Uint8Array.from({ length: 2100 }, (_, i) => (i * 37) & 0xff);
     const seen = new Set([hashBytes(HASH_SEED, bytes), hashBytes(HASH_SEED + 1, bytes)]);
     for (let bit = 0; bit < 8 * bytes.length; bit += 11) {
@@ -50,12 +50,12 @@ describe("content_hash", () => {
     assert.equal(seen.size, 2 + Math.ceil(8 * bytes.length / 11));
   });
 
-  it("tells integers up to 2^53 − 1 apart", () => {
+  it("distinguishes integers up to 2^53 − 1", () => {
     const integers = [0, 1, 2 ** 31 - 1, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 32 + 1, 2 ** 53 - 1];
     assert.equal(new Set(integers.map((integer) => hashInteger(7, integer))).size, 8);
   });
 
-  it("is the same where the bytes are copied meanwhile, and they arrive", () => {
+  it("copyAndHashBytes copies the bytes and returns the same hash as hashBytes", () => {
     const large = [2046, 2047, 2048, 2049, 2051, 4096];
     for (const length of [...Array.from({ length: 41 }, (_, at) => at), ...large]) {
       const bytes = Uint8Array.from({ length: length + 5 }, (_, at) => 200 - 7 * at);

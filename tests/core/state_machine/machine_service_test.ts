@@ -10,7 +10,7 @@ import { CounterMachine, decodeSum } from "./counter_machine.ts";
 
 const CONTEXT = { index: 1, term: 1, logTimeMs: 1 };
 
-it("a machine that cannot begin anew is refused, however often", async () => {
+it("rejects every reuse of a machine that cannot restore its initial state", async () => {
   class Forgetful extends CounterMachine {
     override takeSnapshot = () => [].values() as Iterator<Uint8Array, void>;
   }
@@ -20,7 +20,7 @@ it("a machine that cannot begin anew is refused, however often", async () => {
   await assert.rejects(acquireMachine(machine), /failed to restore/);
 });
 
-it("a machine that comes with much is left as it is", async () => {
+it("does not reset a machine whose initial state is too large", async () => {
   let drawn = 0;
   class Large extends CounterMachine {
     override *takeSnapshot(): Generator<Uint8Array, void> {
@@ -29,7 +29,7 @@ it("a machine that comes with much is left as it is", async () => {
   }
   const machine = new Large();
   (await acquireMachine(machine))();
-  assert.ok(drawn < 10, `${drawn} chunks were drawn`);
+  assert.ok(drawn < 10, `${drawn} chunks were read`);
   machine.apply(Uint8Array.of(7), CONTEXT);
   await acquireMachine(machine);
   assert.equal(decodeSum(machine.query(new Uint8Array(0))), 7);

@@ -69,7 +69,7 @@ async function* each(chunks: readonly Uint8Array[], error?: Error) {
 }
 
 describe("the snapshot of a state machine", () => {
-  it("is of the moment when it begins, however late and of whatever it is drawn", async () => {
+  it("captures the state at its start, even if it is read after a write", async () => {
     const world = new RegisterWorld();
     world.apply("before!");
     const chunks = world.gate.takeSnapshot();
@@ -79,7 +79,7 @@ describe("the snapshot of a state machine", () => {
     assert.deepEqual(restored.register.value, encode("before!"));
   });
 
-  it("is cut where a chunk is large, so that writing one takes no time to speak of", () => {
+  it("splits large chunks so that each one is fast to write", () => {
     const world = new RegisterWorld();
     world.register.value = new Uint8Array(1_000_000);
     const lengths = world.snapshot().map(({ length }) => length);
@@ -87,7 +87,7 @@ describe("the snapshot of a state machine", () => {
     assert.ok(lengths.reduce((sum, length) => sum + length) > 1_000_000);
   });
 
-  it("has the same bytes where its chunks are given back, and leaves those of the machine", () => {
+  it("has the same bytes if chunks are recycled, and leaves machine buffers intact", () => {
     const own = Uint8Array.from({ length: 65_536 }, (_, at) => at);
     const machine = Object.assign(new KeyValueStore(), {
       takeSnapshotInParts: (memory?: SnapshotFrameMemory) => {
@@ -113,7 +113,7 @@ describe("the snapshot of a state machine", () => {
     assert.equal(own[200], 200);
   });
 
-  it("takes the memory that the one before has given back, and shows nothing of that", () => {
+  it("reuses the buffers of the previous snapshot without leaking old bytes", () => {
     const store = new KeyValueStore();
     const gate = new CommandGate(store);
     const draw = (valueBytes: number) => {
@@ -138,7 +138,7 @@ describe("the snapshot of a state machine", () => {
     assert.ok(first !== undefined && first === second);
   });
 
-  it("is taken by a program that extends the key-value store to see to snapshots", async () => {
+  it("comes from takeSnapshot if a key-value store subclass overrides it", async () => {
     class Noting extends KeyValueStore {
       takenCount = 0;
 
@@ -154,7 +154,7 @@ describe("the snapshot of a state machine", () => {
     assert.equal(store.takenCount, 1);
   });
 
-  it("is refused by its name where it is no iterator of bytes", () => {
+  it("is rejected with a clear error if it is not an iterator of bytes", () => {
     const taken = (value: unknown) => () => {
       const register = new Register();
       register.takeSnapshot = () => value as Generator<Uint8Array, void>;
@@ -169,7 +169,7 @@ describe("the snapshot of a state machine", () => {
 });
 
 describe("restoring a state machine", () => {
-  it("says that the state machine cannot, and what to do", async () => {
+  it("reports the cause and a fix if restoreSnapshot fails", async () => {
     const world = new RegisterWorld();
     const chunks = world.snapshot();
     world.register.restoreSnapshot = () => Promise.reject(new SyntaxError("Unexpected token n"));
@@ -181,7 +181,7 @@ describe("restoring a state machine", () => {
     });
   });
 
-  it("fails where the snapshot cannot be read, whatever the machine makes of it", async () => {
+  it("fails with the read error even if the machine hides or replaces it", async () => {
     const unreadable = new StorageError("Cannot read the disk");
     const world = new RegisterWorld();
     const chunks = world.snapshot();

@@ -37,7 +37,7 @@ function restoreIntegers(...integers: readonly number[]): Promise<void> {
 }
 
 describe("snapshot_records", () => {
-  it("reads the records that were written, wherever frames and reads end", async () => {
+  it("reads back records across any frame and read boundaries", async () => {
     const record = fc.record({
       integers: fc.tuple(fc.maxSafeNat(), fc.nat(300), fc.maxSafeNat()),
       length: fc.constantFrom(0, 1, 100, 65_000, 65_520, 65_521, 200_000),
@@ -85,7 +85,7 @@ describe("snapshot_records", () => {
     assert.throws(() => beyond.peekIntegers(1), BadDataError);
   });
 
-  it("refuses another kind and another version by name", async () => {
+  it("rejects a different kind or version and reports both values", async () => {
     const read = async (format: SnapshotFormat): Promise<void> => {
       const source = new ByteSource(asyncChunks(framesOf(format, () => {})));
       for await (const _ of readSnapshotFrames(source, FORMAT));
@@ -95,7 +95,7 @@ describe("snapshot_records", () => {
     await assert.rejects(read({ ...FORMAT, version: 7 }), /version is 7, .* supports version 1/);
   });
 
-  it("refuses wrong records of a key-value store in frames that are whole", async () => {
+  it("rejects invalid key-value records inside valid frames", async () => {
     const key = [1, 0, 5, 1, 1, 0, 0, 97] as const;
     const leased = [1, 0, 5, 1, 1, 4, 0, 97] as const;
     const lease = [4, 100, 170, 0] as const;

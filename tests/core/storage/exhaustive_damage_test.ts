@@ -50,7 +50,7 @@ async function judge(
       // If no byte of the unit is left, recovery cannot know that it was started.
       const bytes = files.contents.get(shape.segments.at(-1)!.path)!;
       const isGone = bytes.subarray(shape.lastUnit.start).every((byte) => byte === 0);
-      assert.equal(recovery.tornTailBytes > 0, !isGone, `${place}: nothing is said`);
+      assert.equal(recovery.tornTailBytes > 0, !isGone, `${place}: not reported`);
       ends["torn tails cut"] += 1;
     }
   } catch (error) {
@@ -239,7 +239,7 @@ describe("the other files with every kind of damage", () => {
     printCounts("damaged identities", ends);
   });
 
-  it("refuses a snapshot with any byte flipped, and one that was cut or has grown", async () => {
+  it("rejects a snapshot that has a flipped byte, or is truncated or extended", async () => {
     const files = new MemoryFiles();
     const store = await openStore(files.runtime);
     await writeSnapshot(store, 4);

@@ -90,7 +90,7 @@ function makeNewer(path: string, { folder, match, ...file }: VersionedFile): voi
 
 describe("the formats on disk", () => {
   for (let version = 1; version <= FORMAT_MAX; version += 1) {
-    it(`opens a directory of version ${version}, with everything in it, and again`, () =>
+    it(`opens a directory of version ${version} twice and finds all its data`, () =>
       withCopy(async (path) => {
         const runtime = await detectRuntime();
         const document = join(fixtures, `v${version}`, "expected.json");
@@ -109,19 +109,19 @@ describe("the formats on disk", () => {
   }
 
   for (let version = WITNESS_FORMAT; version <= FORMAT_MAX; version += 1) {
-    it(`opens a witness's directory of version ${version}, with its base and its entries`, () =>
+    it(`opens a witness directory of version ${version}, with its base and entries`, () =>
       withCopy(async (path) => {
         const document = join(fixtures, `v${version}`, "witness.json");
         const expected = JSON.parse(readFileSync(document, "utf8"));
         assert.deepEqual(await describeWitness(await detectRuntime(), path), expected);
         assert.equal(expected.identity.isWitness, true);
         assert.equal(expected.base.meta.isBase, true);
-        assert.ok(expected.entries.length >= 3, "it stores for a server that is away");
+        assert.ok(expected.entries.length >= 3, "has entries for an unreachable server");
       }, { version, folder: "witness" }));
   }
 
   for (let version = SPARE_FORMAT; version <= FORMAT_MAX; version += 1) {
-    it(`reads a newcomer's file of version ${version}, with its founders`, async () => {
+    it(`reads the initial members from a newcomer file of version ${version}`, async () => {
       const folder = join(fixtures, `v${version}`);
       const expected = JSON.parse(readFileSync(join(folder, "newcomer.json"), "utf8"));
       const found = await readNewcomer(await detectRuntime(), join(folder, "newcomer"));
@@ -130,12 +130,12 @@ describe("the formats on disk", () => {
     });
   }
 
-  it("knows no promise of a node whose version noted none", () =>
+  it("reads promiseMs as null from a version 1 identity", () =>
     withCopy(async (path) => {
       assert.equal((await readIdentity(await detectRuntime(), path)).promiseMs, null);
     }));
 
-  it("writes configurations as version 1 did, to the byte, while a cluster has that format", () =>
+  it("encodes configurations of a format 1 cluster exactly as version 1 did", () =>
     withCopy(async (path) => {
       const runtime = await detectRuntime();
       const directory = await openDataDirectory(runtime, { path, nodeId: FIXTURE_NODE_ID });

@@ -10,7 +10,7 @@ import { appendTestEntries } from "./log/append_durably.ts";
 const OPTIONS = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
 
 describe("SegmentedLog on a full disk", () => {
-  it("trap 49: stops on a full disk, and has everything when there is room", async () => {
+  it("trap 49: fails, and recovers all durable entries once space is free", async () => {
     const machine = await LogMachine.started(1, { capacityBytes: 150_000 });
     let durable = 0;
     await machine.run(async () => {
@@ -42,7 +42,7 @@ describe("SegmentedLog on a full disk", () => {
 });
 
 describe("SegmentedLog.firstIndexWithin", () => {
-  it("says how far back so many bytes of files reach", async () => {
+  it("returns the first index that fits in the given number of file bytes", async () => {
     const machine = await LogMachine.started(1);
     await machine.run(async () => {
       const log = await SegmentedLog.open(machine.runtime!, OPTIONS);

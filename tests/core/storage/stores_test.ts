@@ -17,14 +17,14 @@ async function isDiscarded(log: MemoryLog, snapshot: SnapshotMeta): Promise<bool
 }
 
 describe("checkNoGap", () => {
-  it("accepts a log that starts at its first entry, or at most behind the snapshot", async () => {
+  it("accepts a log that starts at index 1 or has no gap after the snapshot", async () => {
     checkNoGap(await foundLog(1, [1, 1]), null);
     checkNoGap(await foundLog(1, [1, 1]), snapshotAt(2));
     checkNoGap(await foundLog(11, [3]), snapshotAt(10));
     checkNoGap(await foundLog(5, [3]), snapshotAt(10));
   });
 
-  it("refuses a log that starts behind a gap", async () => {
+  it("rejects a log that starts after a gap", async () => {
     const cases: [Log, SnapshotMeta | null][] = [
       [await foundLog(2, [1]), null],
       [await foundLog(12, [3]), snapshotAt(10)],
@@ -36,7 +36,7 @@ describe("checkNoGap", () => {
 });
 
 describe("discardStaleLog", () => {
-  it("keeps a log that holds the last entry of the snapshot, or starts behind it", async () => {
+  it("keeps a log that holds the snapshot's last entry or starts right after it", async () => {
     assert.equal(await isDiscarded(await foundLog(1, [1, 2, 3]), snapshotAt(3)), false);
     assert.equal(await isDiscarded(await foundLog(2, [3, 3, 4]), snapshotAt(3)), false);
     assert.equal(await isDiscarded(await foundLog(4, [3, 4]), snapshotAt(3)), false);
@@ -55,7 +55,7 @@ describe("discardStaleLog", () => {
     }
   });
 
-  it("trap 43, trap 44: empties a log with another entry where the snapshot ends", async () => {
+  it("trap 43, trap 44: empties a log that conflicts with the snapshot's end", async () => {
     for (const terms of [[1, 1, 2, 2, 2], [1, 1, 4, 4], [1, 1, 2]]) {
       const log = await foundLog(1, terms);
       assert.equal(await isDiscarded(log, snapshotAt(3)), true, terms.join(" "));
@@ -65,7 +65,7 @@ describe("discardStaleLog", () => {
 });
 
 describe("checkTerm", () => {
-  it("refuses a term below that of the last entry", async () => {
+  it("rejects a term lower than that of the last entry", async () => {
     const log = await foundLog(1, [1, 3]);
     checkTerm({ currentTerm: 3, votedFor: 0 }, log, null);
     checkTerm({ currentTerm: 0, votedFor: 0 }, await foundLog(1, []), null);
@@ -76,7 +76,7 @@ describe("checkTerm", () => {
     });
   });
 
-  it("refuses a term below that of the snapshot", async () => {
+  it("rejects a term lower than that of the snapshot", async () => {
     const log = await foundLog(11, []);
     checkTerm({ currentTerm: 3, votedFor: 0 }, log, snapshotAt(10));
     assert.throws(() => checkTerm({ currentTerm: 2, votedFor: 0 }, log, snapshotAt(10)), {

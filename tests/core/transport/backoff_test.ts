@@ -15,12 +15,12 @@ function delays(backoff: Backoff, count: number): number[] {
 const bounds = { firstMs: 50, maxMs: 1_000 };
 
 describe("Backoff", () => {
-  it("doubles up to the largest bound", () => {
+  it("doubles the delay up to the maximum", () => {
     const backoff = new Backoff(constantRandom(0), bounds);
     assert.deepEqual(delays(backoff, 7), [25, 50, 100, 200, 400, 500, 500]);
   });
 
-  it("draws between half and all of the bound", () => {
+  it("picks a delay between half of the bound and the full bound", () => {
     const largest = delays(new Backoff(constantRandom(0xffffffff), bounds), 6);
     for (const [i, boundMs] of [50, 100, 200, 400, 800, 1_000].entries()) {
       assert.ok(largest[i]! < boundMs && largest[i]! > boundMs - 1, `${largest[i]} of ${boundMs}`);
@@ -29,21 +29,21 @@ describe("Backoff", () => {
     assert.deepEqual(delays(middle, 2), [37.5, 75]);
   });
 
-  it("starts anew after a success", () => {
+  it("starts from the first delay after a reset", () => {
     const backoff = new Backoff(constantRandom(0), bounds);
     delays(backoff, 5);
     backoff.reset();
     assert.deepEqual(delays(backoff, 2), [25, 50]);
   });
 
-  it("may have no delay before the first attempt, nor after a success", () => {
+  it("has no first delay with isFirstAtOnce, also after a reset", () => {
     const backoff = new Backoff(constantRandom(0), { ...bounds, isFirstAtOnce: true });
     assert.deepEqual(delays(backoff, 3), [0, 25, 50]);
     backoff.reset();
     assert.deepEqual(delays(backoff, 2), [0, 25]);
   });
 
-  it("refuses bounds that are none", () => {
+  it("rejects invalid bounds", () => {
     const random = constantRandom(0);
     assert.throws(() => new Backoff(random, { firstMs: 0, maxMs: 10 }), AssertionError);
     assert.throws(() => new Backoff(random, { firstMs: 20, maxMs: 10 }), AssertionError);

@@ -47,7 +47,7 @@ describe("Credentials", () => {
     return new Credentials(source, { holder, clock, network, files });
   }
 
-  it("are the pair of the holder, or the one that is there", async () => {
+  it("prefer the holder's own key pair and fall back to tls.crt and tls.key", async () => {
     const certificateOf = async (holder: "node" | "client") =>
       atob((await open(holder).latest()).certificate.split("\n")[1]!);
     for (const name of ["node", "tls"]) {
@@ -63,7 +63,7 @@ describe("Credentials", () => {
     ]);
   });
 
-  it("are read again, and stay as they were until both files are new", async () => {
+  it("keep the old pair on reload until both files are replaced", async () => {
     write("node.crt", "one");
     write("node.key", "one");
     const credentials = open("node");
@@ -79,7 +79,7 @@ describe("Credentials", () => {
     assert.deepEqual(seen, ["one", "two"]);
   });
 
-  it("say which file is missing", async () => {
+  it("report which file is missing", async () => {
     await assert.rejects(open("node").read(), /node\.crt/);
     const part = { caFile: join(directory, "ca.crt") };
     await assert.rejects(open("node", part).read(), /no file was given for the certificate/);

@@ -42,7 +42,7 @@ async function start(seed: string, answer: Uint8Array): Promise<DialWorld> {
 }
 
 describe("Dial", () => {
-  it("hands the connection over with the answer, a refusal too, and what came behind", async () => {
+  it("hands over the connection, the reply (even a refusal) and any later bytes", async () => {
     const reply = replyOf(2, "notReady");
     const world = await start("answer", new Uint8Array([...replyBytes(reply), 7, 7, 7]));
     const dial = world.dial();
@@ -72,21 +72,21 @@ describe("Dial", () => {
       ["silence", new Uint8Array(0), /no handshake response within 2000 ms/],
     ] as const
   ) {
-    it(`ends the connection on ${name}`, async () => {
+    it(`closes the connection on ${name}`, async () => {
       const world = await start(name, answer);
       await assert.rejects(world.result(world.dial().result), { message: reason });
       await world.until(() => world.peer.last.isClosed);
     });
   }
 
-  it("fails for the sake of TLS where that is the answer, which names no node", async () => {
+  it("fails with a TLS error if the response is a TLS refusal", async () => {
     const world = await start("tls", writeTlsRefusal("it requires a certificate"));
     const expected = { code: "ETLSCERTIFICATE", message: "it requires a certificate" };
     await assert.rejects(world.result(world.dial().result), expected);
     await world.until(() => world.peer.last.isClosed);
   });
 
-  it("tells that the other side closed", async () => {
+  it("fails with EPIPE if the peer closes the connection", async () => {
     const world = await start("closed", new Uint8Array(0));
     const { result } = world.dial();
     await world.until(() => world.peer.ends.length === 1);
@@ -94,7 +94,7 @@ describe("Dial", () => {
     await assert.rejects(world.result(result), { code: "EPIPE" });
   });
 
-  it("is heard of no more once it was abandoned", async () => {
+  it("closes the connection and never settles after it is abandoned", async () => {
     const world = await start("abandoned", new Uint8Array(0));
     const dial = world.dial();
     let isSettled = false;
@@ -112,7 +112,7 @@ describe("Dial", () => {
 describe("askNode", () => {
   const question = { address: `node-2:${PORT}`, hello: helloFrom(1, 2), request: () => null };
 
-  it("closes the connection once it has its answer", async () => {
+  it("closes the connection after the response", async () => {
     const world = await start("asked", replyBytes(replyOf(2)));
     const times = { connectTimeoutMs: 1_000, timeoutMs: 1_000 };
     const outcome = await world.result(callNode(world.node, { ...question, ...times }));
@@ -120,7 +120,7 @@ describe("askNode", () => {
     await world.until(() => world.peer.last.isClosed);
   });
 
-  it("gives up after its time, and at a signal, without waiting for the other side", async () => {
+  it("gives up on timeout or abort without waiting for the peer to close", async () => {
     const world = await start("mute", new Uint8Array(0));
     const { network } = world.node;
     const dial = network.connect.bind(network);
@@ -144,6 +144,6 @@ describe("askNode", () => {
       assert.equal(world.nowMs - startMs >= 3_000, signal === undefined);
       await world.until(() => world.peer.ends.every(({ isClosed }) => isClosed));
     }
-    assert.equal(destroyed, 1, "the second one was dialed no further");
+    assert.equal(destroyed, 1, "the aborted dial never connects");
   });
 });

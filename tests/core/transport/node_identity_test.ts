@@ -19,8 +19,8 @@ function certificate(commonName: string, fields: Partial<PeerCertificate> = {}):
   };
 }
 
-describe("the certificate of a node", () => {
-  it("speaks for the node that it names, wherever that is, and for no other", () => {
+describe("a node certificate", () => {
+  it("is valid only for the node that it names, at any address", () => {
     const second = certificate("node-2", { hosts: ["10.0.0.3"] });
     assert.equal(nameProblem(second, 2), null);
     assert.equal(dialerProblem(second, { id: 2, address: "10.0.0.9:7238" }), null);
@@ -30,7 +30,7 @@ describe("the certificate of a node", () => {
     );
   });
 
-  it("speaks for the node at one of its hosts where somebody else has named it", () => {
+  it("is valid for any node at one of its hosts if it names no node", () => {
     const hosts = ["*.raft.example", "10.0.0.3", "2001:db8::3"];
     const other = certificate("web", { hosts });
     const speaksAt = (address: string): boolean =>
@@ -44,18 +44,18 @@ describe("the certificate of a node", () => {
     assert.ok(!speaksAt(""));
   });
 
-  it("is none that is for clients only", () => {
+  it("is rejected if it is for clients only", () => {
     const client = certificate("node-2", { isForServers: false });
     assert.match(nameProblem(client, 2)!, /is for clients/);
   });
 
-  it("keeps clusters apart, where both name theirs", () => {
+  it("is rejected if both certificates name a cluster and the names differ", () => {
     const own = certificate("node-1", { organization: "orders" });
     const judge = (name: string, organization: string): boolean =>
       clusterProblem(own, certificate(name, { organization })) === null;
     assert.ok(judge("node-2", "orders"));
     assert.ok(judge("node-2", ""));
-    assert.ok(judge("alice", "billing"), "a company's name, say");
+    assert.ok(judge("alice", "billing"), "e.g. a company name");
     assert.ok(!judge("node-2", "billing"));
   });
 });

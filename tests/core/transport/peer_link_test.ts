@@ -131,7 +131,7 @@ function sendEntry(link: PeerLink, payloadBytes: number, index: number): void {
 }
 
 describe("PeerLink", () => {
-  it("dials, says hello and is connected when the peer accepts", async () => {
+  it("dials, sends the handshake and is connected once the peer accepts", async () => {
     const world = new LinkWorld("hello");
     const link = await world.connected();
     await world.until(() => world.peer.last.received.length === 1);
@@ -141,7 +141,7 @@ describe("PeerLink", () => {
     assert.equal(link.address, "node-2:7238");
   });
 
-  it("redials with growing pauses where nobody listens, and without an end", async () => {
+  it("redials with backoff, without limit, while the peer is not listening", async () => {
     const world = new LinkWorld("refused");
     const link = world.link();
     await world.until(() => world.errors.length === 12);
@@ -152,7 +152,7 @@ describe("PeerLink", () => {
     await world.until(() => link.isConnected, 2_000);
   });
 
-  it("starts with short pauses again after it was connected", async () => {
+  it("resets the backoff after a successful connection", async () => {
     const world = new LinkWorld("reset");
     const link = world.link();
     await world.until(() => world.errors.length === 8);
@@ -169,7 +169,7 @@ describe("PeerLink", () => {
     assert.ok(pauses([first!, ...later]).every((pauseMs) => pauseMs <= 220));
   });
 
-  it("reports a refusal, and dials again ever more slowly", async () => {
+  it("reports a refusal and redials with backoff", async () => {
     const world = new LinkWorld("denied");
     await world.listen(replyBytes(replyOf(2, "wrongInstance")));
     const link = world.link();
@@ -182,7 +182,7 @@ describe("PeerLink", () => {
     assert.equal(world.errors[0]!.message, "not here");
   });
 
-  it("gives up a peer that does not answer the hello, and dials it again", async () => {
+  it("times out and redials if the peer does not respond to the handshake", async () => {
     const world = new LinkWorld("mute");
     await world.listen(null);
     const link = world.link();
@@ -194,10 +194,10 @@ describe("PeerLink", () => {
     world.peer.last.write(replyBytes(replyOf(2)));
     await world.until(() => link.isConnected);
     await world.pass(2 * HANDSHAKE_TIMEOUT_MS);
-    assert.equal(link.isConnected, true, "the answer did not stop the clock of the hello");
+    assert.equal(link.isConnected, true, "the handshake timer was not cancelled");
   });
 
-  it("gives up a dial that nobody answers", async () => {
+  it("times out a dial to an unreachable host", async () => {
     const world = new LinkWorld("unplugged");
     await world.listen();
     world.world.network.cut({ from: ["node-1"], to: ["node-2"] });
@@ -214,7 +214,7 @@ describe("PeerLink", () => {
       ["a second hello reply", replyBytes(replyOf(2)), /sent a helloReply instead/],
     ] as const
   ) {
-    it(`trap 55: closes on ${name}, and dials again`, async () => {
+    it(`trap 55: closes the connection and redials on ${name}`, async () => {
       const world = new LinkWorld(name);
       const link = await world.connected();
       world.peer.last.write(bytes);
@@ -225,7 +225,7 @@ describe("PeerLink", () => {
     });
   }
 
-  it("drops what is sent while no connection stands, also later", async () => {
+  it("drops messages sent while disconnected, and does not send them later", async () => {
     const world = new LinkWorld("drop");
     const link = world.link();
     sendRead(link, 1);
@@ -236,7 +236,7 @@ describe("PeerLink", () => {
     assert.deepEqual(world.peer.last.received[1], readRequest(2));
   });
 
-  it("drops what is sent before the peer has accepted", async () => {
+  it("drops messages sent before the handshake completes", async () => {
     const world = new LinkWorld("early");
     await world.listen(null);
     const link = world.link();
@@ -249,7 +249,7 @@ describe("PeerLink", () => {
     assert.deepEqual(world.peer.last.received[1], readRequest(2));
   });
 
-  it("does not send on a new connection what was queued for the old one", async () => {
+  it("does not send messages queued for an old connection on the new one", async () => {
     const world = new LinkWorld("stale");
     const link = await world.connected();
     link.send(readRequest(1), []);
@@ -286,7 +286,7 @@ describe("PeerLink", () => {
   });
 
   for (const how of ["refuses", "does not answer"] as const) {
-    it(`sends large messages on the first connection where a peer ${how} a second`, async () => {
+    it(`sends large messages on the first connection if the peer ${how} a second`, async () => {
       const world = new LinkWorld(how);
       const greeting = world.peer.listen(world, world.peerRuntime, (end) => {
         const isFirst = world.peer.ends.length === 1;
@@ -311,7 +311,7 @@ describe("PeerLink", () => {
     });
   }
 
-  it("needs no second connection for what a quick line carries at once", async () => {
+  it("opens no second connection for large messages on a fast network", async () => {
     const world = new LinkWorld("quick");
     const link = await world.connected(KEEPALIVE_REPLY);
     sendEntry(link, 200_000, 1);
@@ -324,7 +324,7 @@ describe("PeerLink", () => {
     assert.equal(world.peer.ends.length, 1);
   });
 
-  it("closes on a peer that does not read, before memory runs full", async () => {
+  it("closes the connection if the peer stops reading and the buffer fills", async () => {
     const world = new LinkWorld("slow");
     const link = await world.connected();
     world.peer.last.stream.pause();
@@ -341,13 +341,13 @@ describe("PeerLink", () => {
     await world.until(() => link.isConnected);
   });
 
-  it("gives up a connection on which nothing is answered, and only then", async () => {
+  it("drops a connection only if a request gets no response in time", async () => {
     const world = new LinkWorld("half open");
     const link = await world.connected();
     await world.pass(10_000);
     link.checkLiveness();
     await world.pass(100);
-    assert.equal(link.isConnected, true, "nothing was asked, so nothing is owed");
+    assert.equal(link.isConnected, true, "no response is outstanding");
 
     sendRead(link, 1);
     await world.pass(2_900);
@@ -357,7 +357,7 @@ describe("PeerLink", () => {
     await world.pass(200);
     link.checkLiveness();
     await world.pass(100);
-    assert.deepEqual(world.events, ["connected"], "the peer was heard meanwhile");
+    assert.deepEqual(world.events, ["connected"], "the peer responded meanwhile");
 
     sendRead(link, 2);
     await world.pass(3_100);
@@ -366,7 +366,7 @@ describe("PeerLink", () => {
     await world.until(() => link.isConnected);
   });
 
-  it("gives up a connection without signs of life, whatever is heard elsewhere", async () => {
+  it("drops a connection without keepalives, even if the peer is otherwise active", async () => {
     const world = new LinkWorld("signs");
     const link = await world.connected(KEEPALIVE_REPLY);
     const sign = (receivedBytes: number) =>
@@ -384,7 +384,7 @@ describe("PeerLink", () => {
       sign(0);
       await spend(2_500);
     }
-    assert.deepEqual(world.events, ["connected"], "it is idle, and stands");
+    assert.deepEqual(world.events, ["connected"], "idle, but still open");
     await spend(600);
     await world.until(() => world.events.length === 3, 100);
     assert.deepEqual(world.events, ["connected", "lost", "connected"]);
@@ -401,7 +401,7 @@ describe("PeerLink", () => {
     await world.until(() => world.events.length === 5, 100);
   });
 
-  it("waits longer for a peer whose signs of life come more seldom", async () => {
+  it("waits longer for a peer that has a longer keepalive interval", async () => {
     const world = new LinkWorld("seldom");
     const link = await world.connected(KEEPALIVE_REPLY);
     world.peer.last.write(
@@ -415,7 +415,7 @@ describe("PeerLink", () => {
     await world.until(() => world.events.includes("lost"), 100);
   });
 
-  it("does not wait for a dial that met a machine without power, once it is back", async () => {
+  it("does not wait for a pending dial once a powered-off peer is back", async () => {
     const world = new LinkWorld("power");
     const machine = world.world.machines[1]!;
     machine.crash("power_loss");
@@ -432,7 +432,7 @@ describe("PeerLink", () => {
     assert.equal(world.world.network.connectionCount, 1);
   });
 
-  it("uses whichever of two dials gets through first", async () => {
+  it("uses whichever of two dials connects first", async () => {
     const world = new LinkWorld("race");
     await world.listen();
     world.world.network.link("node-1", "node-2").stall(100);
@@ -446,7 +446,7 @@ describe("PeerLink", () => {
     assert.equal(world.peer.ends.filter(({ types }) => types.includes("hello")).length, 1);
   });
 
-  it("redials at once when the peer shows that it is there", async () => {
+  it("redials at once when the peer is known to be up", async () => {
     const world = new LinkWorld("hurry");
     const link = world.link();
     await world.until(() => world.errors.length === 10);
@@ -457,10 +457,10 @@ describe("PeerLink", () => {
     assert.ok(world.nowMs - atMs < 50, `connected after ${world.nowMs - atMs} ms`);
     link.redialNow();
     await world.pass(5_000);
-    assert.equal(world.peer.ends.length, 1, "a link that stands is left alone");
+    assert.equal(world.peer.ends.length, 1, "a connected link does not redial");
   });
 
-  it("calls off the dials that have reached nobody yet when it is closed", async () => {
+  it("aborts pending dials when it is closed", async () => {
     const world = new LinkWorld("called off");
     const signals: (AbortSignal | undefined)[] = [];
     // Simulates a peer that accepts the connection and stalls in the TLS handshake.
@@ -472,7 +472,7 @@ describe("PeerLink", () => {
     assert.deepEqual(signals.map((signal) => signal?.aborted), [true, true]);
   });
 
-  it("dials no more when it is closed: connected, in a pause, or while dialing", async () => {
+  it("stops dialing if it is closed while connected, backing off or dialing", async () => {
     const world = new LinkWorld("close");
     const pausing = world.link();
     await world.until(() => world.errors.length === 3);
@@ -494,7 +494,7 @@ describe("PeerLink", () => {
     const dials = world.peer.ends.length;
     await world.pass(10_000);
     assert.equal(world.peer.ends.length, dials);
-    assert.deepEqual(world.events, ["connected"], "a link that is closed reports nothing more");
+    assert.deepEqual(world.events, ["connected"], "a closed link reports no events");
     assert.equal(world.world.network.connectionCount, 0);
   });
 });

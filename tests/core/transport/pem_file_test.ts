@@ -23,7 +23,7 @@ function utf16(text: string): Uint8Array {
 }
 
 describe("readPem", () => {
-  it("finds the same certificate however it was saved", () => {
+  it("reads the same certificate in every supported encoding", () => {
     const forms = {
       "text before it": `subject=CN = node-1\nissuer=CN = ca\n\n${CERTIFICATE}`,
       "Windows line ends": CERTIFICATE.replaceAll("\n", "\r\n"),
@@ -39,14 +39,14 @@ describe("readPem", () => {
     }
   });
 
-  it("keeps a chain in its order, and takes one key", () => {
+  it("keeps the order of a chain, and extracts the key from a mixed file", () => {
     const chain = CERTIFICATE + block("CERTIFICATE", "MAcwADAAAwEA");
     assert.equal(read(chain), chain);
     const key = block("EC PARAMETERS") + block("EC PRIVATE KEY") + CERTIFICATE;
     assert.equal(read(key, "private key"), block("EC PRIVATE KEY"));
   });
 
-  it("says what a file is that cannot be used, and the way out", () => {
+  it("reports why a file is unusable and how to fix it", () => {
     const oldKey = block("RSA PRIVATE KEY", "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES,00\n\nMAA=");
     const refused: readonly (readonly [string | Uint8Array, PemContent, RegExp])[] = [
       [KEY, "certificate", /it is a private key/],

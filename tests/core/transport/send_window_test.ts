@@ -30,12 +30,12 @@ function sendOn(bytesPerMs: number, rounds: number): { window: SendWindow; delay
 }
 
 describe("SendWindow", () => {
-  it("grows on a fast line until nothing waits for it", () => {
+  it("grows to at least 16 MiB on a fast network", () => {
     const { window } = sendOn(1_000_000, 8);
     assert.ok(window.bytes >= 16 * 1024 * 1024, `${window.bytes} bytes`);
   });
 
-  it("keeps what is under way below the delay on a slow line, and the line busy", () => {
+  it("limits the queueing delay on a slow network and keeps the network busy", () => {
     for (const bytesPerMs of [250, 2_500]) {
       const { delaysMs } = sendOn(bytesPerMs, 40);
       const later = delaysMs.slice(5);
@@ -44,7 +44,7 @@ describe("SendWindow", () => {
     }
   });
 
-  it("never closes, and starts anew after a rest", () => {
+  it("never shrinks below the minimum, and has its initial size after a reset", () => {
     const { window } = sendOn(1, 10);
     assert.equal(window.bytes, SEND_WINDOW_BYTES_MIN);
     const fast = sendOn(1_000_000, 8).window;

@@ -141,7 +141,7 @@ async function connectedPair(seed: string) {
 }
 
 describe("TcpTransport", () => {
-  it("connects peers both ways, and not with itself", async () => {
+  it("connects to peers in both directions, but not to itself", async () => {
     const { world, one, two } = await connectedPair("pair");
     assert.deepEqual([one.events, two.events], [["connected 2"], ["connected 1"]]);
     assert.equal(world.world.network.connectionCount, 2);
@@ -164,7 +164,7 @@ describe("TcpTransport", () => {
     assert.deepEqual(two.readIdsFrom(1), Array.from({ length: 50 }, (_, i) => i + 1));
   });
 
-  it("takes large messages, and what comes right behind a hello", async () => {
+  it("receives large messages, and messages sent together with the handshake", async () => {
     const { world, one } = await startNodeOne("behind", [2]);
     const end = await world.result(dial(world.boot(2), "node-1"));
     const frames = [
@@ -179,7 +179,7 @@ describe("TcpTransport", () => {
     assert.equal(one.messages[1]!.frame.type, "appendEntriesRequest");
   });
 
-  it("drops messages to peers that it does not know or reach", async () => {
+  it("drops messages to unknown or unreachable peers", async () => {
     const { world, one } = await startNodeOne("nobody", [2]);
     one.send(2, 1);
     one.send(3, 2);
@@ -191,7 +191,7 @@ describe("TcpTransport", () => {
     assert.deepEqual(two.readIdsFrom(1), [3]);
   });
 
-  it("trap 28: an older connection of the same peer is replaced", async () => {
+  it("trap 28: replaces an older connection from the same peer", async () => {
     const { world, one } = await startNodeOne("restart", [2]);
     const before = await world.dialAs(2);
     before.write(encodePeerMessage(readRequest(1)));
@@ -206,7 +206,7 @@ describe("TcpTransport", () => {
     assert.equal(after.isClosed, false);
   });
 
-  it("trap 28: what the older connection had sent does not come in behind the newer", async () => {
+  it("trap 28: never delivers an old connection's messages after the new one's", async () => {
     const { world, one } = await startNodeOne("late", [2]);
     const before = await world.dialAs(2);
     world.world.network.cut({ from: ["node-2"], to: ["node-1"], bothWays: false });
@@ -217,10 +217,10 @@ describe("TcpTransport", () => {
     await world.until(() => one.readIdsFrom(2).includes(2));
     await world.pass(5_000);
     const ids = one.readIdsFrom(2);
-    assert.ok(ids.indexOf(1) < ids.indexOf(2), `message 1 came behind message 2: ${ids}`);
+    assert.ok(ids.indexOf(1) < ids.indexOf(2), `message 1 came after message 2: ${ids}`);
   });
 
-  it("an inbound connection that ends takes nothing with it", async () => {
+  it("accepts a new inbound connection after the previous one closes", async () => {
     const { world, one } = await startNodeOne("end", [2]);
     const first = await world.dialAs(2);
     first.stream.close();
@@ -246,7 +246,7 @@ describe("TcpTransport", () => {
       ],
     ] as const
   ) {
-    it(`trap 55: ${name} behind the hello ends that connection alone`, async () => {
+    it(`trap 55: ${name} after the handshake closes only that connection`, async () => {
       const { world, one } = await startNodeOne(name, [2, 3]);
       const bad = await world.dialAs(2);
       const good = await world.dialAs(3);
@@ -265,7 +265,7 @@ describe("TcpTransport", () => {
     });
   }
 
-  it("trap 55: a message that the node refuses ends that connection alone", async () => {
+  it("trap 55: a message that the node rejects closes only that connection", async () => {
     const { world, one } = await startNodeOne("refuse", [2]);
     const end = await world.dialAs(2);
     one.fault = new ProtocolError("Record at offset 0 is bad");
@@ -276,7 +276,7 @@ describe("TcpTransport", () => {
     assert.deepEqual(one.messages, []);
   });
 
-  it("finds out that a connection is half open, and dials again", async () => {
+  it("detects a half-open connection and redials", async () => {
     const { world, one, two } = await connectedPair("silence");
     const hosts = { from: ["node-1"], to: ["node-2"] };
     world.world.network.cut(hosts);
@@ -289,7 +289,7 @@ describe("TcpTransport", () => {
     await world.until(() => two.readIdsFrom(1).includes(2));
   });
 
-  it("finds out that idle connections are forgotten, while new ones pass", async () => {
+  it("reconnects if the network silently drops idle connections", async () => {
     const { world, one } = await startNodeOne("forgotten");
     const two = await world.node(2);
     one.protocol = KEEPALIVE_PROTOCOL;
@@ -308,7 +308,7 @@ describe("TcpTransport", () => {
     await world.until(() => two.messages.length === 1 && one.messages.length === 1);
   });
 
-  it("keeps the connection to a peer with ten times its timeouts", async () => {
+  it("stays connected to a peer whose timeouts are ten times longer", async () => {
     const { world, one } = await startNodeOne("timeouts");
     world.silenceMs = 10 * SILENCE_MS;
     const two = await world.node(2);
@@ -318,7 +318,7 @@ describe("TcpTransport", () => {
     assert.deepEqual(one.events, ["connected 2"]);
   });
 
-  it("says on a connection that it stands, and what came in, to who knows of it", async () => {
+  it("sends keepalives with the received byte count only to peers that support them", async () => {
     const { world, one } = await startNodeOne("signs");
     const old = await world.dialAs(2);
     one.protocol = KEEPALIVE_PROTOCOL;
@@ -336,7 +336,7 @@ describe("TcpTransport", () => {
     assert.deepEqual(old.types, ["helloReply"], "an older peer would close the connection");
   });
 
-  it("keeps a connection whose peer answers, and one on which nothing is asked", async () => {
+  it("keeps a connection open if it is idle or the peer responds", async () => {
     const { world, one, two } = await connectedPair("answers");
     await world.pass(5 * SILENCE_MS);
     for (let round = 1; round <= 20; round += 1) {
@@ -348,7 +348,7 @@ describe("TcpTransport", () => {
     assert.deepEqual([one.events, two.events], [["connected 2"], ["connected 1"]]);
   });
 
-  it("keeps a connection on which only notices are sent, that nobody answers", async () => {
+  it("keeps a connection open if it carries only notices, which need no response", async () => {
     const { world, one, two } = await connectedPair("notices");
     const notice = appendEntries({ isNotice: true });
     for (let round = 0; round < 10; round += 1) {
@@ -359,7 +359,7 @@ describe("TcpTransport", () => {
     assert.deepEqual(one.events, ["connected 2"]);
   });
 
-  it("a peer that dials is dialed at once, without the rest of the pause", async () => {
+  it("skips the backoff and dials back at once when a peer connects", async () => {
     const { world, one } = await startNodeOne("hurry", [2]);
     await world.until(() => one.errors.length >= 8);
     const two = await world.node(2, 1);
@@ -369,7 +369,7 @@ describe("TcpTransport", () => {
     assert.ok(world.nowMs - atMs < 60, `dialed back after ${world.nowMs - atMs} ms`);
   });
 
-  it("setPeers dials who is new, ends who is gone, and leaves the others alone", async () => {
+  it("setPeers dials new peers, disconnects removed ones and keeps the rest", async () => {
     const { world, one } = await startNodeOne("peers", [1, 2, 3]);
     const two = await world.node(2);
     const three = await world.node(3);
@@ -386,7 +386,7 @@ describe("TcpTransport", () => {
     assert.deepEqual(one.events.filter((event) => event.endsWith(" 2")), ["connected 2"]);
   });
 
-  it("setPeers ends what a peer dialed that is none any more: it is to hear so", async () => {
+  it("setPeers closes the inbound connection of a removed peer", async () => {
     const { world, one } = await startNodeOne("removed", [2, 3]);
     const [removed, kept] = [await world.dialAs(2), await world.dialAs(3)];
     one.transport.setPeers(addresses(3));
@@ -410,7 +410,7 @@ describe("TcpTransport", () => {
     await world.until(() => moved.messages.length === 1);
   });
 
-  it("close ends everything, and nothing is dialed or told any more", async () => {
+  it("close ends all connections, dials, events and timers", async () => {
     const { world, one, two } = await connectedPair("close");
     one.transport.close();
     await world.until(() => two.events.includes("lost 1"));
@@ -451,7 +451,7 @@ describe("TcpTransport: large messages", () => {
     return { world, one, two, arrived, append, heartbeat };
   }
 
-  it("do not hold up heartbeats, which claim no more than what came before", async () => {
+  it("do not delay heartbeats, which refer only to entries already delivered", async () => {
     const { world, two, arrived, append, heartbeat } = await pair("ahead", 1_000);
     append(1, 100);
     append(2, 2_000_000);
@@ -466,10 +466,10 @@ describe("TcpTransport: large messages", () => {
     append(4, 100);
     heartbeat(4);
     await world.until(() => two.messages.length === 8);
-    assert.deepEqual(arrived().slice(6), ["entries 3", "heartbeat 4"], "all is as it was");
+    assert.deepEqual(arrived().slice(6), ["entries 3", "heartbeat 4"], "normal order again");
   });
 
-  it("have a connection of their own only as long as they need one", async () => {
+  it("use a separate connection, which is closed when idle", async () => {
     const { world, one, two, append } = await pair("unused");
     assert.equal(world.world.network.connectionCount, 1);
     append(1, 1_000_000);
@@ -480,7 +480,7 @@ describe("TcpTransport: large messages", () => {
     assert.deepEqual(one.events, ["connected 2"]);
   });
 
-  it("go the way of all others to an older node", async () => {
+  it("use the main connection if the peer runs an older version", async () => {
     const { world, one, two } = await connectedPair("old");
     const batch = createBatch({ firstIndex: 1, count: 1, term: 1, payloadBytes: 1_000_000 });
     one.sendMessage(2, appendOf(batch), [batch.bytes]);
@@ -488,7 +488,7 @@ describe("TcpTransport: large messages", () => {
     assert.equal(world.world.network.connectionCount, 2, "one each way");
   });
 
-  it("that break off end both connections, for what was sent may be lost", async () => {
+  it("close both connections if interrupted, because data may be lost", async () => {
     const { world, one, append } = await pair("broken", 1_000);
     append(1, 3_000_000);
     await world.pass(500);

@@ -85,7 +85,7 @@ export class TransportWorld {
     const untilMs = this.nowMs + withinMs;
     if (condition()) return;
     const end = await this.world.scheduler.run({ untilMs, until: condition });
-    assert.equal(end, "until", `What was waited for did not happen: ${condition}`);
+    assert.equal(end, "until", `The condition was never met: ${condition}`);
   }
 
   /** Runs the simulation for a fixed time. */

@@ -22,7 +22,7 @@ const query = (result: Uint8Array): QueryResponse => (
 );
 
 describe("decodeClientMessage", () => {
-  it("copies a small result of an answer out of its frame", () => {
+  it("copies a small result out of its frame", () => {
     for (const result of [small, small.subarray(0, 5), new Uint8Array(0)]) {
       for (const answer of [propose(result), query(result)]) {
         const frame = encodeClient(answer);
@@ -33,7 +33,7 @@ describe("decodeClientMessage", () => {
     }
   });
 
-  it("gives a large result as a view of the frame", () => {
+  it("returns a large result as a view of the frame", () => {
     for (const answer of [propose(large), query(large)]) {
       const frame = encodeClient(answer);
       const decoded = decodeClientMessage(frame) as ProposeResponse | QueryResponse;

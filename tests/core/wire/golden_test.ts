@@ -97,7 +97,7 @@ test("golden: AppendEntriesRequest", () => {
   assert.deepEqual(whole, appendFrame);
 });
 
-test("golden: AppendEntriesResponse that accepts", () => {
+test("golden: a successful AppendEntriesResponse", () => {
   const frame = encodePeerMessage(peerMessages[6]!);
   assert.deepEqual(words(frame), [
     ...["0000000008000000", "0000000002000100"],
@@ -113,7 +113,7 @@ test("golden: AppendEntriesResponse that accepts", () => {
   assert.equal(response.getPromiseMs(), 900);
 });
 
-test("golden: AppendEntries without tokens, from a build that knows none", () => {
+test("golden: AppendEntries from an older build that has no tokens", () => {
   const request = decodePeerFrame(bytesOfWords([
     ...["0000000016000000", "0000000002000100"],
     ...["5720e59804000000", "0700000000000000", "0000000005000100"],
@@ -130,7 +130,7 @@ test("golden: AppendEntries without tokens, from a build that knows none", () =>
   assert.deepEqual(answer, { ...peerMessages[6]!, ageToken: 0 });
 });
 
-test("golden: propose and its answer", () => {
+test("golden: propose request and response", () => {
   const propose = encodeClient(clientMessages[2]!);
   assert.deepEqual(words(propose), [
     ...["0000000009000000", "0000000002000100"],
@@ -154,7 +154,7 @@ test("golden: propose and its answer", () => {
   assert.deepEqual(answered.getResult().toUint8Array(), bytesOf("result"));
 });
 
-test("golden: the question for a black box, and its answer", () => {
+test("golden: flight recorder request and response", () => {
   const [request, answer] = clientMessages.filter(({ type }) => /blackBox/i.test(type))
     .map(encodeClient);
   assert.deepEqual(words(request!), [
@@ -174,7 +174,7 @@ test("golden: the question for a black box, and its answer", () => {
   assert.deepEqual(answered.getBytes().toUint8Array(), new Uint8Array([1, 2, 3]));
 });
 
-test("golden: query and its answer", () => {
+test("golden: query request and response", () => {
   const query = encodeClient(clientMessages[3]!);
   assert.deepEqual(words(query), [
     ...["0000000008000000", "0000000002000100"],
@@ -242,7 +242,7 @@ function misplaced(struct: object, message: object): string[] {
   }).map(([name]) => name);
 }
 
-test("the tables of fields are those of the schema", () => {
+test("the field tables match the schema", () => {
   const bodyOf = (root: object, { type }: { readonly type: string }): object => {
     const getter = `get${type[0]!.toUpperCase()}${type.slice(1)}`;
     return (root as Readonly<Record<string, (() => object) | undefined>>)[getter]?.call(root) ?? {};
@@ -261,7 +261,7 @@ test("the tables of fields are those of the schema", () => {
   }
 });
 
-test("what format 8 and protocol 9 add lies where the schema says", () => {
+test("the fields added in format 8 and protocol 9 match the schema", () => {
   const stored = libraryRoot(storage.encodeConfiguration(spareConfiguration)).getRoot(
     Configuration,
   );
@@ -327,7 +327,7 @@ function sealedFrames(stream: Uint8Array): Uint8Array[] {
   return frames;
 }
 
-test("capnp tool: reads a stream of peer messages, and its own are read", withTool, () => {
+test("capnp tool: round-trips a stream of peer messages", withTool, () => {
   const builder = new ByteBuilder();
   for (const message of peerMessages) builder.append(encodePeerMessage(message));
   builder.append(appendFrame);
@@ -343,7 +343,7 @@ test("capnp tool: reads a stream of peer messages, and its own are read", withTo
   assert.deepEqual(frames, ours.map(decodePeerFrame));
 });
 
-test("capnp tool: reads a stream of client messages, and its own are read", withTool, () => {
+test("capnp tool: round-trips a stream of client messages", withTool, () => {
   const builder = new ByteBuilder();
   for (const message of clientMessages) writeClientMessage(builder, message);
   const { text, bytes } = throughTool(["client.capnp", "ClientMessage"], builder.take());
@@ -352,7 +352,7 @@ test("capnp tool: reads a stream of client messages, and its own are read", with
   assert.deepEqual(sealedFrames(bytes).map(decodeClientMessage), [...clientMessages]);
 });
 
-test("capnp tool: reads stored state, and its own is read", withTool, () => {
+test("capnp tool: round-trips stored state", withTool, () => {
   const stored = throughTool(["storage.capnp", "Identity"], storage.encodeIdentity(identity));
   assert.match(stored.text, /formatVersion = 1/);
   assert.deepEqual(storage.decodeIdentity(stored.bytes), identity);

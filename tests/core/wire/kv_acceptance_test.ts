@@ -188,9 +188,9 @@ function summaryOf(decode: (bytes: Uint8Array) => object, messages: Iterable<Uin
   return `${read} ${hash.digest("hex").slice(0, 16)}`;
 }
 
-describe("commands and queries that no writer makes", () => {
+describe("commands and queries with unusual encodings", () => {
   for (const { what, words, outcome } of explained) {
-    it(`mean the same for ever: ${what}`, () => {
+    it(`decode as in 0.1.0: ${what}`, () => {
       const bytes = Uint8Array.from(Buffer.from(words.replaceAll(" ", ""), "hex"));
       const expected = typeof outcome === "string" ? outcome : JSON.stringify(outcome);
       assert.equal(outcomeOf(decodeKvCommand, bytes), expected);
@@ -198,7 +198,7 @@ describe("commands and queries that no writer makes", () => {
   }
 
   for (const kind of ["command", "query"] as const) {
-    it(`mean the same for ever: those of each ${kind} whose pointers lead anywhere`, () => {
+    it(`decode as in 0.1.0: every ${kind} type with random pointers`, () => {
       const found = Object.keys(SUMMARIES[kind]).map((type, tag) => {
         const decode = kind === "query" ? decodeKvQuery : decodeKvCommand;
         return [type, summaryOf(decode, strangeMessages(kind === "query", tag))];
@@ -207,7 +207,7 @@ describe("commands and queries that no writer makes", () => {
     });
   }
 
-  it("mean the same for ever: commands that are in order, which are read without capnp-ts", () => {
+  it("decode as in 0.1.0: commands without overlaps, which bypass capnp-ts", () => {
     for (const dataWords of [2, 3]) {
       assert.equal(summaryOf(decodeKvCommand, orderedCommands(dataWords)), "2700 6883fadae345b386");
     }

@@ -243,7 +243,7 @@ const kvResult: fc.Arbitrary<KvResult> = fc.oneof(
   tagged("list", { revision: integer, items: fc.array(kvItem, { maxLength: 6 }), more: bool }),
 );
 
-test("property: what is encoded is what is decoded", () => {
+test("property: every message round-trips", () => {
   fc.assert(fc.property(peerMessage, (message) => {
     assert.deepEqual(decodePeerFrame(encodePeerMessage(message)), message);
   }));
@@ -291,7 +291,7 @@ test("every flipped bit of every frame is detected", () => {
       assert.equal(survives(decode, copy), false, `bit ${bit} of ${frame.length} bytes`);
       copy[bit >>> 3]! ^= 1 << (bit & 7);
     }
-    assert.deepEqual(copy, frame, "decoding leaves the frame as it was");
+    assert.deepEqual(copy, frame, "decoding must not modify the frame");
     assert.equal(survives(decode, copy), true);
   }
 });

@@ -91,7 +91,7 @@ function assertBaseHeaderRoundTrips(configuration: Configuration): void {
   assert.deepEqual(storage.decodeSnapshotHeader(storage.encodeSnapshotHeader(header)), header);
 }
 
-test("peer messages decode to what was encoded, by hand and by table", () => {
+test("peer messages round-trip through the fast and the table-driven decoder", () => {
   for (const message of peerMessages) {
     const frame = encodePeerMessage(message);
     const wanted = received(message, new Uint8Array(0));
@@ -100,7 +100,7 @@ test("peer messages decode to what was encoded, by hand and by table", () => {
   }
 });
 
-test("client messages decode to what was encoded, by hand and by table", () => {
+test("client messages round-trip through the fast and the table-driven decoder", () => {
   for (const message of clientMessages) {
     const frame = encodeClient(message);
     assert.deepEqual(decodeClientMessage(frame), message);
@@ -144,7 +144,7 @@ test("AppendEntries asserts that its records follow prevLogIndex (trap 26)", () 
   assert.throws(() => encodePeerMessage(peerMessages[2]!, [one]), AssertionError);
 });
 
-test("AppendEntries refuses records that do not follow, or are too few (trap 26)", () => {
+test("AppendEntries rejects a wrong first index or record count (trap 26)", () => {
   const frame = encodePeerMessage(appendEntries(2), [records(42, [bytesOf("a"), bytesOf("b")])]);
   const changed = (offset: number, value: number) => {
     const other = frame.slice();
@@ -159,7 +159,7 @@ test("AppendEntries refuses records that do not follow, or are too few (trap 26)
   assert.throws(changed(72, 3), /3 records do not fit in 96 bytes/);
 });
 
-test("one buffer carries many messages, and FrameDecoder cuts them again", () => {
+test("FrameDecoder splits a buffer that holds many messages", () => {
   const builder = new ByteBuilder();
   for (const message of peerMessages) writePeerMessage(builder, message);
   const decoder = new FrameDecoder();
@@ -171,7 +171,7 @@ test("one buffer carries many messages, and FrameDecoder cuts them again", () =>
   assert.equal(decoder.next(), null);
 });
 
-test("a hello reads the same whoever dialed, and nothing else does", () => {
+test("decodeHelloFrame accepts peer and client handshakes, and nothing else", () => {
   assert.deepEqual(decodeHelloFrame(encodePeerMessage({ type: "hello", hello })), hello);
   const client = clientMessages[0]!;
   assert(client.type === "hello");
@@ -188,7 +188,7 @@ test("a hello reads the same whoever dialed, and nothing else does", () => {
   }
 });
 
-test("a hello without the magic, or with an impossible range of versions, is refused", () => {
+test("a handshake with a bad magic number or version range is rejected", () => {
   const frame = encodePeerMessage({ type: "hello", hello });
   assert.equal(String.fromCharCode(...frame.subarray(40, 48)), "RAFT2026");
   putUint32(frame, 40, 1);
@@ -199,7 +199,7 @@ test("a hello without the magic, or with an impossible range of versions, is ref
   assert.throws(() => decodeHelloFrame(odd), /range in the handshake: 4 to 3/);
 });
 
-test("integers beyond 2^53 − 1 are refused, never rounded (trap 56)", () => {
+test("integers beyond 2^53 − 1 are rejected, never rounded (trap 56)", () => {
   const message = { type: "readIndexRequest", term: Number.MAX_SAFE_INTEGER, readId: 3 } as const;
   assert.deepEqual(decodePeerFrame(encodePeerMessage(message)), message);
   for (const term of [-1, 1.5, 2 ** 53, Number.NaN, Infinity]) {
@@ -219,7 +219,7 @@ test("integers beyond 2^53 − 1 are refused, never rounded (trap 56)", () => {
   }
 });
 
-test("key-value commands, queries and results decode to what was encoded", () => {
+test("key-value commands, queries and results round-trip", () => {
   for (const command of kvCommands) {
     const bytes = kv.encodeKvCommand(command);
     assert.deepEqual(decodeKvCommand(bytes), command);
@@ -240,7 +240,7 @@ test("key-value commands, queries and results decode to what was encoded", () =>
   }
 });
 
-test("transactions lie within each other as deep as they may have steps, and no deeper", () => {
+test("transactions may be nested up to the step limit, and no deeper", () => {
   const nested = (depth: number): Uint8Array => {
     let transaction: KvTransaction = { type: "transaction", compares: [], then: [], else: [] };
     for (let i = 0; i < depth; i += 1) transaction = { ...transaction, then: [transaction] };
@@ -252,7 +252,7 @@ test("transactions lie within each other as deep as they may have steps, and no 
   assert.throws(() => decodeKvCommand(nested(2000)), ProtocolError);
 });
 
-test("a command that is none is a ProtocolError, for the state machine to answer", () => {
+test("a malformed command, query or result throws a ProtocolError", () => {
   for (const bytes of [[], [1], new Array(8).fill(0), new Array(16).fill(255)]) {
     assert.throws(() => decodeKvCommand(Uint8Array.from(bytes)), ProtocolError);
     assert.throws(() => decodeKvQuery(Uint8Array.from(bytes)), ProtocolError);
@@ -260,7 +260,7 @@ test("a command that is none is a ProtocolError, for the state machine to answer
   }
 });
 
-test("stored state decodes to what was encoded", () => {
+test("stored state round-trips", () => {
   assert.deepEqual(storage.decodeIdentity(storage.encodeIdentity(identity)), identity);
   for (const promiseMs of [null, 0, 1, 65_535]) {
     const bytes = storage.encodeIdentity({ ...identity, promiseMs });
@@ -276,7 +276,7 @@ test("stored state decodes to what was encoded", () => {
   assert.deepEqual(storage.decodeConfiguration(later), laterConfiguration);
 });
 
-test("what is stored of a witness decodes to what was encoded, and it must be a member", () => {
+test("stored witness state round-trips, and the witness must be a member", () => {
   const bytes = storage.encodeConfiguration(witnessConfiguration);
   assert.deepEqual(storage.decodeConfiguration(bytes), witnessConfiguration);
   const stranger = storage.encodeConfiguration({ ...witnessConfiguration, witness: 9 });
@@ -291,7 +291,7 @@ test("what is stored of a witness decodes to what was encoded, and it must be a 
   assertBaseHeaderRoundTrips(witnessConfiguration);
 });
 
-test("what is asked and said of a witness decodes to what was encoded", () => {
+test("witness fields in requests and status responses round-trip", () => {
   const change = clientMessages.find((message) => message.type === "changeMembership")!;
   const status = clientMessages.find((message) => message.type === "statusAnswer")!;
   const witness = {
@@ -316,7 +316,7 @@ test("what is asked and said of a witness decodes to what was encoded", () => {
   for (const one of messages) assert.deepEqual(decodeClientMessage(encodeClient(one)), one);
 });
 
-test("the health fields of a status decode to what was encoded", () => {
+test("the health fields of a status round-trip", () => {
   const status = clientMessages.find((message) => message.type === "statusAnswer")!;
   const through = (message: typeof status) => decodeClientMessage(encodeClient(message));
   for (const ageMs of [null, 0, 2 ** 40]) {
@@ -337,7 +337,7 @@ test("the health fields of a status decode to what was encoded", () => {
   );
 });
 
-test("spares and the last id decode to what was encoded, and a spare must be a learner", () => {
+test("spares and the last id round-trip, and a spare must be a learner", () => {
   const through = (configuration: typeof spareConfiguration) =>
     storage.decodeConfiguration(storage.encodeConfiguration(configuration));
   const { spares: _spares, ...withoutSpares } = spareConfiguration;
@@ -355,14 +355,14 @@ test("spares and the last id decode to what was encoded, and a spare must be a l
   assert.deepEqual(storage.decodeIdentity(storage.encodeIdentity(agreed)), agreed);
 });
 
-test("what is asked and said of spares decodes, and only a data directory asks for any id", () => {
+test("messages about spares round-trip, and member id 0 requires an instance id", () => {
   for (const one of spareMessages) assert.deepEqual(decodeClientMessage(encodeClient(one)), one);
   const changes = [{ action: "add", id: 0, address: "a:1", instanceId: "" }] as const;
   const frame = encodeClient({ type: "changeMembership", requestId: 1, changes, force: false });
   assert.throws(() => decodeClientMessage(frame), /member id 0: expected 1 or higher/);
 });
 
-test("the founders of a newcomer are such as an identity can hold, and fit into a reply", () => {
+test("an uninitialized node's initial members are validated and fit into a reply", () => {
   const through = (founders: typeof newcomer.founders) =>
     storage.decodeStartupState(storage.encodeStartupState({ ...newcomer, founders }));
   assert.deepEqual(through(newcomer.founders), newcomer);
@@ -380,7 +380,7 @@ test("the founders of a newcomer are such as an identity can hold, and fit into 
   assert.ok(length <= HELLO_FRAME_BYTES_MAX, `${length} bytes`);
 });
 
-test("stored state that is cut, long or out of order is a ProtocolError", () => {
+test("truncated, overlong or unsorted stored state throws a ProtocolError", () => {
   const bytes = storage.encodeConfiguration(configuration);
   const cut = bytes.subarray(0, bytes.length - 8);
   assert.throws(() => storage.decodeConfiguration(cut), /segment table/);

@@ -39,7 +39,7 @@ function sizes(count: number): { readonly ours: number; readonly json: number } 
   return { ours: encodePeerMessage(message, [batch]).length, json: json.length };
 }
 
-test("a replicated put of 16 + 128 bytes costs fewer bytes than as JSON", () => {
+test("a replicated put of 16 + 128 bytes is smaller than its JSON form", () => {
   for (const count of [1, 256]) {
     const { ours, json } = sizes(count);
     const each = (bytes: number) => (bytes / count).toFixed(1);

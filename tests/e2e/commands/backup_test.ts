@@ -12,7 +12,7 @@ import { itWithKeys } from "../kit/shared_cluster.ts";
 import { Workbench } from "../kit/workbench.ts";
 
 describe("raft snapshot save", () => {
-  itWithKeys("replaces no file unless it is told", async ({ cluster, folder }) => {
+  itWithKeys("replaces a file only with --overwrite", async ({ cluster, folder }) => {
     const file = join(folder, "mine");
     writeFileSync(file, "mine");
     assertExit(await cluster.run(["snapshot", "save", file]), 10);
@@ -21,30 +21,34 @@ describe("raft snapshot save", () => {
     assertExit(await runRaft(["snapshot", "verify", file]), 0);
   });
 
-  itWithKeys("through a pipe is whole, or fails", async ({ cluster, prefix, folder }) => {
-    const value = new Uint8Array(1 << 20);
-    assertExit(await cluster.feed(value, ["put", `${prefix}large`, "-"]), 0);
-    const cut = await cluster.shell(
-      "raft snapshot save - --consistency stale | head -c 4 > /dev/null; exit ${PIPESTATUS[0]}",
-    );
-    assertExit(cut, 1);
-    assert.match(cut.stderr, /^error: the snapshot was not saved/);
-    const script = `raft export --prefix ${prefix} | head -c 4 > /dev/null; exit \${PIPESTATUS[0]}`;
-    const copied = await cluster.shell(script);
-    assert.deepEqual([copied.exit, copied.stderr], [141, ""]);
-    const packed = await cluster.shell(
-      "raft snapshot save >(gzip > packed) && wait $! && " +
-        "raft snapshot verify <(zcat packed) && " +
-        `raft import <(zcat packed | raft export --snapshot - --prefix ${prefix})`,
-      folder,
-    );
-    assertExit(packed, 0);
-    assert.match(packed.stdout, /is intact: .*\nimported 1 key\n$/);
-  });
+  itWithKeys(
+    "writes a complete snapshot to a pipe, or fails",
+    async ({ cluster, prefix, folder }) => {
+      const value = new Uint8Array(1 << 20);
+      assertExit(await cluster.feed(value, ["put", `${prefix}large`, "-"]), 0);
+      const cut = await cluster.shell(
+        "raft snapshot save - --consistency stale | head -c 4 > /dev/null; exit ${PIPESTATUS[0]}",
+      );
+      assertExit(cut, 1);
+      assert.match(cut.stderr, /^error: the snapshot was not saved/);
+      const script =
+        `raft export --prefix ${prefix} | head -c 4 > /dev/null; exit \${PIPESTATUS[0]}`;
+      const copied = await cluster.shell(script);
+      assert.deepEqual([copied.exit, copied.stderr], [141, ""]);
+      const packed = await cluster.shell(
+        "raft snapshot save >(gzip > packed) && wait $! && " +
+          "raft snapshot verify <(zcat packed) && " +
+          `raft import <(zcat packed | raft export --snapshot - --prefix ${prefix})`,
+        folder,
+      );
+      assertExit(packed, 0);
+      assert.match(packed.stdout, /is intact: .*\nimported 1 key\n$/);
+    },
+  );
 });
 
 describe("raft snapshot restore", () => {
-  itWithKeys("gives a new cluster what was written before, and no more", async (place) => {
+  itWithKeys("creates a new cluster with exactly the backup's keys", async (place) => {
     const { cluster, prefix, folder } = place;
     const { store } = await cluster.client();
     const writer = new KeyWriter(store, { prefix, count: 8 });
@@ -81,7 +85,7 @@ describe("raft snapshot restore", () => {
 });
 
 describe("raft export", () => {
-  itWithKeys("tells which leases etcd's clients have chosen, also offline", async (it) => {
+  itWithKeys("includes lease ids chosen by etcd clients, also offline", async (it) => {
     const { cluster, prefix, folder } = it;
     const etcdId = "694d91c6ea7e0a07";
     const lease = { id: 1, etcdId, ttlMs: 600_000 };

@@ -10,7 +10,7 @@ const FIELDS = [
 ];
 
 describe("raft bench", () => {
-  itWithKeys("has the fields of the contract, and its record verifies", async (place) => {
+  itWithKeys("reports all documented fields, and --verify finds no loss", async (place) => {
     const { cluster, folder } = place;
     const file = join(folder, "acknowledged");
     const words = ["--for", "5m", "--count", "50", "--in-flight", "16", "--clients", "4"];

@@ -11,7 +11,7 @@ import { itWithKeys } from "../kit/shared_cluster.ts";
 const LARGE = Uint8Array.from({ length: 1 << 20 }, (_, n) => (n * 7919) >>> 3);
 
 describe("raft put, get, incr", () => {
-  itWithKeys("give back exactly the bytes that came", async ({ cluster, prefix, folder }) => {
+  itWithKeys("return exactly the stored bytes", async ({ cluster, prefix, folder }) => {
     assertExit(await cluster.feed(LARGE, ["put", `${prefix}pipe`, "-"]), 0);
     const piped = await cluster.run(["get", `${prefix}pipe`]);
     assert.equal(Buffer.compare(piped.stdoutBytes, LARGE), 0);
@@ -22,7 +22,7 @@ describe("raft put, get, incr", () => {
     assert.equal(Buffer.compare(value, LARGE), 0);
   });
 
-  itWithKeys("keep every byte of words and lines that are not UTF-8", async (place) => {
+  itWithKeys("preserve arguments and input lines that are not UTF-8", async (place) => {
     const { cluster, prefix } = place;
     // The argument "start" makes the binary re-execute itself. Other arguments must not change.
     const answer = await cluster.shell(
@@ -37,7 +37,7 @@ describe("raft put, get, incr", () => {
     assert.deepEqual(keys, [0xe8, 0xe9]);
   });
 
-  itWithKeys("apply a request once, whose id may be any digest", async ({ cluster, prefix }) => {
+  itWithKeys("apply a request once if its id is a digest", async ({ cluster, prefix }) => {
     const words = ["incr", `${prefix}n`, "--request-id", "5d41402abc4b2a76b9719d911017c592"];
     for (const time of ["first", "again"]) {
       assert.equal((await cluster.run(words)).stdout, "1\n", time);
@@ -45,7 +45,7 @@ describe("raft put, get, incr", () => {
     assert.equal((await cluster.run(["get", `${prefix}n`])).stdout, "1");
   });
 
-  itWithKeys("refuse another --cluster first, and pass RAFT_CLUSTER by", async (place) => {
+  itWithKeys("reject a wrong --cluster, and ignore RAFT_CLUSTER", async (place) => {
     const { cluster, prefix } = place;
     const key = `${prefix}name`;
     for (const words of [`put ${key} first`, "status", "bench put --count 1", "snapshot save no"]) {
@@ -61,15 +61,15 @@ describe("raft put, get, incr", () => {
   });
 });
 
-describe("a command whose reader goes away", () => {
-  itWithKeys("ends quietly", async ({ cluster, prefix }) => {
+describe("a command whose output pipe is closed", () => {
+  itWithKeys("exits without an error message", async ({ cluster, prefix }) => {
     assertExit(await cluster.feed(LARGE, ["put", `${prefix}large`, "-"]), 0);
     const { stdoutBytes, stderr } = await cluster.shell(`raft get ${prefix}large | head -c 10`);
     assert.deepEqual([...stdoutBytes], [...LARGE.subarray(0, 10)]);
     assert.equal(stderr, "");
   });
 
-  itWithKeys("ends without another change of what it follows", async ({ cluster, prefix }) => {
+  itWithKeys("stops following without waiting for a change", async ({ cluster, prefix }) => {
     assertExit(await cluster.run(["put", `${prefix}followed`, "1"]), 0);
     const followers = [
       `raft watch ${prefix}followed --initial --count 2 | head -c 1`,

@@ -8,7 +8,7 @@ import { itWithKeys } from "../kit/shared_cluster.ts";
 const VERIFICATIONS = 3;
 
 describe("raft log and raft doctor", () => {
-  itWithKeys("find nothing wrong beside a busy node", async ({ cluster, prefix, dataPath }) => {
+  itWithKeys("find no errors on a busy node", async ({ cluster, prefix, dataPath }) => {
     const { store } = await cluster.client();
     const writer = new KeyWriter(store, { prefix, count: 16, pauseMs: 5 });
     let lastIndex = 0;

@@ -13,7 +13,7 @@ async function deadAddress(): Promise<string> {
 }
 
 describe("outcome: a missing key", () => {
-  itWithKeys("is exit 3 with nothing on standard output", async ({ cluster, prefix }) => {
+  itWithKeys("exits with 3 and leaves standard output empty", async ({ cluster, prefix }) => {
     const asked = (format: string) => cluster.run(["get", `${prefix}none`, "-o", format]);
     for (const format of ["text", "table"]) {
       const answer = await asked(format);
@@ -24,7 +24,7 @@ describe("outcome: a missing key", () => {
     assert.deepEqual([exit, code, retryable], [3, "not_found", false]);
   });
 
-  itWithKeys("is not confused with a key that holds nothing", async ({ cluster, prefix }) => {
+  itWithKeys("is distinct from a key with an empty value", async ({ cluster, prefix }) => {
     assertExit(await cluster.run(["put", `${prefix}empty`, ""]), 0);
     const answer = await cluster.run(["get", `${prefix}empty`]);
     assertExit(answer, 0);
@@ -32,8 +32,8 @@ describe("outcome: a missing key", () => {
   });
 });
 
-describe("outcome: a command line that cannot be understood", () => {
-  it("is exit 2, and nothing is sent", async () => {
+describe("outcome: an invalid command line", () => {
+  it("exits with 2 and sends nothing", async () => {
     let connections = 0;
     const server = createServer((socket) => {
       connections += 1;
@@ -57,7 +57,7 @@ describe("outcome: a command line that cannot be understood", () => {
 });
 
 describe("outcome: a cluster that cannot be reached", () => {
-  it("is exit 5, and nothing was applied", async () => {
+  it("exits with 5 and reports that nothing was applied", async () => {
     const address = await deadAddress();
     // Each endpoint is tried once, however short the timeout is.
     const words = ["-o", "json", "-t", "100ms", "-e", address];
@@ -74,7 +74,7 @@ describe("outcome: a cluster that cannot be reached", () => {
 });
 
 describe("raft version", () => {
-  it("is that of the package", async () => {
+  it("prints the version from package.json", async () => {
     const { version } = JSON.parse(readFileSync("package.json", "utf8"));
     assert.equal(documentOf(await runRaft(["version", "-o", "json"])).version, version);
   });

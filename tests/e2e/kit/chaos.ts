@@ -196,7 +196,7 @@ class Chaos {
       what: `node ${id} to stop, for it was removed`,
       look: () => node.isRunning ? null : true,
     });
-    assert.equal((await node.process.ended).code, REMOVED_EXIT, `How node ${id} ended`);
+    assert.equal((await node.process.ended).code, REMOVED_EXIT, `Exit of node ${id}`);
     this.#say(`node ${id} has left`);
   }
 
@@ -213,7 +213,7 @@ class Chaos {
         return;
       }
       this.#noteRepeated(answer);
-      assert(performance.now() < deadlineMs, `Leadership never moves: ${describeAnswer(answer)}`);
+      assert(performance.now() < deadlineMs, `Transfer timed out: ${describeAnswer(answer)}`);
       await elapse(RETRY_PAUSE_MS);
     }
   }
@@ -227,7 +227,7 @@ class Chaos {
         return answer.exit === 0 ? JSON.parse(answer.stdout) : null;
       }
       this.#noteRepeated(answer);
-      assert(performance.now() < deadlineMs, `Not in time: ${describeAnswer(answer)}`);
+      assert(performance.now() < deadlineMs, `Timed out: ${describeAnswer(answer)}`);
       await elapse(RETRY_PAUSE_MS);
     }
   }
@@ -252,7 +252,7 @@ class Chaos {
     const { killEveryMs, leastMs } = this.#options;
     const deadlineMs = this.#startMs + leastMs + PATIENCE_MS;
     while (!this.#isOver && !this.#isEnough) {
-      assert(performance.now() < deadlineMs, `Not enough after ${this.#kills} crashes`);
+      assert(performance.now() < deadlineMs, `Timed out after ${this.#kills} crashes`);
       const dueMs = performance.now() + killEveryMs;
       const ids = [...this.#mortal].sort((a, b) => a - b);
       const node = this.#cluster.node(ids[this.#killDraws.range(0, ids.length - 1)]!);
@@ -272,7 +272,7 @@ class Chaos {
     const node = this.#cluster.node(id);
     this.#say(`node ${id} is killed, for ${downMs} ms`);
     await node.kill();
-    assert.equal((await node.process.ended).signal, "SIGKILL", `How node ${id} ended`);
+    assert.equal((await node.process.ended).signal, "SIGKILL", `Exit of node ${id}`);
     this.#kills += 1;
     await elapse(downMs);
     await node.start();
@@ -290,9 +290,9 @@ class Chaos {
     await this.#repeat(words, [0]);
     const { members } = await this.#cluster.document(["status"]);
     const voters = members.filter(({ voter }: Json) => voter).map(({ id }: Json) => id);
-    assert.deepEqual(voters.sort((a: number, b: number) => a - b), ids, "The voters in the end");
+    assert.deepEqual(voters.sort((a: number, b: number) => a - b), ids, "The final voters");
     for (const { id, snapshotIndex } of members) {
-      assert(snapshotIndex > 0, `Node ${id} has the snapshot ${snapshotIndex}`);
+      assert(snapshotIndex > 0, `Node ${id} has snapshot index ${snapshotIndex}`);
     }
     for (const id of ids) await clients.assertKept(this.#cluster.node(id).address);
   }

@@ -115,10 +115,10 @@ export class ChaosClients {
       found.set(decoder.decode(key), revision);
     }
     for (const [key, revision] of this.#put) {
-      assert.equal(found.get(key), revision, `${key}, acknowledged, as ${endpoint} has it`);
+      assert.equal(found.get(key), revision, `acknowledged key ${key} at ${endpoint}`);
     }
     for (const key of this.#refused) {
-      assert.equal(found.has(key), false, `${key} is there, and was said not to be applied`);
+      assert.equal(found.has(key), false, `${key} exists but was reported as not applied`);
     }
     for (const counter of this.#counters) await this.#assertCounted(counter, endpoint);
   }
@@ -130,7 +130,7 @@ export class ChaosClients {
     assert(counted >= value, `${key} is ${counted} at ${endpoint}, and was ${value}`);
     assert(
       counted >= applied && counted <= applied + unknown,
-      `${key} is ${counted} at ${endpoint}, after ${applied} increments and ${unknown} in doubt`,
+      `${key} is ${counted} at ${endpoint}, after ${applied} increments and ${unknown} unknown`,
     );
   }
 

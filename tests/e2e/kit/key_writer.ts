@@ -62,10 +62,10 @@ export class KeyWriter {
       assert.deepEqual(found.get(key), expected, `The acknowledged write of ${key} is lost`);
     }
     for (const key of this.refused) {
-      assert.equal(found.has(key), false, `${key} is there, and was said not to be applied`);
+      assert.equal(found.has(key), false, `${key} exists but was reported as not applied`);
     }
     const known = this.acknowledged.size + this.unknown.size;
-    assert(found.size <= known, `Found ${found.size} keys, of ${known} that may be there`);
+    assert(found.size <= known, `Found ${found.size} keys, expected at most ${known}`);
   }
 
   async #work(worker: number): Promise<void> {

@@ -126,6 +126,6 @@ export function documentOf(answer: Answer): Json {
 /** Asserts that the command failed and returns the JSON `error` from standard error. */
 export function errorOf(answer: Answer): Json {
   assert.notEqual(answer.exit, 0, describeAnswer(answer));
-  assert.equal(answer.stdout, "", `An error is not data:\n${describeAnswer(answer)}`);
+  assert.equal(answer.stdout, "", `Unexpected stdout:\n${describeAnswer(answer)}`);
   return JSON.parse(answer.stderr.trimEnd().split("\n").at(-1) ?? "").error;
 }

@@ -71,7 +71,7 @@ export class TestNode {
   }
 
   #spawn(flags: readonly string[]): OwnProcess {
-    assert(!this.isRunning, `node ${this.id} runs already`);
+    assert(!this.isRunning, `node ${this.id} is already running`);
     rmSync(this.#readyPath, { force: true });
     this.#process = new OwnProcess({
       command: [
@@ -92,7 +92,7 @@ export class TestNode {
     await eventually({
       what: `node ${this.id} to be ready`,
       look: () => {
-        assert(this.isRunning, `Node ${this.id} ended before it was ready`);
+        assert(this.isRunning, `Node ${this.id} exited before it was ready`);
         return existsSync(this.#readyPath) || null;
       },
     });

@@ -26,7 +26,7 @@ async function move(world: FleetWorld, hosts: readonly string[]): Promise<void> 
 
 describe("runAutopilot", () => {
   stories({
-    "waits for its founders, says for whom, and ends when it is asked to": async () => {
+    "reports which initial members it waits for, and stops on request": async () => {
       const world = new FleetWorld();
       const [one, two, three] = [world.add(), world.add(), world.add()];
       one.start();
@@ -39,7 +39,7 @@ describe("runAutopilot", () => {
       assert.deepEqual([await world.end(one), one.identity], ["stopped", null]);
     },
 
-    "founds nothing as a learner or a witness, nor counts one among the founders": async () => {
+    "never counts a learner or a witness as an initial member": async () => {
       const world = new FleetWorld(commandWith({ expect: 1, voters: 1 }));
       const learner = world.add({ command: commandWith({ expect: 1, joinsAs: "addLearner" }) });
       const witness = world.add({ command: commandWith({ expect: 1, joinsAs: "addWitness" }) });
@@ -57,7 +57,7 @@ describe("runAutopilot", () => {
       ]);
     },
 
-    "replaces a founder that is destroyed before its node has run": async () => {
+    "replaces an initial member that is destroyed before its node starts": async () => {
       const command = commandWith();
       const world = new FleetWorld({ ...command, node: { ...command.node, holdFormat: true } });
       for (const machine of [world.add(), world.add({ command }), world.add()]) machine.start();
@@ -72,7 +72,7 @@ describe("runAutopilot", () => {
       assert.equal(world.configuration!.format, SPARE_FORMAT);
     },
 
-    "tells a newcomer whose machine lacks a version so, and calls it no node 0": async () => {
+    "rejects a joining node whose state machine version is incompatible": async () => {
       const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
       const machineVersions = { oldest: 2, newest: 2 };
       const stateMachine = Object.assign(new KeyValueStore(), { machineVersions });
@@ -92,7 +92,7 @@ describe("runAutopilot", () => {
       await move(world, ["host-2", "host-3", "host-1"]);
     },
 
-    "greets a newcomer in time, also where another address is silent": async () => {
+    "probes a new node on schedule even if another address is unreachable": async () => {
       const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
       const [member] = world.machines;
       const silent = world.add();
@@ -125,7 +125,7 @@ describe("runAutopilot", () => {
       await world.until(() => alarms().every((ids) => !ids?.length), "both clear the alarm");
     },
 
-    "goes on with a cluster that was made with --peers, and replaces its machines": async () => {
+    "takes over a cluster created with --peers and replaces its machines": async () => {
       const world = await FleetWorld.listed();
       for (const machine of world.machines) {
         machine.stop();

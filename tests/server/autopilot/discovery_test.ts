@@ -34,7 +34,7 @@ class Machine {
 }
 
 describe("isFile", () => {
-  it("takes what has a slash for a path, but no URL", () => {
+  it("treats text with a slash as a path, unless it is a URL", () => {
     assert.deepEqual(["./nodes", "/etc/nodes", "C:\\nodes"].map(isFile), [true, true, true]);
     assert.deepEqual(["nodes.txt", "a:1,b:2", "http://a:1"].map(isFile), [false, false, false]);
   });
@@ -44,8 +44,8 @@ describe("parseEntries", () => {
   const forms = {
     "commas": "a.example, 10.0.0.2:8000,[fd00::3]",
     "lines with comments": "# prod\na.example # old: b\n\n10.0.0.2:8000\n[fd00::3]\n",
-    "lines of Windows": "\uFEFFa.example # first\r\n10.0.0.2:8000\r\n[fd00::3]\r\n",
-    "lines that end with a return alone": "# prod\ra.example\r10.0.0.2:8000\r[fd00::3]",
+    "Windows line endings": "\uFEFFa.example # first\r\n10.0.0.2:8000\r\n[fd00::3]\r\n",
+    "lines that end with a carriage return only": "# prod\ra.example\r10.0.0.2:8000\r[fd00::3]",
     "semicolons and tabs": "a.example;\t10.0.0.2:8000;\u00a0[fd00::3];",
     "semicolons between blanks": "a.example ; 10.0.0.2:8000 [fd00::3]\n",
     "a leading semicolon in a flag": ";a.example;10.0.0.2:8000;[fd00::3]",
@@ -58,7 +58,7 @@ describe("parseEntries", () => {
     "cells in quotes": '"a.example"\n"10.0.0.2:8000"\n"[fd00::3]"\n',
     "JSON": '[\n  "a.example",\n  "10.0.0.2:8000",\n  "[fd00::3]"\n]\n',
     "YAML": "---\n- a.example\n- 10.0.0.2:8000\n- '[fd00::3]'\n",
-    "what a name server says, and one twice": "A.Example.\n10.0.0.2:8000\n[FD00::3]\na.example",
+    "mixed case, a final dot and a duplicate": "A.Example.\n10.0.0.2:8000\n[FD00::3]\na.example",
   };
   for (const [name, text] of Object.entries(forms)) {
     it(`reads ${name}`, () => {
@@ -78,7 +78,7 @@ describe("parseEntries", () => {
     }
   });
 
-  it("does not take the brackets of a single address for those of a list", () => {
+  it("does not mistake a single IPv6 address for a JSON list", () => {
     assert.deepEqual(parseEntries("[fd00::3]", 7), ["[fd00::3]:7"]);
   });
 
@@ -96,7 +96,7 @@ describe("parseEntries", () => {
     ["a:0", /other nodes cannot connect to a wildcard address or to port 0/],
   ];
   for (const [text, message] of faults) {
-    it(`refuses ${JSON.stringify(text.slice(0, 20))}`, () => {
+    it(`rejects ${JSON.stringify(text.slice(0, 20))}`, () => {
       assert.throws(() => parseEntries(text, 7), (error) => {
         assert.ok(error instanceof UsageError);
         assert.match(error.message, message);
@@ -107,7 +107,7 @@ describe("parseEntries", () => {
 });
 
 describe("Discovery.addresses", () => {
-  it("are what a name leads to now, of the kind that the node listens on", async () => {
+  it("resolves a name on each call, in the listen address's IP family", async () => {
     const machine = new Machine();
     const discovery = machine.discover("all");
     await assert.rejects(discovery.addresses(), /No name all/);
@@ -116,12 +116,12 @@ describe("Discovery.addresses", () => {
     assert.deepEqual(await machine.discover("all:9", "[::]:9").addresses(), ["[fd00::3]:9"]);
   });
 
-  it("keep the names of a list, with the port of this node where they have none", async () => {
+  it("keeps the host names of a list and defaults to this node's port", async () => {
     const discovery = new Machine().discover("a,b:1", "0.0.0.0:9");
     assert.deepEqual(await discovery.addresses(), ["a:9", "b:1"]);
   });
 
-  it("follow a file, and are not known while it is missing or empty", async () => {
+  it("rereads a file on each call and fails if it is missing or empty", async () => {
     const machine = new Machine();
     const discovery = machine.discover("./nodes");
     await assert.rejects(discovery.addresses(), /No file/);
@@ -131,7 +131,7 @@ describe("Discovery.addresses", () => {
     assert.deepEqual(await discovery.addresses(), ["a:7238"]);
   });
 
-  it("say how a file is named that was taken for a name", async () => {
+  it("suggests a path with a slash if an unresolved name is also a file", async () => {
     const machine = new Machine();
     machine.files["nodes.txt"] = "a\n";
     await assert.rejects(machine.discover("nodes.txt").addresses(), /slash: \.\/nodes\.txt/);
@@ -139,11 +139,11 @@ describe("Discovery.addresses", () => {
 });
 
 describe("Discovery.ownAddress", () => {
-  it("is what was advertised, whatever is found", async () => {
+  it("is the advertised address if one is set", async () => {
     assert.equal(await new Machine().discover("all", undefined, "me:1").ownAddress("x:2"), "me:1");
   });
 
-  it("is the entry that leads to this machine and its port", async () => {
+  it("is the entry that resolves to this machine and has its port", async () => {
     const machine = new Machine();
     machine.names = { all: ["10.0.0.1", "10.0.0.2"], a: ["10.0.0.1"], b: ["10.0.0.2"] };
     assert.equal(await machine.discover("all").ownAddress(null), "10.0.0.2:7238");
@@ -152,13 +152,13 @@ describe("Discovery.ownAddress", () => {
     assert.equal(await machine.discover("b,10.0.0.2").ownAddress("10.0.0.2:7238"), "10.0.0.2:7238");
   });
 
-  it("is a name that leads to loopback here, as Debian has the machine's own", async () => {
+  it("accepts a name that resolves to loopback, as Debian's host name does", async () => {
     const machine = new Machine();
     machine.names = { a: ["10.0.0.1"], b: ["127.0.1.1"] };
     assert.equal(await machine.discover("a,b").ownAddress(null), "b:7238");
   });
 
-  it("is not guessed while the name is late, but for a member", async () => {
+  it("is null until DNS lists the node, unless it is a member or listens on one IP", async () => {
     const machine = new Machine();
     machine.names["all"] = ["10.0.0.1"];
     const discovery = machine.discover("all");

@@ -165,7 +165,7 @@ describe("/readyz", () => {
 
 describe("leaveOnStop", () => {
   for (const count of sliceOf([3, 2, 1], { oneIn: 3 })) {
-    it(`moves the votes of three voters that stop together to spares: ${count}`, async () => {
+    it(`moves the votes to spares if all voters stop together (spares: ${count})`, async () => {
       const world = await FleetWorld.found(3, PATIENT);
       const voters = world.machines;
       const spares = await addSpares(world, count);
@@ -198,7 +198,7 @@ describe("leaveOnStop", () => {
     assert.deepEqual(world.voterIds, [1, 2, 3]);
   });
 
-  it("moves the votes of two servers beside a witness to spares", async () => {
+  it("moves the votes of two servers to spares in a cluster with a witness", async () => {
     const pair = { ...PATIENT, expect: 2, voters: 2 };
     const world = await FleetWorld.found(2, pair);
     const servers = world.machines;

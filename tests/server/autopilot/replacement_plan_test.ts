@@ -69,13 +69,13 @@ describe("forecastReplacements", () => {
 });
 
 describe("planReplacement", () => {
-  it("neither promotes nor removes a spare that is drained, and keeps no seat for it", () => {
+  it("neither promotes nor removes a drained spare, and reserves no vote for it", () => {
     assert.match(planOf({ 3: 1_000 }, { drained: [4] }), /^node 3 .* no spare is available/);
     assert.equal(planOf({ 4: 1_000 }, { drained: [4] }), "");
     assert.equal(planOf({}, { ...TWO, spares: [3, 4], drained: [3] }), "promote 4");
   });
 
-  it("replaces a voter in one change, when its time is over", () => {
+  it("replaces a voter in a single change after the timeout", () => {
     assert.equal(planOf({}), "");
     assert.equal(planOf({ 2: 999 }), "");
     assert.equal(planOf({ 2: 1_000 }), "promote 4, remove 2");
@@ -88,7 +88,7 @@ describe("planReplacement", () => {
     );
   });
 
-  it("takes only a spare that is up and fit", () => {
+  it("promotes only a spare that is reachable and fit", () => {
     assert.match(planOf({ 2: 1_000, 4: 0 }), /^node 2 .*: no spare is available/);
     assert.match(planOf({ 2: 1_000 }, { spares: [] }), /^node 2 .*: no spare is available/);
     assert.match(planOf({ 2: 1_000 }, {}, { isFit: () => false }), /until spare 4 can be promoted/);
@@ -96,7 +96,7 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 2: 1_000 }, both, { isFit: (id) => id === 5 }), "promote 5, remove 2");
   });
 
-  it("gives a vote that is lacking, if all voters are up", () => {
+  it("promotes a spare to fill a missing vote only if all voters are up", () => {
     assert.equal(planOf({}, TWO), "promote 4");
     assert.equal(planOf({ 2: 0 }, TWO), "");
     assert.match(
@@ -105,21 +105,21 @@ describe("planReplacement", () => {
     );
   });
 
-  it("keeps a vote for one that is drained or catches up, and none for a reserved place", () => {
+  it("reserves a vote for a drained or catching-up node, but not for an empty slot", () => {
     assert.equal(planOf({ 3: 9_000 }, { ...TWO, drained: [3] }), "");
     assert.equal(planOf({}, { ...TWO, promotions: [3] }), "");
     const learners = [{ id: 3, address: "node-3:7238", instanceId: "" }, ...membersOf(4)];
     assert.equal(planOf({ 3: 9_000 }, { ...TWO, learners, promotions: [3] }), "promote 4");
   });
 
-  it("removes a silent spare, or one that was to get a vote, and no other learner", () => {
+  it("removes an unreachable spare or pending voter, but no other learner", () => {
     assert.equal(planOf({ 4: 999 }), "");
     assert.equal(planOf({ 4: 1_000 }), "remove 4");
     assert.equal(planOf({ 3: 1_000 }, { ...TWO, promotions: [3] }), "remove 3");
     assert.equal(planOf({ 4: 9_000 }, { spares: [] }), "");
   });
 
-  it("keeps a dead member that may hold back an upgrade as a spare", () => {
+  it("keeps a dead member as a spare if it may be holding an upgrade", () => {
     const mayHold = () => true;
     assert.equal(planOf({ 2: 1_000 }, {}, { mayHold }), "promote 4, demote 2, addSpare 2");
     assert.equal(planOf({ 4: 9_000 }, {}, { mayHold }), "");
@@ -141,11 +141,11 @@ describe("planReplacement", () => {
     assert.equal(planOf({ 3: 1_000 }, { witness: 3 }, { ...same, mayHold: () => true }), "");
   });
 
-  it("takes no vote away where there are more than wanted", () => {
+  it("does not demote voters if there are more than configured", () => {
     assert.equal(planOf({}, {}, { voters: 1 }), "");
   });
 
-  it("replaces no member without a timeout, and replaces only servers beside a witness", () => {
+  it("replaces nothing without a timeout, and never replaces a witness by a spare", () => {
     assert.equal(planOf({ 2: 9_000, 4: 9_000 }, {}, { replaceAfterMs: null }), "");
     assert.equal(planOf({ 2: 9_000 }, { witness: 3 }), "promote 4, remove 2");
     assert.equal(planOf({ 3: 9_000 }, { witness: 3 }, { voters: 2 }), "");

@@ -36,7 +36,7 @@ async function healthStatusOf(world: FleetWorld): Promise<string> {
 
 describe("Replacement", () => {
   stories({
-    "tells of a voter that gives way, which comes back as a spare with a new id": async () => {
+    "reports a replaced voter, which rejoins as a spare with a new id": async () => {
       const world = await FleetWorld.found(4);
       const [dead] = world.followers;
       const id = idOf(dead);
@@ -54,7 +54,7 @@ describe("Replacement", () => {
       assert.match(await world.eventsOf(dead), /came_back/);
     },
 
-    "gives a newcomer the time to start, but not for ever": async () => {
+    "gives a new member time to start, but removes it if it never does": async () => {
       const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
       await world.runFor(REPLACE_AFTER_MS);
       const [slow, lost] = [world.add(), world.add()];
@@ -69,12 +69,12 @@ describe("Replacement", () => {
       assert.deepEqual([idOf(slow), world.learnerIds], [2, [2]]);
     },
 
-    "leaves a node with --learner alone": async () => {
+    "neither promotes nor removes a node with --learner": async () => {
       const world = await FleetWorld.found(3);
       await isLeftAlone(world, await world.join(commandWith({ joinsAs: "addLearner" })));
     },
 
-    "leaves a node alone that was demoted by hand, and gives its vote to a spare": async () => {
+    "keeps a manually demoted node as a learner and promotes a spare": async () => {
       const world = await FleetWorld.found(4);
       const [demoted] = world.followers;
       await world.change("demote", demoted);
@@ -83,7 +83,7 @@ describe("Replacement", () => {
       await isLeftAlone(world, demoted);
     },
 
-    "keeps the vote of a drained node for it, however long that is away": async () => {
+    "reserves the vote of a drained node however long it is down": async () => {
       const world = await FleetWorld.found(4);
       const [drained] = world.followers;
       await world.change("drain", drained);
@@ -94,7 +94,7 @@ describe("Replacement", () => {
       assert.equal(world.voterIds.length, 2);
     },
 
-    "replaces a dead server beside a witness": async () => {
+    "replaces a dead server in a cluster with a witness": async () => {
       const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       await world.until(() => world.hasVoters(3), "the witness votes");
@@ -106,7 +106,7 @@ describe("Replacement", () => {
       assert.ok(await world.isKept());
     },
 
-    "replaces two of four servers that fail together beside a witness": async () => {
+    "replaces two of four servers that fail together, with a witness": async () => {
       const world = await FleetWorld.found(6, { expect: 4, voters: 4 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       await world.healthy(5);
@@ -119,7 +119,7 @@ describe("Replacement", () => {
       assert.ok(await world.isKept());
     },
 
-    "gives the seat of a dead witness to a new one": async () => {
+    "replaces a dead witness with a new one": async () => {
       for (const isSameAddress of [true, false]) {
         // At the old address the new witness does not wait for the timeout.
         const replaceAfterMs = isSameAddress ? 3_600_000 : REPLACE_AFTER_MS;
@@ -160,7 +160,7 @@ describe("Replacement", () => {
       assert.equal(await healthStatusOf(world), "healthy");
     },
 
-    "replaces and removes nobody without --voters": async () => {
+    "neither replaces nor removes members without --voters": async () => {
       const world = await FleetWorld.found(5, { replaceAfterMs: null });
       const before = world.configuration;
       world.followers[0].crash("kill");
@@ -169,7 +169,7 @@ describe("Replacement", () => {
       assert.deepEqual(world.configuration, before);
     },
 
-    "waits with fewer nodes than voters, and says so": async () => {
+    "waits and reports if there are fewer nodes than --voters": async () => {
       const world = await FleetWorld.found(2, { expect: 2 });
       await world.runFor(REPLACE_AFTER_MS);
       const waits = /has 2 voters of 3: no spare is available/;
@@ -190,7 +190,7 @@ describe("Replacement", () => {
       assert.ok(await world.isKept());
     },
 
-    "replaces nobody by what it knew before all machines were frozen": async () => {
+    "restarts the replacement timeout after all machines were paused": async () => {
       const world = await FleetWorld.found(6, { expect: 5, voters: 5 });
       const [dead, second] = world.followers;
       dead.crash("kill");
@@ -204,7 +204,7 @@ describe("Replacement", () => {
       assert.deepEqual(world.voterIds, [1, 2, 3, 4, 5]);
     },
 
-    "keeps a node away that was removed by hand, until it is started again": async () => {
+    "does not re-add a manually removed node until it is restarted": async () => {
       const world = await FleetWorld.found(4);
       await world.runFor(LONG_MS);
       const [removed] = world.followers;
@@ -217,7 +217,7 @@ describe("Replacement", () => {
       assert.deepEqual([idOf(removed), world.configuration!.spares], [5, [5]]);
     },
 
-    "keeps one away that is removed in its first second": async () => {
+    "does not re-add a node that is removed in its first second": async () => {
       const world = await FleetWorld.found(1, { expect: 1, voters: 1, replaceAfterMs: 300_000 });
       const removed = await world.join();
       await world.runFor(400);
@@ -225,7 +225,7 @@ describe("Replacement", () => {
       assert.match(await world.end(removed), /was removed from cluster "fleet"/);
     },
 
-    "does not take a pause, or a partition of a spare, for a removal by hand": async () => {
+    "re-adds a node that was removed during a pause or a partition": async () => {
       const world = await FleetWorld.found(4);
       await world.runFor(LONG_MS);
       const [paused] = world.followers;

@@ -48,7 +48,7 @@ async function repair(world: FleetWorld, machine: FleetMachine): Promise<void> {
 
 describe("repairItself", () => {
   stories({
-    "repairs a node that was started with --id, and tells of it": async () => {
+    "repairs a node that was started with --id and records an event": async () => {
       const world = await FleetWorld.listed();
       const { leader } = world;
       await repair(world, leader);
@@ -56,7 +56,7 @@ describe("repairItself", () => {
       assert.match(await world.eventsOf(leader), /self_repair/);
     },
 
-    "leaves a node with --id to a person that does not know who it is": async () => {
+    "does not repair a node with --id whose identity file is corrupt": async () => {
       const world = await FleetWorld.listed();
       const [machine] = world.followers;
       world.rot(machine, "identity");
@@ -64,7 +64,7 @@ describe("repairItself", () => {
       assert.match(reasonsOf(machine, REFUSAL), /cannot get a new id without discovery/);
     },
 
-    "takes the vote of one that has forgotten its id first, also at another address": async () => {
+    "replaces a voter that lost its id, even if its address changed": async () => {
       const world = await FleetWorld.found(3);
       const [machine] = world.followers;
       world.retire(machine);
@@ -75,7 +75,7 @@ describe("repairItself", () => {
       assert.equal(idOf(machine), 4);
     },
 
-    "has one that has forgotten its id wait while it may be one of two voters": async () => {
+    "waits if a node that lost its id could be either of two voters": async () => {
       const world = await FleetWorld.found(5, { expect: 5, voters: 5 });
       const [machine, other] = world.followers;
       other.crash("kill");
@@ -87,7 +87,7 @@ describe("repairItself", () => {
       await world.healthy(5);
     },
 
-    "takes no vote from a voter that is down for a spare that has forgotten its id": async () => {
+    "does not mistake a spare that lost its id for a voter that is down": async () => {
       const world = await FleetWorld.found(3, { replaceAfterMs: 10 * LONG_MS });
       const spare = await world.join();
       const [voter] = world.followers;
@@ -100,7 +100,7 @@ describe("repairItself", () => {
       assert.deepEqual(world.voterIds, [1, 2, 3]);
     },
 
-    "gives a drained spare its id back": async () => {
+    "restores the lost id of a drained spare": async () => {
       const world = await FleetWorld.found(3);
       const spare = await world.join();
       await world.change("drain", spare);
@@ -109,7 +109,7 @@ describe("repairItself", () => {
       assert.deepEqual([idOf(spare), world.configuration!.drained], [4, [4]]);
     },
 
-    "asks for the flag of a witness that has forgotten that it is one": async () => {
+    "asks for --witness if a witness lost its identity and lacks the flag": async () => {
       const world = await FleetWorld.found(2, { expect: 2 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       witness.command = commandWith();
@@ -121,7 +121,7 @@ describe("repairItself", () => {
       );
     },
 
-    "gives a witness its forgotten id back, and a server beside it a new id": async () => {
+    "restores the lost id of a witness, but gives a server a new id": async () => {
       const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       await world.healthy();
@@ -135,7 +135,7 @@ describe("repairItself", () => {
       assert.ok(await world.isKept());
     },
 
-    "gives a witness and a server their forgotten ids back without --voters": async () => {
+    "restores the lost ids of a witness and a server without --voters": async () => {
       const world = await FleetWorld.found(2, { expect: 2, replaceAfterMs: null });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       for (const machine of [witness, world.leader]) {
@@ -147,7 +147,7 @@ describe("repairItself", () => {
       assert.ok(await world.isKept());
     },
 
-    "gives a drained node its id back, wherever the power fails": async () => {
+    "restores a drained node's id after a power loss at any point": async () => {
       for (const calls of numbersOf({ oneIn: 97 })) {
         const world = await FleetWorld.found(2, { expect: 2 });
         const [machine] = world.followers;
@@ -166,7 +166,7 @@ describe("repairItself", () => {
       }
     },
 
-    "leaves a node drained that repairs itself, but not one that a person repairs": async () => {
+    "keeps a node drained after self-repair, but not after manual repair": async () => {
       const world = await FleetWorld.found(3);
       const [machine] = world.followers;
       await world.change("drain", machine);
@@ -181,14 +181,14 @@ describe("repairItself", () => {
       await world.healthy();
     },
 
-    "repairs nothing where it was not switched on": async () => {
+    "does not repair if self-repair is disabled": async () => {
       const world = await FleetWorld.found(3);
       const [machine] = world.followers;
       machine.command = { ...machine.command, repairs: false };
       assert.equal(await refusalOf(world, machine), "");
     },
 
-    "repairs nothing that no checksum proves": async () => {
+    "does not repair unless a checksum failure proves corruption": async () => {
       const world = await FleetWorld.found(3);
       const [machine] = world.followers;
       machine.crash("kill");
@@ -201,7 +201,7 @@ describe("repairItself", () => {
       );
     },
 
-    "moves nothing in somebody else's directory that has a file named identity": async () => {
+    "moves nothing in an unrelated directory that has a file named identity": async () => {
       const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
       const machine = world.add();
       await world.work(machine, async ({ files }) => {
@@ -214,7 +214,7 @@ describe("repairItself", () => {
       assert.match(reasonsOf(machine, REFUSAL), /may not be a data directory/);
     },
 
-    "repairs once a day, and keeps old files within a bound": async () => {
+    "repairs at most once a day and limits the quarantined directories": async () => {
       const world = await FleetWorld.found(3, { replaceAfterMs: null });
       const [machine] = world.followers;
       for (let day = 0; day <= QUARANTINES_MAX; day += 1) {
@@ -244,7 +244,7 @@ describe("repairItself", () => {
       await world.healthy(5);
     },
 
-    "comes back as a spare where its place was given up in the middle of a repair": async () => {
+    "rejoins with a new id if the node was removed during its repair": async () => {
       const world = await FleetWorld.found(3);
       const [machine] = world.followers;
       const id = idOf(machine);
@@ -257,7 +257,7 @@ describe("repairItself", () => {
       assert.equal(idOf(machine), 4);
     },
 
-    "leaves a state that deviates to a person": async () => {
+    "does not repair a node whose state has diverged": async () => {
       const world = await FleetWorld.found(3);
       const [machine] = world.followers;
       machine.crash("kill");
@@ -271,7 +271,7 @@ describe("repairItself", () => {
       assert.match(await refusalOf(world, machine), /state has diverged/);
     },
 
-    "does not bring one back as a spare whose state deviates": async () => {
+    "does not rejoin a removed node whose state has diverged": async () => {
       const world = await FleetWorld.found(3);
       const [machine] = world.followers;
       machine.crash("kill");
@@ -284,7 +284,7 @@ describe("repairItself", () => {
       assert.deepEqual(asidesOf(machine), []);
     },
 
-    "leaves the only copy untouched": async () => {
+    "does not repair the only copy of the data": async () => {
       const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
       assert.match(await refusalOf(world, world.leader), /may contain the only copy/);
     },

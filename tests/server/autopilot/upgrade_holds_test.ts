@@ -51,8 +51,8 @@ async function ignoredHoldCount(world: FleetWorld, machine: FleetMachine): Promi
   return (await world.eventsOf(machine)).split('"hold_ignored"').length - 1;
 }
 
-describe("a hold on an upgrade", () => {
-  it("outlasts the replacement of its node, until an operator removes that node", async () => {
+describe("an upgrade hold", () => {
+  it("survives the replacement of its node until an operator removes that node", async () => {
     const { world, holder } = await heldCluster();
     assert.equal(await ignoredHoldCount(world, holder), 0);
     holder.crash("kill");
@@ -81,7 +81,7 @@ describe("a hold on an upgrade", () => {
     await assertHeldBySpare(world, holder);
   });
 
-  it("outlasts --leave-on-stop, which still transfers the vote", async () => {
+  it("survives --leave-on-stop, which still transfers the vote", async () => {
     const { world, holder } = await heldCluster();
     const { clock } = holder.machine.runtime!;
     void leaveOnStop(holder.node!, { clock, logger: silentLogger, timeoutMs: 4_500 });
@@ -100,7 +100,7 @@ describe("a hold on an upgrade", () => {
     assert.equal(machineVersionOf(world.configuration!), 1);
   });
 
-  it("on the format is kept too, also by a witness", () => {
+  it("is also kept for a format upgrade, even if a witness holds it", () => {
     const configuration = configurationOf([], 7);
     const declared = { formatMax: 8, holdsFormat: false };
     const reachable = [{ isWitness: false, declared }];

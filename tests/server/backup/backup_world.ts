@@ -56,7 +56,7 @@ export class BackupWorld extends NodeLines {
   async nextBackup(): Promise<void> {
     const last = this.backups.at(-1)?.number ?? 0;
     for (let steps = 0; (this.backups.at(-1)?.number ?? 0) === last; steps += 1) {
-      assert.ok(steps < 600, "no backup has come");
+      assert.ok(steps < 600, "no new backup");
       await this.pass(100);
     }
   }

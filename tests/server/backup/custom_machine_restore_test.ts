@@ -14,7 +14,7 @@ const machine: StateMachine = {
 
 describe("a restored custom state machine", () => {
   for (const [seed, kind] of ["backup", "snapshot"].entries()) {
-    it(`names --state-machine after ${kind} restore, and at a start without it`, async () => {
+    it(`mentions --state-machine after ${kind} restore and if a start omits it`, async () => {
       const world = await BackupWorld.create(seed);
       const { host } = world.startNode(1, "--bootstrap --state-machine m.ts");
       host.files.contents.set("m.ts", new Uint8Array());

@@ -11,7 +11,7 @@ import { temporaryFolder } from "../../kit/temporary_folder.ts";
 const runtime = await detectRuntime();
 
 describe("FolderPlace", () => {
-  it("writes a file as a whole or not at all, by no call that blocks the loop", async () => {
+  it("writes a file atomically and without blocking the event loop", async () => {
     using folder = temporaryFolder();
     const open: FileSystem["open"] = async (...given) =>
       Object.assign(await runtime.files.open(...given), { write: () => assert.fail("it blocks") });
@@ -32,7 +32,7 @@ describe("FolderPlace", () => {
   });
 
   it(
-    "gives a file that root writes to the owner of the folder",
+    "gives the file to the folder's owner if root writes it",
     { skip: needsRoot() },
     async () => {
       using folder = temporaryFolder();
@@ -45,7 +45,7 @@ describe("FolderPlace", () => {
   );
 
   it(
-    "lets the group read in a folder that root shares only with it",
+    "makes the file group-readable if root shares the folder only with that group",
     { skip: needsRoot() },
     async () => {
       using folder = temporaryFolder();

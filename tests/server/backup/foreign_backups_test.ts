@@ -81,7 +81,7 @@ async function assertAccepted(world: BackupWorld): Promise<void> {
 }
 
 describe("an empty cluster with the id of a lost one", () => {
-  it("changes nothing at the destination, and the real data can be restored", async () => {
+  it("leaves the destination unchanged, so the real data can be restored", async () => {
     const world = await BackupWorld.create(1);
     await assertProtected(world, await accident(world, () => putMany(world)));
     world.stopAll();
@@ -90,7 +90,7 @@ describe("an empty cluster with the id of a lost one", () => {
     await assertAccepted(world);
   });
 
-  it("is detected without a record, after a membership change and a restart", async () => {
+  it("is detected without membership records, after a member removal and restart", async () => {
     const world = await BackupWorld.create(2);
     await accident(world, async () => {
       await putMany(world);
@@ -144,7 +144,7 @@ describe("an empty cluster with the id of a lost one", () => {
   });
 });
 
-describe("a cluster with an id from a list of peers accepts its own backups", () => {
+describe("a cluster with an id from a peer list accepts its own backups", () => {
   async function running(seed: number): Promise<BackupWorld> {
     const world = await BackupWorld.create(seed);
     await world.startAll(`${BACKUP} --new --data real`);
@@ -152,7 +152,7 @@ describe("a cluster with an id from a list of peers accepts its own backups", ()
     return world;
   }
 
-  it("after a restart, also from a release without records", async () => {
+  it("after a restart, even without membership records", async () => {
     const world = await running(4);
     world.stopAll();
     await remove(world, world.names.filter((name) => name.endsWith(".members")));
@@ -173,7 +173,7 @@ describe("a cluster with an id from a list of peers accepts its own backups", ()
     await assertAccepted(world);
   });
 
-  it("for retention, also if a file cannot be created", async () => {
+  it("for retention, even if the new backup file cannot be created", async () => {
     const world = await BackupWorld.create(9);
     await world.startAll(CALM);
     await takeFiveBackups(world);

@@ -68,7 +68,7 @@ async function accident(seed: number): Promise<[BackupWorld, real: string, empty
 }
 
 describe("membership records", () => {
-  it("follow a membership change long before the next backup", async () => {
+  it("are updated after a membership change, without waiting for a backup", async () => {
     const world = await BackupWorld.create(1);
     await begin(world, 1);
     world.startNode(2, `${BACKUP} --join ${nodeAddress(1)}`);
@@ -104,7 +104,7 @@ describe("histories at a backup destination", () => {
     }
   });
 
-  it("hold the backups of a cluster that began on an unmounted share", async () => {
+  it("hold back the backups of a cluster that started on an unmounted share", async () => {
     const [world, real, empty] = await accident(4);
     await world.pass(11_000);
     assert.equal(await isHealthy(world, 2), false);
@@ -118,7 +118,7 @@ describe("histories at a backup destination", () => {
     assert.deepEqual([await latestId(world), world.backups.length], [empty, 2]);
   });
 
-  it("raise the alarm also if the share is mounted read-only", async () => {
+  it("raise the alarm even if the share is mounted read-only", async () => {
     const [world] = await accident(12);
     world.store.disk.faults.onCall = ({ kind, path }) =>
       kind === "open" && path.endsWith(".partial")
@@ -128,7 +128,7 @@ describe("histories at a backup destination", () => {
     assert.equal(await isHealthy(world, 2), false);
   });
 
-  it("keep the hold across a restart and a damaged record, and restore the real data", async () => {
+  it("stay held after a restart or record damage, so the real data is restored", async () => {
     const [world, real] = await accident(5);
     world.stopAll();
     await backUpAndStop(world, 2);
@@ -139,7 +139,7 @@ describe("histories at a backup destination", () => {
     assert.ok(await isHealthy(world, 3));
   });
 
-  it("alarm both sides of a fork while both run, and wait for one to be retired", async () => {
+  it("raise an alarm on both sides of a fork, and stay ambiguous until one is retired", async () => {
     const world = await BackupWorld.create(6);
     const old = await backUpAndStop(world, 1);
     const restored = await begin(world, 2);
@@ -163,7 +163,7 @@ describe("histories at a backup destination", () => {
     assert.deepEqual(world.names, []);
   });
 
-  it("follow a restore by a release without records", async () => {
+  it("follow a restore by a release that writes no membership records", async () => {
     const world = await BackupWorld.create(21);
     await backUpAndStop(world, 1);
     const second = await backUpAndStop(world, 2);
@@ -184,7 +184,7 @@ describe("histories at a backup destination", () => {
     assert.equal(await latestId(world), third);
   });
 
-  it("continue after an upgrade from a release without records", async () => {
+  it("continue after an upgrade from a release without membership records", async () => {
     const world = await BackupWorld.create(8);
     await backUpAndStop(world, 1);
     const second = await backUpAndStop(world, 2, `--bootstrap ${BACKUP} --new`);
@@ -223,7 +223,7 @@ describe("snapshots without a .verified file", () => {
 });
 
 describe("a retention span that is shorter than the backup interval", () => {
-  it("deletes nothing, and is reported", async () => {
+  it("deletes nothing and is reported", async () => {
     const world = await BackupWorld.create(11);
     await backUpAndStop(world, 1);
     const [first] = world.backups;

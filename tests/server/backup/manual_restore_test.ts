@@ -57,7 +57,7 @@ async function priceAfterNextLoss(world: BackupWorld): Promise<string> {
 }
 
 describe("raft backup restore", () => {
-  it("restores the latest backup under its name, and only reads the destination", async () => {
+  it("restores the latest backup and its cluster name, and only reads the destination", async () => {
     const { world, bad } = await spoiled(1);
     const { names } = world;
     const { cluster, file } = await restored(world);
@@ -83,7 +83,7 @@ describe("raft backup restore", () => {
     "--new": [`--bootstrap ${BACKUP} --new`],
   };
   for (const [name, starts] of Object.entries(successors)) {
-    it(`makes a rollback across ${name} the history that the next loss restores`, async () => {
+    it(`rolls back across ${name}, and the next automatic restore keeps the rollback`, async () => {
       const { world, good } = await spoiled(3);
       for (const [at, flags] of starts.entries()) {
         world.startNode(2, `${flags} --data d${at}`);
@@ -109,7 +109,7 @@ describe("raft backup restore", () => {
     assert.equal(await priceAfterNextLoss(world), "good");
   });
 
-  it("starts above the revisions that a newer backup holds, and above --above", async () => {
+  it("starts above the revisions of any newer backup, and above --above", async () => {
     const world = await BackupWorld.create(5);
     world.startNode(1, `--bootstrap ${SHOP}`);
     await world.document("wait leader");
@@ -122,7 +122,7 @@ describe("raft backup restore", () => {
     assert.ok((await world.document(line)).revision > 2 * revision);
   });
 
-  it("does not guess between cluster names, or use a backup of another name", async () => {
+  it("fails if the cluster name is ambiguous or does not match the backup", async () => {
     const { world, good, bad } = await spoiled(6);
     world.startNode(2, "--bootstrap --cluster blog");
     await backUp(world, "none");
@@ -132,7 +132,7 @@ describe("raft backup restore", () => {
     assert.equal((await restored(world, "--cluster shop")).file, bad);
   });
 
-  it("raises the fork alarm beside a live old cluster, and then needs --file", async () => {
+  it("raises the fork alarm if the old cluster still runs, and then needs --file", async () => {
     const world = await BackupWorld.create(7);
     world.startNode(1, `--bootstrap ${BACKUP}`);
     await world.nextBackup();
@@ -175,7 +175,7 @@ describe("raft backup restore", () => {
     assert.equal(await price(world), "good");
   });
 
-  it("can be repeated after an interruption, which --restore latest does not complete", async () => {
+  it("can be rerun after an interruption, which --restore latest does not resume", async () => {
     const { world, good } = await spoiled(10);
     const { faults } = world.store.disk;
     faults.onCall = ({ kind, path }) =>
@@ -192,7 +192,7 @@ describe("raft backup restore", () => {
     assert.equal(await price(world), "good");
   });
 
-  it("gives a --find cluster the chosen state, and stops its old witness", async () => {
+  it("restores the chosen state to a --find cluster, and stops its old witness", async () => {
     const world = await BackupWorld.create(11);
     const addresses = [1, 2, 3].map((id) => `found-${id}:7238`);
     const machines = [1, 2, 3].map((id) => world.world.addMachine(`found-${id}`));

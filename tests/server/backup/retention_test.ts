@@ -60,20 +60,20 @@ const listings = fc.array(
 ).map((all) => all.map((fields, at) => backupAt(at + 1, fields)));
 
 describe("expiredBackups", () => {
-  it("leaves all of a day, one a day for a week and one a week for four", () => {
+  it("keeps all backups for a day, one per day for a week, and one per week for four", () => {
     const ages = leftOf(hours(42 * 24), "24h,7d,4w")
       .map((timeMs) => (START_MS + 42 * DAY_MS - timeMs) / HOUR_MS - 1).reverse();
     const days = [2, 3, 4, 5, 6, 7, 14, 21, 28].map((day) => day * 24);
     assert.deepEqual(ages, [...Array.from({ length: 25 }, (_, hour) => hour), ...days]);
   });
 
-  it("keeps all within the first span, however often they are taken", () => {
+  it("keeps every backup within the first span, however frequent", () => {
     const minutes = Array.from({ length: 100 }, (_, at) => START_MS + at * 60_000);
     assert.deepEqual(leftOf(minutes, "1h"), minutes.slice(-61));
   });
 
   for (const jumpMs of [3_650 * DAY_MS, -3_650 * DAY_MS]) {
-    it(`loses no more than by any backup where the clock jumps by ${jumpMs / DAY_MS} days`, () => {
+    it(`deletes no more than usual if the clock jumps by ${jumpMs / DAY_MS} days`, () => {
       const before = leftOf(hours(240), "24h,7d");
       const after = leftOf([...hours(240), START_MS + jumpMs], "24h,7d");
       assert.equal(after.at(-1), START_MS + jumpMs);
@@ -82,7 +82,7 @@ describe("expiredBackups", () => {
     });
   }
 
-  it("names only verified ones of its cluster, never the last nor the one that holds most", () => {
+  it("expires only its own verified backups, never the newest or the highest index", () => {
     fc.assert(
       fc.property(listings, rules, (backups, rule) => {
         const own = backups.filter(({ clusterId, isVerified }) => clusterId === OWN && isVerified);
@@ -95,7 +95,7 @@ describe("expiredBackups", () => {
     );
   });
 
-  it("leaves the latest where runners with other rules see other parts of the place", () => {
+  it("keeps the latest backup if runners have different rules and partial listings", () => {
     const runner = fc.tuple(rules, fc.array(fc.boolean(), { minLength: 40, maxLength: 40 }));
     fc.assert(
       fc.property(listings, fc.array(runner, { maxLength: 4 }), (backups, runners) => {
@@ -112,13 +112,13 @@ describe("expiredBackups", () => {
 
 describe("parseKeepRule", () => {
   for (const text of ["", "24", "0d", "1.5h", "7 days", "24h,", "7d,4w,12m", "1d,2d"]) {
-    it(`refuses "${text}"`, () =>
+    it(`rejects "${text}"`, () =>
       assert.throws(() => parseRetention(text), /as a retention policy/));
   }
 });
 
-describe("the names of backups", () => {
-  it("say what they were made of, whatever the cluster is called", () => {
+describe("backup file names", () => {
+  it("can be parsed back into their fields, for any cluster name", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (clusterName) => {
         const backup = backupAt(7, { clusterName });
@@ -133,13 +133,13 @@ describe("the names of backups", () => {
     );
   });
 
-  it("are not those of anybody else", () => {
+  it("do not match unrelated files", () => {
     const { file } = backupAt(7);
     const others = [`${file}.gz`, `copy of ${file}`, file.replace("-01-", "-13-"), `=${file}`];
     for (const name of others) assert.equal(parseBackupName(name), null, name);
   });
 
-  it("make the latest one of the cluster that wrote last, whatever index and clock say", () => {
+  it("select the latest backup from the last cluster to write, despite index and time", () => {
     const fresh = backupAt(3, { clusterId: OTHER, index: 1, timeMs: 0 });
     const unverified = backupAt(4, { isVerified: false });
     assert.equal(latestOf([backupAt(1), backupAt(2), fresh, unverified]), fresh);

@@ -75,7 +75,7 @@ const failure = (code: string, words = ""): string =>
   `<Error><Code>${code}</Code><Message>${words}</Message></Error>`;
 
 describe("s3Place", () => {
-  itWithStore("writes, lists page by page, reads and removes", async ({ place }) => {
+  itWithStore("writes, lists with pagination, reads and removes files", async ({ place }) => {
     for (const name of ["x=1", "x=2", "y", "x=3", "x=4"]) await place.write(name, SMALL);
     await place.remove("x=2");
     const listed = ["x=1", "x=3", "x=4"].map((name) => ({ name, bytes: 3 }));
@@ -83,58 +83,61 @@ describe("s3Place", () => {
     assert.deepEqual([...await place.read("y", { offset: 1, bytes: 9 })], [2, 3]);
   });
 
-  itWithStore("sends a large file in parts, and one again that failed", async ({ mock, place }) => {
-    mock.fault = () => mock.asked.length === 3 ? [503, failure("SlowDown")] : undefined;
-    await place.write("large", LARGE);
-    const parts = Array(3).fill("PUT partNumber");
-    assert.deepEqual(mock.asked, ["POST uploads", ...parts, "POST uploadId"]);
-    assert.ok(mock.objects.get(`${PREFIX}large`)!.equals(large));
-  });
+  itWithStore(
+    "uploads a large file in parts, and retries a failed part",
+    async ({ mock, place }) => {
+      mock.fault = () => mock.asked.length === 3 ? [503, failure("SlowDown")] : undefined;
+      await place.write("large", LARGE);
+      const parts = Array(3).fill("PUT partNumber");
+      assert.deepEqual(mock.asked, ["POST uploads", ...parts, "POST uploadId"]);
+      assert.ok(mock.objects.get(`${PREFIX}large`)!.equals(large));
+    },
+  );
 
   const endings = [
     ["the store is full", "PUT partNumber", [507, failure("Full")], /returned 507 Full/],
     ["its end fails behind a 200", "POST uploadId", [200, failure("Oops")], /returned 200 Oops/],
   ] as const;
   for (const [why, at, reply, message] of endings) {
-    itWithStore(`aborts an upload where ${why}`, async ({ mock, place }) => {
+    itWithStore(`aborts an upload if ${why}`, async ({ mock, place }) => {
       mock.fault = (kind) => kind === at ? reply : undefined;
       await assert.rejects(place.write("large", LARGE), message);
       assert.deepEqual([mock.uploads.size, mock.objects.size], [0, 0]);
     });
   }
 
-  itWithStore("aborts an upload that is stopped", async ({ mock, place, stopping }) => {
+  itWithStore("aborts an upload on shutdown", async ({ mock, place, stopping }) => {
     mock.fault = (kind) => kind === "PUT partNumber" ? (stopping.abort(), "silent") : undefined;
     await assert.rejects(place.write("large", LARGE), { name: "AbortError" });
     assert.deepEqual([mock.uploads.size, mock.objects.size], [0, 0]);
   });
 
-  itWithStore("finds and discards what a dead writer has begun", async ({ mock, place }) => {
+  itWithStore("lists and discards unfinished uploads", async ({ mock, place }) => {
     mock.uploads.set("7", { key: `${PREFIX}left`, parts: [] });
     const [left] = await place.listUnfinished("");
     await left!.discard();
     assert.deepEqual([left!.name, mock.uploads.size], ["left", 0]);
   });
 
-  itWithStore("gives up on a store that is silent", async ({ mock, place, clock }) => {
+  itWithStore("times out if the store never responds", async ({ mock, place, clock }) => {
     mock.fault = () => (clock.advance(clock.atMs + S3_TIMEOUT_MS), "silent");
     await assert.rejects(place.list(""), { code: "ETIMEDOUT" });
     assert.equal(mock.asked.length, 3);
   });
 
-  itWithStore("repeats no credentials that a refusal has", async ({ mock, place }) => {
+  itWithStore("redacts credentials in an error response", async ({ mock, place }) => {
     mock.fault = () => [403, failure("AccessDenied", "not KEY-ID with very/secret=")];
     await assert.rejects(place.list(""), /returned 403 AccessDenied: not \*\*\* with \*\*\*$/);
     assert.equal(mock.asked.length, 1);
   });
 
-  itWithStore("follows no redirection", async ({ mock, place }) => {
+  itWithStore("does not follow redirects", async ({ mock, place }) => {
     mock.fault = () => [307];
     await assert.rejects(place.list(""), /returned 307/);
     assert.equal(mock.asked.length, 1);
   });
 
-  itWithStore("takes the page of another server for no empty listing", async ({ mock, place }) => {
+  itWithStore("does not treat an HTML page as an empty listing", async ({ mock, place }) => {
     mock.fault = () => [200, "<html>Log in</html>"];
     await assert.rejects(place.list(""), /not return a valid S3 listing/);
   });
@@ -174,7 +177,7 @@ describe("reads from S3", () => {
     });
   }
 
-  itWithStore("report a whole file that is too large to buffer", async ({ mock, place }) => {
+  itWithStore("fail if the store sends a file too large to buffer", async ({ mock, place }) => {
     mock.fault = () => [200, large];
     await assert.rejects(read(place), { code: "EMSGSIZE" });
   });
@@ -184,14 +187,14 @@ describe("retries of S3 calls", () => {
   const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 
   for (const status of [503, 429]) {
-    itWithStore(`outlast 45 s of the status ${status}`, async ({ mock, place, pausesMs }) => {
+    itWithStore(`continue through 45 s of status ${status}`, async ({ mock, place, pausesMs }) => {
       mock.fault = () => sum(pausesMs) < 45_000 ? [status] : undefined;
       await place.write("file", SMALL);
       assert.deepEqual(pausesMs.slice(0, 8), [188, 375, 750, 1500, 3000, 6000, 7500, 7500]);
     });
   }
 
-  itWithStore("end if the store keeps throttling", async ({ mock, place, pausesMs }) => {
+  itWithStore("stop if the store keeps throttling", async ({ mock, place, pausesMs }) => {
     mock.fault = () => [503, failure("SlowDown")];
     await assert.rejects(place.list(""), { code: "EIO" });
     assert.ok(sum(pausesMs) >= S3_THROTTLED_MS_MAX);
@@ -217,7 +220,7 @@ describe("retries of S3 calls", () => {
 
   for (const isStored of [true, false]) {
     const outcome = isStored ? "succeed if the file exists" : "fail if the file is missing";
-    itWithStore(`that find no upload to complete ${outcome}`, async ({ mock, place }) => {
+    itWithStore(`that get NoSuchUpload on completion ${outcome}`, async ({ mock, place }) => {
       if (isStored) mock.objects.set(`${PREFIX}large`, large);
       mock.fault = (kind) => kind === "POST uploadId" ? [404, failure("NoSuchUpload")] : undefined;
       const writing = place.write("large", LARGE);
@@ -226,7 +229,7 @@ describe("retries of S3 calls", () => {
   }
 });
 
-describe("the first fix of an S3 error", () => {
+describe("the first suggested fix of an S3 error", () => {
   const proxy = { variable: "https_proxy", host: "proxy.test:3128" };
   const cases: readonly (readonly [Reply, string, RegExp, EnvironmentProxy?])[] = [
     [[400, failure("ExpiredToken")], "refused", /token.*--s3-credentials/],

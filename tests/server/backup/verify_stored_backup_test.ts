@@ -45,7 +45,7 @@ describe("raft backup verify", () => {
     assert.deepEqual(backups, [{ file: files[4], ok: true }]);
   });
 
-  it("skips a backup that retention deletes meanwhile, but fails if none is left", async () => {
+  it("skips a concurrently deleted backup, but fails if none is left", async () => {
     const [world, files] = await withBackups(2, 2);
     failToOpen(world, files[0]!, "ENOENT");
     const { backups } = await world.document(`backup verify ${PLACE}`);

@@ -70,7 +70,7 @@ class GroupsWorld extends TransportWorld {
 }
 
 describe("RaftPort", () => {
-  it("lets one group lose its leader again and again, and the other never notices", async () => {
+  it("keeps one group unaffected while another repeatedly loses its leader", async () => {
     const world = await new GroupsWorld("groups").open(IDS);
     const startAll = (name: string): Promise<Raft[]> =>
       Promise.all(
@@ -104,14 +104,14 @@ describe("RaftPort", () => {
     assert.deepEqual([status.leader, status.term], [leader, term]);
     assert.deepEqual(world.warnings.get("calm"), []);
     assert.notDeepEqual(world.warnings.get("shaky"), []);
-    assert.ok(shaky[0]!.status().term >= 6, "each fall is followed by an election");
+    assert.ok(shaky[0]!.status().term >= 6, "each stop is followed by an election");
     assert.equal(await world.result(calmStore.getText("round")), "5");
     assert.equal(await world.result(shakyStore.getText("round")), "-5");
     await world.result(Promise.all(world.ports.map((port) => port.stop())));
     for (const node of [...calm, ...shaky]) assert.deepEqual(await node.stopped, { error: null });
   });
 
-  it("lets nodes join by name, and says which clusters there are", async () => {
+  it("routes joins and clients by cluster name, and rejects unknown names", async () => {
     const world = await new GroupsWorld("names").open([1, 2]);
     const [first, second] = world.ports;
     await world.result(world.start(first!, "", BOOTSTRAP));
@@ -142,7 +142,7 @@ describe("RaftPort", () => {
     );
   });
 
-  it("tells who names a cluster later that it has no name", async () => {
+  it("rejects a clusterName for a cluster that was created without one", async () => {
     const world = await new GroupsWorld("unnamed").open([1]);
     const [port] = world.ports;
     const unnamed = await world.result(world.start(port!, "", BOOTSTRAP, "/d"));
@@ -154,7 +154,7 @@ describe("RaftPort", () => {
     await world.result(port!.stop());
   });
 
-  it("stops a node that starts meanwhile, too", async () => {
+  it("also stops a node that is still starting", async () => {
     const world = await new GroupsWorld("stop").open([1]);
     const [port] = world.ports;
     const starting = world.start(port!, "late", BOOTSTRAP);
@@ -163,7 +163,7 @@ describe("RaftPort", () => {
     assert.deepEqual(await (await starting).stopped, { error: null });
   });
 
-  it("keeps room for the clients of each cluster", async () => {
+  it("reserves client connections for each cluster", async () => {
     const world = await new GroupsWorld("flood").open([1], { connectionsMax: 40 });
     const [port] = world.ports;
     for (const name of ["calm", "flooded"]) await world.result(world.start(port!, name, BOOTSTRAP));
@@ -176,7 +176,7 @@ describe("RaftPort", () => {
     await world.result(port!.stop());
   });
 
-  it("finds a group by its id first, then by one it had before, then by its name", async () => {
+  it("finds a group by its id, then by a former id, then by its name", async () => {
     const world = await new GroupsWorld("hellos").open([1]);
     const shared = sharedPortOf(world.ports[0]!);
     const [blue, green, former] = ["b", "c", "d"].map((digit) => digit.repeat(32));
@@ -224,7 +224,7 @@ describe("RaftPort", () => {
     await world.result(world.ports[0]!.stop());
   });
 
-  it("refuses what it cannot mean", async () => {
+  it("rejects invalid options", async () => {
     const open = (given: object): Promise<RaftPort> =>
       RaftPort.open({ nodeId: 1, listen: "127.0.0.1:0", ...given });
     await assert.rejects(open({ nodeId: 0 }), /nodeId 0/);

@@ -63,7 +63,7 @@ class ProgramWorld extends WaitingWorld {
 }
 
 describe("Raft", () => {
-  it("takes commands as a client does, and says who leads where it does not", async () => {
+  it("accepts and deduplicates commands, and rejects them on a follower", async () => {
     const world = new ProgramWorld("propose");
     const [leader, follower] = await world.three();
     const first = await world.result(follower.client.propose(ONE));
@@ -77,7 +77,7 @@ describe("Raft", () => {
     assert.equal(read.servedBy, follower.nodeId);
   });
 
-  it("reports a retry that it rejects as unknown, and still names the leader", async () => {
+  it("reports the outcome of a rejected retry as unknown, and names the leader", async () => {
     const world = new ProgramWorld("retry");
     const [leader, follower] = await world.three();
     const { commandId } = await world.result(leader.propose(ONE));
@@ -90,7 +90,7 @@ describe("Raft", () => {
     assert.deepEqual([aborted.code, aborted.applied], ["aborted", "unknown"]);
   });
 
-  it("takes the bytes that it is given, whatever the caller does with them next", async () => {
+  it("copies commands and queries, so the caller can reuse its buffer", async () => {
     class EchoingCounter extends CounterMachine {
       override query(query: Uint8Array): Uint8Array {
         return query;
@@ -118,7 +118,7 @@ describe("Raft", () => {
     }
   });
 
-  it("brings a node up to date whatever its machine has done to the commands", async () => {
+  it("catches up a follower even if the state machine modifies command buffers", async () => {
     class Scribbler extends CounterMachine {
       override apply(command: Uint8Array, context: ApplyContext): Uint8Array {
         const answer = super.apply(command, context);
@@ -136,7 +136,7 @@ describe("Raft", () => {
     assert.equal(decodeSum(result), 1);
   });
 
-  it("changes members, leader and log as a client does", async () => {
+  it("supports membership changes, leadership transfer and snapshots", async () => {
     const world = new ProgramWorld("administration");
     const [leader, { nodeId: id }] = await world.three();
     await world.result(leader.propose(ONE));
@@ -155,7 +155,7 @@ describe("Raft", () => {
     assert.deepEqual([leaderId, leader.isLeader], [id, false]);
   });
 
-  it("is waited for as long as its program wants", async () => {
+  it("honors timeouts and abort signals", async () => {
     const world = new ProgramWorld("patience");
     const raft = await world.start(1, 3);
     const late = await world.failure(raft.ready("leader", { timeoutMs: 50 }));
@@ -182,7 +182,7 @@ describe("Raft", () => {
     assert.match((await world.failure(raft.ready("leader", { timeoutMs: NaN }))).message, /NaN/);
   });
 
-  it("hands over before it stops, unless that takes too long", async () => {
+  it("transfers leadership before it stops, unless that times out", async () => {
     const world = new ProgramWorld("stop");
     const [leader, second, third] = await world.three();
     const { scheduler } = world.world;
@@ -207,7 +207,7 @@ describe("Raft", () => {
     await slow;
   });
 
-  it("answers what its program has asked by a client before it stops", async () => {
+  it("completes the requests of its embedded client before it stops", async () => {
     const world = new ProgramWorld("last words");
     const alone = await world.start(4, 1, { formation: { kind: "bootstrap" } });
     const rafts = [alone, ...await world.three()];
@@ -220,7 +220,7 @@ describe("Raft", () => {
     }
   });
 
-  it("stops at once together with the others, as there is nobody to lead", async () => {
+  it("stops quickly if all nodes stop at the same time", async () => {
     const world = new ProgramWorld("stop all");
     const rafts = await world.three();
     for (const raft of rafts) {
@@ -232,7 +232,7 @@ describe("Raft", () => {
     assert.ok(tookMs < 300, `it took ${tookMs} ms`);
   });
 
-  it("starts again with the machine that it had, which serves one node at a time", async () => {
+  it("can reuse a state machine after a restart, but not share it between nodes", async () => {
     const world = new ProgramWorld("machine");
     const stateMachine = new CounterMachine();
     let raft = await world.start(1, 1, { stateMachine });
@@ -250,7 +250,7 @@ describe("Raft", () => {
     await world.result(raft.stop());
   });
 
-  it("stops at the end of its block", async () => {
+  it("stops at the end of an await using block", async () => {
     const world = new ProgramWorld("dispose");
     const raft = await world.start(1, 1);
     await world.result((async () => {
@@ -261,8 +261,8 @@ describe("Raft", () => {
   });
 });
 
-describe("the events of a Raft", () => {
-  it("tell who leads, who belongs, and how far it has applied", async () => {
+describe("Raft events", () => {
+  it("report the leader, the members and the applied index", async () => {
     const world = new ProgramWorld("events");
     const [leader, second, third] = await world.three();
     const told: unknown[] = [];
@@ -302,7 +302,7 @@ describe("the events of a Raft", () => {
     assert.deepEqual(told, [left.map((id) => `${id} true`).join()]);
   });
 
-  it("reach the others where a listener fails, and end with the listening", async () => {
+  it("reach other listeners if one fails, and skip removed listeners", async () => {
     const world = new ProgramWorld("listeners");
     const raft = await world.start(1, 1);
     await world.result(raft.ready());
@@ -329,6 +329,6 @@ describe("the events of a Raft", () => {
     ]);
     raft.addEventListener("leader", ({ leader }) => void told.push(`led by ${leader?.id}`));
     await world.result(raft.stop());
-    assert.equal(told.at(-1), "led by undefined", "a node that stops leads no more");
+    assert.equal(told.at(-1), "led by undefined", "a stopped node has no leader");
   });
 });

@@ -35,7 +35,7 @@ class ActivityWorld extends ClusterWorld {
 }
 
 describe("ActivityRecorder", () => {
-  it("tells of timers, messages, terms and commits", async () => {
+  it("reports timers, messages, terms and commits", async () => {
     const world = new ActivityWorld();
     const { leader, followers } = await world.watched();
     await world.propose(PUT);
@@ -65,7 +65,7 @@ describe("ActivityRecorder", () => {
     }
   });
 
-  it("leaves no vote out", async () => {
+  it("records every vote message", async () => {
     const world = new ActivityWorld();
     const { leader, followers } = await world.watched();
     world.cluster.crash(leader, "kill");
@@ -86,7 +86,7 @@ describe("ActivityRecorder", () => {
     assert.equal(world.activity(voter).votedFor, elected.id);
   });
 
-  it("keeps few of many messages alike, and counts all", async () => {
+  it("samples similar messages, but counts all of them", async () => {
     const { consensus, clock, driver: { timers } } = await new DriverWorld({ voters: 3 }).start();
     const recorder = new ActivityRecorder({ consensus, clock, timers, transport: silentTransport });
     recorder.read();
@@ -104,7 +104,7 @@ describe("ActivityRecorder", () => {
     assert.equal(recorder.read().messages.length, 4);
   });
 
-  it("changes nothing", async () => {
+  it("does not change the cluster's behaviour", async () => {
     const traces = [false, true].map(async (isWatched) => {
       const world = new ActivityWorld();
       await world.pass(3_000, () => {
@@ -118,7 +118,7 @@ describe("ActivityRecorder", () => {
     assert.equal(watched, alone);
   });
 
-  it("ends where nobody asks for 5 seconds", async () => {
+  it("stops recording after 5 seconds without a read", async () => {
     const world = new ActivityWorld();
     const { leader } = await world.watched();
     await world.pass(4_900);

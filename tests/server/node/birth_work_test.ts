@@ -14,8 +14,8 @@ import { simulatedOptions } from "./simulated_options.ts";
 const MIB = 2 ** 20;
 const FIRST_BYTES = SEGMENT_BYTES_DEFAULT * SEGMENT_FIRST_PART;
 
-describe("the work of a new node", () => {
-  it("is to write one segment, and another one only when that is in use", async () => {
+describe("a new node", () => {
+  it("writes one segment, and prepares the next only after the first is in use", async () => {
     const world = new SimulatedWorld({ seed: 1, drain });
     const work = noWork();
     const runtime = countedRuntime(world.addMachine("n1").boot(), work);

@@ -94,7 +94,7 @@ class StopWorld extends ClusterWorld {
 }
 
 describe("EtcdPort", () => {
-  it("tells a write over HTTP/1.1 that the node is not there yet", async () => {
+  it("rejects an HTTP/1.1 write with 503 while the node is starting", async () => {
     const world = new StopWorld();
     const machine = world.world.addMachine("starting");
     const listen = { host: "0.0.0.0", port: ETCD_PORT };
@@ -108,7 +108,7 @@ describe("EtcdPort", () => {
 describe("Raft.stop", () => {
   for (const role of ["leader", "follower"]) {
     for (const way of ["writeJson", "writeOwn"] as const) {
-      it(`leaves no write in doubt at a ${role}: ${way}`, async () => {
+      it(`leaves no write with an unknown outcome on a ${role}: ${way}`, async () => {
         const world = new StopWorld();
         const node = await world.nodeThat(role);
         for (let i = 0; i < 4; i += 1) await world[way](node);
@@ -120,7 +120,7 @@ describe("Raft.stop", () => {
     }
   }
 
-  it("does not spend all its patience on clients that are asleep", async () => {
+  it("does not wait the full stop timeout for unresponsive clients", async () => {
     const world = new StopWorld();
     const node = await world.nodeThat("follower");
     for (const first of [PREFACE.slice(), new TextEncoder().encode(POST), new Uint8Array(0)]) {

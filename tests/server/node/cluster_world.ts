@@ -68,7 +68,7 @@ export class ClusterWorld {
     const { scheduler } = this.world;
     await scheduler.run({ untilMs: scheduler.nowMs + PATIENCE_MS, until });
     assert.deepEqual(this.cluster.defects, []);
-    assert.ok(until(), `in ${PATIENCE_MS} ms not: ${what}`);
+    assert.ok(until(), `timeout (${PATIENCE_MS} ms): ${what}`);
   }
 
   /** Runs until the promise settles, and returns its value or its error. */

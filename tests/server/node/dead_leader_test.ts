@@ -118,14 +118,14 @@ function itWith(name: string, shape: Shape, test: (world: DeathWorld) => Promise
 const THREE: Shape = { nodeCount: 3 };
 const FIVE: Shape = { nodeCount: 5, leaseReads: true };
 
-describe("the death of the leader's machine holds up writes for 1.3 s at most", () => {
-  itWith("of three voters", THREE, (world) => world.goesOn(world.writer()));
+describe("writes resume within 1.3 s after the leader's machine dies", () => {
+  itWith("with three voters", THREE, (world) => world.goesOn(world.writer()));
 
-  itWith("of two and a witness", { ...THREE, witness: true }, (world) => {
+  itWith("with two servers and a witness", { ...THREE, witness: true }, (world) => {
     return world.goesOn(world.writer());
   });
 
-  itWith("of five, where only the last in turn can win", FIVE, async (world) => {
+  itWith("with five voters if only the last to campaign can win", FIVE, async (world) => {
     const { leader, heirs: [first, second, third, last] } = world;
     const write = world.writer();
     await world.result(write());
@@ -145,26 +145,30 @@ describe("the death of the leader's machine holds up writes for 1.3 s at most", 
     assert.ok(world.nowMs - diedMs <= BOUND_MS, `it took ${world.nowMs - diedMs} ms`);
   });
 
-  itWith("where promises end one after the other", { ...THREE, leaseReads: true }, (world) => {
-    world.delay(world.leader, world.heirs[1]!, 30);
-    return world.goesOn(world.writer());
-  });
+  itWith(
+    "if follower leases expire at different times",
+    { ...THREE, leaseReads: true },
+    (world) => {
+      world.delay(world.leader, world.heirs[1]!, 30);
+      return world.goesOn(world.writer());
+    },
+  );
 
   itWith("for a write that begins just before the election", THREE, (world) => {
     return world.goesOn(world.writer(), 1_000);
   });
 
-  itWith("for a client that reaches one follower only", THREE, (world) => {
+  itWith("for a client that can reach only one follower", THREE, (world) => {
     return world.goesOn(world.writer(world.heirs[1]));
   });
 
-  itWith("for a client of etcd's API", { ...THREE, answersEtcd: true }, (world) => {
+  itWith("for an etcd API client", { ...THREE, answersEtcd: true }, (world) => {
     return world.goesOn(world.etcdWriter(world.heirs[1]!));
   });
 });
 
-describe("clients that wait for a leader which stands still", () => {
-  itWith("dial nobody for half a second, and then not all at once", THREE, async (world) => {
+describe("clients that wait for a paused leader", () => {
+  itWith("dial other nodes only after 0.5 s, and with jitter", THREE, async (world) => {
     const { leader, heirs: [heir] } = world;
     const endpoints = [world.cluster.addressOf(leader.id)];
     const runtime = world.world.addMachine("crowd").boot();
@@ -192,8 +196,8 @@ describe("clients that wait for a leader which stands still", () => {
   });
 });
 
-describe("turns after the death of the leader's machine", () => {
-  itWith("split no votes on lines that are longer than a turn", THREE, async (world) => {
+describe("staggered elections after the leader's machine dies", () => {
+  itWith("do not split the vote if latency exceeds the stagger", THREE, async (world) => {
     const { leader, heirs: [first, second] } = world;
     const { term } = leader.running!.status();
     world.delay(first!, second!, 80);

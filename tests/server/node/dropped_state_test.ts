@@ -90,8 +90,8 @@ function drawn(snapshot: Iterator<Uint8Array, void>): number[] {
   return [...{ [Symbol.iterator]: () => snapshot }].flatMap((chunk) => [...chunk]);
 }
 
-describe("a node that restores a snapshot of the leader", () => {
-  it("drops the store that it has made itself, and not that of a program", async () => {
+describe("a node that restores a snapshot from the leader", () => {
+  it("drops the state of its built-in store, but not of a caller's store", async () => {
     const { prototype } = KeyValueStore;
     const { dropState } = prototype;
     let count = 0;
@@ -113,7 +113,7 @@ describe("a node that restores a snapshot of the leader", () => {
     }
   });
 
-  it("tells the figures of before, and has reads and watches wait for the new state", async () => {
+  it("reports its previous metrics, and blocks reads and watches until it is done", async () => {
     const { world, store, client, watch, figures, before } = await restoring();
     const asked = [client.get("first", { consistency: "stale" }), watch.next()] as const;
     let isAnswered = false;
@@ -129,7 +129,7 @@ describe("a node that restores a snapshot of the leader", () => {
     assert.ok(figures().answers > before.answers);
   });
 
-  it("ends where that fails", async () => {
+  it("stops if the restore fails", async () => {
     const { world, node, store } = await restoring();
     store.held!.fail(new Error("No such bytes"));
     await world.world.scheduler.run({ untilMs: world.world.scheduler.nowMs + 100 });
@@ -139,7 +139,7 @@ describe("a node that restores a snapshot of the leader", () => {
 });
 
 describe("KeyValueStore.dropState", () => {
-  it("keeps no change, and throws where keys would be read", () => {
+  it("clears the history and throws on any key read", () => {
     const replica = new Replica();
     const { store } = replica;
     const open = () => store.watches.open(encodeKvWatch(EVERYTHING), new TestReader(), 1);
@@ -172,7 +172,7 @@ describe("KeyValueStore.dropState", () => {
     assert.ok(store.hasLease(leaseId));
   });
 
-  it("changes nothing of a snapshot that has begun", () => {
+  it("does not affect a snapshot in progress", () => {
     const replica = new Replica();
     const { store } = replica;
     replica.apply(put("a"), put("b"), put("a", "w"));

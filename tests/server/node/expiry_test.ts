@@ -14,7 +14,7 @@ async function start(seed: number): Promise<{ run: CountingWorld; store: KeyValu
 }
 
 describe("expiry", () => {
-  it("removes a key on every node after its time, without anybody writing", async () => {
+  it("removes an expired key on every node without any client write", async () => {
     const { run, store } = await start(11);
     await run.settle(store.put("short", "1", { lifetime: { type: "ttl", ttlMs: 2_000 } }));
     await run.settle(store.put("long", "1", { lifetime: { type: "ttl", ttlMs: 60_000 } }));
@@ -35,7 +35,7 @@ describe("expiry", () => {
     run.client.close();
   });
 
-  it("trap 52: clocks of the day that jump by a day change nothing", async () => {
+  it("trap 52: is not affected by wall clock jumps of a day or more", async () => {
     const { run, store } = await start(12);
     const lease = await run.settle(store.grantLease(10_000));
     const lifetime = { type: "lease", leaseId: lease.id } as const;
@@ -54,7 +54,7 @@ describe("expiry", () => {
     run.client.close();
   });
 
-  it("time stands still between leaders, and expiry goes on under the next", async () => {
+  it("pauses while there is no leader, and resumes under the next leader", async () => {
     const { run, store } = await start(13);
     await run.settle(store.put("timed", "1", { lifetime: { type: "ttl", ttlMs: 8_000 } }));
     const session = await run.settle(run.client.openSession({ sessionTimeoutMs: 8_000 }));
@@ -66,14 +66,14 @@ describe("expiry", () => {
     first.machine.crash("kill");
     await run.settle(Promise.all(PEERS.map(({ id }) => run.boot(id))));
     await run.leader();
-    assert.ok((await run.settle(store.get("timed"))).found, "log time stood still");
+    assert.ok((await run.settle(store.get("timed"))).found, "log time was paused");
     await run.settle(session.propose(new Uint8Array(0), { timeoutMs: 5_000 }));
     await run.run(9_000);
     assert.ok(!(await run.settle(store.get("timed"))).found);
     run.client.close();
   });
 
-  it("a leader that is killed every 5 seconds gives nothing its time anew", async () => {
+  it("does not restart a TTL if the leader is killed every 5 seconds", async () => {
     const { run, store } = await start(14);
     const startMs = run.world.scheduler.nowMs;
     await run.settle(store.put("timed", "1", { lifetime: { type: "ttl", ttlMs: 40_000 } }));

@@ -45,24 +45,24 @@ function waits(world: MembershipWorld): [NodeId, string][] {
 }
 
 describe("the format of a cluster", () => {
-  it("is the newest from the first election on where all founders read it", async () => {
+  it("is the newest from the first election if all initial members support it", async () => {
     const world = await founded("new");
     assert.deepEqual(formatsOf(world), [FORMAT_MAX, FORMAT_MAX, FORMAT_MAX]);
     const { configurationIndex, commitIndex } = world.leader!.raft!.status();
-    assert.equal(configurationIndex, 2, "in the place of the first no-op");
+    assert.equal(configurationIndex, 2, "it replaces the first no-op");
     assert.equal(commitIndex, 2, "so that no index moves");
     world.kill(1);
     const runtime = world.node(1).machine.boot();
     assert.equal((await world.result(readIdentity(runtime, "/data"))).formatVersion, FORMAT_MAX);
   });
 
-  it("is that of a founder alone from the first entry on", async () => {
+  it("is the newest from the first entry if a single node bootstraps", async () => {
     const world = await MembershipWorld.grown("alone", 1);
     const { format, configurationIndex } = world.leader!.raft!.status();
     assert.deepEqual([format, configurationIndex], [FORMAT_MAX, 1]);
   });
 
-  it("rises with the last of the members that is upgraded, and not before", async () => {
+  it("is upgraded only after the last member has been upgraded", async () => {
     const world = await founded("upgrade", OLDER, OLDER, OLDER);
     await restart(world, 1);
     await restart(world, 2);
@@ -75,7 +75,7 @@ describe("the format of a cluster", () => {
     assert.deepEqual(waits(world), []);
   });
 
-  it("waits for who is away, and for learners", async () => {
+  it("is not upgraded while a member is unreachable or a learner is too old", async () => {
     const world = await founded("away", {}, OLDER, OLDER);
     await restart(world, 2);
     world.kill(3);
@@ -92,7 +92,7 @@ describe("the format of a cluster", () => {
     await world.until(() => formatsOf(world, [1, 2]).join() === NEWEST_TWICE);
   });
 
-  it("is in the data directory before anything of it is in the log", async () => {
+  it("is stored in the data directory before the log contains entries in it", async () => {
     const world = await founded("order", {}, {}, { holdFormat: true });
     const { disk } = world.start(3).machine;
     const calm = disk.faults.metadataLatency;
@@ -110,7 +110,7 @@ describe("the format of a cluster", () => {
     await restart(world, 3);
   });
 
-  it("stays while one node holds it, so that the others can go back", async () => {
+  it("is not upgraded while one node sets holdFormat, so nodes can roll back", async () => {
     const world = await founded("hold", OLDER, OLDER, OLDER);
     await restart(world, 1, { holdFormat: true });
     await restart(world, 2);
@@ -123,7 +123,7 @@ describe("the format of a cluster", () => {
     assert.deepEqual(formatsOf(world), [FORMAT_MAX, FORMAT_MAX, FORMAT_MAX]);
   });
 
-  it("locks older programs out once it has risen, and tells them the way out", async () => {
+  it("locks out older releases after the upgrade, and suggests a fix", async () => {
     const world = await founded("after");
     const older = await world.startUntilEnded(3, OLDER);
     assert.ok(older.ended!.error instanceof BadDataError);
@@ -142,7 +142,7 @@ describe("the format of a cluster", () => {
     await restart(world, 3);
   });
 
-  it("is kept from who went back to an older program while the others heard of it", async () => {
+  it("is not replicated to a node that rolled back during the upgrade", async () => {
     const world = await founded("went back", {}, {}, { holdFormat: true });
     if (world.leader!.id !== 1) await world.result(world.leader!.raft!.transferLeadership(1));
     await world.until(() => world.leader?.id === 1);
@@ -162,7 +162,7 @@ describe("the format of a cluster", () => {
     await restart(world, 3);
   });
 
-  it("rises without the last older member once that one knows that it was removed", async () => {
+  it("is upgraded after the last old member has learned of its removal", async () => {
     const world = await founded("removed", {}, {}, OLDER);
     if (world.leader!.id === 3) await world.result(world.leader!.raft!.transferLeadership(1));
     await world.until(() => world.leader !== null && world.leader.id !== 3);
@@ -172,7 +172,7 @@ describe("the format of a cluster", () => {
     await world.until(() => formatsOf(world, [1, 2]).join() === NEWEST_TWICE);
   });
 
-  it("is not asked to hold what a member cannot read: that is refused by name", async () => {
+  it("rejects requests that need a newer format, naming the blocking node", async () => {
     const world = await founded("command", {}, {}, { holdFormat: true });
     const { machine } = world.leader!.counter;
     const formatOf = ([first]: Uint8Array) => first === 7 ? 2 : 1;
@@ -186,7 +186,7 @@ describe("the format of a cluster", () => {
     await world.works([1, 2, 3]);
   });
 
-  it("is told to the machine at the same entry everywhere, also by a snapshot", async () => {
+  it("reaches the state machine at the same entry on all nodes, also by snapshot", async () => {
     const world = await founded("machine", {}, {}, OLDER);
     const told = new Map<NodeId, string[]>();
     const listen = (id: NodeId) => {

@@ -6,7 +6,7 @@ import { CountingWorld, PEERS } from "../../client/counting_world.ts";
 const HOUR_MS = 3_600_000;
 
 describe("a lease", () => {
-  it("outlives its leader, and the crash of every node", async () => {
+  it("survives a leader crash and a power loss on every node", async () => {
     const run = new CountingWorld(15);
     const store = new KeyValueClient(run.client);
     await run.settle(Promise.all(PEERS.map(({ id }) => run.boot(id))));

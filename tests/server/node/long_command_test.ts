@@ -44,7 +44,7 @@ class SlowWorld extends ClusterWorld {
 }
 
 describe("a command that is applied in parts", () => {
-  it("holds up no heartbeat, and no read, watch, snapshot or restart sees half of it", async () => {
+  it("blocks no heartbeat, and is atomic for reads, watches, snapshots and restarts", async () => {
     const world = new SlowWorld(1);
     await world.until(() => world.cluster.leader !== null, "a leader");
     const leader = world.cluster.leader!;
@@ -71,13 +71,13 @@ describe("a command that is applied in parts", () => {
     assert.ok(world.world.scheduler.nowMs - startMs > 2 * ELECTION_TIMEOUT_MS);
     assert.equal((await world.result(stale)).items.length, 0);
     assert.equal((await world.result(snapshot)).meta.lastIncludedIndex, raft.status().appliedIndex);
-    assert.equal(raft.status().term, term, "no other node stood for election");
+    assert.equal(raft.status().term, term, "no other node campaigned");
     assert.equal(raft.status().role, "leader");
   });
 });
 
 describe("a watch", () => {
-  it("hears of a long command little by little, and of all before the next one", async () => {
+  it("receives a long command's changes in batches, all before the next command", async () => {
     const world = new ClusterWorld(3, { nodeCount: 1 });
     await world.until(() => world.cluster.leader !== null, "a leader");
     const { raft } = world.cluster.leader!.running!;
@@ -112,8 +112,8 @@ describe("a watch", () => {
   });
 });
 
-describe("a read that is answered in parts", () => {
-  it("is of one moment, and writes go on behind it", async () => {
+describe("a read that is evaluated in parts", () => {
+  it("sees a consistent state while writes continue", async () => {
     const world = new SlowWorld(2);
     await world.until(() => world.cluster.leader !== null, "a leader");
     const store = new KeyValueClient(world.cluster.leader!.running!.raft);

@@ -9,7 +9,7 @@ function counted(at: SimulatedNode, of: SimulatedNode): PeerReadings {
 }
 
 describe("Raft.readings", () => {
-  it("has the bytes and round trips of each peer, and what it could not be sent", async () => {
+  it("counts bytes, round trips and dropped messages per peer", async () => {
     const world = new ClusterWorld(1, { nodeCount: 3 });
     await world.propose(new Uint8Array(20_000));
     await world.pass(2_000);

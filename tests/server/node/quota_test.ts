@@ -7,7 +7,7 @@ import { CountingWorld, PEERS } from "../../client/counting_world.ts";
 const VALUE = "v".repeat(20_000);
 
 describe("a quota", () => {
-  it("has every leader refuse writes once the store is full, until keys go", async () => {
+  it("makes every leader reject writes to a full store until keys are deleted", async () => {
     const run = new CountingWorld(16);
     const store = new KeyValueClient(run.client);
     await run.settle(Promise.all(PEERS.map(({ id }) => run.boot(id))));

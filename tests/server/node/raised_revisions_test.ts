@@ -31,7 +31,7 @@ class StoreWorld extends MembershipWorld {
 }
 
 describe("raised revisions", () => {
-  it("are the same at nodes that come to them by the log, or by a snapshot", async () => {
+  it("are the same on nodes that catch up from the log or from a snapshot", async () => {
     const world = new StoreWorld("raised");
     for (const id of IDS) world.begin(id);
     await world.settled(IDS);
@@ -64,7 +64,7 @@ describe("raised revisions", () => {
     await assert.rejects(before, { keptFrom: ABOVE + REVISION_LEAP });
   });
 
-  it("are refused while a node is older, or holds the format", async () => {
+  it("are rejected while a node runs an older release or sets holdFormat", async () => {
     const world = new StoreWorld("held");
     for (const id of IDS) world.begin(id, { formatMax: 4 });
     await world.settled(IDS);

@@ -40,10 +40,10 @@ class ReconnectWorld extends MembershipWorld {
   }
 }
 
-describe("a follower that connects again", () => {
+describe("a follower that reconnects", () => {
   for (const leadsNext of [1, 2]) {
     const who = leadsNext === 1 ? "the leader that it knew" : "another leader";
-    it(`is sent what it lacks by ${who}`, async () => {
+    it(`receives only its missing entries from ${who}`, async () => {
       for (const lackedCount of [0, 5]) {
         const world = await ReconnectWorld.filled(`reconnect-${leadsNext}`);
         await world.lead(1);

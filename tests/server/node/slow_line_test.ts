@@ -36,8 +36,8 @@ function put(key: string, bytes: number): Uint8Array {
   return encodePut(key, new Uint8Array(bytes));
 }
 
-describe("a slow line", () => {
-  it("carries a value of 8 MB while the leader leads, reads and renews its promises", async () => {
+describe("a slow link", () => {
+  it("carries an 8 MB value while the leader keeps its term and serves reads", async () => {
     const world = new SlowLineWorld(1);
     await world.slowed();
     const leader = world.cluster.leader!.running!.raft;
@@ -56,15 +56,15 @@ describe("a slow line", () => {
     }
     await world.settle(written);
     const tookMs = world.world.scheduler.nowMs - startMs;
-    assert.ok(tookMs > 3_000, `the line was slow: ${tookMs} ms`);
+    assert.ok(tookMs > 3_000, `the link was fast: ${tookMs} ms`);
     assert.ok(reads > 10, `${reads} reads`);
     assert.ok(slowestMs < ELECTION_TIMEOUT_MS / 2, `a read took ${slowestMs} ms`);
     assert.equal(leader.status().term, term);
   });
 });
 
-describe("a long line", () => {
-  it("carries as many commands at once as nodes can work on", async () => {
+describe("a high-latency link", () => {
+  it("pipelines several batches of commands", async () => {
     const world = new ClusterWorld(2, {
       nodeCount: 3,
       electionTimeoutMs: 3_000,

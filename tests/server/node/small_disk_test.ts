@@ -35,7 +35,7 @@ async function write(
   client.close();
 }
 
-it("a node on a small disk forgets log in time, where large values are written anew", async () => {
+it("a node on a small disk compacts in time while large values are overwritten", async () => {
   await write(CAPACITY_BYTES, async (store) => {
     await store.keepHistory({ changesMax: 1_000, bytesMax: 4 * MIB });
     for (let i = 0; i < PUTS; i += 1) {
@@ -44,7 +44,7 @@ it("a node on a small disk forgets log in time, where large values are written a
   });
 });
 
-it("a node keeps room for the snapshot that it writes, however fast its log grows", async () => {
+it("a node reserves space for its snapshot, however fast its log grows", async () => {
   const slowSnapshots = (faults: DiskFaults) => {
     const { syncLatency } = faults;
     const slow = { ...syncLatency, minMs: 200, typicalMs: 400, tailMs: 400 };
@@ -70,5 +70,5 @@ it("a node keeps room for the snapshot that it writes, however fast its log grow
     };
     await Promise.all(Array.from({ length: 8 }, (_, from) => putAll(from)));
   }, slowSnapshots);
-  assert.ok(refused > 0, "the log never came near that room");
+  assert.ok(refused > 0, "the log never reached the reserve");
 });

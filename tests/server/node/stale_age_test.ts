@@ -64,12 +64,12 @@ for (const [nodeCount, downCount] of [[3, 0], [2, 0], [4, 0], [5, 1]] as const) 
   });
 }
 
-it("a single voter's state has the age 0", async () => {
+it("a single voter reports an age of 0", async () => {
   const ages = new AgeWorld(1);
   assert.equal((await ages.read(await ages.settled()))?.ageMs, 0);
 });
 
-it("a follower that was paused does not take what waited for it as new", async () => {
+it("a resumed follower does not treat queued messages as fresh", async () => {
   const ages = new AgeWorld(3);
   const leader = await ages.settled();
   const [follower] = ages.others(leader) as [SimulatedNode];
@@ -101,13 +101,13 @@ it("a follower that was paused does not take what waited for it as new", async (
       `${read.ageMs} ms old at ${askedAtMs}, without what was written at ${missing.atMs}`,
     );
   }
-  assert.ok(olderCount > 0, "the follower had caught up at once");
+  assert.ok(olderCount > 0, "the follower caught up too quickly");
   await ages.pass(5 * HEARTBEAT_MS);
   const read = await ages.read(follower);
   assert.ok(read !== null && read.ageMs <= 4 * HEARTBEAT_MS + 30, `${read?.ageMs} ms`);
 });
 
-it("a leader that is cut off makes nobody's state look younger, nor its own", async () => {
+it("a partitioned leader and its follower never underreport their age", async () => {
   const ages = new AgeWorld(5);
   const leader = await ages.settled();
   const [follower] = ages.others(leader) as [SimulatedNode];

@@ -43,7 +43,7 @@ const LOOKS_MAX = 6_000;
 
 const skip = process.platform === "linux" ? false : "needs /proc/self/fd";
 
-it("ten nodes, one after the other, leave nothing behind", { skip }, async () => {
+it("ten start and stop cycles leak nothing", { skip }, async () => {
   using folder = temporaryFolder();
   const waits = countedSignal();
   const nodes: WeakRef<Raft>[] = [];

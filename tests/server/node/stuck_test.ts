@@ -27,7 +27,7 @@ async function allStuck(seed: string): Promise<ReleaseWorld> {
 }
 
 describe("a node that cannot apply an entry", () => {
-  it("says index, kind and sender, and that nobody has got past it", async () => {
+  it("reports the entry's index, kind and sender, and that no node applied it", async () => {
     const world = await allStuck("says");
     const { commitIndex } = world.node(1).raft!.status();
     assert.match(
@@ -44,7 +44,7 @@ describe("a node that cannot apply an entry", () => {
     assert.match(ownAlarm(world, 1), /Whether node 3 has got past that entry is not known/);
   });
 
-  it("tells each listener of each alarm once, one that comes late too", async () => {
+  it("delivers each alarm once to each listener, including late listeners", async () => {
     const world = await ReleaseWorld.founded("listens", () => silentRelease(1));
     const listen = (): string[] => {
       const heard: string[] = [];
@@ -77,7 +77,7 @@ describe("a node that cannot apply an entry", () => {
   });
 
   for (const first of IDS) {
-    it(`votes and stores for node ${first}, which is mended first`, async () => {
+    it(`still votes and stores entries for node ${first}, which is fixed first`, async () => {
       const world = await allStuck(`mend ${first}`);
       await world.deploy(first, silentRelease(2));
       assert.equal(await world.send(1, first), 11);
@@ -85,7 +85,7 @@ describe("a node that cannot apply an entry", () => {
       for (const id of others) {
         assert.match(ownAlarm(world, id), new RegExp(`Node ${first} has got past that entry`));
       }
-      assert.equal(await world.send(1, others[0]), 12, "its client goes where it is served");
+      assert.equal(await world.send(1, others[0]), 12, "the client must fail over");
       for (const id of others) await world.deploy(id, silentRelease(2));
       for (const id of IDS) {
         assert.deepEqual(await world.read(id), { total: 12, upgrades: [], version: 2 });
@@ -94,7 +94,7 @@ describe("a node that cannot apply an entry", () => {
     });
   }
 
-  it("is elected where it has the longest log, and hands over to who can apply", async () => {
+  it("wins with the longest log, then transfers leadership to a healthy node", async () => {
     const world = await allStuck("longest");
     world.kill(3);
     await world.change(change("addLearner", 4));
@@ -104,7 +104,7 @@ describe("a node that cannot apply an entry", () => {
     assert.equal(await world.send(1, 3), 11);
   });
 
-  it("stores a snapshot of the leader, which its next start restores", async () => {
+  it("stores the leader's snapshot and restores it at the next start", async () => {
     const world = await allStuck("snapshot");
     for (const id of [1, 2]) await world.deploy(id, silentRelease(2));
     world.cut(3, [1, 2]);
@@ -120,20 +120,20 @@ describe("a node that cannot apply an entry", () => {
     await world.until(() => world.node(3).raft!.status().snapshotIndex > 0);
     world.kill(2);
     await world.pass(5_000);
-    assert.equal(await world.send(1), 2_011, "it is a part of the quorum");
+    assert.equal(await world.send(1), 2_011, "it must count towards the quorum");
     assert.match(ownAlarm(world, 3), /is stuck/);
     await world.deploy(3, silentRelease(2));
     assert.deepEqual(await world.read(3), { total: 2_011, upgrades: [], version: 2 });
   });
 
-  it("knows that the entry was applied, where a release that throws has reached all", async () => {
+  it("warns that a client may have the result if an earlier release applied it", async () => {
     const world = await ReleaseWorld.founded("forgets", () => silentRelease(2));
     await world.send("double");
     for (const id of [...IDS, ...IDS]) await world.deploy(id, silentRelease(1));
     for (const id of IDS) assert.match(ownAlarm(world, id), /may have been returned to a client/);
   });
 
-  it("is stuck at a raise whose upgrade throws", async () => {
+  it("gets stuck at a version upgrade whose hook throws", async () => {
     const world = await ReleaseWorld.founded("upgrade", () => release(1, 1));
     const upgrade = () => assert.fail("no such field");
     for (const id of IDS) await world.deploy(id, Object.assign(release(1, 2), { upgrade }));
@@ -145,7 +145,7 @@ describe("a node that cannot apply an entry", () => {
     assert.deepEqual(await world.read(2), { total: 0, upgrades: [2], version: 2 });
   });
 
-  it("is not told to rejoin where those who got past the entry are stuck by now", async () => {
+  it("is not advised to rejoin if the nodes that applied the entry are now stuck", async () => {
     const world = await ReleaseWorld.founded("all replay", () => silentRelease(2));
     await world.send("double");
     await world.pass(5_000);
@@ -155,7 +155,7 @@ describe("a node that cannot apply an entry", () => {
     assert.match(ownAlarm(world, 1), /have got past that entry.*in the same way$/);
   });
 
-  it("does not call any code safe where an earlier release may have answered", async () => {
+  it("warns that a fix must give the same result if all nodes restarted at once", async () => {
     const world = await ReleaseWorld.founded("forgotten", () => silentRelease(2));
     await world.send("double");
     for (const id of IDS) world.kill(id);
@@ -166,7 +166,7 @@ describe("a node that cannot apply an entry", () => {
     );
   });
 
-  it("stops where it is the only member", async () => {
+  it("stops if it is the only member", async () => {
     const world = new ReleaseWorld("alone");
     await world.deploy(1, silentRelease(1), { formation: { kind: "bootstrap" } });
     await assert.rejects(world.send("double"));

@@ -29,8 +29,8 @@ async function raised(seed: string): Promise<ReleaseWorld> {
 
 const RAISED = { total: 60, upgrades: [2], version: 2 };
 
-describe("the version of a state machine", () => {
-  it("rises with the last member, and older entries keep their rules at a restart", async () => {
+describe("state machine versioning", () => {
+  it("upgrades once all members are ready, and replays old entries with old rules", async () => {
     const world = await ReleaseWorld.founded("rises", () => silentRelease(1));
     assert.equal(machineAt(world, 1), undefined);
     for (const id of IDS) {
@@ -44,13 +44,13 @@ describe("the version of a state machine", () => {
     assert.deepEqual(machineAt(world, 2), status);
   });
 
-  it("upgrades by each version in turn, where one is left out", async () => {
+  it("runs each upgrade in order if a release skips a version", async () => {
     const world = await ReleaseWorld.founded("skips", () => release(1, 1));
     for (const id of IDS) await world.deploy(id, release(1, 3));
     assert.deepEqual(await world.read(1), { total: 0, upgrades: [2, 3], version: 3 });
   });
 
-  it("refuses its new commands until then, under a newer and under an older leader", async () => {
+  it("rejects new commands before the upgrade, under a new or an old leader", async () => {
     const world = await ReleaseWorld.founded("early", () => silentRelease(1));
     await world.deploy(3, release(1, 2));
     const isEarly = (error: Error) =>
@@ -76,7 +76,7 @@ describe("the version of a state machine", () => {
     ]);
   });
 
-  it("keeps a new command at its node while all are ready, for one may yet go back", async () => {
+  it("holds a new command until the upgrade, because a member may still roll back", async () => {
     const world = await ReleaseWorld.founded("ready", () => release(1, 1));
     for (const id of [1, 3]) await world.deploy(id, release(1, 2));
     await world.lead(1);
@@ -89,7 +89,7 @@ describe("the version of a state machine", () => {
     await assert.rejects(world.result(sent), { name: "RefusedError", applied: "no" });
   });
 
-  it("reports a retry that waits for a version in vain as unknown", async () => {
+  it("reports an unknown outcome if a retry times out waiting for an upgrade", async () => {
     const world = await ReleaseWorld.founded("retry", () => release(1, 1));
     await world.deploy(3, release(1, 2));
     const commandId = new Uint8Array(16).fill(7, 6);
@@ -97,7 +97,7 @@ describe("the version of a state machine", () => {
     await assert.rejects(world.result(sent), { applied: "unknown", commandId });
   });
 
-  it("tells of a new command that its node has stopped, as of any other", async () => {
+  it("fails a waiting command with ShutdownError if its node stops", async () => {
     const world = await ReleaseWorld.founded("stops", () => release(1, 1));
     for (const id of [1, 2]) world.kill(id);
     await world.deploy(3, release(1, 2));
@@ -108,7 +108,7 @@ describe("the version of a state machine", () => {
     await assert.rejects(world.result(sent), { name: "ShutdownError", applied: "no" });
   });
 
-  it("names who is not ready where an older leader refuses what it does not know", async () => {
+  it("names the members that are not ready if an old leader rejects a new command", async () => {
     const older = () => ({ ...silentRelease(1), refusal: () => "Unknown" });
     const world = await ReleaseWorld.founded("unknown", older);
     await assert.rejects(world.send("double"), { message: "Unknown" });
@@ -119,7 +119,7 @@ describe("the version of a state machine", () => {
     });
   });
 
-  it("waits for a learner, and for a member that is gone until it is removed", async () => {
+  it("waits for a learner, and for an unreachable member until it is removed", async () => {
     const world = await ReleaseWorld.founded("away", () => release(1, 1));
     const formation = { kind: "join", endpoints: [addressOf(1)], learner: true } as const;
     await world.deploy(4, release(1, 1), { formation });
@@ -133,7 +133,7 @@ describe("the version of a state machine", () => {
     await world.until(() => machineAt(world, 1)?.version === 2);
   });
 
-  it("waits for an older raft, and for a format that is held", async () => {
+  it("waits while a member runs an older raft or holds the format", async () => {
     const world = new ReleaseWorld("format");
     const formation = { kind: "bootstrap" } as const;
     await world.deploy(1, release(1, 2), { formation, formatMax: 5 });
@@ -144,7 +144,7 @@ describe("the version of a state machine", () => {
     assert.equal(machineAt(world, 1)?.version, 2);
   });
 
-  it("is held back by one node, so that the release can be undone", async () => {
+  it("does not upgrade while one node holds the version, which allows a rollback", async () => {
     const world = await ReleaseWorld.founded("held", () => silentRelease(1));
     for (const id of IDS) await world.deploy(id, release(1, 2), { holdVersion: id === 1 });
     await world.send(50);
@@ -154,7 +154,7 @@ describe("the version of a state machine", () => {
     assert.equal(await world.send(50), 100);
   });
 
-  it("refuses an older program afterwards, also one that joins", async () => {
+  it("rejects an older release after the upgrade, on restart and on join", async () => {
     const world = await raised("older");
     await world.deploy(2, silentRelease(1));
     const { error } = world.node(2).ended!;
@@ -168,7 +168,7 @@ describe("the version of a state machine", () => {
     assert.deepEqual(await world.read(2), RAISED);
   });
 
-  it("sends nothing to a member that went back before it heard of the raise", async () => {
+  it("does not replicate to a member that rolled back before it saw the upgrade", async () => {
     const world = await ReleaseWorld.founded("back", () => release(1, 1));
     for (const id of [3, 2]) await world.deploy(id, release(1, 2));
     await world.lead(2);
@@ -185,7 +185,7 @@ describe("the version of a state machine", () => {
 
   for (const isRestarted of [false, true]) {
     const when = isRestarted ? "that were restarted" : "that run";
-    it(`lets older rules go behind a snapshot, for who joins nodes ${when}`, async () => {
+    it(`lets a release without version 1 join nodes ${when} after a snapshot`, async () => {
       const world = await raised("delete");
       await world.deploy(2, release(2, 2));
       assert.match(
@@ -198,13 +198,13 @@ describe("the version of a state machine", () => {
       for (const id of IDS) await world.result(world.node(id).raft!.triggerSnapshot());
       assert.deepEqual(IDS.map((id) => machineAt(world, id)?.needed), [2, 2, 2]);
       for (const id of isRestarted ? IDS : []) await world.deploy(id, release(2, 2));
-      assert.equal(world.leader!.raft!.status().firstIndex, 1, "the log has all its entries");
+      assert.equal(world.leader!.raft!.status().firstIndex, 1, "the log must be complete");
       await world.deploy(4, release(2, 2));
       assert.deepEqual(await world.read(4), RAISED);
     });
   }
 
-  it("is the newest in a new cluster, whose program may lack the first", async () => {
+  it("starts a new cluster at the newest version, even without version 1", async () => {
     const world = await ReleaseWorld.founded("new", () => release(3, 4));
     assert.equal(await world.send(50), 10);
     await world.deploy(2, release(3, 4));
@@ -215,7 +215,7 @@ describe("the version of a state machine", () => {
     }
   });
 
-  it("needs the version that a cluster began with, whose upgrade has made its state", async () => {
+  it("still requires the version that a new cluster was first upgraded from", async () => {
     const world = await ReleaseWorld.founded("began", () => release(1, 2));
     await world.send(50);
     assert.equal(machineAt(world, 2)?.needed, 1);
@@ -225,7 +225,7 @@ describe("the version of a state machine", () => {
     }
   });
 
-  it("takes no command while a new cluster has a version that the program lacks", async () => {
+  it("rejects commands while a new cluster is held at an unsupported version", async () => {
     const world = new ReleaseWorld("lacks");
     await world.deploy(1, release(2, 2), { formation: { kind: "bootstrap" }, holdFormat: true });
     await assert.rejects(world.send(1), /needs version 2.*--hold-format/);
@@ -233,7 +233,7 @@ describe("the version of a state machine", () => {
     assert.equal(await world.send(1), 1);
   });
 
-  it("stays with each snapshot and entry when a cluster is recovered or restored", async () => {
+  it("keeps the version of each snapshot and entry after a recovery or restore", async () => {
     const world = await ReleaseWorld.founded("recover", () => release(1, 1));
     await world.send(50);
     await world.result(world.node(1).raft!.triggerSnapshot());
@@ -254,7 +254,7 @@ describe("the version of a state machine", () => {
     for (const id of [1, 2]) assert.deepEqual(await world.read(id), RAISED);
   });
 
-  it("is not told to a machine that says none", async () => {
+  it("passes no version to a state machine that declares none", async () => {
     const world = new ReleaseWorld("silent");
     const told: unknown[] = [];
     const note = (...given: unknown[]) => {
@@ -268,7 +268,7 @@ describe("the version of a state machine", () => {
     assert.deepEqual(told, [[["index", "term", "logTimeMs"]], [["logTimeMs"]]]);
   });
 
-  it("is refused where it cannot be meant", () => {
+  it("rejects an invalid version range", () => {
     const wrong = [2, null, [1, 2], { oldest: 0, newest: 1 }, { oldest: 2, newest: 1 }];
     for (const machineVersions of [...wrong, { oldest: 1, newest: 20261226 }]) {
       const machine = { ...silentRelease(1), machineVersions };

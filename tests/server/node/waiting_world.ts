@@ -48,7 +48,7 @@ export class WaitingWorld {
     const until = () => look() || this.errors.length > 0;
     await scheduler.run({ untilMs: scheduler.nowMs + withinMs, until });
     if (this.errors.length > 0) throw this.errors[0];
-    assert.ok(condition(), `What was waited for did not happen: ${condition}\n${this.story}`);
+    assert.ok(condition(), `Timed out waiting for ${condition}\n${this.story}`);
   }
 
   /** Runs the simulation until the promise settles. */

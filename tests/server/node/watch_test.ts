@@ -66,7 +66,7 @@ class WatchWorld extends ClusterWorld {
 }
 
 describe("a watch", () => {
-  it("is told by any node, and in the process of one without a connection", async () => {
+  it("is served by every node, both to remote and to in-process clients", async () => {
     const world = new WatchWorld(1);
     await world.until(() => world.cluster.leader !== null, "a leader");
     const watches: KeyValueWatch[] = [];
@@ -90,7 +90,7 @@ describe("a watch", () => {
     await world.until(() => counts().every((count) => count === 0), "no watch is left");
   });
 
-  it("goes elsewhere when its node is cut off from the leader", async () => {
+  it("fails over if its node is partitioned from the leader", async () => {
     const world = new WatchWorld(2);
     await world.put(1);
     const { follower } = world;
@@ -104,7 +104,7 @@ describe("a watch", () => {
     assert.ok(world.world.scheduler.nowMs - cutOffMs < 4 * ELECTION_TIMEOUT_MS);
   });
 
-  it("goes on where a snapshot replaces the state of its node", async () => {
+  it("continues after its node installs a snapshot", async () => {
     const world = new WatchWorld(3);
     await world.put(1);
     const { follower } = world;
@@ -126,7 +126,7 @@ describe("a watch", () => {
     assert.ok(isServed(), "by the same node");
   });
 
-  it("outlives each of the nodes, one after another", async () => {
+  it("survives the crash of each node in turn", async () => {
     const world = new WatchWorld(4);
     const client = world.clientOf("watcher", world.cluster.nodes);
     const watch = await world.begun(new KeyValueClient(client).watch("key"));

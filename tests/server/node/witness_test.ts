@@ -96,14 +96,14 @@ class WitnessWorld extends ClusterWorld {
 }
 
 describe("two servers and a witness", () => {
-  it("go on without the leader: the other server leads, and the witness stores", async () => {
+  it("elect the other server and activate the witness if the leader fails", async () => {
     const { world, leader, other } = await WitnessWorld.settled();
     world.end(leader);
     assert.ok(world.stores(await world.write()));
     assert.equal(world.cluster.leader, other);
   });
 
-  it("go on within two heartbeats without the other server, which says nothing", async () => {
+  it("resume writes within two heartbeats if the follower is paused", async () => {
     const { world, leader, other } = await WitnessWorld.settled();
     await world.write(30);
     other.machine.runtime!.process.pause();
@@ -115,7 +115,7 @@ describe("two servers and a witness", () => {
     assert.equal(world.cluster.leader, leader);
   });
 
-  it("go on as before without the witness", async () => {
+  it("keep the leader and the term if the witness fails", async () => {
     const { world, leader } = await WitnessWorld.settled();
     const { term } = statusOf(leader);
     world.end(world.witness);
@@ -125,7 +125,7 @@ describe("two servers and a witness", () => {
     assert.deepEqual([world.cluster.leader, statusOf(leader).term], [leader, term]);
   });
 
-  it("give a server that comes back the rest from a witness that has started anew", async () => {
+  it("catch up a returning server from a restarted witness", async () => {
     const { world, leader, other } = await WitnessWorld.settled();
     world.end(other);
     const index = await world.write(30);
@@ -141,7 +141,7 @@ describe("two servers and a witness", () => {
     assert.ok(statusOf(other).logTimeMs >= logTimeMs);
   });
 
-  it("go on at the leader without the line between them; the other has stale reads", async () => {
+  it("keep the leader if the servers are partitioned; the follower serves stale reads", async () => {
     const { world, leader, other } = await WitnessWorld.settled();
     const line = { from: [leader.machine.name], to: [other.machine.name], bothWays: true };
     world.world.network.cut(line);
@@ -155,7 +155,7 @@ describe("two servers and a witness", () => {
     assert.ok(await world.settle(fresh) instanceof Error);
   });
 
-  it("write nothing without two of the three, and go on when one is back", async () => {
+  it("reject writes while two nodes are down, and resume when one returns", async () => {
     const { world, leader, other } = await WitnessWorld.settled();
     world.end(other);
     const index = await world.write();
@@ -167,7 +167,7 @@ describe("two servers and a witness", () => {
 });
 
 describe("a witness", () => {
-  it("writes only its probe file at rest, while servers write, compact and are read", async () => {
+  it("writes only its probe file while idle, even if the servers are busy", async () => {
     const { world, leader } = await WitnessWorld.settled();
     await world.pass(ELECTION_TIMEOUT_MS);
     const calls: string[] = [];
@@ -188,7 +188,7 @@ describe("a witness", () => {
     assert.deepEqual(calls, []);
   });
 
-  it("starts anew on its base alone, and stands in", async () => {
+  it("restarts with only its base, and becomes active if the leader fails", async () => {
     const { world, leader } = await WitnessWorld.settled();
     await world.pass(ELECTION_TIMEOUT_MS);
     const { base } = world.witness.watch;
@@ -201,7 +201,7 @@ describe("a witness", () => {
   });
 
   for (const [what, options] of [["room", { witnessStoreBytes: 20_000 }], ["disk", {}]] as const) {
-    it(`whose ${what} is used up leaves one voter, and both votes come back`, async () => {
+    it(`leaves one voter if its ${what} is full, until the other server returns`, async () => {
       const { world, leader, other } = await WitnessWorld.settled(options);
       const { disk } = world.witness.machine;
       if (what === "disk") disk.faults.capacityBytes = disk.usedBytes + 300_000;
@@ -218,7 +218,7 @@ describe("a witness", () => {
     });
   }
 
-  it("takes half of what is free as its room, and tells of a disk that fills at rest", async () => {
+  it("uses half of the free space as capacity, and reports a full disk while idle", async () => {
     const { world } = await WitnessWorld.settled();
     const { disk } = world.witness.machine;
     const withFree = async (bytes: number) => {
@@ -291,7 +291,7 @@ describe("a witness", () => {
     assert.equal(writeCount, 0);
   });
 
-  it("takes no snapshot, and a server no base", async () => {
+  it("rejects a full snapshot, and a server rejects a witness snapshot", async () => {
     const world = new WaitingWorld("kinds");
     const runtime = world.world.addMachine("node").boot();
     await world.result(runtime.files.makeDirectory("/data"));
@@ -348,8 +348,8 @@ const votes = (world: ReleaseWorld): Promise<void> =>
     })
   );
 
-describe("a witness among releases", () => {
-  it("is not waited for by a raise of the version, and stands in after it", async () => {
+describe("a witness during upgrades", () => {
+  it("does not delay a version upgrade, and can become active after it", async () => {
     const world = await joining("raise");
     await votes(world);
     await world.send(50);
@@ -374,7 +374,7 @@ describe("a witness among releases", () => {
     assert.equal(await world.send(50), 110);
   });
 
-  it("waits until the servers read its format, and says for whom", async () => {
+  it("waits to join until all servers support its format, and logs which do not", async () => {
     const world = await joining("waits", { formatMax: WITNESS_FORMAT - 1 });
     await world.until(() =>
       /until the cluster is upgraded to format 7; node 2: /.test(world.node(3).text)
@@ -383,7 +383,7 @@ describe("a witness among releases", () => {
     await votes(world);
   });
 
-  it("is not taken for one that may have got past an entry, or may serve", async () => {
+  it("does not count as a node that may have applied a stuck entry or serve reads", async () => {
     const world = await joining("stuck");
     await votes(world);
     await assert.rejects(world.send("double"));
@@ -396,9 +396,9 @@ describe("a witness among releases", () => {
   });
 });
 
-describe("a node that was added as the other kind", () => {
+describe("a node that starts as the wrong kind (server or witness)", () => {
   for (const [action, witness] of [["addWitness", false], ["add", true]] as const) {
-    it(`by ${action} is told how to start as what it is`, async () => {
+    it(`exits with instructions if it was added by ${action}`, async () => {
       const world = await MembershipWorld.grown("kind", 2);
       await world.pass(ELECTION_TIMEOUT_MS);
       await world.change({ action, id: 3, address: addressOf(3), instanceId: "" });

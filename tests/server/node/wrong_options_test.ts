@@ -93,7 +93,7 @@ async function refuseNull(target: Anything, methods: readonly string[]): Promise
 }
 
 describe("wrong options", () => {
-  it("of a node are named, with what is wanted", async () => {
+  it("of a node are reported with the expected value", async () => {
     assert.match(
       await told(() => Raft.start(undefined as Anything)),
       /the options undefined: expected/,
@@ -103,7 +103,7 @@ describe("wrong options", () => {
     }
   });
 
-  it("inside of tls, formation and listen are warned of", async () => {
+  it("inside tls, formation and listen cause a warning", async () => {
     const peers = [{ id: 1, address: "a:1", voter: false }];
     const cases: readonly (readonly [Anything, RegExp])[] = [
       [{ listen: { ...good.listen, hots: "a" } }, /"hots" of listen .* did you mean host/],
@@ -122,7 +122,7 @@ describe("wrong options", () => {
     assert.match(`${warnings}`, /"cafile" of tls .* did you mean caFile/);
   });
 
-  it("that are no object are passed over where they always were", async () => {
+  it("that are not objects are ignored where compatibility requires it", async () => {
     const raft: Anything = await Raft.start({ ...good, dataPath: join(parent, "3") } as Anything);
     const warnings = await warningsOf(async () => {
       try {
@@ -140,7 +140,7 @@ describe("wrong options", () => {
     assert.match(warnings[0]!, /options of keepLease are ignored because they are not an object/);
   });
 
-  it("of a running node say who is in the way", async () => {
+  it("are explained if they conflict with a running node or are passed to one", async () => {
     const raft = await Raft.start(good as Anything);
     try {
       assert.match(
@@ -176,7 +176,7 @@ describe("wrong options", () => {
     }
   });
 
-  it("of a client are named before anything is sent", async () => {
+  it("of a client are rejected before anything is sent", async () => {
     const client = new RaftClient({ endpoints: ["127.0.0.1:1"], timeoutMs: 1 });
     const calls: readonly (readonly [() => unknown, RegExp])[] = [
       [() => new RaftClient(undefined as Anything), /the options undefined: expected an object/],

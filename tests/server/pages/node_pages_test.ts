@@ -28,14 +28,14 @@ async function healthOf(readings: NodeReadings | null): Promise<[number, string,
 }
 
 describe("NodePages", () => {
-  it("answers 200 while the node serves, and says what is wrong all the same", async () => {
+  it("returns 200 from /health while the node serves, and lists any problems", async () => {
     assert.deepEqual(await healthOf(nodeReadings()), [200, "healthy", []]);
     const notes = ["no room for more of the log"];
     const full = nodeReadings({ status: { notes }, raft: raftReadings({ isFull: true }) });
     assert.deepEqual(await healthOf(full), [200, "degraded", [`node 1: ${notes[0]}`]]);
   });
 
-  it("answers 503 while it serves nobody", async () => {
+  it("returns 503 from /health while the node cannot serve clients", async () => {
     const alarms = [{ nodeId: 1, index: 7, message: "the state of node 1 differs" }];
     const deviates = nodeReadings({ status: { alarms }, raft: raftReadings({ deviates: true }) });
     assert.deepEqual(await healthOf(deviates), [503, "degraded", ["the state of node 1 differs"]]);
@@ -53,7 +53,7 @@ describe("NodePages", () => {
 
   const witness = { ...UNKNOWN_WITNESS, id: 3 };
 
-  it("has no clients sent to a witness, which is healthy and ready all the same", async () => {
+  it("returns 503 from /health on a healthy witness, but 200 from /readyz", async () => {
     const members = [1, 2, 3].map((id) => memberOf(id));
     const readings = nodeReadings({ status: { nodeId: 3, role: "follower", members, witness } });
     const reasons = ["this node is a witness and does not serve clients"];
@@ -61,7 +61,7 @@ describe("NodePages", () => {
     assert.equal((await pagesOf(readings).respond("/readyz")).status, 200);
   });
 
-  it("says at a server what it means that the witness is gone", async () => {
+  it("explains the impact of an unreachable witness on a server", async () => {
     const unreachable = "witness 3 at 127.0.0.1:7258 is unreachable";
     const reasons = [
       "the witness is unreachable: if a server fails, writes become unavailable",
@@ -75,7 +75,7 @@ describe("NodePages", () => {
     assert.deepEqual(ofFive[2], ["the witness is unreachable", unreachable]);
   });
 
-  it("tells no lag of a witness at rest, and at a follower not that it rests", async () => {
+  it("reports no lag for an idle witness, and its state as unknown on a follower", async () => {
     const members = [1, 2, 3].map((id) => memberOf(id, { matchIndex: 90 }));
     const told = async (role: "leader" | "follower"): Promise<unknown[]> => {
       const pages = pagesOf(nodeReadings({ status: { role, members, witness } }));
@@ -98,26 +98,26 @@ describe("NodePages", () => {
     assert.deepEqual(await probe(new NodePages(stopped)), [503, 503]);
   });
 
-  it("says that the node starts, until it is there", async () => {
+  it("returns 503 while the node is starting", async () => {
     assert.deepEqual((await healthOf(null)).slice(0, 2), [503, "unknown"]);
     for (const path of ["/metrics", "/status"]) {
       assert.equal((await pagesOf(null).respond(path)).status, 503, path);
     }
   });
 
-  it("knows no other page, and names those it has", async () => {
+  it("returns 404 with a list of pages for an unknown path", async () => {
     const { status, body } = await pagesOf(nodeReadings()).respond("/secret");
     assert.equal(status, 404);
     assert.match(body, /\/metrics.*\/health.*\/status/);
   });
 
-  it("has metrics of the moment", async () => {
+  it("serves the current metrics", async () => {
     const { status, contentType, body } = await pagesOf(nodeReadings()).respond("/metrics");
     assert.deepEqual([status, contentType], [200, "text/plain; version=0.0.4; charset=utf-8"]);
     assert.equal(sampleOf(body, "raft_term"), 3);
   });
 
-  it("has a status with what a node knows of the others", async () => {
+  it("includes the node's view of the other members in /status", async () => {
     const { members, leader } = JSON.parse(
       (await pagesOf(readingsWithOneDown()).respond("/status")).body,
     );

@@ -91,7 +91,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     return talk(server.port, `${head}\r\nHost: a\r\nConnection: close\r\n\r\n`, secure).ended;
   }
 
-  it("answers a GET of a path, with its query apart", async () => {
+  it("serves a GET, and passes the path and the query separately", async () => {
     const answer = await ask("GET /health?verbose=1 HTTP/1.1");
     assert.match(answer, /^HTTP\/1\.1 200 OK\r\n/);
     assert.match(answer, /content-type: text\/plain\r\n/i);
@@ -100,7 +100,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.deepEqual(paths, ["/health"]);
   });
 
-  it("waits for no answer when it closes", async () => {
+  it("closes without waiting for pending responses", async () => {
     const isAsked = new Promise<void>((resolve) => asked = resolve);
     const answer = ask("GET /held HTTP/1.1");
     await isAsked;
@@ -108,7 +108,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.equal(await answer, "");
   });
 
-  it("answers a HEAD with the head of the page alone", async () => {
+  it("responds to HEAD with headers only", async () => {
     const answer = await ask("HEAD /health HTTP/1.1");
     assert.match(answer, /^HTTP\/1\.1 200 OK\r\n/);
     assert.match(answer, /content-length: 15\r\n/i);
@@ -116,7 +116,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.deepEqual(paths, ["/health"]);
   });
 
-  it("answers nothing but GET and HEAD", async () => {
+  it("rejects methods other than GET and HEAD", async () => {
     for (const method of ["POST", "PUT", "DELETE", "OPTIONS"]) {
       const answer = await ask(`${method} /health HTTP/1.1`);
       assert.match(answer, /^HTTP\/1\.1 405 /, method);
@@ -125,14 +125,14 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.deepEqual(paths, []);
   });
 
-  it("keeps the connection for a page that is asked for often", async () => {
+  it("keeps the connection open after a frequently polled page", async () => {
     const { socket, ended } = talk(server.port, "GET /often HTTP/1.1\r\nHost: a\r\n\r\n", secure);
     await new Promise((resolve) => socket.once("data", resolve));
     socket.write("GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     assert.match(await ended, /page \/often [^]*page \/health /);
   });
 
-  it("makes room for whoever comes, of those who have their answers", {
+  it("evicts an idle keep-alive connection at the connection limit", {
     skip: secure !== null && "the same without TLS",
   }, async () => {
     const held = [];
@@ -145,7 +145,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.match(await held[0]!.ended, /page \/often /);
   });
 
-  it("makes room of those who say nothing, too", async () => {
+  it("evicts a connection that has sent nothing at the connection limit", async () => {
     const silent = [];
     for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
       const one = talk(server.port, "", null);
@@ -156,7 +156,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.equal(await silent[0]!.ended, "");
   });
 
-  it("says what went wrong where a page fails, and goes on", async () => {
+  it("returns 500 with the error if a page fails, and keeps serving", async () => {
     assert.match(
       await ask("GET /broken HTTP/1.1"),
       /^HTTP\/1\.1 500 [^]*Cannot handle the request: it broke\n$/,
@@ -164,7 +164,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.match(await ask("GET / HTTP/1.1"), /^HTTP\/1\.1 200 /);
   });
 
-  it("refuses what is too long or no HTTP, and closes", async () => {
+  it("rejects an oversized or malformed request and closes the connection", async () => {
     const long = "x".repeat(2 * HTTP_REQUEST_BYTES_MAX);
     const { ended } = talk(server.port, `GET / HTTP/1.1\r\nX: ${long}`, secure);
     assert.match(await ended, /^HTTP\/1\.1 431 /);
@@ -173,7 +173,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     assert.deepEqual(paths, []);
   });
 
-  it("takes so many connections and no more, and lets go of all when it closes", async () => {
+  it("drops new connections if all slots are busy, and releases all on close", async () => {
     const held: Promise<string>[] = [];
     for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
       // Wait for the request to arrive, because the server may evict a connection without one.
@@ -181,7 +181,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
       held.push(ask("GET /held HTTP/1.1"));
       await isAsked;
     }
-    assert.equal(await ask("GET / HTTP/1.1"), "", "one too many");
+    assert.equal(await ask("GET / HTTP/1.1"), "", "over the limit");
     await server.close();
     for (const answer of held) assert.equal(await answer, "");
     server = await servePages({ host: HOST, port: server.port }, {
@@ -190,7 +190,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     });
   });
 
-  it("rejects where the port is taken, with the address", async () => {
+  it("fails with the address in the error if the port is in use", async () => {
     const answer = () => Promise.reject(new Error("nobody asks"));
     const taken = { host: HOST, port: server.port };
     const error = await rejectionOf(servePages(taken, { ...runtime, answer }), NetworkError);
@@ -225,7 +225,7 @@ describe("servePages with TLS", () => {
     return (await talk(server.port, asked, own).ended).split("\r\n\r\n")[1]!;
   }
 
-  it("tells who asks, and why a certificate is not believed", async () => {
+  it("passes on the client's name, or the reason why its certificate is not trusted", async () => {
     assert.equal(await holderOf(await authority.issue({ name: "alice" })), "alice");
     assert.equal(await holderOf(null), "the client presented no certificate");
     const expired = await authority.issue({ name: "bob", toDays: -0.5 });
@@ -234,7 +234,7 @@ describe("servePages with TLS", () => {
     assert.match(await holderOf(stranger), /^the certificate of "eve" /);
   });
 
-  it("shows each connection the latest certificate", async () => {
+  it("presents the latest certificate to each new connection", async () => {
     const nameShown = async (): Promise<unknown> => {
       const { socket, ended } = talk(server.port, asked, {});
       await new Promise((resolve) => socket.once("secureConnect", resolve));
@@ -247,7 +247,7 @@ describe("servePages with TLS", () => {
     assert.equal(await nameShown(), "node-7");
   });
 
-  it("says in words that it wants TLS", async () => {
+  it("responds to plain HTTP with a message that TLS is required", async () => {
     const answer = await talk(server.port, asked, null).ended;
     assert.match(answer, /^HTTP\/1\.1 400 [^]*requires TLS: use https:/);
   });
@@ -278,7 +278,7 @@ describe("a connection of servePages", () => {
     return { stream, clock, waiting, send, answer };
   }
 
-  it("ends where it asks nothing in time", async () => {
+  it("is closed if no complete request arrives in time", async () => {
     const { stream, clock, send } = await connect();
     await clock.pass(HTTP_REQUEST_MS_MAX - 1);
     send("GET / HTTP/1.1\r\n");
@@ -287,7 +287,7 @@ describe("a connection of servePages", () => {
     assert.equal(stream.isClosed, true);
   });
 
-  it("stays while its page is made, and ends where it does not ask again in time", async () => {
+  it("stays open during a slow response, and is closed after the idle timeout", async () => {
     const { stream, clock, send, answer } = await connect();
     send(GET);
     await clock.pass(10 * HTTP_REQUEST_MS_MAX);
@@ -298,7 +298,7 @@ describe("a connection of servePages", () => {
     assert.equal(stream.isClosed, true);
   });
 
-  it("has one page made at a time, however many it asks for", async () => {
+  it("has its pipelined requests handled one at a time", async () => {
     const { stream, clock, waiting, send, answer } = await connect();
     send(GET.repeat(1_000));
     assert.equal(waiting.length, 1);
@@ -307,7 +307,7 @@ describe("a connection of servePages", () => {
     assert.deepEqual([waiting.length, stream.isClosed], [1, false]);
   });
 
-  it("stays while it reads slowly, and ends where it has stopped", async () => {
+  it("stays open while the client reads slowly, and is closed if it stops reading", async () => {
     const { stream, clock, send, answer } = await connect();
     send(GET.replace("Host", "Connection: close\r\nHost"));
     stream.writeBufferedBytes = 1_000;
@@ -320,7 +320,7 @@ describe("a connection of servePages", () => {
     assert.equal(stream.isClosed, true);
   });
 
-  it("ends with the answer to a request that has a body", async () => {
+  it("is closed after the response to a request with a body", async () => {
     const { stream, send, answer } = await connect();
     send(GET.replace("Host", "Content-Length: 100\r\nHost"));
     assert.match(await answer(), /GMT\r\nconnection: close\r\n\r\npage$/);

@@ -60,20 +60,20 @@ const backups: BackupFacts = {
 };
 
 describe("decideStartup with discovery", () => {
-  it("joins the cluster at a configured address, whatever it has committed to", () => {
+  it("joins the cluster at a configured address, regardless of earlier commitments", () => {
     const probes = [...two, probe(9, UNREACHABLE), member(4, "ab")];
     for (const own of [{}, written, { knownClusterId: "cd" }]) {
       assert.deepEqual(decide(probes, { own }), { action: "join", clusterId: "ab" });
     }
   });
 
-  it("neither joins nor duplicates a cluster that only dials it", () => {
+  it("neither joins nor duplicates a cluster seen only on inbound connections", () => {
     const dialer = inbound(member(4, "ab"));
     assert.equal(codeOf([...two, dialer]), "foreign_cluster");
     assert.deepEqual(decide([dialer, member(5, "cd")]), { action: "join", clusterId: "cd" });
   });
 
-  it("joins a cluster that dials it if it remembers it, or the destination records it", () => {
+  it("joins an inbound cluster if the node or the backup destination knows its id", () => {
     const dialer = inbound(member(4, "ab"));
     assert.equal(codeOf([dialer], { own: { knownClusterId: "ab" } }), "join");
     assert.equal(codeOf([dialer], { backups }), "join");
@@ -92,7 +92,7 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf(two, { own: { knownClusterId: "cd" }, backups }), "cluster_lost");
   });
 
-  it("creates nothing until it knows what is at every address", () => {
+  it("creates no cluster until every probe is conclusive", () => {
     const withFourth = (result: Probe["result"]) => codeOf([...two, probe(4, result)]);
     assert.equal(withFourth(UNREACHABLE), "unreachable");
     assert.equal(withFourth({ kind: "untrusted", detail: "" }), "untrusted");
@@ -106,7 +106,7 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf(two, { discoveryFailure: "timed out" }), "discovery_failed");
   });
 
-  it("creates nothing as a learner or witness, and neither waits for one nor counts it", () => {
+  it("creates no cluster as a learner or witness, and ignores such peers", () => {
     assert.equal(codeOf(two, { expect: null }), "no_member");
     const learner = probe(4, { kind: "joining", nodeId: 0 });
     assert.equal(codeOf([...two, learner]), "propose");
@@ -129,18 +129,18 @@ describe("decideStartup with discovery", () => {
     assert.equal(codeOf([peer(1)], { expect: 1 }), "others_create");
   });
 
-  it("counts nodes that only dial it if its own addresses are too few", () => {
+  it("counts inbound-only nodes only if too few nodes are configured", () => {
     const membersWith = (probes: Probe[]) => Reflect.get(decide(probes), "members");
     assert.deepEqual(membersWith([inbound(peer(1)), peer(3), peer(4)]), membersOf(2, 3, 4));
     assert.deepEqual(membersWith(two.map(inbound)), founders);
   });
 
-  it("yields to a node that dials it and proposes other members", () => {
+  it("yields to an inbound node that proposes other members", () => {
     const rival = inbound(peer(4, { founders: membersOf(4, 5, 6) }));
     assert.equal(codeOf([...two, rival]), "others_create");
   });
 
-  it("adopts a committed list that can be completed, and none of another length", () => {
+  it("adopts a committed member list that can be completed, unless its size differs", () => {
     const open = { founders: membersOf(2, 3, 4), isWritten: true };
     const expected = { action: "propose", members: open.founders, lacking: [], restores: false };
     assert.deepEqual(decide([peer(1), peer(3, open), peer(4, open)]), expected);

@@ -11,16 +11,16 @@ function kindOf(status: object | null): string {
 }
 
 describe("classifyReply", () => {
-  it("takes a server with a configuration, or one without a status, for a member", () => {
+  it("classifies a server with a configuration, or without a status, as a member", () => {
     assert.equal(kindOf({ configurationIndex: 5, leaderId: 0 }), "member");
     assert.equal(kindOf(null), "member");
   });
 
-  it("does not take a witness for a member with data, even if it still names a leader", () => {
+  it("classifies a witness as stateless, even if it still reports a leader", () => {
     assert.equal(kindOf({ configurationIndex: 5, leaderId: 1, witness: { id: 3 } }), "stateless");
   });
 
-  it("does not take a directory that never took part for a cluster", () => {
+  it("does not classify a node without a configuration as a member", () => {
     assert.equal(kindOf({ configurationIndex: 0, role: "follower" }), "forming");
     assert.equal(kindOf({ configurationIndex: 0, role: "learner" }), "stateless");
   });

@@ -43,7 +43,7 @@ describe("the startup model", () => {
             const { forks, startsEmpty, converges } = explore(scenario);
             const name = JSON.stringify(scenario);
             assert.ok(!forks || mayFork(scenario), `a fork: ${name}`);
-            assert.ok(!startsEmpty || !scenario.hasBackup, `empty beside a backup: ${name}`);
+            assert.ok(!startsEmpty || !scenario.hasBackup, `empty despite backup: ${name}`);
             assert.ok(converges, `no path to one cluster: ${name}`);
           }
         });

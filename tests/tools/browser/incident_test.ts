@@ -30,7 +30,7 @@ function shows(page: Page, state: string): Promise<void> {
 }
 
 describeInBrowser("the page of an incident", (test) => {
-  test("opens at the fault, steps to the next leader, and links there", async (browser) => {
+  test("opens at the fault, steps to the election, and links to it", async (browser) => {
     const { page, close } = await open(browser, killed);
     await page.locator(".summary", { hasText: "node 1, the leader, ended without a" }).waitFor();
     await shows(page, "There is no leader. Node 1: down.");
@@ -68,7 +68,7 @@ describeInBrowser("the page of an incident", (test) => {
     }
   });
 
-  test("plays across a gap of hours to its end, and back", async (browser) => {
+  test("plays forwards and backwards across a gap of hours", async (browser) => {
     const durationMs = 1e7;
     const recorded = [...killed.recorded, [durationMs - 100, durationMs] as const];
     const options = { isMoving: true, fragment: `t=${killed.durationMs - 50}` };
@@ -83,7 +83,7 @@ describeInBrowser("the page of an incident", (test) => {
     await close();
   });
 
-  test("shows a name as it is, whatever it holds", async (browser) => {
+  test("escapes special characters in node names", async (browser) => {
     const name = "</script><b>$&é<!--";
     const nodes = killed.nodes.map((node) => ({ ...node, name }));
     const { page, close } = await open(browser, { ...killed, nodes });
@@ -93,7 +93,7 @@ describeInBrowser("the page of an incident", (test) => {
 });
 
 describe("Axis", () => {
-  it("makes long gaps short, and leads back to the time of each place", () => {
+  it("compresses long gaps, and maps positions back to times", () => {
     const axis = new Axis([[0, 1_000], [1_500, 3_000], [1e7, 1e7 + 1_000]]);
     assert.deepEqual([axis.length, axis.gaps], [6_000, [[3_000, 1e7]]]);
     const times = [0, 1_200, 3_000, 1e7, 1e7 + 500];

@@ -40,7 +40,7 @@ describe("lessons", () => {
     passUntil(session, () => session.isSolved);
   });
 
-  it("minority is solved by a command that two dead nodes do not have", () => {
+  it("minority is solved by committing a command while two nodes are down", () => {
     const session = open("minority");
     for (const node of [2, 3]) session.act({ type: "kill", node });
     session.act({ type: "propose", node: 1, text: "x" });
@@ -48,7 +48,7 @@ describe("lessons", () => {
     passUntil(session, () => session.isSolved);
   });
 
-  it("minority counts nodes that are cut off, and a new leader", () => {
+  it("minority is also solved with a partition and a new leader", () => {
     const session = open("minority");
     session.act({ type: "split", nodes: [1, 2] });
     passUntil(session, leads(session, (id) => id > 2));
@@ -67,14 +67,14 @@ describe("lessons", () => {
     assert.deepEqual(session.facts.committed, ["blue", "c"]);
   });
 
-  it("heal is not solved before anybody sends a command", () => {
+  it("heal is not solved without a new command", () => {
     const session = open("heal");
     session.act({ type: "heal" });
     session.advance(5_000);
     assert.deepEqual([session.facts.committed, session.isSolved], [["blue", "red"], false]);
   });
 
-  it("old-term is solved when node 5 replaces the entry, also a little late", () => {
+  it("old-term is solved when node 5 overwrites the entry, even after a delay", () => {
     for (const hesitationMs of [0, 30, 1_000]) {
       const session = open("old-term");
       assert.deepEqual(session.facts.committed, []);
@@ -88,7 +88,7 @@ describe("lessons", () => {
     }
   });
 
-  it("old-term has the entry committed once one of the new term follows it", () => {
+  it("old-term commits the old entry once an entry of the new term follows it", () => {
     const session = open("old-term");
     session.advance(3_000);
     assert.deepEqual(session.facts.committed, ["blue"]);
@@ -108,7 +108,7 @@ describe("lessons", () => {
 });
 
 describe("LearnSession", () => {
-  it("has the marks of what follows the moment that somebody shared", () => {
+  it("keeps the actions that come after a shared moment", () => {
     const session = open("minority");
     session.advance(1_000);
     session.act({ type: "kill", node: 1 });
@@ -119,7 +119,7 @@ describe("LearnSession", () => {
     assert.equal(shared.actions.length, 1);
   });
 
-  it("shows messages that have left, however many wait their turn", () => {
+  it("shows only messages in flight, not queued ones", () => {
     const session = open("minority");
     for (let sent = 0; sent < 100; sent++) perform(sendAction, session);
     session.advance(500);
@@ -127,14 +127,14 @@ describe("LearnSession", () => {
     assert(length > 0 && length < 30, `${length} messages`);
   });
 
-  it("stays with the node that something was done to", () => {
+  it("keeps the target of the last action selected", () => {
     const session = open("minority");
     session.act({ type: "kill", node: session.node });
     passUntil(session, leads(session, (id) => id > 1));
     assert.equal(session.node, 1);
   });
 
-  it("keeps a command that the asked node does not take", () => {
+  it("keeps the draft command if the selected node rejects it", () => {
     const session = open("minority");
     session.selected = 2;
     session.draft = "blue";
@@ -146,7 +146,7 @@ describe("LearnSession", () => {
     assert.match(session.facts.events.at(-1)!.text, /Node 1 appends "blue"/);
   });
 
-  it("passes fractions of a millisecond, and sends no empty command", () => {
+  it("accumulates fractions of a millisecond, and sends no empty command", () => {
     const session = open("minority");
     const { nowMs } = session.facts;
     for (let frame = 0; frame < 100; frame++) session.advance(0.25);

@@ -51,7 +51,7 @@ function keyboard(page: Page): Hand {
   async function tabTo(target: Locator, key = "Tab"): Promise<void> {
     const focused = target.and(page.locator(":focus"));
     for (let presses = 0; await focused.count() === 0; presses++) {
-      assert(presses < 50, `No way by the keyboard to ${target}`);
+      assert(presses < 50, `Cannot tab to ${target}`);
       await page.keyboard.press(key);
     }
   }
@@ -105,7 +105,7 @@ const solutions: Readonly<Record<string, (hand: Hand, page: Page) => Promise<voi
 
 async function waitUntil(hand: Hand, isSo: () => Promise<boolean>): Promise<void> {
   for (let waits = 0; !await isSo(); waits++) {
-    assert(waits < 10, "This takes too long");
+    assert(waits < 10, "Timed out");
     await hand.waits();
   }
 }
@@ -129,7 +129,7 @@ async function pasted(page: Page): Promise<string> {
 }
 
 describe("isOnThisMachine", () => {
-  it("knows files and every name of loopback from what others reach", () => {
+  it("distinguishes files and loopback hosts from remote hosts", () => {
     const own = ["127.0.0.1:9238", "127.1", "localhost", "a.localhost", "[::1]", "0.0.0.0"];
     const others = ["10.0.0.1:9238", "localhost.example.org", "127.0.0.1.example.org", "[fd00::1]"];
     const hosts = [...own, "[::ffff:127.0.1.1]", ...others];
@@ -152,7 +152,7 @@ describeInBrowser("learn", (test) => {
     });
   }
 
-  test("a key that is held sends one command, and logs are scrolled by keys", async (browser) => {
+  test("sends one command for a held key, and scrolls logs by keyboard", async (browser) => {
     const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
     await page.keyboard.down("c");
     await page.keyboard.down("c");
@@ -169,7 +169,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("keeps the ring in place where more is said above it", async (browser) => {
+  test("keeps the ring in place when the text above it grows", async (browser) => {
     const viewport = { width: 360, height: 640 };
     const { page, close } = await openPage(browser, "learn", { fragment: "minority", viewport });
     const ring = page.getByRole("group", { name: "Nodes" });
@@ -180,7 +180,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("is open to all", async (browser) => {
+  test("passes the accessibility checks", async (browser) => {
     const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
     await solutions["minority"]!(mouse(page), page);
     for (const summary of await page.locator("summary").all()) await summary.click();
@@ -188,7 +188,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("shares a moment from any folder of a plain web server", async (browser) => {
+  test("shares a link from any path on a static web server", async (browser) => {
     const address = "http://raft.test/a%20b/c/raft.html?d=e";
     const contentType = "text/html; charset=iso-8859-1";
     const options = { address, contentType, fragment: "minority" };
@@ -210,7 +210,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("says of a link to loopback that it is none for others", async (browser) => {
+  test("warns that a loopback link works only on this machine", async (browser) => {
     const address = "http://127.0.0.1:29901/learn";
     const { page, close } = await openPage(browser, "learn", { address });
     await page.getByRole("button", { name: "Copy link" }).click();
@@ -222,7 +222,7 @@ describeInBrowser("learn", (test) => {
     await close();
   });
 
-  test("a file without a server plays, and shares a moment by its address", async (browser) => {
+  test("plays from a local file, and shares a moment by URL", async (browser) => {
     const folder = await mkdtemp(join(tmpdir(), "learn-"));
     const path = join(folder, "learn.html");
     await writeFile(path, await textOfPage("learn"));

@@ -6,7 +6,7 @@ import { missingTexts } from "../../../src/tools/browser/live/missing_logs.ts";
 import { commandsIn, situationOf } from "../../../src/tools/browser/live/situation.ts";
 import { PaperCluster } from "./kit/live_views.ts";
 
-describe("the state in one sentence", () => {
+describe("the status headline", () => {
   const stories: Record<string, [string, (cluster: PaperCluster) => void]> = {
     "of a healthy cluster": ["Healthy: node 2 is the leader", () => {}],
     "where a member is silent": [
@@ -57,7 +57,7 @@ describe("the state in one sentence", () => {
     });
   }
 
-  it("says how to start the nodes that a new cluster waits for", () => {
+  it("shows the start commands of the nodes that a new cluster is waiting for", () => {
     const cluster = new PaperCluster();
     cluster.silence([2, 3]);
     const { members } = cluster.view();
@@ -85,7 +85,7 @@ describe("the state in one sentence", () => {
     "a lost majority": [["restart 1", "restart 2"], (cluster) => cluster.silence([1, 2])],
   };
   for (const [fault, [wanted, happens]] of Object.entries(faults)) {
-    it(`answers ${fault} in a demo with the words of its prompt`, () => {
+    it(`suggests commands of the demo prompt for ${fault}`, () => {
       const cluster = new PaperCluster();
       happens(cluster);
       cluster.also = { servedBy: null };
@@ -96,7 +96,7 @@ describe("the state in one sentence", () => {
     });
   }
 
-  it("does not offer to replace a silent member that another one reaches", () => {
+  it("does not suggest replacing a member that another member can reach", () => {
     const cluster = new PaperCluster();
     const { members: before } = cluster.view();
     cluster.silence([3]);
@@ -110,7 +110,7 @@ describe("the state in one sentence", () => {
     assert.doesNotMatch(remedies([before[0]!, ...members.slice(1)]), /member replace/);
   });
 
-  it("says of each log that is not shown why", () => {
+  it("explains why each missing log is not shown", () => {
     const cluster = new PaperCluster({ members: 5 });
     cluster.silence([5]);
     const { members } = cluster.view();
@@ -124,12 +124,12 @@ describe("the state in one sentence", () => {
     ]);
   });
 
-  it("counts one entry as one, also where it is rounded to that", () => {
+  it("uses the singular for a rate that rounds to one entry", () => {
     const rates = [0, 0.96, 2, null].map(rateText);
     assert.deepEqual(rates, ["0 entries/s", "1 entry/s", "2 entries/s", "– entries/s"]);
   });
 
-  it("finds the command lines in what nodes say", () => {
+  it("extracts command lines from node messages", () => {
     const found = commandsIn('Run "raft recover rejoin --data DIR" on it; or raft status, twice');
     assert.deepEqual(found, ["raft recover rejoin --data DIR", "raft status"]);
     assert.deepEqual(commandsIn("it runs an older raft release: upgrade it"), []);

@@ -56,7 +56,7 @@ describeInBrowser("the live page", (test) => {
   );
   for (const { members, ...viewport } of sliceOf(scenes, { oneIn: 4 })) {
     const where = `${members} nodes in ${viewport.width}×${viewport.height}`;
-    test(`keeps its picture in place and in sight while nodes die: ${where}`, async (browser) => {
+    test(`keeps the drawing fixed and visible as nodes fail: ${where}`, async (browser) => {
       const cluster = new PaperCluster({ members });
       const { page, close } = await look(browser, cluster, { viewport });
       await page.getByRole("button", { name: "Node 2: leader" }).waitFor();
@@ -69,7 +69,7 @@ describeInBrowser("the live page", (test) => {
     });
   }
 
-  test("marks a node by a ring, and its focus only for who uses keys", async (browser) => {
+  test("shows the focus ring of a node only for keyboard users", async (browser) => {
     const { page, close } = await look(browser, new PaperCluster());
     const focus = `[
       getComputedStyle(document.activeElement).outlineStyle,
@@ -82,7 +82,7 @@ describeInBrowser("the live page", (test) => {
     await close();
   });
 
-  test("shows a witness as a small disc, and its log while it is called", async (browser) => {
+  test("draws a witness smaller, and shows its log only while active", async (browser) => {
     const cluster = new PaperCluster({ leader: 1, entriesPerSecond: 0 });
     cluster.witness();
     const { page, close } = await look(browser, cluster);
@@ -102,7 +102,7 @@ describeInBrowser("the live page", (test) => {
     await close();
   });
 
-  test("tells who leads, and who does after a leader has died", async (browser) => {
+  test("shows the leader before and after a failover", async (browser) => {
     const cluster = new PaperCluster({ members: 3, leader: 2 });
     const { page, close } = await look(browser, cluster);
     await page.getByRole("heading", { level: 1, name: "Healthy: node 2 is the leader" }).waitFor();
@@ -118,7 +118,7 @@ describeInBrowser("the live page", (test) => {
     await close();
   });
 
-  test("shows the two sides of a split, and that a minority cannot lead", async (browser) => {
+  test("shows both sides of a partition, and a loss of quorum", async (browser) => {
     const cluster = new PaperCluster({ members: 5, leader: 2 });
     const { page, close } = await look(browser, cluster);
     cluster.split([[1, 2, 3], [4, 5]]);
@@ -132,7 +132,7 @@ describeInBrowser("the live page", (test) => {
     await close();
   });
 
-  test("copies a command, also where browsers have no clipboard", async (browser) => {
+  test("copies a command even without the Clipboard API", async (browser) => {
     const { page, close } = await look(browser, new PaperCluster());
     assert.equal(await page.evaluate("navigator.clipboard"), undefined);
     await page.getByRole("button", { name: "Copy: raft top -e 10.0.0.1:7238" }).click();
@@ -145,7 +145,7 @@ describeInBrowser("the live page", (test) => {
     await close();
   });
 
-  test("counts on while the time of day stands still", async (browser) => {
+  test("computes the entry rate even if the wall clock is frozen", async (browser) => {
     const cluster = new PaperCluster();
     let begin = (): void => {};
     const begun = new Promise<void>((resolve) => begin = resolve);
@@ -157,7 +157,7 @@ describeInBrowser("the live page", (test) => {
     await close();
   });
 
-  test("says that its server is silent, and goes on by itself", async (browser) => {
+  test("reports an unresponsive server, and recovers automatically", async (browser) => {
     const cluster = new PaperCluster();
     let isSilent = false;
     const { page, close } = await look(browser, cluster, {
@@ -174,7 +174,7 @@ describeInBrowser("the live page", (test) => {
     await close();
   });
 
-  test("takes a token by keys alone, and shows what it opens", async (browser) => {
+  test("accepts a token by keyboard, then shows protected data", async (browser) => {
     const cluster = new PaperCluster();
     const { page, close } = await look(browser, cluster, {
       answers(path, { authorization }) {
@@ -196,7 +196,7 @@ describeInBrowser("the live page", (test) => {
     await close();
   });
 
-  test("is open to all", async (browser) => {
+  test("passes the accessibility checks", async (browser) => {
     const cluster = new PaperCluster({ members: 5 });
     cluster.silence([4]);
     cluster.also = { alarms: ['Run "raft recover rejoin --data DIR"'], notes: ["a note"] };

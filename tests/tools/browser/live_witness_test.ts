@@ -37,14 +37,14 @@ describe("the live page with a witness", () => {
     ["alarm", "the data has only one copy", clusterOf({ risk, hasOneCopy: true })],
   ];
   for (const [tone, but, cluster] of stories) {
-    it(`says that ${but}, and that no failure is tolerated`, () => {
+    it(`reports that ${but}, and that no failure is tolerated`, () => {
       const { problems: _, ...said } = situationOf(cluster);
       const meaning = "Writes are available, but one more failure can stop them.";
       assert.deepEqual(said, { tone, headline: `Node 1 is the leader, but ${but}`, meaning });
     });
   }
 
-  it("misses nothing at a witness that rests", () => {
+  it("reports no missing entries for an idle witness", () => {
     const cluster = clusterOf({});
     const picture = pictureOf(cluster);
     assert.equal(situationOf(cluster).headline, "Healthy: node 1 is the leader");
@@ -54,24 +54,24 @@ describe("the live page with a witness", () => {
     assert.deepEqual([behind, ...cells.map(({ state }) => state)], [0, "none", "none", "none"]);
   });
 
-  it("draws what a called witness stores, and no snapshot before that", () => {
+  it("draws the entries of an active witness, with no snapshot before them", () => {
     const { cells } = gridOf(pictureOf(clusterOf({ isCalled: true }, [2])).nodes, 4).rows[2]!;
     const states = ["none", "committed", "committed", "committed"];
     assert.deepEqual(cells.map(({ state }) => state), states);
   });
 
-  it("does not call it well that the witness leads", () => {
+  it("does not report healthy while the witness is the leader", () => {
     const cluster = clusterOf({ isCalled: true });
     cluster.elect(3);
     assert.equal(situationOf(cluster).headline, "The witness is temporary leader");
   });
 
-  it("offers no server in the place of a witness that is lost", () => {
+  it("does not suggest replacing a lost witness with a server", () => {
     const remedies = situationOf(clusterOf({}, [3])).problems.flatMap((one) => one.remedies);
     assert.equal(remedies[1]!.command, "raft member remove 3 -e 10.0.0.1:7238");
   });
 
-  it("sends commands to a server while one answers", () => {
+  it("points suggested commands at a server if one is reachable", () => {
     const command = (silent: readonly number[]): string =>
       atCluster("raft watch", clusterOf({ id: 1 }, silent).view());
     assert.equal(command([]), "raft watch -e 10.0.0.2:7238");

@@ -12,7 +12,7 @@ const five: Scenario = { seed: 7, voters: 5, spares: 1, before: [], startMs: 0 }
 
 function leaderOf(tape: Tape): number {
   const leader = tape.facts().picture.nodes.find(({ role }) => role === "leader");
-  assert(leader !== undefined, `nobody leads at ${tape.nowMs}`);
+  assert(leader !== undefined, `no leader at ${tape.nowMs}`);
   return leader.id;
 }
 
@@ -40,7 +40,7 @@ function act(tape: Tape, action: Action): void {
 }
 
 describe("tape", () => {
-  it("elects, replicates, and goes on without its leader", () => {
+  it("elects a leader, replicates, and survives the leader's crash", () => {
     const tape = openTape(five);
     tape.seek(5_000);
     const first = leaderOf(tape);
@@ -59,7 +59,7 @@ describe("tape", () => {
     assert.deepEqual([role, entries.at(-1)?.text], ["follower", "y"]);
   });
 
-  it("takes a node in and lets the leader go", () => {
+  it("adds a node and removes the leader", () => {
     const tape = openTape(five);
     tape.seek(5_000);
     tape.act({ type: "add", node: 6 });
@@ -71,7 +71,7 @@ describe("tape", () => {
     assert(!tape.facts().voters.includes(gone) && leaderOf(tape) !== gone);
   });
 
-  it("begins Figure 8 with an entry of an old term on a majority, which may be lost", () => {
+  it("Figure 8: an old-term entry on a majority can still be lost", () => {
     const tape = openTape(figure8());
     const holders = () =>
       tape.facts().picture.nodes.filter(({ entries }) =>
@@ -85,13 +85,13 @@ describe("tape", () => {
     assert.deepEqual([holders(), tape.facts().committed], [[1, 2], ["red"]]);
   });
 
-  it("commits that entry with the first one of the new term", () => {
+  it("commits an old-term entry together with the first entry of the new term", () => {
     const tape = openTape(figure8());
     tape.seek(tape.nowMs + 1_000);
     assert.deepEqual(tape.facts().committed, ["blue"]);
   });
 
-  it("goes back to each thing that happened, and forward again", () => {
+  it("steps back through every event, and forward again", () => {
     const tape = openTape(five);
     tape.seek(4_000);
     const seen = [JSON.stringify(tape.facts())];
@@ -107,7 +107,7 @@ describe("tape", () => {
     }
   });
 
-  it("opens what was shared, on every runtime alike", () => {
+  it("writes and parses the same shared link on every runtime", () => {
     const tape = openTape(five);
     const story: readonly (readonly [number, Action])[] = [
       [5_000, { type: "propose", node: 5, text: "x=ü" }],
@@ -127,7 +127,7 @@ describe("tape", () => {
     assert.equal(tapeFromText(sharedText).toText(), sharedText);
   });
 
-  it("refuses a text that is not whole", () => {
+  it("rejects a truncated or altered link", () => {
     const wrong = ["", "1", "2".concat(sharedText.slice(1)), sharedText.slice(0, -1)];
     const other = [sharedText.replace("-5-1-", "-3-1-"), sharedText.replace("k", "r")];
     for (const text of [...wrong, ...other, `${sharedText}.`, sharedText.toUpperCase()]) {
@@ -135,7 +135,7 @@ describe("tape", () => {
     }
   });
 
-  it("keeps safety, and is the same wherever it is played again", () => {
+  it("stays safe under random actions, and replays deterministically", () => {
     fc.assert(
       fc.property(
         fc.nat(),

@@ -76,7 +76,7 @@ class Fleet extends LineWorld {
 const story = slicedIt({ oneIn: 5 });
 
 describe("raft leave", () => {
-  story("has the leader hand over, and a spare take its vote in the same change", async () => {
+  story("transfers leadership, and swaps in a spare in one membership change", async () => {
     const fleet = await Fleet.of(4);
     await fleet.pass(5_000);
     assert.match(await fleet.says("leave", 2), /several endpoints/);
@@ -99,7 +99,7 @@ describe("raft leave", () => {
     assert.match(await fleet.says("events"), /node 5 rejoined with this new id because node 1 is/);
   });
 
-  story("passes over a spare that is drained, or whose disk is full", async () => {
+  story("skips a spare that is drained or has a full disk", async () => {
     const fleet = await Fleet.of(6);
     await fleet.says("drain 4");
     const { disk } = fleet.lines.get(5)!.machine;
@@ -110,7 +110,7 @@ describe("raft leave", () => {
     assert.match(await fleet.says("leave 3"), /node 6 replaces it as a voter/);
   });
 
-  story("changes nothing where the quorum would be lost, or nobody is left", async () => {
+  story("refuses if the quorum would be lost or the node is the last voter", async () => {
     const fleet = await Fleet.of(3);
     fleet.kill(3);
     await fleet.pass(6_000);
@@ -127,7 +127,7 @@ describe("raft leave", () => {
     assert.match(await fleet.says("status"), /note: node 1: the cluster has 1 voter of 3/);
   });
 
-  story("does not guess who is behind an endpoint that is not the node's own", async () => {
+  story("requires a node id if the endpoint is not the advertised address", async () => {
     const world = new NodeLines(1);
     world.startNode(1, "--bootstrap --advertise elsewhere:7238");
     await world.document("wait leader");
@@ -137,13 +137,13 @@ describe("raft leave", () => {
 });
 
 describe("raft start --leave-on-stop", () => {
-  story("gives the vote to a spare, and ends with 0", async () => {
+  story("gives the vote to a spare, and exits with code 0", async () => {
     const fleet = await Fleet.of(4, "--leave-on-stop");
     assert.match(await fleet.stop(1), /Left the cluster/);
     assert.deepEqual(await fleet.voters(), [2, 3, 4]);
   });
 
-  story("ends all in time that are stopped at once, and they can be started again", async () => {
+  story("stops all nodes at once within the timeout, and they can restart", async () => {
     const fleet = await Fleet.of(4, "--leave-on-stop");
     await fleet.says("put a kept");
     const startMs = fleet.nowMs;
@@ -155,14 +155,14 @@ describe("raft start --leave-on-stop", () => {
     assert.match(await fleet.says("get a"), /^kept/);
   });
 
-  story("says so, and stops in the shortest time, where nobody leads", async () => {
+  story("stops without leaving, and logs that, if there is no leader", async () => {
     const fleet = await Fleet.of(3, "--leave-on-stop --stop-timeout 1s");
     fleet.kill(1);
     fleet.kill(3);
     assert.match(await fleet.stop(2), /Stopping without leaving the cluster.*raft leave 2/);
   });
 
-  story("works for a node that was given its id, too", async () => {
+  story("also works for a node started with --id", async () => {
     const world = new NodeLines(1);
     world.startNode(1, "--bootstrap");
     const flags = `--listen ${nodeAddress(2)} --insecure --join ${nodeAddress(1)} --leave-on-stop`;
@@ -181,7 +181,7 @@ describe("raft start --leave-on-stop", () => {
 });
 
 describe("a cluster with spares", () => {
-  story("shows them as such, and takes a dead one for a dead learner", async () => {
+  story("labels them as spares, and removes a dead one like a learner", async () => {
     const fleet = await Fleet.of(4);
     assert.match(await fleet.says("status"), /^4 +m4:7238 +spare +no +yes/m);
     assert.match(await fleet.says("member ls"), /^3 +m3:7238 +yes +server\n4 +m4:7238 +no +spare/m);
@@ -204,7 +204,7 @@ describe("a cluster with spares", () => {
     assert.match(events, /Z +removed a learner, because node 4 has been silent for more than 10s/);
   });
 
-  story("has one that was drained be a spare again", async () => {
+  story("makes an undrained node a spare again", async () => {
     const fleet = await Fleet.of(4);
     await fleet.says("drain 4");
     assert.match(await fleet.says("status"), /node 4 is drained/);
@@ -214,7 +214,7 @@ describe("a cluster with spares", () => {
     assert.match(await fleet.says("events"), /node 4 is no longer drained: it is a spare again/);
   });
 
-  story("says once that a dead voter waits for one, whoever leads", async () => {
+  story("reports a missing spare only once, even after a leader change", async () => {
     const fleet = await Fleet.of(3);
     const waits = /node 3 has been silent for more than 10s: no spare is available/g;
     fleet.kill(3);
@@ -231,7 +231,7 @@ describe("a cluster with spares", () => {
     assert.match(events, /Z +replaced node 3 with spare 4, because node 3 has been silent/);
   });
 
-  story("keeps a dead voter and the heir of its address apart", async () => {
+  story("distinguishes a dead voter from a new node at the same address", async () => {
     const fleet = await Fleet.of(3);
     fleet.kill(3);
     fleet.up(3, "empty");
@@ -259,7 +259,7 @@ describe("a cluster with spares", () => {
     assert.match(await fleet.says("put a 2 -t 3s", 6), /2 of 3 voters are needed, 1 responded/);
   });
 
-  story("says what brings it back where two of three disks are lost", async () => {
+  story("explains how to recover if two of three disks are lost", async () => {
     const fleet = await Fleet.of(3);
     await fleet.says("put a kept");
     await fleet.says("wait member 3 caught-up");
@@ -284,8 +284,8 @@ describe("a cluster with spares", () => {
   });
 });
 
-describe("a newcomer", () => {
-  story("tells a client what it waits for", async () => {
+describe("an uninitialized node", () => {
+  story("reports to clients what it is waiting for", async () => {
     const fleet = new Fleet();
     fleet.up(1);
     await fleet.pass(2_000);
@@ -296,7 +296,7 @@ describe("a newcomer", () => {
 });
 
 describe("raft start --self-repair", () => {
-  story("asks for the name of the cluster where that was in a damaged identity", async () => {
+  story("asks for --cluster if the name was lost with a damaged identity file", async () => {
     const fleet = await Fleet.of(3, "--self-repair --cluster shop");
     fleet.kill(3);
     fleet.lines.get(3)!.machine.disk.corrupt({ path: "data/identity", offset: 40, mask: 1 });
@@ -309,7 +309,7 @@ describe("raft start --self-repair", () => {
 });
 
 describe("withFindAdvice", () => {
-  it("has a damaged node start as before, and not by an id", () => {
+  it("advises restarting a damaged node with the same command, without --id", () => {
     for (const fix of [DAMAGED_DIRECTORY_FIX, DAMAGED_IDENTITY_FIX]) {
       const report = reportError(withFindAdvice(new BadDataError("It is bad", fix), "d"));
       assert.deepEqual([report.exit, report.message], [9, "It is bad"]);
@@ -322,7 +322,7 @@ describe("withFindAdvice", () => {
   });
 });
 
-describe("the flags by which a node finds the others", () => {
+describe("the discovery flags", () => {
   const refusals: Readonly<Record<string, RegExp>> = {
     "": /without --id or --find/,
     "--find a": /--find without --expect/,
@@ -341,12 +341,12 @@ describe("the flags by which a node finds the others", () => {
     "--find http://a --voters 3": /it is a URL/,
   };
   for (const [flags, message] of Object.entries(refusals)) {
-    it(`are refused as "${flags}"`, async () => {
+    it(`are rejected if they are "${flags}"`, async () => {
       assert.match(textOf(await new Fleet().run(`start ${flags}`.trim()), 2), message);
     });
   }
 
-  it("are known to raft config check", async () => {
+  it("are validated by raft config check", async () => {
     const check = async (settings: object): Promise<string> => {
       const host = new FakeHost();
       host.files.set("raft.json", JSON.stringify(settings));

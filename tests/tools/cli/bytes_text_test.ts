@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { checkValue, keyBytes } from "../../../src/tools/cli/bytes_text.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../src/base/limits.ts";
 
-test("a key or value that is a byte too long is told by its bytes", () => {
+test("the error for a key or value that is one byte too long gives exact sizes", () => {
   assert.throws(
     () => checkValue(new Uint8Array(VALUE_BYTES_MAX + 1)),
     { message: "Cannot use the value: it has 8388609 bytes, but the maximum is 8388608 (8MiB)" },

@@ -65,7 +65,7 @@ async function running(line: string, files: Files) {
 }
 
 describe("awaitValidCertificate", () => {
-  it("starts a node when the time of its certificate, or of its authority, has come", async () => {
+  it("delays startup until the node and CA certificates become valid", async () => {
     for (const files of [{ own: EARLY }, { authority: EARLY }]) {
       const { world, states, isReady, log } = await running(START, files);
       await world.pass(2.5 * MINUTE_MS);
@@ -84,7 +84,7 @@ describe("awaitValidCertificate", () => {
     }
   });
 
-  it("waits for a renewal, also while the files do not fit each other", async () => {
+  it("waits for a renewal, even while the key does not match the certificate", async () => {
     for (
       const [part, fix] of [["own", /tls issue 1 --renew/], [
         "authority",
@@ -105,7 +105,7 @@ describe("awaitValidCertificate", () => {
     }
   });
 
-  it("hears SIGHUP meanwhile, and ends with 0 at SIGTERM", async () => {
+  it("handles SIGHUP while waiting, and exits with code 0 on SIGTERM", async () => {
     const { world, started, host, isReady, log } = await running(START, { own: LATE });
     await world.pass(5_000);
     host.signal("SIGHUP");
@@ -116,7 +116,7 @@ describe("awaitValidCertificate", () => {
     assert.deepEqual([exit, tookMs < 5_300, isReady()], [0, true, false]);
   });
 
-  it("does not wait for what neither time nor a renewal mends", async () => {
+  it("fails at once on an error that waiting or a renewal cannot fix", async () => {
     for (const [files, code] of [[{ name: "node-2" }, 8], [{ isKeyWrong: true }, 2]] as const) {
       const { world, started, log } = await running(START, { ...files, own: EARLY });
       assert.equal((await world.outcome(started)).exit, code);
@@ -126,7 +126,7 @@ describe("awaitValidCertificate", () => {
 });
 
 describe("doubtClock", () => {
-  it("tells the time to a client that reaches nobody and has no valid certificate", async () => {
+  it("shows the local time if a client fails with an out-of-date certificate", async () => {
     for (const line of ["get key", "status", "wait leader", "health"]) {
       for (const own of [EARLY, LATE, VALID]) {
         const { world, started } = await running(line, { own });

@@ -23,7 +23,7 @@ async function formed(): Promise<LineWorld> {
 }
 
 describe("-q", () => {
-  it("silences confirmations, and prints what was asked for", async () => {
+  it("suppresses confirmations but prints requested data", async () => {
     const world = await formed();
     const printed: readonly (readonly [string, RegExp])[] = [
       ["put a 1", /^$/],
@@ -48,15 +48,15 @@ describe("-q", () => {
     }
   });
 
-  it("leaves of a transaction what it has read", async () => {
+  it("prints only the read results of a transaction", async () => {
     const host = new FakeHost();
     host.standardInput.bytes = new TextEncoder().encode("then put a 1\nthen get a\nthen del b\n");
     assert.equal((await runLine("txn -q", { host })).output, "a = 1\n");
   });
 });
 
-describe("a prefix in the place of a key", () => {
-  it("is answered with the line that takes it as one", async () => {
+describe("a prefix used as a key", () => {
+  it("gets a hint with the matching prefix command", async () => {
     const world = await formed();
     for (const key of ["app/url", "job10", "both/", "both/x"]) await world.run(`put ${key} 1`);
     const said: readonly (readonly [string, RegExp])[] = [
@@ -73,8 +73,8 @@ describe("a prefix in the place of a key", () => {
   });
 });
 
-describe("what is clear is taken", () => {
-  it("durations of several parts, and units in words", () => {
+describe("lenient parsing", () => {
+  it("accepts compound durations and spelled-out units", () => {
     const meant = { "1h30m": 5_400e3, "5min": 300e3, "2 hours": 7_200e3, "1m 0.5s": 60_500 };
     for (const [word, ms] of Object.entries(meant)) assert.equal(parseDuration(word), ms, word);
     for (const word of ["1h30", "30m1h", "1m1m", "5M", "1month", "1h-5m", "h", "1.2.3s"]) {
@@ -83,7 +83,7 @@ describe("what is clear is taken", () => {
     assert.throws(() => parseDuration("1h30m", { max: 60_000 }), /"1h30m"/);
   });
 
-  it("nodes without a port", () => {
+  it("accepts addresses without a port", () => {
     const meant = ["localhost:7238", "10.0.0.1:7238", "[::1]:7238", "b:1"];
     assert.deepEqual(parseAddressList("localhost,10.0.0.1,[::1],b:1"), meant);
     assert.deepEqual(parsePeers("1=a,2=b:1").map(({ address }) => address), ["a:7238", "b:1"]);
@@ -92,7 +92,7 @@ describe("what is clear is taken", () => {
     }
   });
 
-  it("other names of commands, but not the name of a lock", async () => {
+  it('accepts command aliases, but treats "lock list" as a lock named list', async () => {
     const { cluster } = await runLine("set a 1");
     assert.equal((await runLine("list", { cluster })).output, "a\n");
     assert.match((await runLine("rm a", { cluster })).output, /^deleted 1 key/);
@@ -118,7 +118,7 @@ describe("raft help", () => {
 });
 
 describe("raft snapshot save DIR", () => {
-  it("saves a file in it, and makes no directory", async () => {
+  it("saves a file in the directory, but does not create the directory", async () => {
     const world = await formed();
     const machine = world.world.addMachine("desk");
     const type = (line: string) => world.outcome(world.start(line, machine));
@@ -131,7 +131,7 @@ describe("raft snapshot save DIR", () => {
     assert.match(output, /raft-[\d-]+T\d{6}Z\.snapshot/);
   });
 
-  it("is not advised to overwrite one where it needs a file", async () => {
+  it("does not suggest --overwrite if raft learn is given a directory", async () => {
     const { exit, errors } = await runLine(["learn", tmpdir()]);
     assert.deepEqual([exit, /is a directory/.test(errors), /--overwrite/.test(errors)], [
       10,
@@ -145,7 +145,7 @@ describe("a path that begins with ~", () => {
   const folder = mkdtempSync(join(tmpdir(), "raft-home-"));
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  it("means the home directory, also in a file or a variable", async () => {
+  it("expands to the home directory, also in a config file or a variable", async () => {
     const host = new FakeHost();
     host.environment = { HOME: "/users/ann", RAFT_TLS_DIR: "~/no such/tls" };
     host.files.set("node.json", '{"data":"~/no such/data"}');
@@ -155,7 +155,7 @@ describe("a path that begins with ~", () => {
     assert.equal(errors, "");
   });
 
-  it("is taken as it stands, with a warning, where a folder of that name has a node", async () => {
+  it("is not expanded, with a warning, if a folder named ~ holds node data", async () => {
     const { files } = await detectRuntime();
     const here = {
       size: (path: string) => files.size(join(folder, path)),

@@ -21,14 +21,14 @@ describe("LineSession", () => {
     assert.deepEqual({ output, exit }, { output: "v", exit: 0 });
   });
 
-  it("adds a line end on a terminal", async () => {
+  it("adds a newline on a terminal", async () => {
     const host = new FakeHost();
     host.standardOutput.isTerminal = true;
     const { cluster } = await runLine("put k v");
     assert.equal((await runLine("get k", { host, cluster })).output, "v\n");
   });
 
-  it("prints bytes that are no text, and base64 in JSON", async () => {
+  it("prints a binary value raw, and as base64 in JSON", async () => {
     const host = new FakeHost();
     host.files.contents.set("f", Uint8Array.of(0, 255, 10));
     const { cluster } = await runLine("put k @f", { host });
@@ -48,7 +48,7 @@ describe("LineSession", () => {
     });
   });
 
-  it("tells people of a name with an end that nobody sees, and scripts nothing", async () => {
+  it("warns about an invisible character after a name only on a terminal", async () => {
     const { cluster } = await runLine("put k v");
     const told = async (isTerminal: boolean): Promise<string> => {
       const host = hostWith({ RAFT_CLUSTER: "blue\r" });
@@ -59,14 +59,14 @@ describe("LineSession", () => {
     assert.equal(await told(false), "");
   });
 
-  it("reads a value from standard input, all of it", async () => {
+  it("reads all of standard input as the value", async () => {
     const host = new FakeHost();
     host.standardInput.bytes = new TextEncoder().encode("one line\nand another\n");
     const { cluster } = await runLine("put k -", { host });
     assert.equal((await runLine("get k", { cluster })).output, "one line\nand another\n");
   });
 
-  it("ends with 3 for a key that does not exist, with 0 if there is a default", async () => {
+  it("exits with 3 for a missing key, or with 0 if there is a default", async () => {
     const missing = await runLine("get k -o json");
     assert.equal(missing.exit, 3);
     assert.equal(missing.output, "");
@@ -75,7 +75,7 @@ describe("LineSession", () => {
     assert.deepEqual([known.exit, known.output], [0, "d"]);
   });
 
-  it("prints the documents of the contract", async () => {
+  it("prints the documented JSON for each command", async () => {
     const cluster = new FakeCluster();
     const json = async (...words: string[]) =>
       JSON.parse((await runLine([...words, "--json"], { cluster })).output);
@@ -119,7 +119,7 @@ describe("LineSession", () => {
     ]);
   });
 
-  it("ends with 4 where a condition does not hold, and says what was found", async () => {
+  it("exits with 4 and prints the current revision if a condition fails", async () => {
     const { cluster } = await runLine("put k v");
     for (const flags of [["--if-absent"], ["--if-revision", "3"], ["--if-value", "x"]]) {
       const { exit, errors } = await runLine(["put", "k", "w", ...flags], { cluster });
@@ -130,20 +130,20 @@ describe("LineSession", () => {
     assert.equal(good.exit, 0);
   });
 
-  it("ends with 4 for an increment of what is no number", async () => {
+  it("exits with 4 if the value to increment is not a number", async () => {
     const { cluster } = await runLine("put k v");
     const { exit, errors } = await runLine("incr k", { cluster });
     assert.equal(exit, 4);
     assert.match(errors, /Cannot increment "k"/);
   });
 
-  it("refuses two conditions and asks nobody", async () => {
+  it("rejects two conditions without sending a request", async () => {
     const { exit, cluster } = await runLine("put k v --if-absent --if-present");
     assert.equal(exit, 2);
     assert.deepEqual(cluster.asked, []);
   });
 
-  it("refuses a key or a value that is too large and asks nobody", async () => {
+  it("rejects an oversized key or value without sending a request", async () => {
     const { exit, cluster } = await runLine(["put", "k".repeat(65_537), "v"]);
     assert.equal(exit, 10);
     assert.deepEqual(cluster.asked, []);
@@ -153,7 +153,7 @@ describe("LineSession", () => {
     assert.equal((await runLine(["put", "", "v"])).exit, 2);
   });
 
-  it("prints one field raw, and ends with 3 where there is none", async () => {
+  it("prints a single field raw, and exits with 3 if it does not exist", async () => {
     const { output } = await runLine("status --field leader.id");
     assert.equal(output, "1\n");
     const { exit, errors } = await runLine("status --field leader.ide");
@@ -161,13 +161,13 @@ describe("LineSession", () => {
     assert.match(errors, /did you mean "id"\?/);
   });
 
-  it("has all of the timeout for the cluster, however long the client takes to load", async () => {
+  it("does not count the client's load time against the timeout", async () => {
     const { cluster } = await runLine("get k -t 60s", { loadMs: 59_990 });
     const { timeoutMs } = cluster.asked[0]?.options as { timeoutMs: number };
     assert.ok(timeoutMs > 30_000, `${timeoutMs} ms are left`);
   });
 
-  it("passes consistency, deadline and request id on", async () => {
+  it("passes consistency, timeout and request id to the client", async () => {
     const { cluster } = await runLine("get k --consistency stale:2s -t 60s");
     const { timeoutMs, ...read } = cluster.asked[0]?.options as { timeoutMs: number };
     assert.deepEqual(read, { consistency: "stale", maxAgeMs: 2000 });
@@ -178,7 +178,7 @@ describe("LineSession", () => {
     assert.equal(commandId[15], 1);
   });
 
-  it("prints an error as the format asks, also when the line is not understood", async () => {
+  it("prints a usage error in the requested output format", async () => {
     const text = await runLine("gett");
     assert.match(text.errors, /^error: Unknown command "gett" +\[usage, exit 2\]\n {2}fix: /);
     const json = await runLine("gett -o json");
@@ -187,21 +187,21 @@ describe("LineSession", () => {
     assert.equal(JSON.parse(byVariable.errors).error.code, "usage");
   });
 
-  it("reports the errors of the client with their exit codes", async () => {
+  it("reports a client error with its exit code", async () => {
     const cluster = new FakeCluster({ error: new NoQuorumError("No leader") });
     const { exit, errors } = await runLine("put k v --json", { cluster });
     assert.equal(exit, 6);
     assert.equal(JSON.parse(errors).error.applied, "no");
   });
 
-  it("warns of an unknown variable, but not with --quiet", async () => {
+  it("warns about an unknown variable, except with --quiet", async () => {
     const environment = { RAFT_ENDPIONTS: "x" };
     const warned = await runLine("leader", { host: hostWith(environment) });
     assert.match(warned.errors, /did you mean RAFT_ENDPOINTS/);
     assert.equal((await runLine("leader -q", { host: hostWith(environment) })).errors, "");
   });
 
-  it("closes the connection after the line", async () => {
+  it("closes the connection after the command", async () => {
     assert.equal((await runLine("leader")).cluster.isClosed, true);
   });
 
@@ -226,7 +226,7 @@ describe("LineSession", () => {
     assert.equal(shown.heartbeat.value, "100ms");
   });
 
-  it("says that a write was made whose result cannot be printed", async () => {
+  it("reports that a write was applied if its result cannot be printed", async () => {
     const host = new FakeHost();
     host.standardOutput.write = () =>
       Promise.reject(new FileError("ENOSPC", "standard output", "Cannot write: no space left"));
@@ -252,7 +252,7 @@ describe("LineSession", () => {
 });
 
 describe("guessFormat", () => {
-  it("finds the format in words that were not understood", () => {
+  it("finds the output format in a command line that failed to parse", () => {
     assert.equal(guessFormat(["x", "-o", "json"], undefined), "json");
     assert.equal(guessFormat(["x", "--output=json"], undefined), "json");
     assert.equal(guessFormat(["x", "-ojson"], undefined), "json");

@@ -70,8 +70,8 @@ function matching(paths: Iterable<string>, pattern: RegExp): string[] {
   return [...paths].filter((path) => pattern.test(path)).sort((a, b) => a < b ? -1 : 1);
 }
 
-describe("what a command line loads", () => {
-  it("is no command but those of its own noun", () => {
+describe("the modules that a command loads", () => {
+  it("include no other command file", () => {
     const commands = /^src\/tools\/cli\/commands\/.*_command\.ts$/;
     assert.deepEqual(matching(closureOf(always), commands), []);
     for (const own of files.map(pathOf)) {
@@ -79,7 +79,7 @@ describe("what a command line loads", () => {
     }
   });
 
-  it("is no part of a node where it is a client", () => {
+  it("include no node code for a client command", () => {
     for (const file of files) {
       if (loadsNodeParts.test(file)) continue;
       const parts = matching(closureOf([...connected, pathOf(file)]), nodeParts);
@@ -87,12 +87,12 @@ describe("what a command line loads", () => {
     }
   });
 
-  it("is not what makes certificates, before one is made or judged", () => {
+  it("do not include the certificate libraries until they are needed", () => {
     const paths = closureOf([...connected, ...files.map(pathOf)]);
     assert.deepEqual(matching(paths, /^@peculiar|^reflect-metadata/), []);
   });
 
-  it("is little for version: nothing of a node", () => {
+  it("are minimal for raft version", () => {
     const paths = closureOf([...always, pathOf("help_command.ts")]);
     assert.deepEqual(matching(paths, nodeParts), []);
     assert.deepEqual(matching(paths, /^src\/core\/wire\//), ["src/core/wire/messages/hello.ts"]);

@@ -34,7 +34,7 @@ class Counter {
     await world.pass(100);
     this.#isOver = true;
     assert.equal(await world.settle(this.#ended), undefined);
-    assert.ok(this.#acknowledged > 100, `${this.#acknowledged} times`);
+    assert.ok(this.#acknowledged > 100, `${this.#acknowledged} writes`);
     assert.equal((await world.run("get counter")).output, String(this.#acknowledged));
   }
 }
@@ -61,8 +61,8 @@ async function voters(world: NodeLines): Promise<number[]> {
   );
 }
 
-describe("a cluster whose members change", () => {
-  it("takes nodes in, hands over, drains and replaces them, and loses nothing", async () => {
+describe("a cluster managed through the CLI", () => {
+  it("loses no write during add, promote, transfer, drain and replace", async () => {
     const world = await grown(1, [1, 2, 3]);
     const counter = new Counter(world, world.endpoints);
     assert.deepEqual(await voters(world), [1, 2, 3]);
@@ -94,7 +94,7 @@ describe("a cluster whose members change", () => {
     await counter.assertKept(world);
   });
 
-  it("goes on without its leader where that is removed", async () => {
+  it("elects a new leader if the leader is removed", async () => {
     const world = await grown(2, [1, 2, 3, 4]);
     const { id } = await world.document("leader");
     await world.document(`member remove ${id}`);
@@ -109,7 +109,7 @@ describe("a cluster whose members change", () => {
     assert.equal((await voters(world)).length, 3);
   });
 
-  it("refuses to lose the quorum", async () => {
+  it("rejects a removal that would lose the quorum", async () => {
     const world = await grown(3, [1, 2, 3]);
     const { id: leader } = await world.document("leader");
     const [down, other] = [1, 2, 3].filter((id) => id !== leader);
@@ -123,7 +123,7 @@ describe("a cluster whose members change", () => {
     assert.equal((await voters(world)).length, 3);
   });
 
-  it("has the next leader answer a command that is repeated as the one before did", async () => {
+  it("returns the original result for a request retried on a new leader", async () => {
     const world = await grown(4, [1, 2, 3]);
     await world.document("put told aaaa");
     const put = `put told bbbb --previous --request-id raft-${"0".repeat(31)}1`;
@@ -135,7 +135,7 @@ describe("a cluster whose members change", () => {
     assert.deepEqual([again.previous, again.revision], [told.previous, told.revision]);
   });
 
-  it("takes a snapshot where it is told to", async () => {
+  it("takes a snapshot on raft snapshot trigger", async () => {
     const world = await grown(5, [1]);
     const { id, index } = await world.document("snapshot trigger");
     const { members: [member] } = await world.document("status");

@@ -31,7 +31,7 @@ function errorOf({ output, errors }: RanLine) {
 }
 
 describe("a deadline", () => {
-  it("is kept while no node answers, though each takes what is sent", async () => {
+  it("is met if all nodes accept requests but never respond", async () => {
     const { world } = await serving(1);
     pause(world.cluster.nodes);
     for (const line of ["put key value", "get key", "status"]) {
@@ -40,7 +40,7 @@ describe("a deadline", () => {
     }
   });
 
-  it("is kept by a leader whose followers hang, which answers what it can alone", async () => {
+  it("is met if the followers hang, and the leader still serves status", async () => {
     const { world, leader, followers } = await serving(2);
     pause(followers);
     for (const [line, exit] of [["put key value", 7], ["get before", 6], ["status", 0]] as const) {
@@ -52,9 +52,9 @@ describe("a deadline", () => {
   });
 });
 
-describe("one node of three alive", () => {
+describe("the only running node of three", () => {
   for (const role of ["leader", "follower"] as const) {
-    it(`refuses a write for certain where it was the ${role}`, async () => {
+    it(`reports a write as not applied if it was the ${role}`, async () => {
       const { world, leader, followers } = await serving(3);
       const survivor = role === "leader" ? leader : followers[0]!;
       const dead = world.cluster.nodes.filter((node) => node !== survivor);
@@ -83,8 +83,8 @@ describe("one node of three alive", () => {
   }
 });
 
-describe("a write in the log of a leader", () => {
-  it("is unknown without a quorum, and applied once when it is repeated", async () => {
+describe("a write in the leader's log", () => {
+  it("has an unknown outcome without a quorum, and is applied once if retried", async () => {
     const { world, leader, followers } = await serving(4);
     assert.equal((await world.run("incr counter")).output, "1\n");
     pause(followers);
@@ -103,12 +103,12 @@ describe("a write in the log of a leader", () => {
     assert.deepEqual([exit, output], [0, "1\n"]);
     for (const time of ["first", "second"]) {
       const { output } = await world.run(`incr counter --request-id ${requestId}`);
-      assert.equal(output, "2\n", `The ${time} repetition answers what happened the first time`);
+      assert.equal(output, "2\n", `The ${time} retry returns the original result`);
     }
     assert.equal((await world.run("get counter")).output, "2");
   });
 
-  it("is not declared unapplied by a retry that fails, which keeps its exit code", async () => {
+  it("keeps its unknown outcome if a retry fails with another exit code", async () => {
     const { world, leader, followers } = await serving(5);
     pause(followers);
     const { requestId } = errorOf(await world.run("incr counter -o json --timeout 500ms"));

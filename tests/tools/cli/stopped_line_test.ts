@@ -5,8 +5,8 @@ import { FakeCluster } from "./fake_cluster.ts";
 import { runLine } from "./run_line.ts";
 import { runVirtualLine } from "./virtual_line.ts";
 
-describe("a stopped command line", () => {
-  it("ends a wait at once, and says nothing of it", async () => {
+describe("Ctrl-C in the shell", () => {
+  it("stops a wait immediately and prints nothing", async () => {
     const stop = new AbortController();
     const cluster = new FakeCluster({ onAsk: () => stop.abort() });
     const ran = await runLine("wait key never -t 1h", {
@@ -17,7 +17,7 @@ describe("a stopped command line", () => {
     assert.equal(ran.output + ran.errors, "");
   });
 
-  it("ends what looks again and again, and leaves the shell its connection", async () => {
+  it("stops a polling command and keeps the connection open", async () => {
     const stop = new AbortController();
     const { exit, cluster } = await runVirtualLine("top --interval 1h", {
       signal: stop.signal,
@@ -26,7 +26,7 @@ describe("a stopped command line", () => {
     assert.deepEqual([exit, cluster.isClosed], [0, false]);
   });
 
-  it("says of a write that its outcome is not known", async () => {
+  it("reports an unknown outcome for a pending write", async () => {
     const stop = new AbortController();
     const cluster = new FakeCluster();
     // The write stays pending until its connection is closed.
@@ -43,7 +43,7 @@ describe("a stopped command line", () => {
     assert.match(errors, /may have been applied/);
   });
 
-  it("gives the shell back although a command does not end", async () => {
+  it("returns to the prompt even if the command hangs", async () => {
     const stop = new AbortController();
     const cluster = new FakeCluster();
     cluster.keyValue.get = () => {

@@ -14,7 +14,7 @@ async function linesOf(chunks: readonly Uint8Array[]): Promise<string[]> {
 }
 
 describe("readLines", () => {
-  it("puts lines together that were cut at any byte", async () => {
+  it("reassembles lines that are split at any byte", async () => {
     const bytes = new TextEncoder().encode("clé\r\n\n日本\nlast");
     const single = Array.from(bytes, (byte) => Uint8Array.of(byte));
     for (const chunks of [[bytes], single]) {
@@ -22,25 +22,25 @@ describe("readLines", () => {
     }
   });
 
-  it("says in which encoding a file is that nobody could understand", async () => {
+  it("rejects UTF-16 input and names the encoding", async () => {
     const utf16 = Uint8Array.of(0xff, 0xfe, 0x61, 0, 0x0a, 0);
     await assert.rejects(linesOf([utf16]), /it is UTF-16/);
   });
 
-  it("gives up a line that does not end, such as that of /dev/zero", async () => {
+  it("rejects an endless line, such as from /dev/zero", async () => {
     const piece = new Uint8Array(IMPORT_LINE_BYTES_MAX / 4 + 1);
     const endless = Array.from({ length: 5 }, () => piece);
     await assert.rejects(linesOf(endless), /line is longer than 64MiB/);
   });
 
-  it("has no line in an empty stream, and none behind the last line end", async () => {
+  it("yields no line for an empty stream or after the final newline", async () => {
     assert.deepEqual(await linesOf([]), []);
     assert.deepEqual(await linesOf([new TextEncoder().encode("a\n")]), ["a"]);
   });
 });
 
 describe("onStopSignals", () => {
-  it("stops in good order at first and at once after that", () => {
+  it("stops gracefully on the first signal and exits on the second", () => {
     const host = new FakeHost();
     const seen: string[] = [];
     const { signal } = new AbortController();
@@ -55,7 +55,7 @@ describe("onStopSignals", () => {
     assert.deepEqual(seen, ["stop SIGTERM", "clear away"]);
   });
 
-  it("takes Ctrl-C in a shell for a first SIGINT", () => {
+  it("treats Ctrl-C in the shell as a first SIGINT", () => {
     const shell = new AbortController();
     const seen: string[] = [];
     const context = { host: new FakeHost(), signal: shell.signal };

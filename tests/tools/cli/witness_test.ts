@@ -56,7 +56,7 @@ class Pair extends NodeLines {
 const story = slicedIt({ oneIn: 3 });
 
 describe("a cluster with a witness", () => {
-  story("is healthy while the witness rests, and says what its loss would cost", async () => {
+  story("is healthy with an idle witness, and degraded if the witness is down", async () => {
     const world = await Pair.formed();
     await world.pass(3_000);
     await world.says("put a 2");
@@ -73,7 +73,7 @@ describe("a cluster with a witness", () => {
     );
   });
 
-  story("tells of a server that is away, of one copy, and of the end of both", async () => {
+  story("reports a down server, a full witness, a single copy, and recovery", async () => {
     const world = await Pair.formed();
     await world.pass(3_000);
     world.stopNode(2);
@@ -95,7 +95,7 @@ describe("a cluster with a witness", () => {
       assert.equal((await world.says(line, 4)).split(ONE_COPY).length, 2, line);
     }
     const since = (await world.document("status")).witness.oneCopySinceMs;
-    assert.ok(since < world.machineOf(1).runtime!.clock.wallMs() - 8_000, "since node 2 is away");
+    assert.ok(since < world.machineOf(1).runtime!.clock.wallMs() - 8_000, "since node 2 is down");
     world.startNode(2);
     await world.whole();
     await world.pass(2_000);
@@ -106,7 +106,7 @@ describe("a cluster with a witness", () => {
     );
   });
 
-  story("does not claim to know since when there is one copy after a restart", async () => {
+  story("reports the start of one-copy mode as approximate after a restart", async () => {
     const world = await Pair.formed();
     world.stopNode(2);
     await world.fill();
@@ -117,7 +117,7 @@ describe("a cluster with a witness", () => {
     assert.match(await world.says("health", 4), /one copy: .* UTC or earlier\n/);
   });
 
-  story("is restarted node by node as any other, and never two at once", async () => {
+  story("allows a rolling restart, but not of two nodes at once", async () => {
     const world = await Pair.formed();
     for (const id of [1, 2, 3]) {
       assert.match(await world.says(`drain ${id}`), /is not the leader and keeps its vote/);
@@ -134,7 +134,7 @@ describe("a cluster with a witness", () => {
     assert.match(await world.says("transfer 3", 10), /it is the witness/);
   });
 
-  story("has clients that know the witness alone served by the servers", async () => {
+  story("serves clients that know only the witness's address", async () => {
     const world = await Pair.formed();
     const runtime = world.world.addMachine("program").boot();
     const endpoint = nodeAddress(3);
@@ -161,7 +161,7 @@ describe("a cluster with a witness", () => {
     assert.match(await world.says("events"), /node 3 became leader[^]*node 2 became leader/);
   });
 
-  story("takes back a server and a witness whose directories were mended", async () => {
+  story("readmits a server and a witness after raft recover rejoin", async () => {
     const world = await Pair.formed();
     for (const id of [2, 3]) {
       world.stopNode(id);
@@ -183,7 +183,7 @@ describe("a cluster with a witness", () => {
     await world.whole();
   });
 
-  story("replaces a witness that lost its card by a witness", async () => {
+  story("replaces a witness that lost its disk with a new witness", async () => {
     const world = await Pair.formed();
     world.stopNode(3);
     const refused = await world.outcome(world.startNode(3, `--data card --witness ${JOIN}`));
@@ -198,7 +198,7 @@ describe("a cluster with a witness", () => {
     assert.match(await world.says("doctor"), /node 4 has no vote, because the number of voting/);
   });
 
-  story("is warned of a witness that is too far away", async () => {
+  story("warns if the round trip to the witness is too long", async () => {
     const world = await Pair.formed();
     for (const [from, to] of [["node-1", "node-3"], ["node-3", "node-1"]]) {
       world.world.network.link(from!, to!).latency = {
@@ -213,8 +213,8 @@ describe("a cluster with a witness", () => {
   });
 });
 
-describe("the directory of a witness", () => {
-  story("counts for a quorum, and is never what a cluster begins with", async () => {
+describe("the data directory of a witness", () => {
+  story("counts toward a quorum, but cannot be the source of a recovery", async () => {
     const world = await Pair.formed();
     world.stopNode(2);
     await world.says("put a 2");
@@ -249,7 +249,7 @@ describe("the directory of a witness", () => {
     assert.equal((await world.document("status")).witness, undefined);
   });
 
-  it("is doubted on a disk that syncs faster than a card can", async () => {
+  it("gets a warning if its disk syncs faster than an SD card can", async () => {
     const world = new Pair(1);
     const syncLatency = { minMs: 0.03125, typicalMs: 0.0625, tailChance: 0, tailMs: 0 };
     const runtime = world.world.addMachine("pi", { syncLatency }).boot();
@@ -258,7 +258,7 @@ describe("the directory of a witness", () => {
     assert.match((await world.result(checkSync(runtime, "data", true))).message, /too fast for/);
   });
 
-  story("makes no quorum with a server that has lost its vote", async () => {
+  story("does not form a quorum with a server that has lost its vote", async () => {
     const world = await Pair.formed();
     world.stopNode(2);
     await world.fill();
@@ -270,7 +270,7 @@ describe("the directory of a witness", () => {
 });
 
 describe("raft start --witness", () => {
-  it("refuses what a witness cannot do, before a directory is made", async () => {
+  it("rejects unsupported flags before it creates a data directory", async () => {
     const world = new Pair(1);
     const refused: readonly (readonly [string, RegExp])[] = [
       [`--witness ${JOIN} --etcd node-3:2379`, /fix: +use --etcd only on the servers/],
@@ -296,7 +296,7 @@ describe("raft start --witness", () => {
 });
 
 describe("raft member add --witness", () => {
-  it("says why a cluster of an older format takes none", async () => {
+  it("explains that an older data format does not support a witness", async () => {
     const world = new NodeLines(1);
     world.startNode(1, `--peers 1=${nodeAddress(1)} --hold-format`);
     await world.document("wait leader");

@@ -58,8 +58,8 @@ const LINES: readonly (readonly [line: string, says: RegExp])[] = [
   ['{"Key":"a","value":"5"}', /an unknown field "Key": did you mean "key"\?/],
 ];
 
-describe("a message", () => {
-  it("names what was meant, for each command", async () => {
+describe("invalid input", () => {
+  it("gets a message that suggests the correction", async () => {
     for (const [words, says] of MISTAKES) {
       const { exit, errors } = await runLine(words);
       assert.ok(exit === 2 || exit === 3, words);
@@ -67,14 +67,14 @@ describe("a message", () => {
     }
   });
 
-  it("says nothing of a deadline of 0 where no cluster is asked", async () => {
+  it("is ignored for a timeout of 0 if the command contacts no cluster", async () => {
     const host = new FakeHost();
     host.environment = { RAFT_TIMEOUT: "0s" };
     assert.equal((await runLine("config show", { host })).exit, 0);
     assert.match((await runLine("get a", { host })).errors, /expected at least 1ms/);
   });
 
-  it("says what is wrong with a line that is imported", async () => {
+  it("in an imported line gets a message that names the field", async () => {
     for (const [line, says] of LINES) {
       const host = new FakeHost();
       host.standardInput.bytes = new TextEncoder().encode(line);

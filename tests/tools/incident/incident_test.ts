@@ -76,7 +76,7 @@ class LoneBox {
 const bytesOf = (text: string) => new TextEncoder().encode(text);
 
 describe("makeIncident", () => {
-  it("leaves out every address, id and text, and the core does the same without them", async () => {
+  it("redacts addresses, ids and text without changing the replay", async () => {
     const lone = new LoneBox();
     for (const address of [PLANTED, `${PLANTED}:7238`, `other-${PLANTED}:7238`]) lone.add(address);
     const hello = { instanceId: ID, formatMax: 1, holdsFormat: false, clusterName: PLANTED };
@@ -90,13 +90,13 @@ describe("makeIncident", () => {
     assert.deepEqual((await replayIncident(bytesOf(text))).findings, []);
   });
 
-  it("names the nodes in its header where that is asked for, and nowhere else", async () => {
+  it("includes node names only on request, and only in the header", async () => {
     const [header, ...lines] = (await new LoneBox().text({ hasNames: true })).split("\n");
     assert.deepEqual(JSON.parse(header!).names, { 1: `${PLANTED}:7238` });
     assert.doesNotMatch(lines.join(), /planted/);
   });
 
-  it("takes a node's box once that is given twice, with all that the longer one has", async () => {
+  it("uses the longest recording if a node is given more than once", async () => {
     const lone = new LoneBox();
     const early = lone.given;
     lone.add("other:1");
@@ -104,7 +104,7 @@ describe("makeIncident", () => {
     assert.deepEqual((await makeIncident([early, lone.given, early])).header, header);
   });
 
-  it("refuses boxes of two clusters, of a later version, and such that hold nothing", async () => {
+  it("rejects recordings of two clusters, of a newer version, or without data", async () => {
     const { given } = new LoneBox();
     await assert.rejects(makeIncident([given, new LoneBox("b").given]), InvalidRequestError);
     const empty = { source: "node 2", pages: new Uint8Array(8_192) };
@@ -118,7 +118,7 @@ describe("makeIncident", () => {
 });
 
 describe("openIncident", () => {
-  it("refuses what is no incident, of a later version, or not whole", async () => {
+  it("rejects a file that is not an incident, is too new, or is damaged", async () => {
     const lone = new LoneBox();
     const { bytes } = await makeIncident([lone.given]);
     const text = await lone.text();
@@ -135,7 +135,7 @@ describe("openIncident", () => {
     }
   });
 
-  it("reads the file of version 1, whose inputs break no core", async () => {
+  it("reads a version 1 file, which replays without a crash", async () => {
     const file = readFileSync(new URL("killed_leader.incident", import.meta.url));
     assert.deepEqual((await openIncident(file)).header.tracks, [1, 2, 3]);
     const { counts, inputsCount } = await replayIncident(file);
@@ -144,7 +144,7 @@ describe("openIncident", () => {
 });
 
 describe("replayIncident", () => {
-  it("says at which input the core does something else than was recorded", async () => {
+  it("reports the input at which the core diverges from the recording", async () => {
     // Edit the recording so that it shows one committed entry less.
     const text = (await new LoneBox().text()).replace("[1,5,5,5,", "[1,4,5,5,");
     assert.deepEqual((await replayIncident(bytesOf(text))).findings, [{
@@ -157,7 +157,7 @@ describe("replayIncident", () => {
     }]);
   });
 
-  it("finds at a checkpoint what no effect has shown, and goes on from there", async () => {
+  it("detects a state difference at a checkpoint, and continues from there", async () => {
     const lone = new LoneBox();
     for (let i = 0; i < 1_000; i += 1) lone.turn({ type: "timer", timer: "heartbeat" });
     const text = (await lone.text()).replace('"waitHeartbeats":1,', '"waitHeartbeats":2,');
@@ -166,7 +166,7 @@ describe("replayIncident", () => {
     assert.equal(inputsCount, 1_004);
   });
 
-  it("breaks where the recorded core broke, until the fault is mended", async () => {
+  it("reproduces a recorded crash until the bug is fixed", async () => {
     const lone = new LoneBox();
     assert.throws(() => lone.turn({ type: "compacted", index: 99 }), /appliable/);
     await lone.box.close(null);

@@ -163,9 +163,9 @@ function worstErrorMs(turns: readonly IncidentTurn[], { report }: RecordedSeed):
   return Math.max(0, ...[...errors.values()].map((own) => Math.max(...own) - Math.min(...own)));
 }
 
-describe("an incident of the simulator", () => {
+describe("a simulated incident", () => {
   for (const seed of seedsOf(INCIDENT_SEEDS)) {
-    it(`plays to the same states, in a causal order: seed ${seed}`, async () => {
+    it(`replays to the same states in causal order in seed ${seed}`, async () => {
       const faults = seed % 3 === 0 ? {} : { kinds: KINDS, nodeCount: seed % 3 === 1 ? 3 : 5 };
       const options = { seed, durationMs: 15_000, witness: seed % 5 === 0, ...faults };
       const recorded = await recordSeed(options, BLACK_BOX_BYTES_MIN);

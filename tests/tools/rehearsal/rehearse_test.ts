@@ -27,7 +27,7 @@ const of = (next: Release) => ({ createMachine: () => shop(next) });
 
 describe("rehearse", () => {
   for (const [name, { check, isOwn, faulty, twin }] of Object.entries(PLANTED)) {
-    it(`finds ${name}, and passes its twin`, async () => {
+    it(`detects ${name}, and passes the fixed release`, async () => {
       const world = await tradedShop();
       const { ok, faults } = await world.rehearse(of(faulty));
       assert.equal(ok, false);
@@ -39,7 +39,7 @@ describe("rehearse", () => {
     });
   }
 
-  it("names the first command with another answer, and both answers", async () => {
+  it("reports the first command whose result differs, and both results", async () => {
     const world = await tradedShop();
     const report = await world.rehearse(of({ wins: () => false, isOver: () => false }));
     const [{ command, expected, found, version } = {}] = report.faults;
@@ -47,7 +47,7 @@ describe("rehearse", () => {
     assert.deepEqual([report.commands, report.snapshotIndex, report.sentBy], [200, 0, null]);
   });
 
-  it("blames no check for what another one has found", async () => {
+  it("reports a bug under one check only", async () => {
     const world = await tradedShop();
     const checksOf = async (name: string) =>
       (await world.rehearse(of(PLANTED[name]!.faulty))).faults.map(({ check }) => check);
@@ -55,7 +55,7 @@ describe("rehearse", () => {
     assert.deepEqual(await checksOf("a new form of snapshot before its version"), ["way_back"]);
   });
 
-  it("names the very command behind which the states differ", async () => {
+  it("reports the exact command after which the states differ", async () => {
     const world = await tradedShop();
     let index = 0;
     const stocked: Release["stocked"] = (count, told) => {
@@ -68,7 +68,7 @@ describe("rehearse", () => {
     assert.match(fault.command!, /^stock item\d+ 3$/);
   });
 
-  it("counts the other answers of the next version, and spares it what it refuses", async () => {
+  it("counts changed results of the next version, and skips rejected commands", async () => {
     const world = await tradedShop();
     const { ok, next } = await world.rehearse({
       createMachine: () => ({
@@ -80,7 +80,7 @@ describe("rehearse", () => {
     assert.equal(next?.firstChange?.found, "(refused: No more)");
   });
 
-  it("warns of another order and of a clock, where nothing comes of them", async () => {
+  it("only warns about a changed order or a clock read that has no effect", async () => {
     const world = await tradedShop();
     const { twin } = PLANTED["the order of keys, which a snapshot changes"]!;
     const { warnings } = await world.rehearse(of({ ...twin, isOver: () => Date.now() > 0 }));
@@ -89,7 +89,7 @@ describe("rehearse", () => {
     assert.deepEqual((await world.rehearse()).warnings, []);
   });
 
-  it("takes an order that chance has made for a fault", async () => {
+  it("reports a random order as nondeterminism", async () => {
     const world = await tradedShop();
     const audit: Release["audit"] = (state) => {
       if (Math.random() < 0.5) state.items = new Map([...state.items].reverse());
@@ -98,7 +98,7 @@ describe("rehearse", () => {
     assert.deepEqual(faults.map(({ check }) => check), ["deterministic"]);
   });
 
-  it("finds a restoreSnapshot that keeps some of the state which it is to replace", async () => {
+  it("detects a restoreSnapshot that keeps part of the previous state", async () => {
     const world = await tradedShop();
     const createMachine = () => {
       let kept = 0;
@@ -110,7 +110,7 @@ describe("rehearse", () => {
     assert.deepEqual([...new Set(faults.map(({ check }) => check))], ["round_trip"]);
   });
 
-  it("warns where the new code would not let in what the cluster has taken", async () => {
+  it("warns if the new code would reject a command that the cluster accepted", async () => {
     const world = await tradedShop();
     const isDraw = (command: Uint8Array) => String(command) === String(encode("draw"));
     const ways = [
@@ -125,7 +125,7 @@ describe("rehearse", () => {
     }
   });
 
-  it("takes one machine for all runs, and leaves Date and Math.random as they were", async () => {
+  it("works with one shared machine, and restores Date and Math.random", async () => {
     const before = [Date, Date.now, Math.random, performance.now, new Date().constructor];
     const machine = shop();
     const world = await tradedShop();
@@ -136,7 +136,7 @@ describe("rehearse", () => {
     );
   });
 
-  it("finds no fault in the key-value store, whose keys expire by ticks", async () => {
+  it("finds no fault in the key-value store when keys expire", async () => {
     const make = () => new KeyValueStore();
     const world = await ShopWorld.opened({}, make());
     const { client } = world.node(1).raft!;
@@ -150,7 +150,7 @@ describe("rehearse", () => {
     assert.deepEqual([report.faults, report.warnings, report.ticks > 0], [[], [], true]);
   });
 
-  it("applies a command once that was sent twice", async () => {
+  it("applies a duplicate command only once", async () => {
     const make = () => new Accounts();
     const world = await ShopWorld.opened({}, make());
     const { client } = world.node(1).raft!;
@@ -168,7 +168,7 @@ describe("rehearse", () => {
     assert.deepEqual([report.faults, report.commands], [[], 2]);
   });
 
-  it("follows a raise in the log, and begins where the code has the rules", async () => {
+  it("follows a version upgrade in the log, and starts at a supported version", async () => {
     const world = await ShopWorld.opened({}, release(1, 1));
     await world.send(50);
     await world.deploy(1, release(1, 2));
@@ -192,7 +192,7 @@ describe("rehearse", () => {
     assert.deepEqual([later.faults, later.snapshotIndex, later.commands], [[], index, 1]);
   });
 
-  it("tries the snapshot of a backup, and says that it holds no commands", async () => {
+  it("checks a backup's snapshot, and notes that no commands were replayed", async () => {
     const world = await tradedShop();
     const [name] = world.node(1).machine.disk.list("/data/snapshots");
     const backupPath = `/data/snapshots/${name}`;
@@ -203,7 +203,7 @@ describe("rehearse", () => {
     assert.equal((await world.rehearse({ backupPath, ...of(faulty) })).ok, false);
   });
 
-  it("reads the same of a running cluster, and writes nothing there", async () => {
+  it("gives the same result for a running cluster, without writing to it", async () => {
     const world = await tradedShop();
     const { disk } = world.node(1).machine;
     const files = () =>
@@ -218,7 +218,7 @@ describe("rehearse", () => {
     assert.deepEqual(files(), before);
   });
 
-  it("says that the nodes are too old to hand out entries", async () => {
+  it("reports that the nodes are too old to serve log entries", async () => {
     const cluster = await ScriptedCluster.start(2);
     for (const node of cluster.nodes) node.helloReply = { protocol: 6 };
     const { endpoints, runtime } = cluster;
@@ -226,7 +226,7 @@ describe("rehearse", () => {
     assert.match((await cluster.rejection(asked)).message, /run an older release/);
   });
 
-  it("refuses options that cannot be meant", async () => {
+  it("rejects invalid options", async () => {
     const createMachine = () => shop();
     await assert.rejects(
       rehearse({ createMachine }),
@@ -249,7 +249,7 @@ describe("rehearsalBytes", () => {
     }
   }
 
-  it("keeps older snapshots and their log within the bound, and nothing without it", async () => {
+  it("retains older snapshots and log up to the limit, and none if unset", async () => {
     const rehearsalBytes = 7 * SEGMENT_BYTES;
     const world = await ShopWorld.opened({ rehearsalBytes });
     const { disk } = world.node(1).machine;
@@ -268,7 +268,7 @@ describe("rehearsalBytes", () => {
     assert.deepEqual([snapshotsOf(world).length, (await world.rehearse()).commands], [1, 0]);
   });
 
-  it("gives way where the disk runs short", async () => {
+  it("releases the retained data if the disk is nearly full", async () => {
     const world = await ShopWorld.opened({ rehearsalBytes: 2 ** 30 });
     const { disk } = world.node(1).machine;
     await rounds(world, 4);
@@ -278,7 +278,7 @@ describe("rehearsalBytes", () => {
     assert.deepEqual([snapshotsOf(world).length, (await world.rehearse()).commands], [1, 0]);
   });
 
-  it("sends the snapshot to a node that joins, which needs no older rules", async () => {
+  it("lets a node join from a snapshot, without support for older versions", async () => {
     const way = { rehearsalBytes: 2 ** 30 };
     const world = await ShopWorld.opened(way);
     await rounds(world, 3);

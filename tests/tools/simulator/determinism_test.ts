@@ -91,17 +91,17 @@ async function runSeed(
 
 const realLoop = () => new Promise<void>((resolve) => setImmediate(resolve));
 
-test("one seed run twice gives an equal trace", async () => {
+test("the same seed gives the same trace twice", async () => {
   assert.equal(await runSeed(1), await runSeed(1));
   assert.notEqual(await runSeed(1), await runSeed(2));
 });
 
 // Changing the simulator changes this digest. A difference between runtimes is a bug.
-test("one seed gives the trace that every runtime gives", async () => {
+test("a seed gives the same trace on every runtime", async () => {
   assert.equal(await runSeed(7), "3485 events 109e342721a941ab");
 });
 
-test("trips through the real loop change nothing: the hops are enough", async () => {
+test("yielding to the real event loop does not change the trace", async () => {
   for (const seed of [1, 2, 3]) {
     const hopped = await runSeed(seed);
     assert.equal(await runSeed(seed, { settle: realLoop }), hopped);

@@ -92,7 +92,7 @@ const SEEDS_MAX = 12;
 
 describe("faults", () => {
   for (const kind of sliceOf(allFaultKinds, { oneIn: 5 })) {
-    it(`${kind} does what it says`, async () => {
+    it(`${kind} has the expected effect`, async () => {
       for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
         const options = { seed, durationMs: DURATION_MS, nodeCount: 3, clientCount: 2 };
         const witness = witnessFaultKinds.includes(kind);
@@ -104,7 +104,7 @@ describe("faults", () => {
     });
   }
 
-  it("happen as before where others are left out", async () => {
+  it("are unchanged if other faults are omitted", async () => {
     const options = { seed: 10, durationMs: 6_000, nodeCount: 3, clientCount: 2 };
     const all = (await simulate(options, { drain })).faults;
     const kept = all.filter(({ number }) => number % 3 === 0);

@@ -10,7 +10,7 @@ test("prng gives the same numbers for a seed on every runtime", () => {
   assert.deepEqual(drawn, [4140760339, 2276429017, 561875936, 2428866979]);
 });
 
-test("prng fork depends on seed and label, not on what was drawn", () => {
+test("prng fork depends on the seed and label, not on earlier draws", () => {
   const early = new Prng("a").fork("disk");
   const parent = new Prng("a");
   for (let draw = 0; draw < 100; draw++) parent.uint32();
@@ -21,7 +21,7 @@ test("prng fork depends on seed and label, not on what was drawn", () => {
   assert.notEqual(other.uint32(), first);
 });
 
-test("prng range reaches both ends evenly", () => {
+test("prng range is uniform and includes both ends", () => {
   const prng = new Prng(1);
   const counts = new Array<number>(10).fill(0);
   for (let draw = 0; draw < 100_000; draw++) {
@@ -31,7 +31,7 @@ test("prng range reaches both ends evenly", () => {
   for (const count of counts) assert.ok(count > 9_500 && count < 10_500, `count ${count}`);
 });
 
-test("prng chance of 0 never and of 1 always happens", () => {
+test("prng chance is never true for 0 and always true for 1", () => {
   const prng = new Prng(2);
   let hits = 0;
   for (let draw = 0; draw < 10_000; draw++) {
@@ -42,7 +42,7 @@ test("prng chance of 0 never and of 1 always happens", () => {
   assert.ok(hits > 2_300 && hits < 2_700, `hits ${hits}`);
 });
 
-test("prng shuffle keeps the items and pick finds each", () => {
+test("prng shuffle keeps all items, and pick can return each one", () => {
   const prng = new Prng(3);
   const items = prng.shuffle([1, 2, 3, 4, 5]);
   assert.deepEqual(items.toSorted((one, other) => one - other), [1, 2, 3, 4, 5]);
@@ -50,7 +50,7 @@ test("prng shuffle keeps the items and pick finds each", () => {
   assert.equal(picked.size, 5);
 });
 
-test("drawLatencyMs stays within its bounds on whole steps", () => {
+test("drawLatencyMs returns multiples of 1/1024 ms within its bounds", () => {
   const prng = new Prng(4);
   const latency = { minMs: 1, typicalMs: 2, tailChance: 0.1, tailMs: 10 };
   let tails = 0;
@@ -63,7 +63,7 @@ test("drawLatencyMs stays within its bounds on whole steps", () => {
   assert.ok(tails > 800 && tails < 1_200, `tails ${tails}`);
 });
 
-test("trace hash depends on order and tells 0 from nothing", () => {
+test("trace hash depends on order and distinguishes 0 from no input", () => {
   const digestOf = (add: (hash: TraceHash) => void) => {
     const hash = new TraceHash();
     add(hash);

@@ -73,7 +73,7 @@ async function readAnyForm(
 
 describe("simulateStateMachine with earlier releases", () => {
   for (const seed of seedsOf(RELEASE_SEEDS)) {
-    it(`takes the cluster of seed ${seed} through all of them`, async () => {
+    it(`upgrades the cluster through all releases in seed ${seed}`, async () => {
       const trial = trialOf(seed);
       const { rollouts = {} } = await simulateStateMachine(trial);
       const { straight_up: straight = 0, held_and_released: held = 0 } = rollouts;
@@ -82,7 +82,7 @@ describe("simulateStateMachine with earlier releases", () => {
   }
 
   for (const [mistake, [releases, found]] of Object.entries(mistakes)) {
-    it(`finds ${mistake}`, async () => {
+    it(`detects ${mistake}`, async () => {
       // Without faults there is no shrinking, which would take many runs. The seed decides which
       // check fails first, and so the message.
       const calm = { faults: [], nodeCount: 3, durationMs: 0, seed: 2, seeds: 30 };
@@ -94,7 +94,7 @@ describe("simulateStateMachine with earlier releases", () => {
     });
   }
 
-  it("refuses releases that cannot follow each other", async () => {
+  it("rejects an invalid sequence of releases", async () => {
     const good = through(() => till(1, 2));
     const wrong: [unknown, RegExp][] = [
       [[() => till(1, 3)], /leaves version 3 active: it supports versions 1 to 2.*oldest first/],

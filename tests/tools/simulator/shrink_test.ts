@@ -50,7 +50,7 @@ async function firstFailure(run: (options: SimulationOptions) => Promise<void>) 
 }
 
 describe("shrinkFailure", () => {
-  it("finds the faults, the time and the clients that a failure needs", async () => {
+  it("finds the minimal faults, duration and client count for a failure", async () => {
     const { run, ran } = artificialRun([5, 17, 18], 3);
     const found = await firstFailure(run);
     const { failure, runCount } = await shrinkFailure(found, { run, runsMax: 500 });
@@ -62,7 +62,7 @@ describe("shrinkFailure", () => {
     assert.ok(runCount < 60, `${runCount} runs`);
   });
 
-  it("leaves out all faults where none is needed", async () => {
+  it("removes all faults if none is needed", async () => {
     const alwaysFails = (options: SimulationOptions): SimulationFailure =>
       new SimulationFailure({
         options,
@@ -79,7 +79,7 @@ describe("shrinkFailure", () => {
     assert.deepEqual(failure.fields.options.faults, []);
   });
 
-  it("keeps to its budget, and to the last failure that it saw", async () => {
+  it("stops at runsMax and returns the last failure", async () => {
     const { run, ran } = artificialRun([5, 17]);
     const found = await firstFailure(run);
     const { failure, runCount } = await shrinkFailure(found, { run, runsMax: 4 });
@@ -91,7 +91,7 @@ describe("shrinkFailure", () => {
 });
 
 describe("fault numbers", () => {
-  it("are written in ranges and read back", () => {
+  it("are formatted as ranges and parsed back", () => {
     for (const numbers of [[], [7], [1, 2, 3], [1, 3, 4, 5, 9]]) {
       assert.deepEqual(parseFaultNumbers(formatFaultNumbers(numbers)), numbers);
     }
@@ -102,7 +102,7 @@ describe("fault numbers", () => {
     }
   });
 
-  it("are part of the command that repeats a run", () => {
+  it("are part of the replay command", () => {
     const options = { seed: 7, durationMs: 1_851, clientCount: 3, faults: [5, 17, 18] };
     assert.equal(
       replayArguments(options).join(" "),

@@ -44,7 +44,7 @@ function findFault<Machine extends StateMachine>(
 }
 
 describe("simulateStateMachine", () => {
-  it("runs clusters with a machine that does what it must", async () => {
+  it("passes a correct state machine", async () => {
     const report = await simulateStateMachine({
       ...short,
       seeds: 2,
@@ -55,7 +55,7 @@ describe("simulateStateMachine", () => {
     assert.ok(report.operations > 20 && Object.keys(report.faults).length > 0);
   });
 
-  it("finds what a snapshot forgets, and says how to see it again", async () => {
+  it("detects state that is missing from a snapshot, and reports how to replay", async () => {
     class Forgetful extends Counter {
       override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
         await super.restoreSnapshot(chunks);
@@ -79,7 +79,7 @@ describe("simulateStateMachine", () => {
     assert.match((await findFault(never)).message, /a state that the cluster never had: .*"1000"/);
   });
 
-  it("finds a machine that answers or takes snapshots as none may", async () => {
+  it("detects an apply or takeSnapshot that returns a promise", async () => {
     const failing = {
       apply: /apply failed on .*: apply returned a promise, but must return a Uint8Array/,
       takeSnapshot: /taking a snapshot failed: .* expected an iterator of Uint8Array/,
@@ -91,7 +91,7 @@ describe("simulateStateMachine", () => {
     }
   });
 
-  it("tells what a machine has thrown, whose node is stuck or stops", async () => {
+  it("reports the state machine's error if a node gets stuck or stops", async () => {
     const thrown = new RangeError("no such seat");
     for (const nodeCount of [1, 3]) {
       const apply = () => {
@@ -104,14 +104,14 @@ describe("simulateStateMachine", () => {
     }
   });
 
-  it("runs a seed that would give the key-value store clients of etcd", async () => {
+  it("runs a seed whose plan includes etcd clients", async () => {
     let seed = 1;
     while ((drawPlan(seed).parties?.etcdWatcherCount ?? 0) === 0) seed += 1;
     const createMachine = () => new Counter();
     await simulateStateMachine({ ...short, seed, seeds: 1, durationMs: 0, createMachine });
   });
 
-  it("refuses options by which it would try nothing, or never end", async () => {
+  it("rejects options that would test nothing or never finish", async () => {
     const wrong = { seeds: 0, nodeCount: 0, clientCount: 0, durationMs: NaN, kinds: ["thunder"] };
     for (const [name, value] of Object.entries(wrong)) {
       const options = { ...short, createMachine: () => new Counter(), [name]: value };
@@ -119,7 +119,7 @@ describe("simulateStateMachine", () => {
     }
   });
 
-  it("finds a broken invariant, and another answer than that of a model", async () => {
+  it("detects a broken invariant, and a result that differs from the model", async () => {
     const calm = { seeds: 1, faults: [] };
     const broken = await findFault({
       ...calm,

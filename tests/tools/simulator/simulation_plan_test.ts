@@ -30,7 +30,7 @@ describe("drawPlan", () => {
     assert.deepEqual(intensities, new Set(["calm", "brisk", "rough", "furious"]));
   });
 
-  it("changes nothing but what is given in place of a draw", () => {
+  it("changes only the overridden part of a plan", () => {
     for (const seed of SEEDS.slice(0, 20)) {
       const plan = drawPlan(seed);
       assert.deepEqual(drawPlan(seed, { nodeCount: 9 }), { ...plan, nodeCount: 9 });

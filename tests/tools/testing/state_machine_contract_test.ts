@@ -253,7 +253,7 @@ const mistakes: Record<string, [machine: () => StateMachine, found: RegExp]> = {
 stateMachineContract({ ...through(() => till(1, 3)), name: "a till of three versions, the" });
 
 describe("stateMachineChecks", () => {
-  it("finds what is wrong with one version, or with the upgrade to it", async () => {
+  it("detects a bug in one version or in the upgrade to it", async () => {
     const failures = async (mistake: (good: VersionedStateMachine) => object) => {
       const createMachine = () => {
         const good = till(1, 2);
@@ -280,7 +280,7 @@ describe("stateMachineChecks", () => {
   });
 
   for (const [mistake, [createMachine, found]] of Object.entries(mistakes)) {
-    it(`finds ${mistake}`, async () => {
+    it(`detects ${mistake}`, async () => {
       const isQueue = createMachine() instanceof Jobs;
       const createCommand = isQueue ? (prng: Prng) => encode(prng.pick(["add", "take"])) : drawName;
       const machine = { name: mistake, createMachine, createCommand, queries: ALL };
@@ -293,7 +293,7 @@ describe("stateMachineChecks", () => {
     });
   }
 
-  it("finds fields of a command that nobody checks", async () => {
+  it("detects command fields that are not validated", async () => {
     class Sum extends Counter {
       refusal = (command: Uint8Array) => JSON.parse(decode(command)) instanceof Object ? null : "";
       override apply(command: Uint8Array) {
@@ -317,7 +317,7 @@ describe("stateMachineChecks", () => {
     );
   });
 
-  it("says what is wrong with its options", async () => {
+  it("explains invalid options", async () => {
     const good = { name: "", createMachine: () => new Counter(), createCommand: drawName };
     const wrong = {
       "the result of createMachine: apply is undefined": {
@@ -332,7 +332,7 @@ describe("stateMachineChecks", () => {
     }
   });
 
-  it("says where commands and queries show nothing", async () => {
+  it("fails if the commands and queries show no state change", async () => {
     const nothing = { createCommand: () => encode("up"), queries: [] };
     const machine = { name: "hidden", createMachine: () => new Counter(), ...nothing };
     await assert.rejects(stateMachineChecks(machine)[0]!.run(), /provide commands that change the/);

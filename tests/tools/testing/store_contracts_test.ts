@@ -91,7 +91,7 @@ describe("hardStateContract", () => {
     { Store: Sticky, found: TOGETHER },
   ];
   for (const { Store, found } of mistakes) {
-    it(`finds a store that is ${Store.name.toLowerCase()}`, () => {
+    it(`detects a store that is ${Store.name.toLowerCase()}`, () => {
       const world = hardStateWorld((disk) => new Store(disk));
       return mustFail(hardStateTests, { name: found, world });
     });
@@ -189,7 +189,7 @@ describe("snapshotContract", () => {
     },
   ];
   for (const { what, found, open } of mistakes) {
-    it(`finds a store that ${what}`, () =>
+    it(`detects a store that ${what}`, () =>
       mustFail(snapshotTests, { name: found, world: snapshotWorld(open) }));
   }
 });

@@ -36,12 +36,12 @@ describe("createBunLookUp", () => {
     assert.deepEqual(await lookUpTogether("1.10.0"), [3, ["a", "b", "c"]]);
   });
 
-  it("prefers the system to Bun's caching resolver", async () => {
+  it("prefers the system resolver to Bun's caching resolver", async () => {
     const lookUp = createBunLookUp("1.5.0", async () => ["10.0.0.1"]);
     assert.deepEqual(await lookUp("localhost"), ["10.0.0.1"]);
   });
 
-  it("uses Bun's resolver while the system hangs", { skip }, async () => {
+  it("uses Bun's resolver if the system resolver hangs", { skip }, async () => {
     const hang: LookUp = () => new Promise(() => {});
     assert.ok((await createBunLookUp("1.5.0", hang)("localhost")).includes("127.0.0.1"));
   });

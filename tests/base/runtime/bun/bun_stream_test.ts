@@ -70,12 +70,12 @@ describe("BunStream", () => {
   const skip = (runningRuntime !== "bun" || process.platform !== "linux") &&
     "only for Bun on Linux";
 
-  it("takes what was dialed from node:net, and no other socket of it", { skip }, async () => {
+  it("takes over only its own outgoing sockets from node:net", { skip }, async () => {
     const server = net.createServer((socket) => socket.end("early"));
     await once(server.listen(0, HOST), "listening");
     const to = { host: HOST, port: (server.address() as net.AddressInfo).port };
     const stream = await (await detectRuntime()).network.connect({ ...to, timeoutMs: 60_000 });
-    assert.ok(stream instanceof BunStream, "is this version of Bun among those that were tried?");
+    assert.ok(stream instanceof BunStream, "is this Bun version one of the tested versions?");
     const other = net.connect(to);
     assert.equal(String(await once(other, "data")), "early");
     other.destroy();
@@ -86,7 +86,7 @@ describe("BunStream", () => {
     await once(server.close(), "close");
   });
 
-  it("ends what was dialed without a reset, also at once", { skip }, async () => {
+  it("sends no reset if destroyed right after connecting", { skip }, async () => {
     const server = net.createServer();
     await once(server.listen(0, HOST), "listening");
     const to = { host: HOST, port: (server.address() as net.AddressInfo).port };
@@ -102,14 +102,14 @@ describe("BunStream", () => {
     await once(server.close(), "close");
   });
 
-  it("takes a connection that was reset before it was accepted", { skip }, () => acceptReset(null));
+  it("handles a connection that is reset before accept", { skip }, () => acceptReset(null));
 
-  it("takes such a connection where TLS is wanted", { skip }, async () => {
+  it("handles a reset before accept on a TLS listener", { skip }, async () => {
     const authority = await TestAuthority.create();
     await acceptReset(await authority.issue({ name: "node-1", isForServers: true }));
   });
 
-  it("leaves to the kernel what a slow reader has not taken when it ends", { skip }, async () => {
+  it("delivers all data to a slow reader after the writer has closed", { skip }, async () => {
     const own = await (await TestAuthority.create()).issue({ name: "node-1", isForServers: true });
     const received = await Promise.all([readLate(null), readLate(own)]);
     assert.deepEqual(received, [ANSWER_BYTES, ANSWER_BYTES]);

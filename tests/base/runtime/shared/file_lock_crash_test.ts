@@ -228,17 +228,17 @@ class Machine {
     }
     for (let round = 1; round <= 2; round += 1) {
       const next = this.start();
-      assert.equal(next.take(), true, `${context}: nobody holds it, in round ${round}`);
+      assert.equal(next.take(), true, `${context}: the lock is free in round ${round}`);
       next.release();
     }
     const left = this.directory.texts;
     const isGeneration = (path: string): boolean => /^.data.LOCK\.[0-9]+$/.test(path);
     const names = [...left.keys()];
-    assert.equal(names.filter(isGeneration).length, 1, `${context}: left are ${names.join(", ")}`);
+    assert.equal(names.filter(isGeneration).length, 1, `${context}: found ${names.join(", ")}`);
     // A temporary file may remain only if its owner cannot be checked.
     for (const [path, text] of left) {
       const isLegible = text.endsWith("\n") && !this.hasKernelLock;
-      assert.ok(isGeneration(path) || !isLegible, `${context}: ${path} says ${text}`);
+      assert.ok(isGeneration(path) || !isLegible, `${context}: ${path} has ${text}`);
     }
   }
 }
@@ -321,7 +321,7 @@ function atEachInstant(
   }
 }
 
-test("lock is free again, wherever who takes it or gives it back dies", () => {
+test("lock is free after a crash at any point of acquiring or releasing it", () => {
   let instants = 0;
   forEachWorld((start, name) => {
     let starter: Starter;
@@ -339,7 +339,7 @@ test("lock is free again, wherever who takes it or gives it back dies", () => {
   assert.ok(instants > 150, `${instants} instants`);
 });
 
-test("lock has one holder, whatever others do at any moment of a take-over", () => {
+test("lock has at most one holder if others act at any point of acquiring it", () => {
   let instants = 0;
   forEachWorld((start, name) => {
     for (const [what, act] of Object.entries(others)) {
@@ -358,7 +358,7 @@ test("lock has one holder, whatever others do at any moment of a take-over", () 
   assert.ok(instants > 700, `${instants} instants`);
 });
 
-test("lock goes to one starter, at whatever moment of its giving back that one starts", () => {
+test("lock has at most one holder if a process starts at any point of a release", () => {
   let instants = 0;
   for (const hasKernelLock of [false, true]) {
     for (const dies of [false, true]) {

@@ -101,7 +101,7 @@ async function kill({ child }: Starter): Promise<void> {
   await gone;
 }
 
-test("lock refuses while another process holds it, and takes over once it is killed", async () => {
+test("lock is refused while another process holds it, and free after it is killed", async () => {
   await withLockPath(async (files, path) => {
     const holder = await startStarter(path);
     go(holder);
@@ -115,7 +115,7 @@ test("lock refuses while another process holds it, and takes over once it is kil
   });
 });
 
-test("lock lets one of several starters take over a stale lock", async () => {
+test("lock lets exactly one of several processes take over a stale lock", async () => {
   await withLockPath(async (_files, path) => {
     await writeFile(`${path}.1`, record({ startTime: "1" }));
     const starters = await Promise.all(Array.from({ length: 6 }, () => startStarter(path)));
@@ -136,14 +136,14 @@ test("lock takes over from a process of an earlier boot", noProc, async () => {
   });
 });
 
-test("lock takes over from a dead process whose pid is ours now", noProc, async () => {
+test("lock takes over from a dead process whose pid this process has reused", noProc, async () => {
   await withLockPath(async (files, path) => {
     await writeFile(`${path}.3`, record({ startTime: "12345" }));
     await (await files.lock(path)).release();
   });
 });
 
-test("lock takes over from a dead process whose pid another process has now", noProc, async () => {
+test("lock takes over from a dead process whose pid has been reused", noProc, async () => {
   await withLockPath(async (files, path) => {
     // Process 1 always exists, but it has a different start time.
     await writeFile(`${path}.3`, record({ pid: 1, startTime: "99999999999" }));
@@ -151,21 +151,21 @@ test("lock takes over from a dead process whose pid another process has now", no
   });
 });
 
-test("lock takes over from a process of another container that is gone", noProc, async () => {
+test("lock takes over from a dead process in another container", noProc, async () => {
   await withLockPath(async (files, path) => {
     await writeFile(`${path}.3`, record({ pidNamespace: "pid:[1]" }));
     await (await files.lock(path)).release();
   });
 });
 
-test("lock refuses while a process that took it without the kernel's lock lives", async () => {
+test("lock is refused while a holder without a kernel lock is alive", async () => {
   await withLockPath(async (files, path) => {
     await writeFile(`${path}.3`, record({}));
     await assert.rejects(files.lock(path), LockedError);
   });
 });
 
-test("lock takes over a lock file that says nothing", async () => {
+test("lock takes over an empty or invalid lock file", async () => {
   await withLockPath(async (files, path) => {
     for (const text of ["", "\0\0\0\0", "{}", "null", "[1]", '{"pid":"1"}', '{"pid":-1}']) {
       await writeFile(`${path}.7`, text);
@@ -175,7 +175,7 @@ test("lock takes over a lock file that says nothing", async () => {
   });
 });
 
-test("lock counts the newest generation only, as a number", async () => {
+test("lock uses only the numerically highest generation", async () => {
   await withLockPath(async (files, path) => {
     await writeFile(`${path}.9`, record({}));
     await writeFile(`${path}.10`, record({ released: true }));
@@ -192,7 +192,7 @@ test("lock counts the newest generation only, as a number", async () => {
   });
 });
 
-test("lock removes what crashed starters left, and no more", noProc, async () => {
+test("lock removes temporary files only if their owner is dead", noProc, async () => {
   await withLockPath(async (files, path) => {
     await writeFile(`${path}.new-1-1`, record({ startTime: "1" }));
     await writeFile(`${path}.new-2-2`, record({}));
@@ -204,7 +204,7 @@ test("lock removes what crashed starters left, and no more", noProc, async () =>
   });
 });
 
-test("lock gives up a generation below the newest", async () => {
+test("lock abandons its generation if a newer one appears meanwhile", async () => {
   await withLockPath(async (_files, path) => {
     // After this process has read generation 4 and before it links 5, others create 5 and 6 and
     // delete 5. The kernel lock is the hook that lets the test act at that point.
@@ -225,7 +225,7 @@ test("lock gives up a generation below the newest", async () => {
 });
 
 test(
-  "lock finds a holder in another container by its socket, and that it is gone",
+  "lock uses a socket to check whether a holder in another container is alive",
   noProc,
   async () => {
     await withLockPath(async (_files, short) => {
@@ -265,7 +265,7 @@ const noKernelLock = {
   skip: process.platform === "linux" ? needsTool("flock") : "needs the locks of Linux",
 };
 
-test("lock is the kernel's on every runtime", noKernelLock, async () => {
+test("lock uses a kernel lock on every runtime", noKernelLock, async () => {
   await withLockPath(async (files, path) => {
     const lock = await files.lock(path);
     assert.equal(parseLockRecord(await readFile(`${path}.1`, "utf8"))?.kernelLock, true);
@@ -275,7 +275,7 @@ test("lock is the kernel's on every runtime", noKernelLock, async () => {
   });
 });
 
-test("lock asks the kernel first", async () => {
+test("lock trusts the kernel lock over the recorded pid", async () => {
   await withLockPath(async (_files, path) => {
     // The holder is alive in another container, so only the kernel lock can detect it.
     const text = record({ pidNamespace: "pid:[1]", kernelLock: true });

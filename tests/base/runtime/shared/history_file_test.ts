@@ -20,10 +20,10 @@ import {
 const folder = mkdtempSync(join(tmpdir(), "raft-history-"));
 const modeOf = (path: string): number => statSync(path).mode & 0o777;
 
-describe("the history of a shell", () => {
+describe("HistoryFile", () => {
   after(() => rmSync(folder, { recursive: true }));
 
-  it("is there in the next one, the latest line first, and for its user alone", () => {
+  it("saves lines in a private file and loads them newest first", () => {
     const path = join(folder, "lines");
     const [one, other] = [new HistoryFile(path), new HistoryFile(path)];
     one.add("put a 1");
@@ -36,7 +36,7 @@ describe("the history of a shell", () => {
     assert.equal(modeOf(path), 0o600);
   });
 
-  it("does not grow for ever", () => {
+  it("trims a file that exceeds twice the line limit", () => {
     const path = join(folder, "long");
     const lines = Array.from({ length: 2 * HISTORY_LINES_MAX }, (_, i) => `get ${i}`);
     writeFileSync(path, `${lines.join("\n")}\n`);
@@ -50,7 +50,7 @@ describe("the history of a shell", () => {
     assert.deepEqual([modeOf(path), readdirSync(folder).includes("long")], [0o600, true]);
   });
 
-  it("does without a file where there can be none", () => {
+  it("does not throw if the file cannot be created", () => {
     const history = new HistoryFile(join(folder, "no", "such", "home"));
     history.add("get a");
     assert.deepEqual(history.lines, []);

@@ -5,7 +5,7 @@ import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
 import { requestHttp } from "../../../../src/base/runtime/shared/http_request.ts";
 
 describe("requestHttp", () => {
-  it("sends the headers that it is given", async () => {
+  it("sends the given headers", async () => {
     const host = "127.0.0.1";
     const server = await servePages({ host, port: 0 }, {
       ...await detectRuntime(),

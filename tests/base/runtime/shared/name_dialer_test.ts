@@ -38,7 +38,7 @@ class Addresses {
 }
 
 describe("NameDialer", () => {
-  it("tells a refusal, and not that this machine lacks the kind of a later address", async () => {
+  it("reports ECONNREFUSED rather than EADDRNOTAVAIL from a later address", async () => {
     const dialer = new NameDialer(async () => ["127.0.0.1", "::1"], ({ host }) => {
       const code = host === "::1" ? "EADDRNOTAVAIL" : "ECONNREFUSED";
       return Promise.reject(new NetworkError(code, code));
@@ -46,7 +46,7 @@ describe("NameDialer", () => {
     await assert.rejects(dialer.dial(OPTIONS), { code: "ECONNREFUSED" });
   });
 
-  it("tries the next address beside one that takes no packets", async () => {
+  it("tries the next address in parallel if one drops packets", async () => {
     const addresses = new Addresses();
     addresses.answering = ["::3"];
     const dialer = new NameDialer(async () => ["::1", "::2", "::3", "::4"], addresses.dial);
@@ -55,7 +55,7 @@ describe("NameDialer", () => {
     assert.deepEqual(addresses.givenUp, ["::1", "::2"]);
   });
 
-  it("gives an only address all the time that the dial has", async () => {
+  it("waits for the full timeout if there is only one address", async () => {
     const addresses = new Addresses();
     const dialer = new NameDialer(async () => ["::1"], addresses.dial);
     await assert.rejects(dialer.dial({ ...OPTIONS, timeoutMs: 50 }), {
@@ -65,7 +65,7 @@ describe("NameDialer", () => {
     assert.deepEqual(addresses.givenUp, ["::1"]);
   });
 
-  it("says that all addresses refuse, by the name", async () => {
+  it("reports the host name if all addresses refuse", async () => {
     const addresses = new Addresses();
     addresses.refusing = ["::1", "::2"];
     const dialer = new NameDialer(async () => addresses.refusing, addresses.dial);
@@ -76,7 +76,7 @@ describe("NameDialer", () => {
     assert.deepEqual(addresses.dialed, ["::1", "::2"]);
   });
 
-  it("dials the address that answered last where names fail", async () => {
+  it("dials the last working address if name resolution fails", async () => {
     const addresses = new Addresses();
     addresses.answering = ["::2"];
     let lookUp: LookUp = async () => ["::1", "::2"];
@@ -92,7 +92,7 @@ describe("NameDialer", () => {
     await assert.rejects(dialer.dial(OPTIONS), { code: "ENOTFOUND" });
   });
 
-  it("ends in time where a name is not found, and where it is given up", async () => {
+  it("fails on timeout or abort while name resolution hangs", async () => {
     const dialer = new NameDialer(never, new Addresses().dial);
     await assert.rejects(dialer.dial({ ...OPTIONS, timeoutMs: 20 }), {
       code: "ETIMEDOUT",

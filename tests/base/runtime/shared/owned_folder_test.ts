@@ -45,8 +45,8 @@ function asRoot(name: string, body: (folders: Folders) => Promise<void>): void {
   });
 }
 
-describe("root in the folder of a user", () => {
-  asRoot("makes files, folders and the lock for that user", async ({ service }) => {
+describe("running as root in a user's folder", () => {
+  asRoot("makes the user the owner of new files, folders and locks", async ({ service }) => {
     await files.makeDirectory(`${service}/a/b/`);
     await (await files.open(`${service}/a/b/created`, "create")).close();
     await (await files.open(`${service}/written`, "write")).close();
@@ -62,13 +62,13 @@ describe("root in the folder of a user", () => {
     assert.deepEqual(modes.map((mode) => mode & 0o777), [0o600, 0o700]);
   });
 
-  asRoot("keeps what is to stay its own", async ({ service }) => {
+  asRoot("keeps root as the owner if staysOwn is set", async ({ service }) => {
     await (await files.open(`${service}/backup`, "create", { staysOwn: true })).close();
     await userFiles.replace(`${service}/ca.key`, "key", { staysOwn: true });
     assert.deepEqual([ownerOf(`${service}/backup`), ownerOf(`${service}/ca.key`)], [ROOT, ROOT]);
   });
 
-  asRoot("gives nothing away that was there", async ({ service, roots }) => {
+  asRoot("does not chown existing folders or link targets", async ({ service, roots }) => {
     fs.symlinkSync(`${roots}/secret`, `${service}/soft`);
     fs.linkSync(`${roots}/secret`, `${service}/hard`);
     fs.symlinkSync(roots, `${service}/linked`);
@@ -82,7 +82,7 @@ describe("root in the folder of a user", () => {
     assert.equal(ownerOf(`${service}/old`), ROOT);
   });
 
-  asRoot("gives nothing away that a link leads into a folder of root's", async (folders) => {
+  asRoot("does not chown files created through a symlink into root's folder", async (folders) => {
     const { service, roots } = folders;
     fs.symlinkSync(roots, `${service}/log`);
     await (await files.open(`${service}/log/file`, "create")).close();
@@ -90,7 +90,7 @@ describe("root in the folder of a user", () => {
     assert.deepEqual([ownerOf(`${roots}/file`), ownerOf(`${roots}/folder`)], [ROOT, ROOT]);
   });
 
-  asRoot("gives nothing away where a link takes the folder's place meanwhile", async (folders) => {
+  asRoot("does not chown a file if a symlink replaces its folder meanwhile", async (folders) => {
     const { service, roots } = folders;
     await files.makeDirectory(`${service}/log`);
     const folder = OwnedFolder.parentOf(`${service}/log/file`)!;
@@ -102,7 +102,7 @@ describe("root in the folder of a user", () => {
     assert.equal(ownerOf(`${roots}/file`), ROOT);
   });
 
-  asRoot("gives no folder away that takes the place of the new one", async ({ service }) => {
+  asRoot("does not chown a folder that replaced the new one", async ({ service }) => {
     const folder = OwnedFolder.parentOf(`${service}/new`)!;
     fs.mkdirSync(`${service}/new/full`, { recursive: true });
     folder.chownFolder();
@@ -110,7 +110,7 @@ describe("root in the folder of a user", () => {
     assert.equal(ownerOf(`${service}/new`), ROOT);
   });
 
-  asRoot("hands on owner and mode in a folder that only root writes to", async ({ roots }) => {
+  asRoot("preserves owner and mode if only root can write to the folder", async ({ roots }) => {
     const key = `${roots}/node.key`;
     const renew = async (): Promise<[string, number]> => {
       fs.writeFileSync(key, "old");

@@ -50,7 +50,7 @@ function connection(
 
 describe("StalledConnections", () => {
   for (const { remoteHost, ends } of [IPV4, MAPPED, IPV6]) {
-    it(`ends a connection to ${remoteHost} that has vanished, though more is written`, () => {
+    it(`closes a connection to unreachable ${remoteHost} despite new writes`, () => {
       const one = connection(remoteHost);
       const connections = new StalledConnections();
       connections.add(one);
@@ -64,7 +64,7 @@ describe("StalledConnections", () => {
     });
   }
 
-  it("leaves a slow connection on which something is acknowledged", () => {
+  it("keeps a slow connection open while data is acknowledged", () => {
     const one = connection(IPV4.remoteHost);
     const connections = new StalledConnections();
     connections.add(one);
@@ -82,7 +82,7 @@ describe("StalledConnections", () => {
     connections.remove(one);
   });
 
-  it("gives a program that is paused longer than a machine that is silent", () => {
+  it("uses a longer timeout for a paused process than for an unreachable host", () => {
     const one = connection(IPV4.remoteHost);
     const connections = new StalledConnections();
     connections.add(one);
@@ -106,7 +106,7 @@ describe("acceptedConnections", () => {
     }
   }
 
-  it("end where a client has stopped reading, and only there", { skip }, async () => {
+  it("closes only the connection of a client that stopped reading", { skip }, async () => {
     const harness = await createRealHarness();
     let ended = (_: string): void => {};
     const firstEnded = new Promise<string>((resolve) => ended = resolve);

@@ -31,7 +31,7 @@ async function withFile(
   }
 }
 
-test("write goes on where the system took a part", async () => {
+test("write continues after a short write", async () => {
   let calls = 0;
   const writeFew: SystemFileCalls["writeParts"] = (descriptor, parts, position) => {
     calls += 1;
@@ -48,14 +48,14 @@ test("write goes on where the system took a part", async () => {
   });
 });
 
-test("write fails where the system takes nothing", async () => {
+test("write fails with EIO if no bytes are written", async () => {
   await withFile(() => 0, (file) => {
     const error = thrownBy(() => file.write([new Uint8Array(10)], 0), FileError);
     assert.equal(error.code, "EIO");
   });
 });
 
-test("write says what and why where the system fails", async () => {
+test("write reports the path and the cause of a system error", async () => {
   const failing: SystemFileCalls["writeParts"] = () => {
     throw Object.assign(new Error("ENOSPC: no space left on device, write"), { code: "ENOSPC" });
   };
@@ -69,7 +69,7 @@ test("write says what and why where the system fails", async () => {
   });
 });
 
-test("writeEach puts the parts one after the other", async () => {
+test("writeEach stores the parts consecutively", async () => {
   await withFile(writeEach, async (file) => {
     file.write([new Uint8Array(3).fill(1), new Uint8Array(4).fill(2)], 0);
     const bytes = new Uint8Array(8);
@@ -78,7 +78,7 @@ test("writeEach puts the parts one after the other", async () => {
   });
 });
 
-test("writeEach writes the part that speaks for the others last", async () => {
+test("writeEach writes the first part (the header) last", async () => {
   await withFile(writeEach, async (file) => {
     // The invalid part simulates a crash in the middle of the write.
     const unwritable = null as unknown as Uint8Array;
@@ -92,7 +92,7 @@ test("writeEach writes the part that speaks for the others last", async () => {
   });
 });
 
-test("trap 49: room that is reserved is the file's, where this runtime reaches it", async () => {
+test("trap 49: reserve preallocates disk space if the runtime supports it", async () => {
   const bytes = 4 * 1024 * 1024;
   const { runtime, directory, dispose } = await createRealHarness();
   try {
@@ -109,7 +109,7 @@ test("trap 49: room that is reserved is the file's, where this runtime reaches i
 
 const noProc = { skip: fs.existsSync("/proc/self") ? false : "there is no /proc here" };
 
-test("syncDirectory takes a directory that its file system cannot sync", noProc, async () => {
+test("syncDirectory succeeds if the file system cannot sync directories", noProc, async () => {
   const { runtime, dispose } = await createRealHarness();
   try {
     await runtime.files.syncDirectory("/proc");

@@ -10,7 +10,7 @@ import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 const LAST_WORDS = 'printf "last words" >&3; exec 3>&- 4>&-; touch "$0"';
 
 describe("startSystemPartner", () => {
-  it("hears what the partner has said, also where that is told something too late", async () => {
+  it("receives the partner's output even if a write to the partner fails", async () => {
     using directory = temporaryFolder();
     const gone = join(directory.path, "gone");
     const { line, ended } = startSystemHelper(["sh", "-c"], [LAST_WORDS, gone]);

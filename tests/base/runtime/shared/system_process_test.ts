@@ -27,14 +27,14 @@ describe("SystemProcess", () => {
 
   after(() => rmSync(directory, { recursive: true, force: true }));
 
-  it("writes all of a large output and ends by itself with its exit code", () => {
+  it("writes all of a large output and exits with the exit code that was set", () => {
     const [command, ...words] = runtimeCommand(program);
     const ran = spawnSync(command, [...words, "large"], { maxBuffer: 1 << 26 });
     assert.equal(ran.stdout.length, 5_000_000, ran.stderr.toString());
     assert.equal(ran.status, 3);
   });
 
-  it("ends quietly when the reader of its output goes away", async () => {
+  it("exits without an error if the reader closes stdout", async () => {
     const [command, ...words] = runtimeCommand(program);
     const child = spawn(command, [...words, "large"], { stdio: ["ignore", "pipe", "pipe"] });
     let errors = "";
@@ -45,13 +45,13 @@ describe("SystemProcess", () => {
     assert.equal(code, 3);
   });
 
-  it("ends once all output was taken, whatever else is under way", () => {
+  it("exits after all output is written, even if a timer is active", () => {
     const [command, ...words] = runtimeCommand(program);
     const ran = spawnSync(command, [...words, "written"], { maxBuffer: 1 << 26 });
     assert.deepEqual([ran.stdout.length, ran.status], [5_000_000, 5], ran.stderr.toString());
   });
 
-  it("ends in time with its exit code although nobody reads its output", async () => {
+  it("exits in time with its exit code even if its output is not read", async () => {
     const [command, ...words] = runtimeCommand(program);
     const child = spawn(command, [...words, "stuck"], { stdio: ["ignore", "ignore", "pipe"] });
     const code = await new Promise((resolve) => child.once("exit", resolve));
@@ -60,7 +60,7 @@ describe("SystemProcess", () => {
   });
 
   const noTerminals = notLinux || needsTool("script");
-  it("goes on although its terminal takes nothing", { skip: noTerminals }, async () => {
+  it("does not block if its terminal is not read", { skip: noTerminals }, async () => {
     const [first, ...words] = [...runtimeCommand(program), "stuck"].map((word) => `'${word}'`);
     const exitPath = join(directory, "exit");
     const tell = `echo $? >'${exitPath}.new'; mv '${exitPath}.new' '${exitPath}'`;
@@ -78,7 +78,7 @@ describe("SystemProcess", () => {
     }
   });
 
-  it("knows its arguments and how to start itself again", () => {
+  it("exposes its arguments and the command that starts it", () => {
     const [command, ...words] = runtimeCommand(program);
     const ran = spawnSync(command, [...words, "again", "two words", "-x"], { encoding: "utf8" });
     assert.equal(ran.stdout, '["two words","-x"]', ran.stderr);
@@ -91,7 +91,7 @@ describe("SystemProcess", () => {
     assert.equal(ran.stdout, "300000", ran.stderr);
   });
 
-  it("tells a standard input that is closed from an empty one", { skip: notLinux }, () => {
+  it("distinguishes a closed stdin from an empty one", { skip: notLinux }, () => {
     const command = runtimeCommand(program).map((word) => `'${word}'`).join(" ");
     for (const [input, isClosed] of [["<&-", "true"], ["</dev/null", "false"]]) {
       const ran = spawnSync("sh", ["-c", `${command} closed ${input}`], { encoding: "utf8" });
@@ -99,7 +99,7 @@ describe("SystemProcess", () => {
     }
   });
 
-  it("starts a child that logs to a file, and tells how it ended", async () => {
+  it("starts a child that logs to a file and reports its exit status", async () => {
     const logPath = join(directory, "child.log");
     const child = host.spawn({
       command: [...runtimeCommand(program), "again-log"],
@@ -111,7 +111,7 @@ describe("SystemProcess", () => {
     child.kill("SIGKILL");
   });
 
-  it("kills a child, which watches its input", async () => {
+  it("kills a child that is waiting on stdin", async () => {
     const child = host.spawn({
       command: [...runtimeCommand(program), "wait-for-end"],
       environment: host.environment,
@@ -122,7 +122,7 @@ describe("SystemProcess", () => {
     assert.deepEqual(await child.ended, { code: null, signal: "SIGKILL" });
   });
 
-  it("reports a program that does not exist as 127", async () => {
+  it("reports exit code 127 if the program does not exist", async () => {
     const child = host.spawn({
       command: [join(directory, "no-such-program")],
       environment: host.environment,
@@ -131,7 +131,7 @@ describe("SystemProcess", () => {
     assert.equal((await child.ended).code, 127);
   });
 
-  it("hears signals instead of dying by them, until it is released", async () => {
+  it("calls the signal handler instead of terminating", async () => {
     let count = 0;
     const release = host.onSignal("SIGHUP", () => count += 1);
     process.kill(process.pid, "SIGHUP");

@@ -6,11 +6,11 @@ import { systemRoutes } from "../../../../src/base/runtime/shared/system_routes.
 describe("systemRoutes", () => {
   const routes = systemRoutes(() => Promise.resolve(["::1"]));
 
-  it("knows both loopbacks for localhost, whatever the system says", async () => {
+  it("resolves localhost to both loopback addresses, ignoring the system", async () => {
     assert.deepEqual(await routes.lookUp("LocalHost"), ["127.0.0.1", "::1"]);
   });
 
-  it("finds the address from which another one is reached", async () => {
+  it("finds the source address for a destination", async () => {
     assert.equal(await routes.sourceFor("127.0.0.1"), "127.0.0.1");
   });
 });

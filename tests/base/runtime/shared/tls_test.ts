@@ -143,7 +143,7 @@ async function dial(
   }
 }
 
-test("tls lets a listener end whoever hangs in the handshake", skip, async () => {
+test("tls lets a listener close a connection stuck in the handshake", skip, async () => {
   const { network } = await detectRuntime();
   const streams: ByteStream[] = [];
   const { port, close } = await network.listen({
@@ -169,12 +169,12 @@ test("tls lets a listener end whoever hangs in the handshake", skip, async () =>
   await close();
 });
 
-test("tls tells each side who the other is", skip, async () => {
+test("tls exposes the peer's identity", skip, async () => {
   assert.deepEqual(await dial(server, client), { dialer: "welcome, client", listener: "hello" });
 });
 
 test(
-  "tls takes chains with intermediates, RSA and ECDSA, and several authorities",
+  "tls accepts chains with intermediates, RSA and ECDSA, and several CAs",
   skip,
   async () => {
     using folder = temporaryFolder();
@@ -212,7 +212,7 @@ function showing(texts: CertificateTexts, ...above: readonly TestAuthority[]): C
   return { ...texts, certificate: [texts.certificate, ...above.map(({ ca }) => ca)].join("\n") };
 }
 
-test("tls trusts an intermediate authority without its root", async () => {
+test("tls trusts an intermediate CA without its root", async () => {
   const { root, servers, node, meet } = await company();
   const alone = { ...node, certificate: node.certificate.replace(servers.ca, "") };
   assert.deepEqual(await dial(alone, alone), { listener: LET_IN[0], dialer: LET_IN[1] });
@@ -226,7 +226,7 @@ test("tls trusts an intermediate authority without its root", async () => {
   assert.deepEqual([isTrusted, ...names], [true, "servers", "servers"]);
 });
 
-test("tls trusts nothing beside or above an intermediate authority, and no forgery", async () => {
+test("tls rejects siblings, parents and forgeries of a trusted intermediate CA", async () => {
   const { root, servers, node, meet } = await company();
   const sibling = await root.intermediate(30, { name: "sibling" });
   const falseRoot = await TestAuthority.create({ name: "root" });
@@ -258,7 +258,7 @@ test("tls trusts nothing beside or above an intermediate authority, and no forge
   }
 });
 
-test("tls holds an intermediate authority without its root to its dates", async () => {
+test("tls checks the dates of an intermediate CA that is trusted without its root", async () => {
   const { root, node, meet } = await company();
   const cases = [[-9, -1, /own certificate has expired/, "authority_expired"], [
     1,
@@ -281,7 +281,7 @@ test("tls holds an intermediate authority without its root to its dates", async 
   }
 });
 
-test("tls holds an intermediate authority without its root to its uses", {
+test("tls checks the key usage of an intermediate CA trusted without its root", {
   skip: "Deno" in globalThis && "Deno looks at the uses of no authority that it is given",
 }, async () => {
   const { root, meet } = await company();
@@ -295,7 +295,7 @@ test("tls holds an intermediate authority without its root to its uses", {
   assert.equal(asListener, LET_IN[1]);
 });
 
-test("tls refuses whoever cannot prove who he is, and both sides hear why", async () => {
+test("tls rejects an invalid certificate and reports the reason to both sides", async () => {
   const [ours, theirs] = await Promise.all([TestAuthority.create(), TestAuthority.create()]);
   const node = await ours.issue({ name: "node-1", isForServers: true });
   const alice = await ours.issue({ name: "alice" });
@@ -355,7 +355,7 @@ test("tls refuses whoever cannot prove who he is, and both sides hear why", asyn
 });
 
 test(
-  "tls tells a plain dialer that it has to encrypt, unless it may do without",
+  "tls rejects a plaintext dialer with a reason, unless TLS is optional",
   skip,
   async () => {
     const refused = await dial(server, undefined);
@@ -368,12 +368,12 @@ test(
   },
 );
 
-test("tls says of a listener without it that it speaks none", skip, async () => {
+test("tls reports that a plaintext listener does not use TLS", skip, async () => {
   const { dialer } = await dial(undefined, client);
   assert.match(dialer, /^ ETLSPLAIN: the other side does not use TLS/);
 });
 
-test("tls lets nobody in who shows no certificate", skip, async () => {
+test("tls rejects a client without a certificate", skip, async () => {
   const { network } = await detectRuntime();
   let end = (_: Error | null): void => {};
   const ended = new Promise<Error | null>((resolve) => end = resolve);
@@ -389,7 +389,7 @@ test("tls lets nobody in who shows no certificate", skip, async () => {
   await listener.close();
 });
 
-test("tls has a program hear whom it refuses, where it wants to", skip, async () => {
+test("tls delivers data from refused clients if the listener opts in", skip, async () => {
   const { network } = await detectRuntime();
   const onConnection = (stream: ByteStream): void => {
     const data = (chunk: Uint8Array): void => {
@@ -415,7 +415,7 @@ test("tls has a program hear whom it refuses, where it wants to", skip, async ()
   await listener.close();
 });
 
-test("tls shows new dialers a new certificate, and keeps those that are there", skip, async () => {
+test("tls uses a new certificate for new connections and keeps old ones open", skip, async () => {
   const { network } = await detectRuntime();
   const listener = await network.listen({
     host,
@@ -443,7 +443,7 @@ test("tls shows new dialers a new certificate, and keeps those that are there", 
   await listener.close();
 });
 
-test("tls rejects where key and certificate cannot be used", skip, async () => {
+test("tls rejects an unusable key or certificate", skip, async () => {
   const { network } = await detectRuntime();
   const unusable: readonly (readonly [TlsOptions, RegExp])[] = [
     [{ ...server, key: "no key" }, /the private key is not valid PEM/],
@@ -459,7 +459,7 @@ test("tls rejects where key and certificate cannot be used", skip, async () => {
   }
 });
 
-test("tls agrees on a protocol that both sides speak", skip, async () => {
+test("tls negotiates a protocol that both sides support", skip, async () => {
   const { network } = await detectRuntime();
   let protocols = ["h2", "http/1.1"];
   const listener = await network.listen({

@@ -59,7 +59,7 @@ class ScenarioRunner {
   }
 
   get #live(): ScenarioCluster {
-    assert(this.#cluster !== null, "the first command is `cluster`");
+    assert(this.#cluster !== null, "`cluster` must come first");
     return this.#cluster;
   }
 
@@ -149,7 +149,7 @@ class ScenarioRunner {
 /** Parses arguments such as `remove=1 add=4,5`, keeping their order. */
 function changesOf(named: ReadonlyMap<string, string>): Parameters<ScenarioCluster["change"]>[1] {
   return [...named].flatMap(([action, ids]) => {
-    assert(ACTIONS.has(action), `there is no change "${action}"`);
+    assert(ACTIONS.has(action), `unknown change "${action}"`);
     return numbers(ids).map((id) => ({ action: action as MemberChange["action"], id }));
   });
 }
@@ -176,7 +176,7 @@ function shownLog({ log, baseIndex }: CoreNode): string[] {
 function selector(named: ReadonlyMap<string, string>): (one: InFlight) => boolean {
   const kind = named.get("kind");
   const type = kind === undefined ? undefined : MESSAGE_KINDS[kind];
-  assert(kind === undefined || type !== undefined, `there are no messages of kind "${kind}"`);
+  assert(kind === undefined || type !== undefined, `unknown message kind "${kind}"`);
   return ({ from, to, message }) =>
     (!named.has("from") || from === Number(named.get("from"))) &&
     (!named.has("to") || to === Number(named.get("to"))) &&

@@ -58,7 +58,7 @@ class Follower {
 }
 
 describe("ApplyLag", () => {
-  it("is behind from the start until the log is replayed", () => {
+  it("is behind from startup until the log is replayed", () => {
     const node = new Follower(50);
     node.receive(0, 50);
     node.receive(50);
@@ -89,7 +89,7 @@ describe("ApplyLag", () => {
     assert.deepEqual(node.reports, [true, false]);
   });
 
-  it("is not behind under a load that always leaves entries to apply", () => {
+  it("is not behind under steady load with a small backlog", () => {
     const node = new Follower(0);
     for (let index = 0; node.nowMs < 3 * LAG_MS_MAX; index += 1_000) {
       node.receive(index);

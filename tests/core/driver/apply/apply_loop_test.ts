@@ -167,7 +167,7 @@ describe("ApplyLoop", () => {
 });
 
 describe("CommandsAheadOf", () => {
-  it("tells of commands alone, as many as may be told at once", () => {
+  it("passes only commands to prepare, in batches of limited size", () => {
     const entries: Entry[] = Array.from({ length: COMMANDS_AHEAD_MAX + 9 }, (_, at) => {
       if (at === 2) return { payload: new Uint8Array(8), kind: EntryKind.tick };
       if (at === 3) return { payload: new Uint8Array(15) };
@@ -188,14 +188,14 @@ describe("CommandsAheadOf", () => {
     assert.deepEqual(gate.told, [first, payloads.slice(COMMANDS_AHEAD_MAX)]);
   });
 
-  it("says nothing of so few that their reads would wait for each other anyway", () => {
+  it("skips prepare if there are too few commands to benefit", () => {
     const { bytes } = recordsOf([1, 2, 3].map(() => ({ payload: putPayload() })));
     const gate = new ListeningGate();
     assert.equal(new Prefetcher(gate).prefetch(bytes, { offset: 0, index: 1, last: 3 }), 4);
     assert.deepEqual(gate.told, []);
   });
 
-  it("changes no outcome and no state, whatever the commands are", () => {
+  it("does not change the outcomes or the state for any mix of commands", () => {
     const nonce = makeOpenSessionId(new Uint8Array(8));
     const openSession = encodeCommandPayload(nonce, encodeOpenSession(60_000));
     const payloads = Array.from({ length: 1_000 }, () => {

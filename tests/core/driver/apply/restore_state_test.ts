@@ -78,7 +78,7 @@ async function start(runtime: Runtime): Promise<{ last: number; keys: number }> 
 
 describe("restoreState", () => {
   for (const kind of ["crash-after", "kill"] as const) {
-    it(`trap 49: is done once, whatever cuts it: ${kind} at every call`, async () => {
+    it(`trap 49: renumbers the log exactly once despite a ${kind} at any call`, async () => {
       let calls = 0;
       for (const call of numbersOf({ oneIn: 13 })) {
         calls = call;
@@ -96,7 +96,7 @@ describe("restoreState", () => {
     });
   }
 
-  it("leaves the numbers alone where an older build was started meanwhile", async () => {
+  it("does not renumber the log if an older release has run since the recovery", async () => {
     const machine = await LogMachine.started("older");
     await machine.run(async (runtime) => {
       await makeRecovered(runtime, true);

@@ -93,7 +93,7 @@ class Hall {
 }
 
 describe("AgreedEntries", () => {
-  it("are every so many, and with the first of each stretch of log time, on every node", () => {
+  it("selects the same entries on every node, by entry count and by log time", () => {
     const one = new HashSchedule();
     const found: Index[] = [];
     const timeOf = (index: Index) => index < 9000 ? 0 : 3 * (index - 9000);
@@ -117,7 +117,7 @@ describe("AgreedEntries", () => {
 });
 
 describe("state_comparison", () => {
-  it("says nothing while states are equal, and names the one that differs from a majority", () => {
+  it("raises an alarm only for a node whose state differs from the majority", () => {
     const hall = new Hall([1, 2, 3], [4]);
     hall.agree(10);
     assert.deepEqual([1, 2, 3, 4].map((id) => hall.alarms(id)), [[], [], [], []]);
@@ -130,7 +130,7 @@ describe("state_comparison", () => {
     assert.deepEqual(hall.deviating, ["2 at 20", "4 at 30"]);
   });
 
-  it("raises an alarm and stops nobody where no majority has the same", () => {
+  it("raises an alarm but stops no node if no majority agrees", () => {
     const hall = new Hall([1, 2]);
     hall.nodes.get(1)!.state = 7;
     hall.agree(20);
@@ -138,11 +138,11 @@ describe("state_comparison", () => {
     assert.deepEqual(hall.deviating, []);
   });
 
-  it("decides as soon as enough voters have told, however late", () => {
+  it("identifies the diverged node once enough voters have reported, even late", () => {
     const hall = new Hall([1, 2, 3]);
     hall.nodes.get(1)!.state = 7;
     hall.agree(20, [1, 2]);
-    assert.deepEqual(hall.alarms(1), [], "node 3 is there, and may tell");
+    assert.deepEqual(hall.alarms(1), [], "node 3 may still report");
     hall.agree(30, [1, 2]);
     assert.deepEqual(hall.alarms(1), ["0 at 20"]);
     assert.deepEqual(hall.deviating, []);
@@ -151,7 +151,7 @@ describe("state_comparison", () => {
     assert.deepEqual(hall.deviating, ["1 at 20"]);
   });
 
-  it("compares as well what somebody told who has come to rest", () => {
+  it("also compares hashes at the last applied index of an idle cluster", () => {
     const hall = new Hall([1, 2, 3]);
     hall.nodes.get(3)!.state = 7;
     for (const node of hall.nodes.values()) node.at = 25;
@@ -161,14 +161,14 @@ describe("state_comparison", () => {
     assert.deepEqual(hall.deviating, ["3 at 25"]);
   });
 
-  it("takes no learner for a voter", () => {
+  it("does not count learners towards the majority", () => {
     const hall = new Hall([1, 2, 3], [4, 5, 6]);
     for (const id of [3, 4, 5, 6]) hall.nodes.get(id)!.state = 7;
     hall.agree(20);
     assert.deepEqual(hall.deviating, ["3 at 20", "4 at 20", "5 at 20", "6 at 20"]);
   });
 
-  it("compares no hashes that are made in different ways, and tells no older program", () => {
+  it("does not compare hashes of different versions or send them to an older release", () => {
     const hall = new Hall([1, 2, 3]);
     hall.versions.set(3, 2);
     hall.nodes.get(3)!.state = 7;
@@ -181,7 +181,7 @@ describe("state_comparison", () => {
     assert.deepEqual(hall.alarms(3), []);
   });
 
-  it("keeps an alarm until the node comes back on another directory", () => {
+  it("keeps an alarm until the node rejoins with a new data directory", () => {
     const hall = new Hall([1, 2, 3]);
     hall.nodes.get(2)!.state = 7;
     hall.agree(20);
@@ -205,7 +205,7 @@ describe("state_comparison", () => {
     for (const id of [1, 2, 3]) assert.deepEqual(hall.alarms(id), []);
   });
 
-  it("forgets what it found of a state that a snapshot has replaced", () => {
+  it("discards the hashes of a state that a snapshot has replaced", () => {
     const hall = new Hall([1, 2, 3]);
     hall.nodes.get(2)!.state = 7;
     hall.agree(20, [2]);
@@ -260,13 +260,13 @@ class HauntedWorld extends ClusterWorld {
 
   raft(id: NodeId) {
     const { running } = this.node(id);
-    assert.ok(running !== null, `node ${id} does not run`);
+    assert.ok(running !== null, `node ${id} is down`);
     return running.raft;
   }
 }
 
-describe("a node whose state deviates", () => {
-  it("is found, leads no more, serves no reads, also started again; the others go on", async () => {
+describe("a node whose state has diverged", () => {
+  it("stops leading and serving reads, even after a restart, while the others continue", async () => {
     const haunted = new HauntedWorld(3, 1);
     const { cluster } = haunted;
     await haunted.until(() => cluster.leader?.id === 1, "node 1 leads, as it always does first");
@@ -302,7 +302,7 @@ describe("a node whose state deviates", () => {
     await haunted.until(() => cluster.leader?.id === 2, "node 2 leads with the vote of node 1");
   });
 
-  it("is not told from the other one of two: both raise an alarm and serve on", async () => {
+  it("cannot be identified in a two-node cluster: both raise an alarm and keep serving", async () => {
     const haunted = new HauntedWorld(2, 2);
     await haunted.write(15);
     await haunted.until(() => haunted.cluster.alarms.length >= 2, "an alarm at both");

@@ -31,7 +31,7 @@ function start() {
 }
 
 describe("ClientShares", () => {
-  it("grants a client as many leases as it may have at a time, and others theirs", () => {
+  it("limits the number of live leases separately for each client", () => {
     const { grant, leases, limitReports } = start();
     assert.deepEqual([grant("a"), grant("a"), grant("a"), grant("b")], [1, 2, null, 3]);
     leases.delete(1);
@@ -39,7 +39,7 @@ describe("ClientShares", () => {
     assert.deepEqual(limitReports.counts, { ...NO_REFUSALS, ["leases_per_client"]: 2 });
   });
 
-  it("counts what was asked for and is not answered", () => {
+  it("counts pending requests toward the limit", () => {
     const { ask } = start();
     const [first] = [ask("a"), ask("a")];
     assert.ok(ask("a") instanceof RaftError);
@@ -48,7 +48,7 @@ describe("ClientShares", () => {
     assert.ok(!(ask("a") instanceof RaftError));
   });
 
-  it("forgets clients that have nothing, and no other", () => {
+  it("forgets only clients that hold no resources", () => {
     const { grant, shares } = start();
     assert.deepEqual([grant("a"), grant("a")], [1, 2]);
     for (let i = 0; i < 3_000; i += 1) {

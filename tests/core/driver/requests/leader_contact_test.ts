@@ -31,28 +31,28 @@ class Ages {
 }
 
 describe("Freshness", () => {
-  it("is unknown at a start, also where a commit index is proven, until that is applied", () => {
+  it("is unknown after startup until a proven commit index is applied", () => {
     const ages = new Ages();
     assert.equal(ages.ageMs, Infinity);
     ages.proven(2, 100);
     ages.freshness.applied(99, 2);
-    assert.equal(ages.ageMs, Infinity, "the log is being applied again");
+    assert.equal(ages.ageMs, Infinity, "the log is being replayed");
     ages.clock.atMs += 40;
     ages.freshness.applied(100, 2);
-    assert.equal(ages.ageMs, 40, "as old as the proof, not as the applying");
+    assert.equal(ages.ageMs, 40, "measured from the proof, not the apply");
   });
 
-  it("counts from the moment that is proven, not from when the proof came", () => {
+  it("is measured from the proven time, not from the arrival of the proof", () => {
     const ages = new Ages();
     ages.proven(1, 7, 250);
     ages.freshness.applied(7, 1);
     assert.equal(ages.ageMs, 250);
     ages.proven(1, 7, 900);
     ages.freshness.applied(7, 1);
-    assert.equal(ages.ageMs, 250, "an older moment proves nothing new");
+    assert.equal(ages.ageMs, 250, "an older proof is ignored");
   });
 
-  it("counts nothing before an entry of the leader's own term is applied", () => {
+  it("is unknown until an entry of the leader's own term is applied", () => {
     const ages = new Ages();
     // A new leader may not know yet that entry 100 is committed.
     ages.proven(3, 90);
@@ -62,7 +62,7 @@ describe("Freshness", () => {
     assert.equal(ages.ageMs, 0);
   });
 
-  it("follows the latest proof whose entries are applied", () => {
+  it("uses the latest proof whose entries are applied", () => {
     const ages = new Ages();
     ages.proven(1, 10);
     ages.freshness.applied(10, 1);
@@ -77,7 +77,7 @@ describe("Freshness", () => {
     assert.equal(ages.ageMs, 0);
   });
 
-  it("counts by the time of day where that says more", () => {
+  it("uses the wall clock if it gives a greater age", () => {
     const ages = new Ages();
     ages.proven(1, 7, 50);
     ages.freshness.applied(7, 1);
@@ -89,7 +89,7 @@ describe("Freshness", () => {
     assert.equal(ages.ageMs, 50);
   });
 
-  it("says why a state is too old", () => {
+  it("explains in the error why the state is too old", () => {
     assert.match(
       staleReadError(Infinity, 0).message,
       /has not caught up with a leader since it started/,
@@ -99,11 +99,11 @@ describe("Freshness", () => {
 });
 
 describe("AgeTokens", () => {
-  it("are numbers for moments, a new one where some milliseconds have passed", () => {
+  it("issues a new token for each time interval and maps it back to its time", () => {
     const clock = new DriverClock();
     const tokens = new AgeTokens(clock, 41);
     const startMs = clock.nowMs();
-    assert.equal(tokens.momentOf(41), null, "the start itself is given to nobody");
+    assert.equal(tokens.momentOf(41), null, "the initial value is never issued");
     assert.equal(tokens.at(startMs), 42);
     assert.equal(tokens.at(startMs + AGE_TOKEN_MS - 1), 42);
     assert.equal(tokens.at(startMs + AGE_TOKEN_MS), 43);
@@ -112,7 +112,7 @@ describe("AgeTokens", () => {
     for (const unknown of [0, 41, 44, 42 + 2 ** 31]) assert.equal(tokens.momentOf(unknown), null);
   });
 
-  it("go on at 1 after the largest number, for 0 says that there is none", () => {
+  it("wraps around to 1, because 0 means no token", () => {
     const tokens = new AgeTokens(new DriverClock(), 0xfffffffe);
     const given = [0, 1, 2].map((count) => tokens.at(count * AGE_TOKEN_MS));
     assert.deepEqual(given, [0xffffffff, 1, 2]);
@@ -121,16 +121,16 @@ describe("AgeTokens", () => {
     assert.equal(tokens.momentOf(0xfffffffe), null);
   });
 
-  it("forget the oldest moments", () => {
+  it("forgets the oldest tokens", () => {
     const tokens = new AgeTokens(new DriverClock(), 0);
     for (let count = 0; count <= AGE_TOKENS_KEPT; count += 1) tokens.at(count * AGE_TOKEN_MS);
-    assert.equal(tokens.momentOf(1), null, "its place is taken");
+    assert.equal(tokens.momentOf(1), null, "its slot is reused");
     assert.equal(tokens.momentOf(2)?.atMs, AGE_TOKEN_MS);
   });
 });
 
 describe("LeaderContact", () => {
-  it("counts each leader once, whatever comes between", () => {
+  it("counts each leader once, even if contact is lost in between", () => {
     const consensus = {} as Consensus;
     const random = { uint32: () => 0, fill: (target: Uint8Array) => target };
     const options = { clock: new DriverClock(), random, consensus, logger: silentLogger };

@@ -18,11 +18,11 @@ function replaced(target: number | null): Promise<unknown> {
 }
 
 describe("LeaderRequests", () => {
-  it("serves whoever wants any leader by the transfer that replaces its own", async () => {
+  it("resolves a transfer to any node with the result of its replacement", async () => {
     assert.deepEqual(await replaced(null), { leaderId: 3, term: 5 });
   });
 
-  it("tells whoever wants a certain leader that another one was asked for", async () => {
+  it("rejects a transfer to a specific node if another transfer replaces it", async () => {
     await assert.rejects(replaced(2), /a newer transfer request replaced this one/);
   });
 });

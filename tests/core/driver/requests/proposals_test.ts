@@ -57,25 +57,25 @@ function emptyQueue(): { proposer: Proposer; proposals: Proposals } {
 const ids = (list: readonly Proposal[]) => list.map(({ requestId }) => requestId);
 
 describe("Proposals", () => {
-  it("hands out what waits, in order, about so many bytes of it", () => {
+  it("returns waiting proposals in order, up to a byte limit", () => {
     const { proposer, proposals } = emptyQueue();
     assert.equal(proposals.isWaiting, false);
     for (const bytes of [30, 30, 30, 500, 10, 10]) proposals.add(proposer.make(bytes));
     assert.equal(proposals.isWaiting, true);
     assert.deepEqual(ids(proposals.takeWaiting(100)), [0, 1, 2]);
-    assert.deepEqual(ids(proposals.takeWaiting(100)), [3], "one that is too large goes alone");
+    assert.deepEqual(ids(proposals.takeWaiting(100)), [3], "an oversized one is sent alone");
     assert.deepEqual(ids(proposals.takeWaiting(100)), [4, 5]);
     assert.equal(proposals.isWaiting, false);
     assert.throws(() => proposals.takeWaiting(100), AssertionError);
   });
 
-  it("takes what does not end for want of bytes: commands of nothing", () => {
+  it("takes all empty commands even if the byte limit is tiny", () => {
     const { proposer, proposals } = emptyQueue();
     for (let i = 0; i < 5; i += 1) proposals.add(proposer.make(0));
     assert.equal(proposals.takeWaiting(1).length, 5);
   });
 
-  it("has the clients take turns where more wait than a batch holds", () => {
+  it("serves clients round-robin if more proposals wait than fit in a batch", () => {
     const { proposer, proposals } = emptyQueue();
     const sinks = [proposer.make().sink, proposer.make().sink];
     const make = (client: number) => ({ ...proposer.make(), sink: sinks[client]! });
@@ -89,13 +89,13 @@ describe("Proposals", () => {
 
     const later = make(1);
     proposals.add(later);
-    assert.ok(proposals.takeWaiting(1e6).indexOf(later) <= 1, "it waits for one turn of the other");
+    assert.ok(proposals.takeWaiting(1e6).indexOf(later) <= 1, "it waits for at most one proposal");
     const rest: Proposal[] = [];
     while (proposals.isWaiting) rest.push(...proposals.takeWaiting(1e6));
-    assert.deepEqual(rest, flood.slice(-rest.length), "the order of one client stays");
+    assert.deepEqual(rest, flood.slice(-rest.length), "per-client order is kept");
   });
 
-  it("trap 30: refuses more commands than the queue holds, as not applied", () => {
+  it("trap 30: rejects commands as not applied if the queue is full", () => {
     const { proposer, proposals } = emptyQueue();
     for (let i = 0; i <= PROPOSALS_WAITING_MAX; i += 1) proposals.add(proposer.make(1));
     assert.deepEqual([...proposer.failures.keys()], [PROPOSALS_WAITING_MAX]);
@@ -106,7 +106,7 @@ describe("Proposals", () => {
     assert.equal(proposer.failures.size, 1);
   });
 
-  it("trap 30: refuses more bytes than the queue holds, but takes one of any size", () => {
+  it("trap 30: limits queued bytes, but accepts any size if the queue is empty", () => {
     const { proposer, proposals } = emptyQueue();
     const [huge, small, more] = [PROPOSALS_WAITING_BYTES_MAX + 1, 1, 1].map((bytes) =>
       proposer.make(bytes)
@@ -119,7 +119,7 @@ describe("Proposals", () => {
     assert.deepEqual(proposals.takeWaiting(1), [more]);
   });
 
-  it("finds the proposal of each entry, and none for entries of others", () => {
+  it("finds the proposal of each entry, and none for other entries", () => {
     const { proposer, proposals } = emptyQueue();
     assert.equal(proposals.takeLogged(1), null);
     proposals.logged(proposer.batch(2), 5);
@@ -132,13 +132,13 @@ describe("Proposals", () => {
     assert.deepEqual(found, [null, 0, 1, 2, null, 3, null]);
   });
 
-  it("says that an entry was skipped instead of answering the wrong proposal", () => {
+  it("throws if an entry was skipped, instead of completing the wrong proposal", () => {
     const proposals = new Proposals();
     proposals.logged(new Proposer().batch(2), 5);
     assert.throws(() => proposals.takeLogged(7), AssertionError);
   });
 
-  it("keeps thousands of batches apart", () => {
+  it("tracks thousands of batches correctly", () => {
     const { proposer, proposals } = emptyQueue();
     for (let i = 0; i < 5_000; i += 1) proposals.logged(proposer.batch(1), i + 1);
     for (let i = 0; i < 4_000; i += 1) {
@@ -148,7 +148,7 @@ describe("Proposals", () => {
     assert.equal(proposer.failures.size, 1_000);
   });
 
-  it("answers what waits as not applied, each with an error of its own", () => {
+  it("fails waiting proposals as not applied, each with its own error", () => {
     const { proposer, proposals } = emptyQueue();
     proposals.add(proposer.make());
     proposals.add(proposer.make());
@@ -158,7 +158,7 @@ describe("Proposals", () => {
     proposals.failWaiting(() => assert.fail("nothing waits"));
   });
 
-  it("ancestor A10: answers what is in the log as unknown when leadership ends", () => {
+  it("ancestor A10: fails logged proposals as unknown when leadership ends", () => {
     const { proposer, proposals } = emptyQueue();
     proposals.logged(proposer.batch(3), 5);
     proposals.logged(proposer.batch(2), 8);
@@ -178,7 +178,7 @@ describe("Proposals", () => {
     assert.equal(proposer.failures.size, 3);
   });
 
-  it("counts what became of them", () => {
+  it("counts logged, pending, refused and unknown proposals", () => {
     const { proposer, proposals } = emptyQueue();
     const counts = () => Object.values(proposals.readings);
     proposals.logged(proposer.batch(3), 10);
@@ -207,7 +207,7 @@ function proposal(commandBytes: number, fill: number): Proposal {
 }
 
 describe("encodeProposals", () => {
-  it("makes consecutive records whose payload is the command id and the command", () => {
+  it("writes consecutive records whose payload is the command id and the command", () => {
     const proposals = [proposal(0, 1), proposal(1, 2), proposal(8, 3), proposal(1_000, 4)];
     const batch = encodeProposals(proposals, { firstIndex: 41, term: 7, timestampMs: 123 });
     assert.deepEqual([batch.firstIndex, batch.lastIndex], [41, 44]);
@@ -225,7 +225,7 @@ describe("encodeProposals", () => {
     }
   });
 
-  it("copies: the memory of a received chunk is free again", () => {
+  it("copies the commands, so that their buffers can be reused", () => {
     const first = proposal(100, 1);
     const batch = encodeProposals([first], { firstIndex: 1, term: 1, timestampMs: 1 });
     const before = batch.bytes.slice();
@@ -234,7 +234,7 @@ describe("encodeProposals", () => {
     assert.deepEqual(batch.bytes, before);
   });
 
-  it("makes no batch of nothing", () => {
+  it("throws if there are no proposals", () => {
     const header = { firstIndex: 1, term: 1, timestampMs: 1 };
     assert.throws(() => encodeProposals([], header), AssertionError);
   });

@@ -143,7 +143,7 @@ describe("Reads with slow queries", () => {
     assert.deepEqual(world.served, [0, 1, 2]);
   });
 
-  it("checks the age of a stale read when its turn comes", async () => {
+  it("checks the state age of a stale read when the read is served", async () => {
     const world = new ReadsWorld();
     world.queryMs = 10;
     world.reads.addStale(world.makeQuery(), 5);
@@ -169,7 +169,7 @@ describe("Reads with slow queries", () => {
 });
 
 describe("Reads", () => {
-  it("says that it has queries for as long as one waits for its entries", () => {
+  it("reports pending queries while one waits for entries to be applied", () => {
     const world = new ReadsWorld();
     world.reads.addConfirmed(world.makeQuery(), 12);
     const said = [world.reads.hasQueries];
@@ -180,7 +180,7 @@ describe("Reads", () => {
     assert.deepEqual([said, world.served], [[true, true, false], [0]]);
   });
 
-  it("has the clients take turns where more are confirmed than are served in one go", async () => {
+  it("serves clients round-robin if more reads are confirmed than fit in a turn", async () => {
     const world = new ReadsWorld();
     const client = {};
     const flood = Array.from({ length: 2 * READS_SERVED_MAX }, () => world.makeQuery());
@@ -194,14 +194,14 @@ describe("Reads", () => {
 
     world.add();
     world.confirm(world.reads.startBatch(), 10);
-    assert.equal(world.served.length, READS_SERVED_MAX, "the rest has its own event");
+    assert.equal(world.served.length, READS_SERVED_MAX, "the rest runs later");
     await world.clock.settle();
     assert.equal(world.reads.isEmpty, true);
     assert.equal(world.served.length, 2 * READS_SERVED_MAX + 2);
     assert.ok(world.served.indexOf(single.requestId + 1) <= READS_SERVED_MAX + 1);
   });
 
-  it("lets other events have their turn between large answers", async () => {
+  it("yields to other events between large responses", async () => {
     const world = new ReadsWorld();
     const query = new Uint8Array(READS_SERVED_BYTES_MAX / 2);
     for (let i = 0; i < 7; i += 1) world.reads.add({ ...world.makeQuery(), query });
@@ -211,7 +211,7 @@ describe("Reads", () => {
     assert.deepEqual(world.served, [0, 1, 2, 3, 4, 5, 6]);
   });
 
-  it("asks once for all queries of a turn", () => {
+  it("requests one read index for all queries of a turn", () => {
     const world = new ReadsWorld();
     assert.deepEqual([world.reads.isDue, world.reads.isEmpty], [false, true]);
     world.add(3);
@@ -223,7 +223,7 @@ describe("Reads", () => {
     assert.equal(world.reads.isEmpty, true);
   });
 
-  it("trap 41: serves a query only when the confirmed index is applied", () => {
+  it("trap 41: serves a query only after the confirmed index is applied", () => {
     const world = new ReadsWorld();
     world.add(2);
     world.confirm(world.reads.startBatch(), 12);
@@ -238,7 +238,7 @@ describe("Reads", () => {
     assert.deepEqual(world.served, [0, 1, 2]);
   });
 
-  it("trap 40: a query that comes during a confirmation waits for the next one", () => {
+  it("trap 40: a query that arrives during a confirmation waits for the next one", () => {
     const world = new ReadsWorld();
     world.add();
     const first = world.reads.startBatch();
@@ -249,10 +249,10 @@ describe("Reads", () => {
     assert.deepEqual([world.reads.isDue, world.driver.wakeCount], [true, 1]);
     world.confirm(world.reads.startBatch(), 10);
     assert.deepEqual(world.served, [0, 1]);
-    assert.equal(world.driver.wakeCount, 1, "nothing waits for another one");
+    assert.equal(world.driver.wakeCount, 1, "no other query is waiting");
   });
 
-  it("trap 40: an outcome of another read, or a second one, serves nobody", () => {
+  it("trap 40: ignores a duplicate confirmation or one for another read id", () => {
     const world = new ReadsWorld();
     world.confirm(FIRST_READ_ID, 5);
     world.add();
@@ -265,19 +265,19 @@ describe("Reads", () => {
     assert.deepEqual(world.served, [0]);
   });
 
-  it("asks again, before later queries, when leadership was lost under it", () => {
+  it("retries queries before newer ones if leadership was lost meanwhile", () => {
     const world = new ReadsWorld();
     world.add(2);
     world.deny(world.reads.startBatch(), "lost");
     world.add();
     assert.deepEqual([world.failures.size, world.reads.isDue], [0, true]);
     const again = world.reads.startBatch();
-    assert.equal(again, FIRST_READ_ID + 1, "read ids are not used twice");
+    assert.equal(again, FIRST_READ_ID + 1, "read ids are not reused");
     world.confirm(again, 10);
     assert.deepEqual(world.served, [0, 1, 2]);
   });
 
-  it("fails at once where no leader is known", () => {
+  it("fails queries at once if no leader is known", () => {
     const world = new ReadsWorld();
     world.add(2);
     world.deny(world.reads.startBatch(), "no_leader");
@@ -287,7 +287,7 @@ describe("Reads", () => {
     assert.match(world.failures.get(0)!.message, /this node has no leader/);
   });
 
-  it("asks again after an election timeout, and fails after two", () => {
+  it("retries after one election timeout, and fails after two", () => {
     const world = new ReadsWorld();
     world.add();
     const first = world.reads.startBatch();
@@ -300,17 +300,17 @@ describe("Reads", () => {
     world.add();
     const second = world.reads.startBatch();
     world.confirm(first, 10);
-    assert.deepEqual(world.served, [], "a late answer to what was given up confirms nothing");
+    assert.deepEqual(world.served, [], "a late response to an expired read is ignored");
     world.clock.atMs += ELECTION_TIMEOUT_MS;
     world.reads.expire();
-    assert.deepEqual([...world.failures.keys()], [0], "the younger query has time left");
+    assert.deepEqual([...world.failures.keys()], [0], "the newer query has time left");
     assert.match(world.failures.get(0)!.message, /no quorum confirmed .* within 2000 ms/);
     world.confirm(second, 10);
     world.confirm(world.reads.startBatch(), 10);
     assert.deepEqual(world.served, [1]);
   });
 
-  it("keeps a confirmed query for five election timeouts, then says what it waits for", () => {
+  it("fails a confirmed query if its index is not applied in 5 election timeouts", () => {
     const world = new ReadsWorld();
     world.add();
     world.confirm(world.reads.startBatch(), 11);
@@ -331,7 +331,7 @@ describe("Reads", () => {
     assert.equal(world.reads.isEmpty, true);
   });
 
-  it("serves a query that needs no confirmation at once, or when its index is applied", () => {
+  it("serves an already confirmed query as soon as its index is applied", () => {
     const world = new ReadsWorld();
     world.reads.addConfirmed(world.makeQuery(), 10);
     assert.deepEqual(world.served, [0]);
@@ -341,7 +341,7 @@ describe("Reads", () => {
     assert.deepEqual(world.served, [0, 1]);
   });
 
-  it("has the state stand still until who hears a long answer has asked on", async () => {
+  it("pauses applying after a long query so that a follow-up sees the same state", async () => {
     const world = new ReadsWorld();
     world.isLong = true;
     const first = world.makeQuery();
@@ -361,7 +361,7 @@ describe("Reads", () => {
     assert.equal(world.seen.join(", "), "held, answered, next, let go");
   });
 
-  it("trap 30: refuses more confirmed queries than the queue holds", () => {
+  it("trap 30: rejects confirmed queries if the queue is full", () => {
     const world = new ReadsWorld();
     for (let i = 0; i <= READS_WAITING_MAX; i += 1) {
       world.reads.addConfirmed(world.makeQuery(), 11);
@@ -370,7 +370,7 @@ describe("Reads", () => {
     assert.equal(world.failures.get(READS_WAITING_MAX)!.code, "overloaded");
   });
 
-  it("trap 30: refuses more queries than the queue holds", () => {
+  it("trap 30: rejects unconfirmed queries if the queue is full", () => {
     const world = new ReadsWorld();
     world.add(READS_WAITING_MAX);
     world.reads.startBatch();
@@ -380,7 +380,7 @@ describe("Reads", () => {
     assert.deepEqual([error.code, error.applied], ["overloaded", "no"]);
   });
 
-  it("answers everything when the node stops: waiting, asked and confirmed", () => {
+  it("fails queued, confirming and confirmed queries when the node stops", () => {
     const world = new ReadsWorld();
     world.add();
     world.confirm(world.reads.startBatch(), 99);
@@ -394,7 +394,7 @@ describe("Reads", () => {
     assert.deepEqual(world.served, []);
   });
 
-  it("nothing is served while a snapshot replaces the state, confirmed or stale", () => {
+  it("serves no confirmed or stale reads while a snapshot is being restored", () => {
     const world = new ReadsWorld();
     const stale: string[] = [];
     const query = (requestId: number): Query => ({

@@ -33,7 +33,7 @@ function heldBytes(lines: readonly Line[]): number {
 }
 
 describe("UnreadNews", () => {
-  it("has a bound for all readers together, and tells those who read", async () => {
+  it("limits the unread bytes of all readers, but keeps sending to active ones", async () => {
     const clock = new DriverClock();
     const news = new UnreadEvents(clock);
     const deaf = Array.from({ length: 400 }, () => new Line());
@@ -58,7 +58,7 @@ describe("UnreadNews", () => {
     assert.equal(reader.unreadBytes, WATCH_UNREAD_BYTES_MAX);
   });
 
-  it("does not take for unread what was read meanwhile", () => {
+  it("does not count bytes that were read in the meantime", () => {
     const news = new UnreadEvents(new DriverClock());
     const line = new Line();
     for (let bytes = 0; bytes < 4 * WATCHES_UNREAD_BYTES_MAX; bytes += WATCH_RESPONSE_BYTES) {
@@ -68,7 +68,7 @@ describe("UnreadNews", () => {
     }
   });
 
-  it("forgets connections that are gone", () => {
+  it("forgets closed connections", () => {
     const news = new UnreadEvents(new DriverClock());
     const slow = Array.from({ length: 200 }, () => new Line());
     tellAll(news, slow);

@@ -9,7 +9,7 @@ import { DriverClock, NotingDriver } from "../driver_world.ts";
 const NOTHING = new Uint8Array(0);
 
 describe("Watches", () => {
-  it("lets so many wait to begin, beside all reads, and refuses one more", () => {
+  it("limits the number of starting watches separately from waiting reads", () => {
     const driver = new NotingDriver();
     // No read is confirmed in this test, so the omitted dependencies are never used.
     const options = {

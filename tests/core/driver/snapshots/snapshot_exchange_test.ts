@@ -147,7 +147,7 @@ class Exchange {
         return current.stored;
       },
       append: (offset, bytes) => {
-        assert.equal(offset, current.stored, "bytes with a gap or twice");
+        assert.equal(offset, current.stored, "gap or duplicate bytes");
         current.bytes.set(bytes, offset);
         current.stored += bytes.length;
         return Promise.resolve();
@@ -172,11 +172,11 @@ function transportOf(sent: (message: Message) => void): Transport {
 }
 
 describe("sending and receiving a snapshot", () => {
-  it("hands every byte over, and never more ahead than the window", async () => {
+  it("transfers every byte and never exceeds the send window", async () => {
     const exchange = new Exchange();
     exchange.sender.send(EFFECT);
     await exchange.clock.settle();
-    assert.deepEqual(exchange.requests.map(({ data }) => data.length), [0], "a question first");
+    assert.deepEqual(exchange.requests.map(({ data }) => data.length), [0], "a probe first");
     exchange.intake.enqueue({ from: 1, request: exchange.requests.shift()! });
     await exchange.clock.settle();
     exchange.sender.onResponse(2, exchange.responses.shift()!);
@@ -193,7 +193,7 @@ describe("sending and receiving a snapshot", () => {
     ]);
   });
 
-  it("trap 45: goes on where the follower stands, after every loss", async () => {
+  it("trap 45: resumes at the follower's offset after each lost connection", async () => {
     const exchange = new Exchange();
     for (let lost = 0; exchange.received.length === 0; lost += 1) {
       assert.ok(lost < 20, "it never ends");
@@ -209,7 +209,7 @@ describe("sending and receiving a snapshot", () => {
     assert.equal(exchange.ended.length > 1, true);
   });
 
-  it("trap 45: chunks that come twice, late or after a gap do no harm", async () => {
+  it("trap 45: tolerates duplicate, late and out-of-order chunks", async () => {
     const exchange = new Exchange();
     exchange.sender.send(EFFECT);
     const seen: InstallSnapshotRequest[] = [];
@@ -224,7 +224,7 @@ describe("sending and receiving a snapshot", () => {
     assert.deepEqual(exchange.failures, []);
   });
 
-  it("trap 45: a chunk of a leader that was deposed is not stored", async () => {
+  it("trap 45: ignores a chunk from a deposed leader", async () => {
     const exchange = new Exchange();
     exchange.sender.send(EFFECT);
     await exchange.clock.settle();
@@ -235,7 +235,7 @@ describe("sending and receiving a snapshot", () => {
     assert.deepEqual([exchange.receiver, exchange.responses], [null, []]);
   });
 
-  it("trap 45: another file starts anew, and the file of an attempt stays open", async () => {
+  it("trap 45: resumes with the old file; a new transfer uses the newer file", async () => {
     const exchange = new Exchange();
     const first = exchange.bytes;
     exchange.sender.send(EFFECT);
@@ -258,7 +258,7 @@ describe("sending and receiving a snapshot", () => {
     assert.deepEqual(exchange.received[1], exchange.bytes);
   });
 
-  it("asks again where nothing is answered, and gives up in the end", async () => {
+  it("retries if there is no response, and eventually gives up", async () => {
     const exchange = new Exchange();
     exchange.sender.send(EFFECT);
     await exchange.clock.pass(3.5 * ELECTION_TIMEOUT_MS);
@@ -270,7 +270,7 @@ describe("sending and receiving a snapshot", () => {
     assert.deepEqual([exchange.openReaders, exchange.clock.waiting], [0, 0]);
   });
 
-  it("refuses a chunk whose bytes are not those that were sent", () => {
+  it("rejects a chunk with a wrong checksum", () => {
     const request = {
       type: "installSnapshotRequest",
       term: 1,

@@ -67,14 +67,14 @@ function snapshotName(machine: LogMachine): string {
 }
 
 describe("a node with a snapshot", () => {
-  it("trap 46, trap 52: starts with its state, its answers and its log", async () => {
+  it("trap 46, trap 52: restores its state, deduplication cache and log", async () => {
     const { machine, state } = await stoppedMachine(110);
     await machine.rebootAndRun(async (runtime) => {
       const raft = await startNode(runtime);
       const before = raft.status();
-      assert.ok(before.snapshotIndex > 80, `the snapshot is of ${before.snapshotIndex}`);
+      assert.ok(before.snapshotIndex > 80, `snapshot index is ${before.snapshotIndex}`);
       assert.ok(before.firstIndex > 16, `the log starts at ${before.firstIndex}`);
-      assert.ok(before.firstIndex <= before.snapshotIndex - 4, "the trailing entries are there");
+      assert.ok(before.firstIndex <= before.snapshotIndex - 4, "trailing entries are kept");
       assert.deepEqual(await stateOf(raft), state);
       // The first command is in the snapshot only, the last one in the log only.
       for (const number of [1, 110]) {
@@ -87,7 +87,7 @@ describe("a node with a snapshot", () => {
     });
   });
 
-  it("trap 35: starts with the configuration, whose entry is no longer in the log", async () => {
+  it("trap 35: restores the configuration after its log entry was compacted", async () => {
     const { machine } = await stoppedMachine(110);
     await machine.rebootAndRun(async (runtime) => {
       const raft = await startNode(runtime);
@@ -100,7 +100,7 @@ describe("a node with a snapshot", () => {
     });
   });
 
-  it("trap 44, trap 49: recovers from a loss of power at any call to the disk", async () => {
+  it("trap 44, trap 49: recovers from a power loss at any disk call", async () => {
     let calls = 0;
     for (const call of numbersOf({ oneIn: 13 })) {
       calls = call;
@@ -133,17 +133,17 @@ describe("a node with a snapshot", () => {
   });
 });
 
-describe("a node whose snapshot and log do not fit together", () => {
+describe("a node whose snapshot and log do not match", () => {
   /** Asserts that the node refuses to start on its data and that the error suggests a fix. */
   async function refuses(machine: LogMachine, wanted: RegExp): Promise<void> {
     await machine.rebootAndRun(async (runtime) => {
       const error = await rejectionOf(startNode(runtime), BadDataError);
       assert.match(error.message, wanted);
-      assert.ok(error.fix.length > 0, "no way out");
+      assert.ok(error.fix.length > 0, "no fix");
     });
   }
 
-  it("does not start without the snapshot that its log goes on from", async () => {
+  it("refuses to start if the log is compacted and the snapshot is missing", async () => {
     const { machine } = await stoppedMachine(110);
     const name = snapshotName(machine);
     await machine.rebootAndRun(async (runtime) => {
@@ -156,7 +156,7 @@ describe("a node whose snapshot and log do not fit together", () => {
     );
   });
 
-  it("does not start on a damaged snapshot, and changes nothing", async () => {
+  it("refuses to start with a damaged snapshot, and leaves the log unchanged", async () => {
     const { machine } = await stoppedMachine(110);
     const path = `${SNAPSHOTS}/${snapshotName(machine)}`;
     const names = machine.disk.list(`${DATA_PATH}/log`);
@@ -171,7 +171,7 @@ describe("a node whose snapshot and log do not fit together", () => {
     });
   });
 
-  it("does not start on the snapshot of another cluster", async () => {
+  it("refuses to start with a snapshot from another cluster", async () => {
     const { machine } = await stoppedMachine(30);
     const { machine: other } = await stoppedMachine(60);
     const name = snapshotName(other);

@@ -56,7 +56,7 @@ class HandStore {
   }
 
   complete(error: Error | null = null): void {
-    assert.ok(this.#finish !== null, "nothing is written");
+    assert.ok(this.#finish !== null, "no pending write");
     this.#finish(error);
     this.#finish = null;
   }
@@ -188,7 +188,7 @@ describe("SnapshotTaker with a slow state machine", () => {
 });
 
 describe("SnapshotTaker", () => {
-  it("takes a snapshot when so many entries were applied since the last", async () => {
+  it("takes a snapshot after snapshotEvery entries were applied", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(9);
     assert.deepEqual(world.indexes, []);
@@ -201,7 +201,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [12, 22]);
   });
 
-  it("writes a large state anew only when as many bytes were applied since", async () => {
+  it("snapshots a large state only after its size in bytes was applied", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
     await world.snapshotAt(10);
@@ -212,7 +212,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [10, due]);
   });
 
-  it("waits longer with the next of a large state by a share that chance tells", async () => {
+  it("delays the next snapshot of a large state by a random fraction", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.chance = 2 ** 31;
     world.store.totalBytes = SNAPSHOT_BYTES_APART_MIN;
@@ -224,7 +224,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [10, due]);
   });
 
-  it("takes a snapshot when so many bytes were applied since the last", async () => {
+  it("takes a snapshot after snapshotBytes bytes were applied", async () => {
     const world = new TakerWorld({ snapshotBytes: 5 * RECORD_BYTES });
     world.applied(4);
     assert.deepEqual(world.indexes, []);
@@ -236,7 +236,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [5, 10]);
   });
 
-  it("trap 35: says what the state is, at exactly its index", () => {
+  it("trap 35: writes the metadata of exactly the snapshot's index", () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(10);
     assert.deepEqual(world.store.begun[0], {
@@ -250,7 +250,7 @@ describe("SnapshotTaker", () => {
     });
   });
 
-  it("takes one at a time", async () => {
+  it("takes only one snapshot at a time", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(10);
     world.applied(30);
@@ -260,17 +260,17 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [10, 31]);
   });
 
-  it("lets the log forget what is covered, but for the trailing entries", async () => {
+  it("compacts the log up to the snapshot, except for the trailing entries", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(20);
     await world.clock.settle();
-    assert.equal(world.log.firstIndex, 1, "nothing goes before the snapshot is durable");
+    assert.equal(world.log.firstIndex, 1, "no compaction before the snapshot is durable");
     await world.complete();
     assert.equal(world.log.firstIndex, 18);
     assert.deepEqual(world.compacted, [17]);
   });
 
-  it("keeps what a follower that keeps up still needs, up to a bound", async () => {
+  it("keeps entries that an active follower still needs, up to a bound", async () => {
     const world = new TakerWorld({ snapshotEvery: 2 });
     world.driver.compactableIndex = 5;
     await world.snapshotAt(20);
@@ -280,7 +280,7 @@ describe("SnapshotTaker", () => {
     assert.equal(world.log.firstIndex, 41);
   });
 
-  it("keeps no more bytes of log files than it may, however few entries they hold", async () => {
+  it("limits trailing entries by bytes, even if fewer entries remain", async () => {
     const world = new TakerWorld({ snapshotEvery: 10, trailingEntries: 50 });
     const asked: number[] = [];
     world.log.firstIndexWithin = (lastIndex, bytesMax) => {
@@ -292,7 +292,7 @@ describe("SnapshotTaker", () => {
     assert.ok(asked.includes(20) && asked.includes(TRAILING_BYTES_DEFAULT));
   });
 
-  it("trap 49: forgets all that is covered where the disk runs short", async () => {
+  it("trap 49: compacts all covered entries if disk space is low", async () => {
     const world = new TakerWorld({ snapshotEvery: 20, trailingEntries: 50 });
     world.driver.compactableIndex = 12;
     await world.snapshotAt(20);
@@ -300,11 +300,11 @@ describe("SnapshotTaker", () => {
     world.store.free = SPACE_CHECK_BYTES;
     world.taker.applied({ ...positionAt(21), appliedBytes: 2 * SPACE_CHECK_BYTES });
     await world.clock.settle();
-    assert.deepEqual(world.compacted, [12, 20], "first what followers have");
+    assert.deepEqual(world.compacted, [12, 20], "replicated entries first");
     assert.deepEqual(world.indexes, [20], "another snapshot does not fit");
   });
 
-  it("keeps what is not applied, whatever a snapshot covers that was just received", async () => {
+  it("keeps unapplied entries even if a just-received snapshot covers them", async () => {
     const world = new TakerWorld({ snapshotEvery: 50 });
     world.applied(20);
     // The received snapshot is stored but not yet restored.
@@ -317,27 +317,27 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.compacted, [20]);
   });
 
-  it("trap 49: takes the next snapshot while it fits", async () => {
+  it("trap 49: takes the next snapshot early, while it still fits on disk", async () => {
     const world = new TakerWorld({ snapshotEvery: 20 });
     await world.snapshotAt(20);
     world.store.free = 20 * SPACE_CHECK_BYTES;
     world.taker.applied({ ...positionAt(21), appliedBytes: 2 * SPACE_CHECK_BYTES });
     await world.clock.settle();
-    assert.deepEqual(world.indexes, [20], "there is room for more of the log");
+    assert.deepEqual(world.indexes, [20], "there is space for more entries");
     world.store.free = 4 * SPACE_CHECK_BYTES;
     world.taker.applied({ ...positionAt(22), appliedBytes: 3 * SPACE_CHECK_BYTES });
     await world.clock.settle();
     assert.deepEqual(world.indexes, [20, 22]);
   });
 
-  it("trap 49: a failure leaves the log as it is, and the next try comes later", async () => {
+  it("trap 49: keeps the log and retries later if a snapshot fails", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(10);
     world.store.complete(new StorageError("the disk is full"));
     await world.clock.settle();
     assert.equal(world.log.firstIndex, 1);
     assert.equal(world.errors.length, 1);
-    assert.deepEqual(world.driver.failures, [], "the node goes on");
+    assert.deepEqual(world.driver.failures, [], "it keeps running");
     world.applied(50);
     assert.deepEqual(world.indexes, [10]);
     await world.clock.pass(60_000);
@@ -347,20 +347,20 @@ describe("SnapshotTaker", () => {
     assert.equal(world.log.firstIndex, 49);
   });
 
-  it("has the log leave the room that it needs, and the next one", async () => {
+  it("makes the log reserve disk space for the current and the next snapshot", async () => {
     const world = new TakerWorld({ snapshotEvery: 20 });
     const kept: number[] = [];
     world.log.keepFree = (bytes) => void kept.push(bytes);
     world.applied(20);
     const stateBytes = 20 * RECORD_BYTES;
-    assert.equal(kept[0], 2 * stateBytes + SPACE_RESERVE_BYTES, "there is none that will go");
-    assert.ok(kept.at(-1)! < kept[0]!, "what is written needs no room any more");
+    assert.equal(kept[0], 2 * stateBytes + SPACE_RESERVE_BYTES, "no old snapshot to replace");
+    assert.ok(kept.at(-1)! < kept[0]!, "written bytes are no longer reserved");
     world.store.totalBytes = 1_000;
     await world.complete();
     assert.equal(kept.at(-1), 1_000 + SPACE_RESERVE_BYTES);
   });
 
-  it("tries again on a full disk, where nothing is applied any more", async () => {
+  it("retries on a full disk even if no more entries are applied", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.log.shortage = { reason: "full", isDisk: true, neededBytes: 1, freeBytes: 0 };
     world.applied(10);
@@ -381,7 +381,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.driver.failures, []);
   });
 
-  it("is triggered at once, and tells the snapshot", async () => {
+  it("trigger starts a snapshot at once and resolves with it", async () => {
     const world = new TakerWorld();
     await assert.rejects(world.taker.trigger(), InvalidRequestError);
     world.applied(7);
@@ -394,7 +394,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.indexes, [7]);
   });
 
-  it("takes another one for whoever asks while one is taken", async () => {
+  it("takes a second snapshot if triggered while one is in progress", async () => {
     const world = new TakerWorld();
     world.applied(7);
     void world.taker.trigger();
@@ -408,7 +408,7 @@ describe("SnapshotTaker", () => {
     }
   });
 
-  it("tells a failure to whoever triggered it", async () => {
+  it("trigger rejects if the snapshot fails", async () => {
     const world = new TakerWorld();
     world.applied(7);
     const rejected = assert.rejects(world.taker.trigger(), StorageError);
@@ -416,7 +416,7 @@ describe("SnapshotTaker", () => {
     await rejected;
   });
 
-  it("trap 43: gives way to a snapshot of the leader's that covers more", async () => {
+  it("trap 43: logs no error if a newer snapshot from the leader supersedes it", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(10);
     const meta = { ...world.store.begun[0]!, lastIncludedIndex: 40 };
@@ -426,7 +426,7 @@ describe("SnapshotTaker", () => {
     assert.deepEqual(world.errors, []);
   });
 
-  it("begins nothing while the state is replaced", async () => {
+  it("starts no snapshot while the state is being restored", async () => {
     const world = new TakerWorld();
     world.applied(7);
     world.driver.isRestoring = true;
@@ -439,7 +439,7 @@ describe("SnapshotTaker", () => {
     assert.equal((await triggered).meta.lastIncludedIndex, 30);
   });
 
-  it("ends: whoever waits is told, and the log is not touched any more", async () => {
+  it("stop rejects pending triggers and prevents further compaction", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.applied(20);
     const rejected = assert.rejects(world.taker.trigger(), ShutdownError);
@@ -450,7 +450,7 @@ describe("SnapshotTaker", () => {
     await assert.rejects(world.taker.trigger(), ShutdownError);
   });
 
-  it("stops the node where the log fails", async () => {
+  it("stops the node if log compaction fails", async () => {
     const world = new TakerWorld({ snapshotEvery: 10 });
     world.log.truncatePrefix = () => Promise.reject(new StorageError("broken by a test"));
     await world.snapshotAt(20);

@@ -4,8 +4,8 @@ import type { SimulatedNode } from "../../../../src/tools/simulator/cluster/simu
 import { sliceOf } from "../../../kit/slice.ts";
 import { SnapshotTransferWorld } from "./snapshot_transfer_world.ts";
 
-describe("snapshots between nodes", () => {
-  it("catch up a follower that was away for long, while writes go on", async () => {
+describe("snapshot transfer between nodes", () => {
+  it("catches up a follower that was down for long, while writes continue", async () => {
     const world = await new SnapshotTransferWorld("catch up").formed();
     const away = await world.leaveBehind();
     world.cluster.start(away);
@@ -17,7 +17,7 @@ describe("snapshots between nodes", () => {
     await world.checkStates();
   });
 
-  it("go on where a broken connection left them", async () => {
+  it("resumes after a broken connection", async () => {
     const world = await new SnapshotTransferWorld("broken connections").formed();
     const away = await world.leaveBehind();
     for (const chunk of [12, 15]) world.atChunk(chunk, () => world.disconnect(away));
@@ -33,7 +33,7 @@ describe("snapshots between nodes", () => {
     await world.checkStates();
   });
 
-  it("start anew under another leader", async () => {
+  it("restarts after a leader change", async () => {
     const world = await new SnapshotTransferWorld("leader change").formed();
     const away = await world.leaveBehind();
     let deposed: SimulatedNode | null = null;
@@ -50,7 +50,7 @@ describe("snapshots between nodes", () => {
     await world.checkStates();
   });
 
-  it("trap 44: a crash at any moment of a transfer recovers", async () => {
+  it("trap 44: recovers from a follower crash at any point of the transfer", async () => {
     for (const run of sliceOf([0, 1, 2, 3, 4], { oneIn: 3 })) {
       const world = await new SnapshotTransferWorld(`crash ${run}`).formed();
       const away = await world.leaveBehind();

@@ -57,8 +57,8 @@ async function goesOn(world: SnapshotTransferWorld, node: SimulatedNode): Promis
   await world.checkStates();
 }
 
-describe("a leader whose snapshot is of no use", () => {
-  it("takes another one where it cannot be read, and sends that", async () => {
+describe("a leader whose snapshot is unusable", () => {
+  it("takes and sends a new snapshot if the old one cannot be read", async () => {
     const world = await new SnapshotTransferWorld("unreadable", FEW_KEYS).formed();
     const away = await world.leaveBehind();
     const leader = world.cluster.leader!;
@@ -66,13 +66,13 @@ describe("a leader whose snapshot is of no use", () => {
     const hits = failCalls(leader, ({ kind, path }) => kind === "read" && path === broken);
     world.cluster.start(away);
     await world.caughtUp();
-    assert.equal(world.cluster.leader, leader, "the leader goes on");
-    assert.equal(hits.count, 1, "what cannot be read is not read again");
+    assert.equal(world.cluster.leader, leader, "same leader");
+    assert.equal(hits.count, 1, "the unreadable file is not read again");
     assert.notEqual(snapshotOf(leader), broken);
     await world.checkStates();
   });
 
-  it("takes another one where a backup cannot read it", async () => {
+  it("takes a new snapshot if a backup cannot read the old one", async () => {
     const world = await new SnapshotTransferWorld("backup", FEW_KEYS).formed();
     await world.put(5);
     const { raft } = world.cluster.leader!.running!;
@@ -87,7 +87,7 @@ describe("a leader whose snapshot is of no use", () => {
     await settled(world, again.close());
   });
 
-  it("saves nowhere what has rotted: another one, and says so for an hour", async () => {
+  it("replaces a corrupt snapshot before a backup, and reports the corruption", async () => {
     const world = await new SnapshotTransferWorld("rotten backup", FEW_KEYS).formed();
     await world.put(5);
     const leader = world.cluster.leader!;
@@ -111,7 +111,7 @@ describe("a leader whose snapshot is of no use", () => {
     assert.equal(raft.readings().raft!.snapshots.unusable, 1, "the new one is good");
   });
 
-  it("takes another one where it has rotted, which a follower finds out", async () => {
+  it("takes a new snapshot if a follower finds that the old one is corrupt", async () => {
     const world = await new SnapshotTransferWorld("rotten", FEW_KEYS).formed();
     const away = await world.leaveBehind();
     const leader = world.cluster.leader!;
@@ -119,12 +119,12 @@ describe("a leader whose snapshot is of no use", () => {
     leader.machine.disk.corrupt({ path: rotten, offset: 10_000, mask: 4 });
     world.cluster.start(away);
     await world.caughtUp();
-    assert.equal(world.cluster.leader, leader, "the leader goes on");
+    assert.equal(world.cluster.leader, leader, "same leader");
     assert.notEqual(snapshotOf(leader), rotten);
     await world.checkStates();
   });
 
-  it("ends where it cannot write another one either, and the others go on", async () => {
+  it("stops if it cannot write a new snapshot either, and the others continue", async () => {
     const world = await new SnapshotTransferWorld("hopeless", FEW_KEYS).formed();
     const away = await world.leaveBehind();
     const leader = world.cluster.leader!;
@@ -141,7 +141,7 @@ describe("a leader whose snapshot is of no use", () => {
 });
 
 describe("SnapshotTrouble", () => {
-  it("says once what a leader's repeated tries meet, and again after a while", async () => {
+  it("logs a repeated receive failure once, and again after a while", async () => {
     const clock = new DriverClock();
     const lines: unknown[] = [];
     const unread = () => assert.fail("nothing is read");
@@ -163,7 +163,7 @@ describe("SnapshotTrouble", () => {
     }]]);
     meet("The disk is broken");
     await clock.pass(120_000);
-    assert.deepEqual(trouble.notes, [], "nobody sends it any more");
+    assert.deepEqual(trouble.notes, [], "no recent failed transfer");
     meet("The disk is broken");
     assert.equal(lines.length, 3);
     trouble.received();
@@ -172,7 +172,7 @@ describe("SnapshotTrouble", () => {
 });
 
 describe("a leader whose log cannot be read", () => {
-  it("ends, and another one serves the follower that needs it", async () => {
+  it("stops, and the next leader catches up the lagging follower", async () => {
     const world = new SnapshotTransferWorld("log", { ...FEW_KEYS, tailCacheBytesMax: 1 });
     await world.formed();
     await world.put(5);
@@ -193,8 +193,8 @@ describe("a leader whose log cannot be read", () => {
   });
 });
 
-describe("a follower without room for the leader's snapshot", () => {
-  it("says so, fills nothing up, and takes it once there is room", async () => {
+describe("a follower without disk space for the leader's snapshot", () => {
+  it("reports it, does not fill the disk, and catches up after space is freed", async () => {
     const world = await new SnapshotTransferWorld("room", { keys: 40 }).formed();
     const away = await world.leaveBehind();
     world.cluster.start(away);
@@ -215,7 +215,7 @@ describe("a follower without room for the leader's snapshot", () => {
     const chunks = world.chunksSent;
     await world.pass(20_000);
     assert.ok(leastBytes > freeBytes - 16 * 1024, `${leastBytes} bytes were left`);
-    assert.equal(world.chunksSent, chunks, "nothing is sent in vain");
+    assert.equal(world.chunksSent, chunks, "no chunks are wasted");
     disk.faults.capacityBytes = Infinity;
     await world.caughtUp();
     assert.deepEqual(notes(), []);

@@ -60,7 +60,7 @@ function check(queue: ResultQueue, position: number, number: number, isChosen: b
 }
 
 describe("answer_queue", () => {
-  it("keeps answers of every length, of ids with a time and of chosen ones", () => {
+  it("stores responses of every length, for timestamped and user-chosen ids", () => {
     const queue = new ResultQueue();
     const pushed: { position: number; number: number; isChosen: boolean }[] = [];
     for (let number = 0; number < 4 * LENGTHS.length; number += 1) {
@@ -72,7 +72,7 @@ describe("answer_queue", () => {
     assert.equal(queue.resultBytes, 4 * sum);
   });
 
-  it("has the hash of what is left, and says where it is", () => {
+  it("keeps its content hash and counters correct as responses are removed", () => {
     const queue = new ResultQueue();
     const count = 3 * PAGE_SLOTS;
     for (let number = 0; number < count; number += 1) push(queue, number, number % 3 === 0);
@@ -91,7 +91,7 @@ describe("answer_queue", () => {
     assert.deepEqual([queue.count, queue.span, queue.resultBytes, queue.contentHash], [0, 0, 0, 0]);
   });
 
-  it("views see what was there, while pages come and go", () => {
+  it("keeps a view unchanged while pages are added and removed", () => {
     const queue = new ResultQueue();
     for (let number = 0; number < 100; number += 1) push(queue, number, false);
     const view = queue.view();
@@ -140,7 +140,7 @@ function positionsOf(index: RequestIdIndex, hash: number): number[] {
   const found: number[] = [];
   for (let place = index.first(hash); place >= 0; place = index.next(place, hash)) {
     found.push(index.positionAt(place));
-    assert.ok(found.length < 100, "the search goes on for ever");
+    assert.ok(found.length < 100, "the search never ends");
   }
   return found.sort((one, other) => one - other);
 }
@@ -148,7 +148,7 @@ function positionsOf(index: RequestIdIndex, hash: number): number[] {
 const HASHES = [1, 2, 3, 7, 8, 9, 15, 16, 17, -1, -17];
 
 describe("RequestIdIndex", () => {
-  it("finds what was added and neither dropped nor removed, whatever collides", () => {
+  it("finds exactly the live ids, even if their hashes collide", () => {
     const step = fc.record({
       // Few hashes, some with equal low bits, cause collisions, full buckets and wraparound.
       hash: fc.constantFrom(...HASHES),
@@ -176,7 +176,7 @@ describe("RequestIdIndex", () => {
     }));
   });
 
-  it("loses nothing where a table grows in which places were used again", () => {
+  it("loses no ids if the table grows after slots were reused", () => {
     const positions = new Positions();
     const index = new RequestIdIndex(positions, 60, 4);
     const add = (hash: number, count: number) => {
@@ -191,7 +191,7 @@ describe("RequestIdIndex", () => {
     assert.deepEqual(positionsOf(index, 16), [11, 12, 13, 14, 15, 16, 17, 18]);
   });
 
-  it("ends a search where every bucket was full at some time", () => {
+  it("terminates a search even if every bucket has overflowed before", () => {
     const positions = new Positions();
     const index = new RequestIdIndex(positions, 8, 2);
     const add = (hash: number) => index.add(hash, positions.push(hash));
@@ -203,7 +203,7 @@ describe("RequestIdIndex", () => {
     assert.deepEqual(positionsOf(index, 4), []);
   });
 
-  it("holds as many ids as it was made for and one more, for as long as a queue does", () => {
+  it("holds its capacity plus one id while ids pass through the queue", () => {
     const positions = new Positions();
     const index = new RequestIdIndex(positions, 10_000);
     for (let id = 1; id <= 50_000; id += 1) {
@@ -217,7 +217,7 @@ describe("RequestIdIndex", () => {
     assert.deepEqual(positionsOf(index, Math.imul(40_000, 0x9e3779b9)), []);
   });
 
-  it("says where it is full of ids that are remembered", () => {
+  it("throws if it is full of live ids", () => {
     const positions = new Positions();
     const index = new RequestIdIndex(positions, 4, 1);
     for (let id = 1; id <= 7; id += 1) index.add(id, positions.push(id));

@@ -81,8 +81,8 @@ const COMMANDS: readonly KvCommand[] = [
   { type: "leaseRevoke", leaseId: 5 },
 ];
 
-describe("digests of commands", () => {
-  it("are the same when a command is applied and when it comes again, and no two are alike", () => {
+describe("command digests", () => {
+  it("match between apply and retry, and differ between commands", () => {
     const store = new KeyValueStore();
     const seen = new Set<number>();
     for (const [at, command] of COMMANDS.entries()) {
@@ -96,7 +96,7 @@ describe("digests of commands", () => {
   });
 
   for (const kind of ["made", "chosen"]) {
-    it(`refuse another command under an id that was ${kind}, and change nothing`, async () => {
+    it(`reject a different command that reuses a ${kind} id`, async () => {
       const id = kind === "made"
         ? makeRequestId(1_000, new Uint8Array(10).fill(7))
         : await userRequestId("nightly");
@@ -120,7 +120,7 @@ describe("digests of commands", () => {
     });
   }
 
-  it("are of the bytes where the state machine says nothing of them", () => {
+  it("default to a hash of the bytes if the state machine provides none", () => {
     const machine: StateMachine = {
       apply: () => bytes("done"),
       query: () => bytes(""),
@@ -134,7 +134,7 @@ describe("digests of commands", () => {
     assert.equal(world.apply(id, bytes("one")), "duplicate");
   });
 
-  it("are unknown before the cluster has format 2, and of ids from then", async () => {
+  it("are not checked for ids that were first used before format 2", async () => {
     const world = new World(new KeyValueStore(), 1);
     const id = await userRequestId("nightly");
     const [first, other] = [put("job1", "first"), put("job2", "second")].map(encodeKvCommand);

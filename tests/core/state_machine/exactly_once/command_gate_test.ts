@@ -58,7 +58,7 @@ describe("command_gate", () => {
     assert.equal(restored.contexts.length, 0);
   });
 
-  it("ancestor A8: an empty command is answered", () => {
+  it("ancestor A8: an empty command is applied", () => {
     const machine = new CounterMachine();
     const gate = new CommandGate(machine);
     const outcome = gate.applyEntry(payload(idOf(1)), at(1));
@@ -67,7 +67,7 @@ describe("command_gate", () => {
     assert.equal(gate.applyEntry(payload(idOf(1)), at(2)).type, "duplicate");
   });
 
-  it("answers a payload without a whole id and does not apply it", () => {
+  it("rejects a payload with a truncated id without applying it", () => {
     const machine = new CounterMachine();
     const gate = new CommandGate(machine);
     for (let length = 0; length < COMMAND_ID_BYTES; length += 1) {
@@ -76,7 +76,7 @@ describe("command_gate", () => {
     assert.equal(machine.contexts.length, 0);
   });
 
-  it("answers ids that are too old or too new and does not apply them", () => {
+  it("rejects ids that are too old or too new without applying the command", () => {
     const machine = new CounterMachine();
     const gate = new CommandGate(machine);
     const nowMs = 10 * DEDUPLICATION_LIMITS.windowMs;
@@ -90,7 +90,7 @@ describe("command_gate", () => {
     assert.equal(outcome(nowMs + windowMs, 4), "applied");
   });
 
-  it("says that the answer of a duplicate was too large to be kept", () => {
+  it("reports that the response to a duplicate was too large to cache", () => {
     const limits = { ...DEDUPLICATION_LIMITS, answerKeptBytesMax: 7 };
     const gate = new CommandGate(new CounterMachine(), { limits });
     assert.equal(gate.applyEntry(payload(idOf(1), 1), at(1)).type, "applied");
@@ -101,7 +101,7 @@ describe("command_gate", () => {
     });
   });
 
-  it("trap 51: lets a throw of the machine through, for it is a defect", () => {
+  it("trap 51: rethrows an exception of the state machine, because it is a bug", () => {
     const broken: StateMachine = Object.assign(new CounterMachine(), {
       apply(): Uint8Array {
         throw new Error("defect");
@@ -111,7 +111,7 @@ describe("command_gate", () => {
     assert.throws(() => gate.applyEntry(payload(idOf(1), 1), at(1)), /defect/);
   });
 
-  it("takeSnapshot shows the table and the machine of one moment", async () => {
+  it("takeSnapshot captures the cache and the machine at the same moment", async () => {
     const gate = new CommandGate(new CounterMachine());
     gate.applyEntry(payload(idOf(1), 1), at(1));
     const view = gate.takeSnapshot();
@@ -123,7 +123,7 @@ describe("command_gate", () => {
     assert.equal(restored.applyEntry(payload(idOf(2), 2), at(2)).type, "applied");
   });
 
-  it("takeSnapshot passes a return on to the machine, started or not", () => {
+  it("takeSnapshot forwards return() to the machine, even before the first chunk", () => {
     let returned = 0;
     const machine: StateMachine = Object.assign(new CounterMachine(), {
       takeSnapshot: (): Iterator<Uint8Array, void> => ({
@@ -142,7 +142,7 @@ describe("command_gate", () => {
     assert.equal(returned, 2);
   });
 
-  it("restoreSnapshot rejects a snapshot of the machine alone and closes the chunks", async () => {
+  it("restoreSnapshot rejects a machine-only snapshot and closes the iterator", async () => {
     const gate = new CommandGate(new CounterMachine());
     let closed = false;
     const chunks = async function* (): AsyncGenerator<Uint8Array, void> {

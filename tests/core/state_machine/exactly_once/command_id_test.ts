@@ -22,7 +22,7 @@ import {
 import { fc } from "../../../kit/fast_check.ts";
 
 describe("command_id", () => {
-  it("trap 56: reads back every session id that can be written", () => {
+  it("trap 56: round-trips every valid session command id", () => {
     fc.assert(
       fc.property(
         fc.oneof(fc.maxSafeInteger(), fc.constant(Number.MAX_SAFE_INTEGER)),
@@ -41,7 +41,7 @@ describe("command_id", () => {
     );
   });
 
-  it("has the documented bytes", () => {
+  it("uses the documented byte layout", () => {
     const id = { session: 0x0102030405, sequence: 0x0607080910, lowestUnanswered: 0x0607080900 };
     assert.deepEqual(
       [...makeSessionCommandId(id)],
@@ -54,7 +54,7 @@ describe("command_id", () => {
     assert.deepEqual([...encodeOpenSession(60_000)], [1, 0, 0, 0, 0, 0, 0xea, 0x60]);
   });
 
-  it("refuses numbers that cannot be", () => {
+  it("rejects ids with impossible numbers", () => {
     const beyond = new Uint8Array(16).fill(0xff);
     assert.equal(readSessionCommandId(beyond), null);
     const id = makeSessionCommandId({ session: 5, sequence: 5, lowestUnanswered: 1 });
@@ -71,7 +71,7 @@ describe("command_id", () => {
     assert.equal(readSessionCommandId(control), null);
   });
 
-  it("reads only the forms that this program knows", () => {
+  it("decodes only the formats that this version supports", () => {
     for (const timeoutMs of [0, 1, 60_000, 2 ** 40]) {
       assert.equal(decodeOpenSession(encodeOpenSession(timeoutMs)), timeoutMs);
     }
@@ -84,7 +84,7 @@ describe("command_id", () => {
     assert.equal(decodeSessionControl(Uint8Array.of(1, 1)), null);
   });
 
-  it("a request id is never taken for one of a session, however it was made", async () => {
+  it("never mistakes a request id for a session command id", async () => {
     assert.ok(!isSessionCommand(makeRequestId(2 ** 47 - 1, new Uint8Array(10).fill(255))));
     assert.throws(() => makeRequestId(2 ** 47, new Uint8Array(10)), /out of range/);
     const session = makeSessionCommandId({ session: 9, sequence: 1, lowestUnanswered: 1 });
@@ -109,17 +109,17 @@ describe("request_id", () => {
     }));
   });
 
-  it("makeRequestId takes random bytes from the middle of a pool, and none behind it", () => {
+  it("makeRequestId reads random bytes at an offset, but not past the pool's end", () => {
     const pool = Uint8Array.from([99, 98, ...random, 97]);
     assert.deepEqual(makeRequestId(7, pool, 2), makeRequestId(7, random));
     assert.throws(() => makeRequestId(7, pool, 4), AssertionError);
   });
 
-  it("makeRequestId turns the time 0 into 1, as 0 marks a chosen id", () => {
+  it("makeRequestId turns time 0 into 1, because 0 marks a user-chosen id", () => {
     assert.equal(requestIssueTimeMs(makeRequestId(0, random)), 1);
   });
 
-  it("trap 56: makeRequestId refuses a time that does not fit instead of cutting it", () => {
+  it("trap 56: makeRequestId rejects an out-of-range time instead of truncating it", () => {
     for (const timeMs of [-1, 0.5, 2 ** 47, Number.MAX_SAFE_INTEGER, Number.NaN]) {
       assert.throws(() => makeRequestId(timeMs, random), AssertionError);
     }
@@ -148,13 +148,13 @@ describe("request_id", () => {
     assert.equal(requestIssueTimeMs(await userRequestId("abc")), 0);
   });
 
-  it("userRequestId refuses no text and text beyond 128 bytes", async () => {
+  it("userRequestId rejects empty text and text longer than 128 bytes", async () => {
     await userRequestId("x".repeat(128));
     await assert.rejects(userRequestId(""), InvalidRequestError);
     await assert.rejects(userRequestId("ä".repeat(65)), InvalidRequestError);
   });
 
-  it("requestIdFromText takes the printed form as it is and hashes all else", async () => {
+  it("requestIdFromText parses a formatted id and hashes any other text", async () => {
     const id = makeRequestId(77, random);
     assert.deepEqual(await requestIdFromText(formatRequestId(id)), id);
     assert.deepEqual(await requestIdFromText("nightly"), await userRequestId("nightly"));

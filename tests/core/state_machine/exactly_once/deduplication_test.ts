@@ -132,7 +132,7 @@ function feedNew(table: Deduplication, count: number, startMs: number): number {
 }
 
 describe("deduplication", () => {
-  it("decides like the naive model", () => {
+  it("makes the same decisions as the naive model", () => {
     fc.assert(
       fc.property(stepsArbitrary, limitsArbitrary, (steps, limits) => {
         const table = new Deduplication(limits);
@@ -146,7 +146,7 @@ describe("deduplication", () => {
     );
   });
 
-  it("never applies an id that carries its time twice", () => {
+  it("never applies a timestamped id twice", () => {
     fc.assert(
       fc.property(stepsArbitrary, limitsArbitrary, (steps, limits) => {
         const table = new Deduplication(limits);
@@ -163,7 +163,7 @@ describe("deduplication", () => {
     );
   });
 
-  it("trap 52: gives equal snapshots and decisions however often it was restored", async () => {
+  it("trap 52: gives the same snapshots and decisions after any number of restores", async () => {
     await fc.assert(
       fc.asyncProperty(stepsArbitrary, limitsArbitrary, async (steps, limits) => {
         const straight = new Deduplication(limits);
@@ -181,7 +181,7 @@ describe("deduplication", () => {
     );
   });
 
-  it("keeps its rules over many pages", async () => {
+  it("deduplicates and expires correctly across many pages", async () => {
     const limits = { ...DEDUPLICATION_LIMITS, idsMax: 10_000 };
     const table = new Deduplication(limits);
     feedNew(table, 35_000, 1000);
@@ -197,7 +197,7 @@ describe("deduplication", () => {
     assert.deepEqual(snapshotOf(restored), snapshotOf(table));
   });
 
-  it("trap 52: expires by log time, not before the window is over", () => {
+  it("trap 52: expires an id by log time, only after the window has passed", () => {
     const table = new Deduplication(SMALL);
     const id = idOf(1000, 1);
     assert.equal(table.admit(id, 1000), "new");
@@ -209,7 +209,7 @@ describe("deduplication", () => {
     assert.equal(table.admit(idOf(1001, 2), 1101), "new");
   });
 
-  it("applies a chosen id again only after the window", () => {
+  it("applies a user-chosen id again only after the window", () => {
     const table = new Deduplication(SMALL);
     const id = chosenId(1);
     const remember = (index: number): void =>
@@ -223,7 +223,7 @@ describe("deduplication", () => {
     assert.equal(table.cachedResult().index, 2);
   });
 
-  it("applies a chosen id again after the window although much waits in front of it", () => {
+  it("applies a user-chosen id again after the window, despite an eviction backlog", () => {
     const table = new Deduplication({ ...SMALL, idsMax: 100 });
     feedNew(table, 60, 1000);
     const id = chosenId(1);
@@ -235,14 +235,14 @@ describe("deduplication", () => {
     assert.equal(table.cachedResult().index, 2);
   });
 
-  it("refuses an id from too far in the future", () => {
+  it("rejects an id from too far in the future", () => {
     const table = new Deduplication(SMALL);
     assert.equal(table.admit(idOf(1101, 1), 1000), "invalid");
     assert.equal(table.admit(idOf(1100, 1), 1000), "new");
     assert.equal(table.admit(new Uint8Array(16).fill(0xff), 1000), "invalid");
   });
 
-  it("keeps the bounds on ids and bytes", () => {
+  it("stays within its limits on ids and bytes", () => {
     const table = new Deduplication(SMALL);
     feedNew(table, 500, 1000);
     assert.equal(table.count, 24);
@@ -253,7 +253,7 @@ describe("deduplication", () => {
     assert.equal(table.count, 8);
   });
 
-  it("remembers that a large answer was given without its bytes", async () => {
+  it("remembers a command with a large response, but not the response bytes", async () => {
     const table = new Deduplication(SMALL);
     const step = { id: idOf(1000, 1), logTimeMs: 1000, answerBytes: 61 };
     assert.equal(feed(table, 5, step), "new");
@@ -263,7 +263,7 @@ describe("deduplication", () => {
     assert.equal(table.resultBytes, 0);
   });
 
-  it("does not let an id from the future lock out the others", () => {
+  it("still admits other ids after an id with a future timestamp", () => {
     const table = new Deduplication(SMALL);
     const ahead = idOf(1090, 999);
     const step = { id: ahead, logTimeMs: 1000, answerBytes: 8 };
@@ -277,7 +277,7 @@ describe("deduplication", () => {
     });
   });
 
-  it("does not forget a chosen id for the bounds while its window lasts", () => {
+  it("does not evict a user-chosen id for space within its window", () => {
     const table = new Deduplication(SMALL);
     const step = { id: chosenId(1), logTimeMs: 1000, answerBytes: 8 };
     assert.equal(feed(table, 1, step), "new");
@@ -285,7 +285,7 @@ describe("deduplication", () => {
     assert.equal(typeof feed(table, 2, { ...step, logTimeMs }), "object");
   });
 
-  it("drops answers that are carried when there are too many of them", () => {
+  it("evicts user-chosen ids if there are too many of them", () => {
     const table = new Deduplication(SMALL);
     for (let i = 0; i < 20_000; i += 1) {
       feed(table, i + 1, { id: chosenId(i), logTimeMs: 1000, answerBytes: 1 });
@@ -293,7 +293,7 @@ describe("deduplication", () => {
     }
   });
 
-  it("hides later answers from a view", () => {
+  it("hides later responses from a view", () => {
     const table = new Deduplication({ ...SMALL, idsMax: 9000, answerBytesMax: 2 ** 20 });
     let logTimeMs = 1000;
     for (let i = 0; i < 4; i += 1) {
@@ -308,7 +308,7 @@ describe("deduplication", () => {
     }
   });
 
-  it("writes frames that clients of the first format can skip, digests or not", async () => {
+  it("writes frames that format 1 clients can skip, with or without digests", async () => {
     const table = new Deduplication(SMALL);
     feedNew(table, 3, 1000);
     const source = new ByteSource(asyncChunks(snapshotOf(table)));
@@ -329,7 +329,7 @@ describe("deduplication", () => {
     }
   });
 
-  it("restore rejects frames that are missing, doubled or out of order", async () => {
+  it("restore rejects missing, duplicate or out-of-order frames", async () => {
     const limits = { ...DEDUPLICATION_LIMITS, idsMax: 10_000 };
     const table = new Deduplication(limits);
     feedNew(table, 9000, 1000);

@@ -25,7 +25,7 @@ class CountingRandom implements Random {
 }
 
 describe("RequestIds", () => {
-  it("gives each command an id of its own, with its log time", () => {
+  it("gives each command a unique id that contains its log time", () => {
     const random = new CountingRandom();
     const ids = new RequestIds(random);
     assert.equal(random.calls, 0);

@@ -72,7 +72,7 @@ class GateWorld {
 }
 
 describe("command_gate with sessions", () => {
-  it("trap 52: opens one session a nonce, also after a snapshot", async () => {
+  it("trap 52: opens one session per nonce, also after a snapshot", async () => {
     const world = new GateWorld();
     world.index = 41;
     const opened = world.open(1);
@@ -84,7 +84,7 @@ describe("command_gate with sessions", () => {
     assert.equal(world.gate.sessionCount, 1);
     assert.equal(world.open(2).type, "applied");
     assert.equal(world.gate.sessionCount, 2);
-    assert.equal(world.machine.contexts.length, 0, "no machine sees the commands of sessions");
+    assert.equal(world.machine.contexts.length, 0, "session commands bypass the machine");
   });
 
   it("trap 52: applies a command once, also after a snapshot and a day", async () => {
@@ -99,11 +99,11 @@ describe("command_gate with sessions", () => {
     assert.deepEqual(world.add(1, 1), duplicate);
     assert.equal(world.sum, 1);
     assert.equal(world.add(1, 3, 2).type, "applied");
-    assert.equal(world.add(1, 1).type, "expired", "its answer is not asked for any more");
+    assert.equal(world.add(1, 1).type, "expired", "the client acknowledged it already");
     assert.equal(world.sum, 2);
   });
 
-  it("never applies a command of a session that is gone, and opens none for it", () => {
+  it("rejects commands of an expired or unknown session without opening one", () => {
     const world = new GateWorld();
     world.open(1, 1_000);
     world.nowMs = 999;
@@ -119,7 +119,7 @@ describe("command_gate with sessions", () => {
     assert.equal(world.sum, 0);
   });
 
-  it("a tick expires sessions and is wanted at their deadline", () => {
+  it("requests a tick at the next session deadline, and expires sessions on it", () => {
     const world = new GateWorld();
     assert.equal(world.gate.nextDeadlineMs(), null);
     world.open(1, 5_000);
@@ -132,7 +132,7 @@ describe("command_gate with sessions", () => {
     assert.equal(world.gate.nextDeadlineMs(), null);
   });
 
-  it("answers what does not fit, and applies nothing", () => {
+  it("rejects invalid or over-limit requests without applying them", () => {
     const world = new GateWorld({ ...SESSION_LIMITS, sessionsMax: 1 });
     assert.equal(world.open(1, SESSION_TIMEOUT_MS_MIN - 1).type, "invalid");
     assert.equal(world.open(1, SESSION_TIMEOUT_MS_MAX + 1).type, "invalid");
@@ -144,7 +144,7 @@ describe("command_gate with sessions", () => {
     assert.equal(world.sum, 0);
   });
 
-  it("trap 51: a leader refuses what only a newer program knows; in the log it stops", () => {
+  it("trap 51: rejects a newer format when proposed, and throws if it is in the log", () => {
     const world = new GateWorld();
     const openId = makeOpenSessionId(nonce(1));
     const controlId = makeSessionCommandId({ session: 1, sequence: 0, lowestUnanswered: 0 });

@@ -107,7 +107,7 @@ class Pair {
 }
 
 describe("session_table", () => {
-  it("trap 52: decides like a naive model, restored from snapshots or not", async () => {
+  it("trap 52: matches the naive model, with or without a snapshot restore", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(stepArbitrary, { maxLength: 80, size: "max" }),
@@ -129,7 +129,7 @@ describe("session_table", () => {
     );
   });
 
-  it("answers a retry with another lowest unanswered number with the first answer", () => {
+  it("returns the first response to a retry even if lowestUnanswered differs", () => {
     const table = new SessionTable();
     table.open("nonce001", { timeoutMs: 1000, index: 7, term: 2, logTimeMs: 0 });
     const id = { session: 7, sequence: 3, lowestUnanswered: 1 };
@@ -141,7 +141,7 @@ describe("session_table", () => {
     }
   });
 
-  it("keeps no view of an answer", () => {
+  it("stores a copy of the response", () => {
     const table = new SessionTable();
     table.open("nonce001", { timeoutMs: 1000, index: 7, term: 2, logTimeMs: 0 });
     const id = { session: 7, sequence: 1, lowestUnanswered: 1 };
@@ -153,7 +153,7 @@ describe("session_table", () => {
     assert.deepEqual(table.cachedResult().result, Uint8Array.of(5));
   });
 
-  it("trap 52: expires by log time that jumps by a day in one entry, and renews by use", () => {
+  it("trap 52: renews sessions on use and expires them if log time jumps by a day", () => {
     const table = new SessionTable();
     const open = { timeoutMs: 2 * DAY_MS, term: 1, logTimeMs: 0 };
     table.open("nonce001", { ...open, index: 1 });
@@ -190,7 +190,7 @@ describe("session_table", () => {
     assert.equal(table.resultBytes, 50_000);
   });
 
-  it("view does not show what comes later", async () => {
+  it("view does not include later changes", async () => {
     const table = new SessionTable(SMALL);
     table.open("nonce001", { timeoutMs: 100, index: 1, term: 1, logTimeMs: 0 });
     table.admit({ session: 1, sequence: 1, lowestUnanswered: 1 }, 1);
@@ -206,7 +206,7 @@ describe("session_table", () => {
     assert.equal(restored.admit({ session: 1, sequence: 1, lowestUnanswered: 1 }, 9), "duplicate");
   });
 
-  it("restoreSessions rejects what is cut off or beyond the limits", async () => {
+  it("restoreSessions rejects a snapshot that is truncated or exceeds the limits", async () => {
     const table = new SessionTable(SMALL);
     for (let i = 1; i <= 3; i += 1) {
       table.open(`nonce00${i}`, { timeoutMs: 100, index: i, term: 1, logTimeMs: 0 });

@@ -30,8 +30,8 @@ function encode(queue: ResultQueueView): ReturnType<typeof encodeDeduplication> 
   return encodeDeduplication({ nowMs: 1, floorMs: 0, carriesSaved: 0, queue });
 }
 
-describe("pages of the answer queue", () => {
-  it("uses a page again that it has emptied", () => {
+describe("pages of the response queue", () => {
+  it("reuses a page after it was emptied", () => {
     const queue = new ResultQueue();
     const first = pushPage(queue);
     assert.notEqual(pushPage(queue), first);
@@ -39,7 +39,7 @@ describe("pages of the answer queue", () => {
     assert.equal(pushPage(queue), first);
   });
 
-  it("uses a page of views again once all of them are released", () => {
+  it("reuses a page only after all views of it are released", () => {
     const queue = new ResultQueue();
     const [one, two, three] = [pushPage(queue), pushPage(queue), pushPage(queue)];
     const views = [queue.view(), queue.view()];
@@ -53,7 +53,7 @@ describe("pages of the answer queue", () => {
     assert.throws(() => views[1]!.release(), AssertionError);
   });
 
-  it("has its view released by a snapshot that is written, or given up", () => {
+  it("releases the view when a snapshot is completed or abandoned", () => {
     const queue = new ResultQueue();
     const first = pushPage(queue);
     for (let i = 0; i < 3; i += 1) pushPage(queue);

@@ -4,7 +4,7 @@ import { EntryPages } from "../../../../src/core/state_machine/key_value/entry_p
 
 const LARGE_BYTES = 17_000;
 
-test("large values use none of the pages that small ones need", () => {
+test("large values do not use the pages reserved for small values", () => {
   const pages = new EntryPages(3);
   const small = write(pages, 1, 100);
   const large = Array.from({ length: 50 }, (_, at) => write(pages, at, LARGE_BYTES));
@@ -21,7 +21,7 @@ test("large values use none of the pages that small ones need", () => {
   assert.deepEqual(pages.value(other), new Uint8Array(1_000).fill(2));
 });
 
-test("a small value has a page of its own where no more pages can be numbered", () => {
+test("a small value gets its own page if no shared page numbers are left", () => {
   const pages = new EntryPages(3);
   const ids = [100, 1_000, 5_000, 5_000, 100].map((size, at) => write(pages, at, size));
   assert.equal(new Set(ids).size, 5);
@@ -33,11 +33,11 @@ test("a small value has a page of its own where no more pages can be numbered", 
     pages.markDead(ids[at]!);
     pages.release(ids[at]!);
   }
-  assert.ok(pages.bytes < bytes, "what they had is given back");
+  assert.ok(pages.bytes < bytes, "their memory is freed");
   assert.deepEqual(pages.value(ids[4]!), new Uint8Array(100).fill(4));
 });
 
-test("the page of a large value that was removed is given back, and its number used again", () => {
+test("removing a large value frees its page and reuses the page number", () => {
   const pages = new EntryPages();
   write(pages, 1, 100);
   const { bytes } = pages;
@@ -71,7 +71,7 @@ function write(pages: EntryPages, byte: number, valueBytes: number): number {
   return id;
 }
 
-test("copies that were given back while somebody held the pages leave no room behind", () => {
+test("copies released while the pages are held do not leak memory", () => {
   const pages = new EntryPages();
   const id = write(pages, 1, 1_000);
   // The history of one key, which is overwritten during and after each snapshot.

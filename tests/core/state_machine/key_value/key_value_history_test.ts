@@ -274,7 +274,7 @@ function started(bounds?: Partial<HistoryBounds>): Replica {
 }
 
 describe("the history of the key-value store", () => {
-  it("agrees with a list of all states, on replicas that are restored meanwhile", async () => {
+  it("matches a model of all past states, also on restored replicas", async () => {
     for (const seed of seedsOf({ whole: 100, slice: 2 })) {
       const prng = new Prng(`bounds ${seed}`);
       const changesMax = prng.pick([0, 1, 7, 50, 300, 10_000]);
@@ -282,7 +282,7 @@ describe("the history of the key-value store", () => {
     }
   });
 
-  it("makes one change of an expiry and the write behind it in the same entry", async () => {
+  it("merges an expiry and a write of the same key in one entry into one change", async () => {
     const replica = started();
     replica.put("a", "old", { type: "ttl", ttlMs: 10 });
     replica.put("b", "stays away", { type: "ttl", ttlMs: 10 });
@@ -299,7 +299,7 @@ describe("the history of the key-value store", () => {
     }
   });
 
-  it("has the keys of a lease go over as many revisions as they do", () => {
+  it("records the expiry of a large lease across several revisions", () => {
     const replica = started();
     replica.apply({ type: "leaseGrant", ttlMs: 10 });
     const keys = EXPIRIES_PER_ENTRY_MAX + 10;
@@ -314,7 +314,7 @@ describe("the history of the key-value store", () => {
     assert.equal(replica.state(before + 1).size, keys - first);
   });
 
-  it("keeps a revision that is larger than its bounds until the next one", async () => {
+  it("keeps a revision that exceeds the bounds until the next revision", async () => {
     for (const prefix of ["", "k"]) {
       const replica = started({ changesMax: 100 });
       for (let i = 0; i < 101; i += 1) replica.put(`k${i}`, "");
@@ -331,7 +331,7 @@ describe("the history of the key-value store", () => {
     }
   });
 
-  it("lies in snapshots where clients that know the keys alone skip it", async () => {
+  it("is stored in snapshots so that clients that read only keys can skip it", async () => {
     const [store, other] = [new KeyValueStore(), new KeyValueStore()];
     const gate = new CommandGate(store);
     gate.useFormat(FORMAT_MAX);
@@ -349,7 +349,7 @@ describe("the history of the key-value store", () => {
     assert.deepEqual(other.stateHash(), store.stateHash());
   });
 
-  it("leaves the memory whole when it forgets what a snapshot brought", async () => {
+  it("keeps entries intact when it evicts changes restored from a snapshot", async () => {
     const replica = started({ changesMax: 100 });
     // The value is large, so that a few copies fill a page.
     const value = "v".repeat(9_000);
@@ -362,7 +362,7 @@ describe("the history of the key-value store", () => {
     assert.deepEqual(restored.state(), replica.state());
   });
 
-  it("keeps for a snapshot what that has yet to draw, and no more", async () => {
+  it("retains only the changes that an open snapshot has not yet read", async () => {
     const fresh = started({ changesMax: 200 });
     let written = 0;
     const write = (replica: Replica, count: number) => {
@@ -396,7 +396,7 @@ describe("the history of the key-value store", () => {
     }
   });
 
-  it("has the front told of changes before they go", () => {
+  it("calls beforeForget before it evicts watched changes", () => {
     const replica = started({ changesMax: 3 });
     const { history } = replica;
     const told: string[] = [];
@@ -411,7 +411,7 @@ describe("the history of the key-value store", () => {
     assert.deepEqual(told, ["0", "1", "2", "3", "4", "5"]);
   });
 
-  it("forgets what it is told to, and keeps the changes of that revision", () => {
+  it("compact drops older changes and keeps those of the given revision", () => {
     const replica = started();
     for (let i = 1; i < 6; i += 1) replica.put("key", `${i}`);
     replica.history.compact(3);

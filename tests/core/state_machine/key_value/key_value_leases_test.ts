@@ -89,7 +89,7 @@ const stepArbitrary = fc.record({
 });
 
 describe("key_value_leases", () => {
-  it("answers like a naive map, restored from snapshots or not", async () => {
+  it("matches a naive model, with and without a snapshot restore", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(stepArbitrary, { maxLength: 50, size: "max" }),
@@ -129,7 +129,7 @@ describe("key_value_leases", () => {
     );
   });
 
-  it("a put without a lifetime detaches the key, an increment does not", () => {
+  it("a put without a lifetime clears the expiry, but an increment keeps it", () => {
     const replica = new Replica();
     replica.apply({ ...put("n", { type: "ttl", ttlMs: 10 }), value: bytes("1") } as KvCommand);
     replica.apply({ type: "increment", key: bytes("n"), amount: 1 });
@@ -143,7 +143,7 @@ describe("key_value_leases", () => {
     assert.equal(replica.store.nextDeadlineMs(), null);
   });
 
-  it("trap 54: who holds a key has a revision that is larger than every holder's before", () => {
+  it("trap 54: each lock holder gets a higher revision than all earlier holders", () => {
     const replica = new Replica();
     const revisions: number[] = [];
     for (let holder = 0; holder < 4; holder += 1) {
@@ -163,7 +163,7 @@ describe("key_value_leases", () => {
     assert.equal(new Set(revisions).size, 4);
   });
 
-  it("expires by log time that jumps by a day in one entry, before its command", () => {
+  it("expires keys before applying a command if log time jumps by a day", () => {
     const replica = new Replica();
     const lease = replica.grant(1000);
     replica.apply(put("leased", { type: "lease", leaseId: lease }));
@@ -176,14 +176,14 @@ describe("key_value_leases", () => {
     assert.deepEqual(replica.keys, ["timed"]);
   });
 
-  it("knows a lease by the number that a client has chosen, and no other lease by it", async () => {
+  it("finds a lease by a client-chosen id and rejects duplicate ids", async () => {
     const replica = new Replica();
     replica.store.useFormat(FORMAT_MAX);
     const grantAs = (etcdId: bigint): KvResult =>
       replica.apply({ type: "leaseGrantAs", ttlMs: 1000, etcdId });
     const { leaseIds } = replica.store;
     const early = encodeKvCommand({ type: "leaseGrantAs", ttlMs: 1, etcdId: 1n });
-    assert.equal(replica.store.formatOf(early), 4, "a cluster of an older one refuses it");
+    assert.equal(replica.store.formatOf(early), 4, "requires format 4");
     for (const [at, etcdId] of [-5n, 2n ** 62n, 5n].entries()) {
       assert.equal(grantAs(etcdId).type, "lease");
       assert.deepEqual([leaseIds.ours(etcdId), leaseIds.theirs(at + 1)], [at + 1, etcdId]);
@@ -194,8 +194,8 @@ describe("key_value_leases", () => {
       etcdId,
     });
     assert.deepEqual(grantAs(-5n), taken(4, -5n));
-    assert.deepEqual(replica.apply({ type: "leaseGrant", ttlMs: 1 }), taken(5, 5n), "the index is");
-    assert.deepEqual(grantAs(2n), taken(6, 2n), "it is the index of another one");
+    assert.deepEqual(replica.apply({ type: "leaseGrant", ttlMs: 1 }), taken(5, 5n), "index in use");
+    assert.deepEqual(grantAs(2n), taken(6, 2n), "another lease has this index");
     await replica.restart();
     assert.equal(replica.store.leaseIds.ours(5n), 3);
     // After the revoke, the id can be reused, but old key versions still map to it.
@@ -208,7 +208,7 @@ describe("key_value_leases", () => {
     assert.equal(grantAs(-5n).type, "lease");
   });
 
-  it("tells what remains by the log time of the node that answers", () => {
+  it("computes the remaining time from the log time of the queried node", () => {
     const replica = new Replica();
     const lease = replica.grant(1000);
     const remaining = (logTimeMs: number): number => {
@@ -222,7 +222,7 @@ describe("key_value_leases", () => {
     assert.deepEqual([0, 400, 1000, 5000].map(remaining), [1000, 600, 0, 0]);
   });
 
-  it("removes so many keys an entry, in the same order on a restored replica", async () => {
+  it("limits expiries per entry and keeps their order after a restore", async () => {
     const replica = new Replica();
     const lease = replica.grant(100);
     const count = EXPIRIES_PER_ENTRY_MAX + 500;
@@ -251,7 +251,7 @@ describe("key_value_leases", () => {
     assert.equal(replica.store.nextDeadlineMs(), null);
   });
 
-  it("goes on ending a lease with many keys on a restored replica", async () => {
+  it("continues to expire a lease with many keys after a restore", async () => {
     const replica = new Replica();
     const lease = replica.grant(100);
     for (let i = 0; i < EXPIRIES_PER_ENTRY_MAX + 10; i += 1) {
@@ -275,7 +275,7 @@ describe("key_value_leases", () => {
     assert.equal(replica.store.keyCount, 0);
   });
 
-  it("shows the keys of a lease page by page", () => {
+  it("paginates the keys of a lease", () => {
     const replica = new Replica();
     const lease = replica.grant(100);
     const count = LIST_ITEMS_MAX + 3;
@@ -290,7 +290,7 @@ describe("key_value_leases", () => {
     assert.ok(rest.type === "lease" && !rest.more && rest.items.length === 3);
   });
 
-  it("trap 51: stops at a command that only a newer program knows, and refuses it before", () => {
+  it("trap 51: rejects a command from a newer version, and throws if it is applied", () => {
     const replica = new Replica();
     const newer = encodeKvCommand({ type: "leaseGrant", ttlMs: 5 });
     const tag = newer.findIndex((byte, at) => at >= 8 && byte === 5);

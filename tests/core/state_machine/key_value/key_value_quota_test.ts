@@ -46,7 +46,7 @@ const transaction = (then: readonly KvOperation[]): KvCommand => {
 };
 
 describe("the quota of the key-value store", () => {
-  it("is reached by what keys hold now, and not by what they held", () => {
+  it("counts only current values, not overwritten or deleted ones", () => {
     const world = new QuotaWorld();
     for (let i = 0; i < 30; i += 1) world.apply(put("key", 100_000 + i));
     const { usedBytes } = world.store.quota;
@@ -55,7 +55,7 @@ describe("the quota of the key-value store", () => {
     assert.equal(world.store.quota.usedBytes, 0);
   });
 
-  it("refuses every way to write, and none to delete, until there is some room again", () => {
+  it("rejects all writes but allows deletes until enough space is free", () => {
     const world = new QuotaWorld();
     world.fill();
     assert.equal(world.store.quota.fullness, 2);
@@ -89,7 +89,7 @@ describe("the quota of the key-value store", () => {
     assert.equal(world.store.quota.fullness, 1, "it is nearly full");
   });
 
-  it("refuses a large value that does not fit, unless it takes the place of another", () => {
+  it("rejects a value that does not fit, unless it replaces a large value", () => {
     const world = new QuotaWorld();
     world.apply(put("large", 800_000));
     assert.ok(world.refuses(put("other", 800_000)));
@@ -98,7 +98,7 @@ describe("the quota of the key-value store", () => {
     assert.ok(!world.refuses(put("other", 100_000)));
   });
 
-  it("is judged alike by a node that had a snapshot, also between full and free", async () => {
+  it("stays full after a snapshot restore if usage is just below the quota", async () => {
     const world = new QuotaWorld();
     world.fill();
     world.apply(put("key 1", 60_000));

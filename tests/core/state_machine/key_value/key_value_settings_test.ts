@@ -17,7 +17,7 @@ function replicaOfFormat3(): StoreReplica {
 }
 
 describe("the settings of the key-value store", () => {
-  it("are replaced by whoever knows the last ones, and lie in hash and snapshot", async () => {
+  it("are replaced by compare-and-set, and included in hash and snapshot", async () => {
     const replica = replicaOfFormat3();
     const { store } = replica;
     assert.deepEqual(replica.query({ type: "access" }), { type: "access", revision: 0, rules: [] });
@@ -41,7 +41,7 @@ describe("the settings of the key-value store", () => {
     assert.deepEqual(replica.query({ type: "quota" }), quotaBefore);
   });
 
-  it("have bounds, of which a leader tells in words before the log", () => {
+  it("reject too many access rules with a message, before the log append", () => {
     const replica = replicaOfFormat3();
     const { store } = replica;
     const rules = new Array<KvAccessRule>(ACCESS_RULES_MAX + 1).fill(RULES[0]!);

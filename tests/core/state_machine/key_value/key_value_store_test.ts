@@ -145,7 +145,7 @@ const queryArbitrary: fc.Arbitrary<KvQuery> = fc.oneof(
 );
 
 describe("key_value_store", () => {
-  it("answers like a naive map, snapshots under way or not", () => {
+  it("matches a naive model, also while snapshots are in progress", () => {
     const step = fc.record({
       command: commandArbitrary,
       query: queryArbitrary,
@@ -171,11 +171,11 @@ describe("key_value_store", () => {
     );
   });
 
-  it("ancestor A8: an empty command is answered", () => {
+  it("ancestor A8: returns invalid for an empty command", () => {
     assert.equal(new Replica().applyBytes(new Uint8Array(0)).type, "invalid");
   });
 
-  it("ancestor A14: compare-and-set on a missing key is an answer on every replica", () => {
+  it("ancestor A14: compare-and-set on a missing key fails cleanly on all replicas", () => {
     const conditions: KvCondition[] = [
       { type: "value", value: bytes("old") },
       { type: "revision", revision: 3 },
@@ -194,7 +194,7 @@ describe("key_value_store", () => {
     for (const replica of replicas) assert.equal(replica.apply(put("next", "1")).type, "put");
   });
 
-  it("trap 51: whatever a command holds, the answer is the same and the store goes on", () => {
+  it("trap 51: arbitrary command bytes give a deterministic result and no crash", () => {
     fc.assert(fc.property(fc.array(fc.uint8Array({ maxLength: 64 })), (commands) => {
       const [one, other] = [new Replica(), new Replica()];
       for (const command of commands) {
@@ -204,7 +204,7 @@ describe("key_value_store", () => {
     }));
   });
 
-  it("trap 56: an increment never leaves the integers that a number holds exactly", () => {
+  it("trap 56: rejects an increment outside the safe integer range", () => {
     const replica = new Replica();
     const max = Number.MAX_SAFE_INTEGER;
     assert.equal(replica.apply(increment("up", max)).type, "increment");
@@ -233,7 +233,7 @@ describe("key_value_store", () => {
     assert.equal(replica.get("word"), "x");
   });
 
-  it("put keeps the limits of keys and values", () => {
+  it("put enforces the size limits of keys and values", () => {
     const replica = new Replica();
     const attempt = (keyBytes: number, valueBytes: number): string =>
       replica.apply(plainPut(new Uint8Array(keyBytes), new Uint8Array(valueBytes))).type;
@@ -245,7 +245,7 @@ describe("key_value_store", () => {
     assert.equal(replica.store.keyCount, 2);
   });
 
-  it("list answers within its limits and says that there is more", () => {
+  it("list enforces its limits and reports that more items exist", () => {
     const replica = new Replica();
     for (let i = 0; i <= LIST_ITEMS_MAX; i += 1) replica.apply(put(`a${i}`, ""));
     const many = replica.query({ ...LIST_ALL, limit: 4_000_000_000 });
@@ -278,7 +278,7 @@ describe("key_value_store", () => {
     assert.deepEqual(result.items.map(({ key }) => [...key]), keys);
   });
 
-  it("trap 52: what was applied and what was answered survive a snapshot together", async () => {
+  it("trap 52: a snapshot restores both the state and the deduplication cache", async () => {
     const gate = new CommandGate(new KeyValueStore());
     const payload = encodeCommandPayload(
       makeRequestId(5, new Uint8Array(10)),
@@ -296,7 +296,7 @@ describe("key_value_store", () => {
     assert.ok(result.type === "get" && new TextDecoder().decode(result.value) === "1");
   });
 
-  it("restoreSnapshot takes values that are longer than a chunk", async () => {
+  it("restoreSnapshot accepts values that are longer than a chunk", async () => {
     const replica = new Replica();
     const value = new Uint8Array(3_000_000).map((_, i) => i * 7);
     for (const key of ["a", "b"]) {

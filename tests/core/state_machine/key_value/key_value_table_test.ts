@@ -184,12 +184,12 @@ function run(seed: string, { keys, steps }: { readonly keys: number; readonly st
 }
 
 describe("the table of keys", () => {
-  it("has what a map has, in the order of the keys, and views that stay as they were", () => {
+  it("matches a sorted map, and its views are not affected by later writes", () => {
     run("few", { keys: 40, steps: 6_000 });
     run("some", { keys: 1_600, steps: 12_000 });
   });
 
-  it("goes on so with more keys than are sorted at once", () => {
+  it("matches a sorted map with more keys than fit in one sort batch", () => {
     const prng = new Prng("many");
     const pair = new Pair();
     for (let i = 0; i < 16_000; i += 1) pair.put(keyOf(prng, 1_000_000), valueOf(prng, i));
@@ -208,7 +208,7 @@ describe("the table of keys", () => {
     pair.check();
   });
 
-  it("goes on so where keys ascend or descend", () => {
+  it("matches a sorted map if keys are inserted in ascending or descending order", () => {
     const prng = new Prng("ascending");
     const pair = new Pair();
     for (let i = 0; i < 10_000; i += 1) pair.put(`k${199_999 - i}`, NO_BYTES);
@@ -221,7 +221,7 @@ describe("the table of keys", () => {
     pair.check();
   });
 
-  it("tells in a view what expired an entry when it began", () => {
+  it("a view returns the deadlines that entries had when it was created", () => {
     const table = new KeyValueTable();
     const put = (name: string, revision: number, deadlineMs: number) => {
       const found = table.find(bytesOf(name));
@@ -245,7 +245,7 @@ describe("the table of keys", () => {
     assert.equal(table.attachmentOf(table.find(bytesOf("b")))?.deadlineMs, 60);
   });
 
-  it("keeps copies for a view of what it has not drawn only, and only as long", () => {
+  it("copies only entries that a view has not read, and frees them afterwards", () => {
     const pair = new Pair();
     const putAll = () => {
       for (let i = 0; i < 9_000; i += 1) pair.put(`key ${i}`, new Uint8Array(100));
@@ -265,7 +265,7 @@ describe("the table of keys", () => {
   });
 
   it(
-    "uses the rooms of removed keys again, and gives up pages that are empty",
+    "reuses the space of removed keys and frees empty pages",
     () => {
       const pair = new Pair();
       const cycle = (): void => {

@@ -96,7 +96,7 @@ function shown(result: KvResult | KvOperationResult): string {
 }
 
 describe("transactions", () => {
-  it("take one of two ways, and each step sees those before it", () => {
+  it("run one of two branches, and each step sees the earlier steps", () => {
     const world = new World();
     world.put("a=1", "b=2");
     const command = transaction(
@@ -107,7 +107,7 @@ describe("transactions", () => {
     assert.equal(shown(world.apply(command)), "else: a=3");
   });
 
-  it("make one revision; those that change nothing make none", () => {
+  it("create one revision, or none if they change nothing", () => {
     const world = new World();
     world.put("a=1");
     const revisionOf = (command: KvTransaction): number => {
@@ -123,7 +123,7 @@ describe("transactions", () => {
     assert.equal(revisionOf(transaction([put("b", "2")])), 4);
   });
 
-  it("compare all before anything is changed, also within each other", () => {
+  it("evaluate all compares, including nested ones, before any write", () => {
     const world = new World();
     world.put("a=1");
     const inner = transaction([put("b", "saw the old")], {
@@ -134,7 +134,7 @@ describe("transactions", () => {
     assert.equal(world.content(), "a=2 b=saw the old");
   });
 
-  it("do nothing at all where a step cannot be done, but only on the way that is taken", () => {
+  it("abort without changes if a step fails in the chosen branch only", () => {
     const world = new World();
     world.put("a=1");
     const lifetime = { type: "lease", leaseId: 99 } as const;
@@ -152,7 +152,7 @@ describe("transactions", () => {
     }
   });
 
-  it("leave value, lease or lifetime of a key as they are, where asked to", () => {
+  it("keep the value or lifetime of a key with keepValue or keepLease", () => {
     const world = new World();
     const lifetime = { type: "ttl", ttlMs: 50 } as const;
     world.apply(transaction([put("a", "1", { lifetime }), put("b", "1", { lifetime })]));
@@ -165,7 +165,7 @@ describe("transactions", () => {
     assert.equal(world.content(), "b=1");
   });
 
-  it("are refused before the log where they can never be carried out", () => {
+  it("are rejected before the log append if they can never succeed", () => {
     const { store } = new World();
     const refusal = (command: KvTransaction) => store.refusal(encodeKvCommand(command));
     const puts = (count: number) => Array.from({ length: count }, (_, i) => put(`key ${i}`, ""));
@@ -196,13 +196,13 @@ describe("transactions", () => {
     assert.match(refusal(wide) ?? "", new RegExp(`at most ${TRANSACTION_PARTS_MAX}`));
   });
 
-  it("do nothing where a command that a leader would refuse is in the log all the same", () => {
+  it("change nothing if they are invalid but reach the log anyway", () => {
     const world = new World();
     assert.equal(world.apply(transaction([put("a", "1"), put("a", "2")])).type, "invalid");
     assert.equal(world.content(), "");
   });
 
-  it("answer as queries where they write nothing", () => {
+  it("can run as queries if they contain no writes", () => {
     const world = new World();
     world.put("a=1", "b=2");
     const reads = transaction([range("b")], { compares: [is("a", "1")] });
@@ -210,7 +210,7 @@ describe("transactions", () => {
     assert.equal(world.query(transaction([], { otherwise: [del("a")] })).type, "invalid");
   });
 
-  it("tell what was there, or do nothing where that is too much", () => {
+  it("are rejected if previous values are too large, but truncate large reads", () => {
     const world = new World();
     const large = "x".repeat(4 * 1024 * 1024);
     world.put(`a=${large}`, `b=${large}`, `c=${large}`, "d=1");
@@ -231,7 +231,7 @@ describe("ranges", () => {
   const world = new World();
   world.put("a=3", "b=1", "c=2", "a=4", "d=0", "b=5");
 
-  it("are filtered, sorted and cut, in this order", () => {
+  it("are filtered, then sorted, then limited", () => {
     const find = (more: Partial<KvRange>) => shown(world.query(all(more)));
     assert.equal(find({ limit: 2 }), "a=4 b=5");
     assert.equal(find({ limit: 2, order: { by: "key", descending: true } }), "d=0 c=2");
@@ -242,7 +242,7 @@ describe("ranges", () => {
     assert.equal(find({ revisionMax: 5 }), "a=4 c=2 d=0");
   });
 
-  it("count all there is, whatever else is asked for", () => {
+  it("count all keys in the range, regardless of limits and filters", () => {
     const count = (more: Partial<KvRange>) => {
       const result = world.query(all(more));
       assert.ok(result.type === "range");
@@ -253,7 +253,7 @@ describe("ranges", () => {
     assert.deepEqual(count({ limit: 1 }), [0, 1, true]);
   });
 
-  it("say what was there at each revision, until that is forgotten", () => {
+  it("return the content at a past revision until it is compacted", () => {
     const was = ["", "a=3", "a=3 b=1", "a=3 b=1 c=2", "a=4 b=1 c=2", "a=4 b=1 c=2 d=0"];
     for (const [revision, content] of was.entries()) {
       if (revision > 0) assert.equal(world.content(revision), content);
@@ -276,7 +276,7 @@ describe("ranges", () => {
     assert.equal(world.apply({ type: "compact", revision: 100 }).type, "futureRevision");
   });
 
-  it("keep as much of the past as they are told to", () => {
+  it("can read only the history that keepHistory retains", () => {
     world.apply({ type: "keepHistory", changesMax: 1, bytesMax: 1000 });
     const history = world.query({ type: "history" });
     assert.ok(history.type === "history");
@@ -293,7 +293,7 @@ describe("ranges", () => {
     );
   });
 
-  it("of a transaction are so many and no more, for nothing else is applied meanwhile", () => {
+  it("are limited in how many keys they visit within one transaction", () => {
     const [table, leases] = [new KeyValueTable(), new KeyValueLeases()];
     const data = { table, leases, settings: new KeyValueSettings() };
     data.table.history.begin(0);

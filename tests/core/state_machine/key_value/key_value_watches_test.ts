@@ -12,7 +12,7 @@ import type { KvWatch } from "../../../../src/core/wire/messages/kv_messages.ts"
 import { bytes, deletePrefix, EVERYTHING, put, Replica, TestReader } from "./watched_replica.ts";
 
 describe("KeyValueWatches", () => {
-  it("tells of a key, of a prefix, or of a range, and leaves out what is not wanted", () => {
+  it("reports changes to a key, prefix or range, and applies the filters", () => {
     const changes = [
       put("a", "1"),
       put("ab", "2"),
@@ -41,7 +41,7 @@ describe("KeyValueWatches", () => {
     assert.equal(of({}).length, 6);
   });
 
-  it("begins in the past, now or in the future, and says from where on", () => {
+  it("starts at a past, current or future revision and reports the start", () => {
     const replica = new Replica();
     const reader = new TestReader();
     replica.apply(put("a", "1"), put("a", "2"));
@@ -56,7 +56,7 @@ describe("KeyValueWatches", () => {
     assert.deepEqual(reader.heard.get(2), ["14 put a=4"]);
   });
 
-  it("ends where the history has passed it, with the first revision that is kept", () => {
+  it("ends with the first retained revision if it falls behind the history", () => {
     const replica = new Replica();
     const reader = new TestReader();
     replica.store.history.keep({ changesMax: 2, bytesMax: 2 ** 20 });
@@ -74,7 +74,7 @@ describe("KeyValueWatches", () => {
     assert.equal(replica.watches.count, 0);
   });
 
-  it("goes on where it has heard everything, whatever the history forgets", () => {
+  it("continues after a compaction if it has received all changes", () => {
     const replica = new Replica();
     const reader = new TestReader();
     replica.watch({ keys: keyRange(bytes("b")) }, reader);
@@ -91,7 +91,7 @@ describe("KeyValueWatches", () => {
     assert.deepEqual(reader.heard.get(1), ["15 put b=1", "20 put b=2"]);
   });
 
-  it("says how far it is when it is asked, once it is up to date", () => {
+  it("reports progress on request, but only after it has caught up", () => {
     const replica = new Replica();
     const reader = new TestReader();
     const watch = replica.watch({ keys: keyRange(bytes("b")) }, reader)!;
@@ -103,13 +103,13 @@ describe("KeyValueWatches", () => {
     replica.apply(put("b"), put("a"));
     replica.tell();
     watch.tellProgress();
-    assert.equal(reader.toldTo.get(1), 12, "it has yet to hear of a change");
+    assert.equal(reader.toldTo.get(1), 12, "a change is still pending");
     reader.room = Infinity;
     replica.tell();
     assert.equal(reader.toldTo.get(1), 14);
   });
 
-  it("tells a reader once how far all its watches are, unless one of them is not", () => {
+  it("reports progress once per reader if all its watches are up to date", () => {
     const replica = new Replica();
     const told: string[] = [];
     const readers = ["even", "behind", "ahead", "gone"].map((name) =>
@@ -132,7 +132,7 @@ describe("KeyValueWatches", () => {
     ]);
   });
 
-  it("tells nothing twice where its reader takes more again at once", () => {
+  it("sends no duplicates if backpressure ends immediately", () => {
     const replica = new Replica();
     const value = "v".repeat(WATCH_RESPONSE_BYTES);
     replica.apply(put("a", value), put("b", value));
@@ -153,7 +153,7 @@ describe("KeyValueWatches", () => {
     assert.deepEqual(reader.heard.get(1), ["11 put a=vvvvvvvvv", "12 put b=vvvvvvvvv"]);
   });
 
-  it("ends where it would go on from what a restored backup has undone", () => {
+  it("ends if it starts at a revision that a backup restore has undone", () => {
     const replica = new Replica();
     replica.apply(put("a"), put("b"));
     // The backup is from revision 12. The restored cluster jumps far past the old one.
@@ -172,7 +172,7 @@ describe("KeyValueWatches", () => {
     assert.deepEqual(from.map(keptFrom), expected);
   });
 
-  it("refuses what cannot be meant", () => {
+  it("rejects invalid watch requests", () => {
     const replica = new Replica();
     const open = (request: Uint8Array): unknown =>
       replica.watches.open(request, new TestReader(), 1);

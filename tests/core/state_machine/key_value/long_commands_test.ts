@@ -80,7 +80,7 @@ const longCommands: Readonly<Record<string, { command: KvCommand; atMs?: number 
 
 describe("KeyValueStore.applyPart", () => {
   for (const [name, { command, atMs = 1 }] of Object.entries(longCommands)) {
-    it(`does ${name} in parts, to the same end`, () => {
+    it(`applies ${name} in parts with the same result`, () => {
       const [whole, parted] = [new Replica(), new Replica()];
       const { store, gate } = parted;
       const before = store.keyCount;
@@ -92,7 +92,7 @@ describe("KeyValueStore.applyPart", () => {
         outcome = gate.applyPart(payload, context, 0, payload.length);
         const changes = store.history.end - end;
         assert.ok(changes <= CHANGES_MAX, `part ${parts + 1} makes ${changes} changes`);
-        if (outcome === null) assert.equal(store.keyCount, before, "as nobody knows a half");
+        if (outcome === null) assert.equal(store.keyCount, before, "partial state is hidden");
         else assert.deepEqual(outcome, whole.apply(command, atMs));
       }
       assert.ok(parts > KEYS / CHANGES_MAX, `${parts} parts`);
@@ -102,7 +102,7 @@ describe("KeyValueStore.applyPart", () => {
     });
   }
 
-  it("ends where a snapshot replaces the state", async () => {
+  it("abandons a partly applied command if a snapshot is restored", async () => {
     const { gate, store } = new Replica();
     const parted = new Replica();
     const payload = parted.payload({ type: "leaseRevoke", leaseId: LEASE });
@@ -115,7 +115,7 @@ describe("KeyValueStore.applyPart", () => {
     assert.equal(parted.store.keyCount, store.keyCount + 1);
   });
 
-  it("is not used where a program has extended the store to see each command", () => {
+  it("is bypassed if a subclass overrides applyAt to see each command", () => {
     const seen: number[] = [];
     class Audited extends KeyValueStore {
       override applyAt(

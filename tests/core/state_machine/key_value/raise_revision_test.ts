@@ -19,7 +19,7 @@ function lastAfter(...commands: KvCommand[]): number {
 }
 
 describe("the command raiseRevision", () => {
-  it("raises an empty store, one with keys where it is told to, and none twice", () => {
+  it("raises an empty store, needs despiteKeys otherwise, and is idempotent", () => {
     assert.equal(lastAfter(raise(500)), RAISED);
     assert.equal(lastAfter(put("a"), deletePrefix(""), raise(500), put("a")), RAISED + 1);
     assert.equal(lastAfter(put("a"), raise(500)), 11);
@@ -29,7 +29,7 @@ describe("the command raiseRevision", () => {
     assert.equal(lastAfter(raise(REVISION_ABOVE_MAX + 1), put("a")), 12);
   });
 
-  it("ends watches from what it passes over, and not those that are up to date", () => {
+  it("ends watches on skipped revisions, but not up-to-date watches", () => {
     const replica = new Replica();
     const reader = new TestReader();
     const open = (id: number, from: number) =>
@@ -46,14 +46,14 @@ describe("the command raiseRevision", () => {
     assert.deepEqual(reader.heard.get(4), [`${RAISED + 1} put b=v`]);
   });
 
-  it("is part of the hash", () => {
+  it("is included in the state hash", () => {
     const [one, other] = [new Replica(), new Replica()];
     for (const replica of [one, other]) replica.apply(raise(500));
     other.store.history.revisionOffset += 1;
     assert.notEqual(one.store.stateHash().value, other.store.stateHash().value);
   });
 
-  it("leaves a restore far above all that was given out", () => {
+  it("keeps revisions after a restore far above all earlier revisions", () => {
     const afterRestore = (above: number): number => {
       const replica = new Replica();
       replica.apply(raise(above));
@@ -61,7 +61,7 @@ describe("the command raiseRevision", () => {
       replica.apply(put("a"));
       return replica.store.history.lastRevision;
     };
-    assert.equal(afterRestore(500), INDEX_LEAP + 12, "a revision is an index again");
+    assert.equal(afterRestore(500), INDEX_LEAP + 12, "revision equals index again");
     assert.equal(afterRestore(3 * INDEX_LEAP), 4 * INDEX_LEAP + REVISION_LEAP + 1);
   });
 });

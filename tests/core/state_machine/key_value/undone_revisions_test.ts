@@ -15,7 +15,7 @@ const ALL = prefixRange(bytes(""));
 const CHANGES_NOTHING = deletePrefix("nothing");
 
 describe("revisionBehindUndone", () => {
-  it("has watches go on behind what a list tells, whatever the last command did", () => {
+  it("lets a watch resume after a list even if the last command changed nothing", () => {
     const replica = new Replica();
     const { store } = replica;
     replica.apply(put("a"), CHANGES_NOTHING, CHANGES_NOTHING);
@@ -33,7 +33,7 @@ describe("revisionBehindUndone", () => {
     assert.deepEqual([12, 13, 14, 15].map(isServed), [true, true, true, false]);
   });
 
-  it("sends watches to the restore, where that is the newest revision", () => {
+  it("points watches to the restore revision if that is the newest revision", () => {
     const replica = new Replica();
     replica.apply(put("a"), put("b"));
     const restore = replica.index += INDEX_LEAP;
@@ -47,7 +47,7 @@ describe("revisionBehindUndone", () => {
     assert.deepEqual([14, 5_000].map(keptFrom), [restore, restore]);
   });
 
-  it("leaves older nodes the last change to tell them by, until the format locks those out", () => {
+  it("keeps the pre-restore lastRevision for older nodes until format 5", () => {
     const replica = new Replica();
     const { store } = replica;
     store.useFormat(4);
@@ -66,7 +66,7 @@ describe("revisionBehindUndone", () => {
     assert.deepEqual([13, 14, restore + 1].map(isServed), [true, false, true]);
   });
 
-  it("has nobody read what was there at one", () => {
+  it("rejects a read at an undone revision as compacted", () => {
     const replica = new Replica();
     replica.apply(put("a"), put("b"));
     replica.index += INDEX_LEAP;

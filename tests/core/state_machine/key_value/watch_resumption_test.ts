@@ -121,7 +121,7 @@ class Client {
       ended: (_, result) => {
         const last = decodeKvResult(result);
         assert.equal(last.type, "compacted");
-        assert.ok(last.keptFrom > this.revision + 1, "it ends only where something is missing");
+        assert.ok(last.keptFrom > this.revision + 1, "ends only if changes are missing");
         this.keptFrom = last.keptFrom;
       },
     };
@@ -210,7 +210,7 @@ function keysOf({ store }: Replica): ReadonlyMap<string, Index> {
   return new Map(result.items.map(({ key, revision }) => [textOf(key), revision]));
 }
 
-it("a watch hears of each change once and in order, wherever it goes on", async () => {
+it("a watch receives each change once and in order when it moves between replicas", async () => {
   const events = fc.array(fc.oneof(COMMANDS, EVENTS), { minLength: 100, maxLength: 150 });
   const run = async (all: readonly (KvCommand | Event)[]): Promise<void> => {
     const world = new World();

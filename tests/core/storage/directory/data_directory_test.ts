@@ -36,7 +36,7 @@ function optionsOf(place: RealDirectory, nodeId = 1) {
 }
 
 describe("openDataDirectory", () => {
-  it("starts below directories that cannot be synced", () =>
+  it("succeeds if parent directories do not support sync", () =>
     withDirectory(async (place) => {
       const { files } = place.runtime;
       const options = optionsOf(place);
@@ -56,7 +56,7 @@ describe("openDataDirectory", () => {
       }
     }));
 
-  it("creates everything, and opens it again", () =>
+  it("creates all files and reopens them", () =>
     withDirectory(async (place) => {
       const directory = await openDataDirectory(place.runtime, optionsOf(place, 7));
       assert.equal(directory.isNew, true);
@@ -95,7 +95,7 @@ describe("openDataDirectory", () => {
       await again.close();
     }));
 
-  it("tells how its cluster knows the node, once it has a cluster", () =>
+  it("readKnownAs returns the cluster and address only after initialization", () =>
     withDirectory(async (place) => {
       const options = optionsOf(place, 7);
       assert.equal(await readMembership(place.runtime, options.path), null);
@@ -115,7 +115,7 @@ describe("openDataDirectory", () => {
       await directory.close();
     }));
 
-  it("refuses a second process, and names the first", () =>
+  it("rejects a locked directory and names the process that holds the lock", () =>
     withDirectory(async (place) => {
       const first = await openDataDirectory(place.runtime, optionsOf(place));
       const error = await rejectionOf(
@@ -128,7 +128,7 @@ describe("openDataDirectory", () => {
       await (await openDataDirectory(place.runtime, optionsOf(place))).close();
     }));
 
-  it("refuses another node and another cluster, and says both", () =>
+  it("rejects a different node id or cluster name and reports both values", () =>
     withDirectory(async (place) => {
       const options = optionsOf(place, 2);
       await (await openDataDirectory(place.runtime, options)).close();
@@ -148,7 +148,7 @@ describe("openDataDirectory", () => {
       await (await openDataDirectory(place.runtime, { path, nodeId })).close();
     }));
 
-  it("refuses a directory that holds other things, and leaves it alone", () =>
+  it("rejects a directory with unrelated files and does not change it", () =>
     withDirectory(async (place) => {
       const { path } = optionsOf(place);
       await mkdir(path, { recursive: true });
@@ -172,7 +172,7 @@ describe("openDataDirectory", () => {
       await (await openDataDirectory(place.runtime, optionsOf(place))).close();
     }));
 
-  it("never makes a lost part again", async () => {
+  it("never recreates a missing identity, hard state or log", async () => {
     for (const part of ["identity", "hard_state", "log"]) {
       await withDirectory(async (place) => {
         const options = optionsOf(place);
@@ -196,7 +196,7 @@ describe("openDataDirectory", () => {
     }
   });
 
-  it("refuses a damaged identity at every byte", () =>
+  it("rejects an identity file with any byte damaged", () =>
     withDirectory(async (place) => {
       const options = optionsOf(place);
       await (await openDataDirectory(place.runtime, options)).close();

@@ -4,7 +4,7 @@ import { RefusedError } from "../../../../src/base/errors.ts";
 import { leapFrom } from "../../../../src/core/storage/directory/directory_steps.ts";
 
 describe("leapFrom", () => {
-  it("goes 10^12 higher, each time anew, and above what it is told", () => {
+  it("adds 10^12 until the result is above the given minimum", () => {
     assert.equal(leapFrom(1_524), 1_000_000_001_524);
     assert.equal(leapFrom(1_000_000_001_600), 2_000_000_001_600);
     assert.equal(leapFrom(1_524, 1_523), 1_000_000_001_524);
@@ -12,7 +12,7 @@ describe("leapFrom", () => {
     assert.equal(leapFrom(1_524, 1_000_000_001_524), 2_000_000_001_524);
   });
 
-  it("refuses where no numbers are left, and says what helps", () => {
+  it("fails with a suggested fix if revision numbers are exhausted", () => {
     assert.equal(leapFrom(9_005_000_000_000_000), 9_006_000_000_000_000);
     for (const [last, above] of [[9_006_500_000_000_000, 0], [7, 2 ** 53 - 1]] as const) {
       assert.throws(() => leapFrom(last, above), (error: Error) => {

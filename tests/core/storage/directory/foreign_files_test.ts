@@ -46,7 +46,7 @@ function filesWith(entries: OwnedEntry[], changes: Partial<DirectoryOwners> = {}
 const GIVE = "chown -R 7:8 '/srv/it'\\''s'";
 
 describe("checkUsable", () => {
-  it("names all that is closed, and one command", async () => {
+  it("lists all inaccessible files and suggests one command", async () => {
     const entries = [roots("log/1.segment"), roots("identity"), roots("cut/"), roots("lock.2")];
     await assert.rejects(checkUsable(filesWith(entries), "d"), {
       code: "EACCES",
@@ -57,7 +57,7 @@ describe("checkUsable", () => {
     });
   });
 
-  it("lets a node start that needs nothing of it", async () => {
+  it("ignores inaccessible files that the node does not need", async () => {
     const own = { userId: 7, mayRead: true, mayWrite: true };
     const entries = [
       roots("lock.9"),
@@ -69,19 +69,19 @@ describe("checkUsable", () => {
     await assert.rejects(checkUsable(filesWith([roots("hard_state", { mayRead: true })]), "d"));
   });
 
-  it("lets root start, who is told when it asks", async () => {
+  it("lets root start, although findUnusable reports the files", async () => {
     const files = filesWith([roots("lock.1")], { isRoot: true });
     await checkUsable(files, "d");
     assert.match((await findUnusable(files, "d"))!.message, /as user 7: .*: lock\.1$/);
   });
 
-  it("has no directory given away that is something else", async () => {
+  it("does not suggest chown for a directory that is not a data directory", async () => {
     const entries = [roots("./", { mayRead: true })];
     await checkUsable(filesWith(entries, { names: ["dpkg", "log"] }), "/var/lib");
     await assert.rejects(checkUsable(filesWith(entries, { names: [] }), "d"), /directory itself/);
   });
 
-  it("says first whose node would lose the directory", async () => {
+  it("first suggests running as the owner if another user owns the directory", async () => {
     const files = filesWith([roots("./", { userId: 9 })], { owner: { userId: 9, groupId: 9 } });
     assert.deepEqual((await findUnusable(files, "d"))!.fix, [
       "if the node runs as user 9, run this command as that user",
@@ -89,7 +89,7 @@ describe("checkUsable", () => {
     ]);
   });
 
-  it("warns of links, and counts what is too much to name", async () => {
+  it("warns about links and truncates a long list of files", async () => {
     const many = Array.from({ length: FOREIGN_NAMES_SHOWN_MAX + 2 }, (_, i) => roots(`log/${i}`));
     const log = roots("log/", { userId: 7, leadsTo: "/ssd", mayRead: true, mayWrite: true });
     const entries = [log, ...many, roots("identity", { hasOtherNames: true })];
@@ -109,14 +109,14 @@ describe("checkLinks", () => {
     roots("rejoining", { userId: null }),
   ];
 
-  it("keeps root from what is not the user's", async () => {
+  it("rejects root if a user's directory has links to files of other users", async () => {
     await assert.rejects(
       checkLinks(filesWith([...links, roots("identity", { userId: 7 })], { isRoot: true }), "d"),
       /as root: it belongs to user 7, .*: identity\.new, rejoining, spare\/$/,
     );
   });
 
-  it("lets root go on with a node of its own, which is no link", async () => {
+  it("accepts root if it owns the identity file and that is not a symlink", async () => {
     const check = (identity: OwnedEntry) =>
       checkLinks(filesWith([...links, identity], { isRoot: true }), "d");
     await check(roots("identity", { hasOtherNames: true }));
@@ -126,7 +126,7 @@ describe("checkLinks", () => {
     );
   });
 
-  it("minds neither a user's own links, nor other users, nor root's directory", async () => {
+  it("accepts a user's own links, non-root users and root's own directory", async () => {
     const own = roots("log/", { userId: 7, leadsTo: "/ssd" });
     await checkLinks(filesWith([own], { isRoot: true }), "d");
     await checkLinks(filesWith(links), "d");

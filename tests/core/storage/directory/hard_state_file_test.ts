@@ -40,7 +40,7 @@ describe("HardStateFile", () => {
     await file.close();
   });
 
-  it("keeps what was saved, also on a real disk", async () => {
+  it("persists the term and vote on a real disk", async () => {
     const { runtime, path, dispose } = await createRealDirectory();
     await HardStateFile.create(runtime, `${path}/hard_state`);
     for (const [currentTerm, votedFor] of [[1, 0], [1, 3], [2, 1], [9_000_000_000, 2]]) {
@@ -74,7 +74,7 @@ describe("HardStateFile", () => {
     }
   });
 
-  it("refuses to run with both copies bad, or without the file", async () => {
+  it("fails to open if both copies are damaged or the file is missing", async () => {
     const files = await createFiles();
     await save(files, 7, 2);
     for (const copy of [0, 4096]) files.contents.get(PATH)![copy + 40]! ^= 1;
@@ -85,7 +85,7 @@ describe("HardStateFile", () => {
     assert.equal(files.contents.size, 0);
   });
 
-  it("refuses terms that fall and votes that change", async () => {
+  it("rejects a lower term, or a changed vote in the same term", async () => {
     const file = await HardStateFile.open((await createFiles()).runtime, PATH);
     await file.save({ currentTerm: 5, votedFor: 1 });
     await assert.rejects(file.save({ currentTerm: 4, votedFor: 0 }));
@@ -95,7 +95,7 @@ describe("HardStateFile", () => {
     await file.close();
   });
 
-  it("closes behind a save that is under way", async () => {
+  it("waits for a save in progress before it closes", async () => {
     await onSimulatedDisk(async (machine, file) => {
       const ends: string[] = [];
       const saved = file.save({ currentTerm: 1, votedFor: 1 }).then(() => ends.push("saved"));

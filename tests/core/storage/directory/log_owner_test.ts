@@ -14,13 +14,13 @@ const another = bindingTo({ nodeId: 1, instanceId: ANOTHER });
 const FOUNDER: Identity = { ...SAMPLE_IDENTITY, instanceId: OWN, members: own.voters };
 
 describe("foreignInstance", () => {
-  it("is the instance that all configurations with the node name in the place of its own", () => {
+  it("returns the other instance if all configurations bind the node to it", () => {
     assert.equal(foreignInstance(FOUNDER, [another]), ANOTHER);
     const stranger = bindingTo({ nodeId: 2, instanceId: OWN });
     assert.equal(foreignInstance(FOUNDER, [another, stranger]), ANOTHER);
   });
 
-  it("is none where one names its own, or none names the node or binds it", () => {
+  it("returns null if a configuration has the node's instance, or none binds it", () => {
     const unbound = bindingTo({ nodeId: 1, instanceId: "" });
     const others = bindingTo({ nodeId: 2, instanceId: ANOTHER });
     for (const found of [[], [own], [another, own], [own, another], [unbound], [others]]) {
@@ -28,7 +28,7 @@ describe("foreignInstance", () => {
     }
   });
 
-  it("is none for a node whose log may reach to what was before it only", () => {
+  it("returns null if the node's log may end before it became a member", () => {
     const cases: Partial<Identity>[] = [
       { born: false },
       { replaces: ["dd".repeat(16)], born: false },

@@ -32,8 +32,8 @@ async function written(): Promise<{ disk: CrashDisk; runtime: Runtime }> {
   return { disk, runtime };
 }
 
-describe("the file newcomer", () => {
-  it("is read as it was written, and refused with the way out for damage at any byte", async () => {
+describe("the newcomer file", () => {
+  it("round-trips, and is rejected with a fix if any byte is damaged", async () => {
     const { disk, runtime } = await written();
     assert.deepEqual(await readNewcomer(runtime, PATH), newcomer);
     const file = await runtime.files.open(FILE, "write");
@@ -48,7 +48,7 @@ describe("the file newcomer", () => {
     }
   });
 
-  it("is refused where it is of a newer version, or names no instance", async () => {
+  it("is rejected if it has a newer version or an empty instance id", async () => {
     const { runtime } = await written();
     const header = { magic: "newcomer", formatVersion: FORMAT_MAX + 1, generation: 0 };
     const file = await runtime.files.open(FILE, "write");
@@ -58,7 +58,7 @@ describe("the file newcomer", () => {
     await assert.rejects(readNewcomer(runtime, PATH), /its instance id is empty/);
   });
 
-  it("is gone once there is an identity, which has what the node knew", async () => {
+  it("is replaced by an identity file with the same instance id", async () => {
     const { runtime } = await written();
     const first = { instanceId: newcomer.instanceId, joinIndex: 7 };
     const directory = await openDataDirectory(runtime, { path: PATH, nodeId: 4, first });
@@ -66,13 +66,13 @@ describe("the file newcomer", () => {
     assert.equal(await readNewcomer(runtime, PATH), null);
   });
 
-  it("leaves a directory empty, as no name does that only resembles it", () => {
+  it("does not count as an unrelated file, but similar names do", () => {
     assert.deepEqual(unexpectedNames(["newcomer", "newcomer.new", "lock.1", "lost+found"]), []);
     const others = ["newcomers", "newcomer.txt", "a newcomer", "lost+found2"];
     assert.deepEqual(unexpectedNames(others), others);
   });
 
-  it("has whoever looks for an owner told that there is none yet", async () => {
+  it("makes readOwner report that the node has no id yet", async () => {
     const { runtime } = await written();
     await assert.rejects(readOwner(runtime, PATH), /its node has no id yet/);
   });

@@ -31,7 +31,7 @@ function told(directory: OwnDirectory): (string | null)[] {
 }
 
 describe("OwnDirectory", () => {
-  it("goes by the instance where the file system cannot tell files", async () => {
+  it("compares instance ids if the file system has no file identity", async () => {
     const files = await twoDirectories();
     const directory = await openDataDirectory(files.runtime, { path: "/data", nodeId: 1 });
     const hardState = await directory.openHardState();
@@ -41,14 +41,14 @@ describe("OwnDirectory", () => {
       directory.saveIdentity(directory.identity),
       /was replaced by another directory/,
     );
-    assert.ok(!files.contents.has("/data/identity.new"), "nothing is begun");
+    assert.ok(!files.contents.has("/data/identity.new"), "nothing was written");
     files.contents.set("/data/identity", own);
     await directory.saveIdentity(directory.identity);
     await hardState.close();
     await directory.close();
   });
 
-  it("goes by the instance where an open file is not known again from the start", async () => {
+  it("compares instance ids if isInPlace is false from the start", async () => {
     const { runtime } = await twoDirectories();
     // Simulates a system where stat and fstat return different inode numbers.
     const files = openingBy(
@@ -62,7 +62,7 @@ describe("OwnDirectory", () => {
     await directory.close();
   });
 
-  it("says so where it goes between the look and the call", async () => {
+  it("reports a removal that happens between the check and the file operation", async () => {
     const files = await twoDirectories();
     let isInPlace = true;
     const { runtime } = files;
@@ -80,7 +80,7 @@ describe("OwnDirectory", () => {
     assert.match(losses[0]!, /^the data directory "\/data" was removed or renamed/);
   });
 
-  it("notices at the next look that another directory was copied over it", async () => {
+  it("detects at the next check that another directory was copied over it", async () => {
     const files = await twoDirectories();
     const directory = await openDataDirectory(files.runtime, { path: "/data", nodeId: 1 });
     const own = new OwnDirectory(files.runtime, "/data", directory.identity.instanceId);
@@ -99,7 +99,7 @@ describe("OwnDirectory", () => {
     await directory.close();
   });
 
-  it("reads the identity only when its stamp is new, or the mark is not in place", async () => {
+  it("rereads the identity only if its stamp changed or the held file moved", async () => {
     const files = await twoDirectories();
     const { instanceId } = await readIdentity(files.runtime, "/data");
     let [stamp, isInPlace, reads] = ["first", true, 0];
@@ -121,7 +121,7 @@ describe("OwnDirectory", () => {
     for (let look = 0; look < 2; look += 1) assert.match(await own.look() ?? "", /was replaced/);
   });
 
-  it("heeds no look that was overtaken", async () => {
+  it("ignores a check that finishes after a newer one", async () => {
     const files = await twoDirectories();
     const answers: ((isInPlace: boolean) => void)[] = [];
     const directory = new OwnDirectory(files.runtime, "/data", "another instance");

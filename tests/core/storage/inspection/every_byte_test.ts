@@ -43,7 +43,7 @@ function* offsetsOf(bytes: Uint8Array): Generator<number> {
 }
 
 describe("a data directory with one byte flipped", () => {
-  it("is never called sound, and file, offset and index are named", async () => {
+  it("is never reported as intact, and the file, offset and index are given", async () => {
     const files = readFixture();
     const { log, problems } = await verify(files);
     assert.deepEqual(problems, []);
@@ -73,7 +73,7 @@ describe("a data directory with one byte flipped", () => {
     assert.ok(isMuch, JSON.stringify(counts));
   });
 
-  it("is mended at the start where zeros of the hard state are something else", async () => {
+  it("is repaired on open if the damage is in the padding of the hard state", async () => {
     const files = readFixture();
     const bytes = files.contents.get("/data/hard_state")!;
     const whole = bytes.slice();

@@ -99,14 +99,14 @@ describe("an offline reader", () => {
     assert.deepEqual(seen, [3, 4, 5, 6, 7, 8]);
   });
 
-  it("changes no byte of what it reads", async () => {
+  it("does not modify the files", async () => {
     const files = await createLog([8, 8], 9000);
     const before = new MemoryFiles(files);
     await summarize(files);
     assert.deepEqual(files.contents, before.contents);
   });
 
-  it("lists a flipped byte at its segment, offset and index, and goes on behind it", async () => {
+  it("reports the segment, offset and index of a flipped byte, then continues", async () => {
     // Three segments of 3, 3 and 2 units.
     const files = await createLog([1, 1, 1, 1, 1, 1, 1, 1], 20_000);
     const recordBytes = 20_040;
@@ -139,7 +139,7 @@ describe("an offline reader", () => {
     }
   });
 
-  it("lists the records that are bad in one unit, each by its index", async () => {
+  it("reports each damaged record of a unit by its index", async () => {
     const files = await createLog([2, 6, 2]);
     const bytes = files.contents.get(pathOf(1))!;
     const records = 512 + 64 * Math.ceil((64 + 2 * 144 + 8) / 64) + 64;
@@ -153,7 +153,7 @@ describe("an offline reader", () => {
     assert.equal(lastIndex, 10);
   });
 
-  it("agrees with recovery wherever the log is cut, and wherever a sector is gone", async () => {
+  it("agrees with recovery for any truncation or missing sector", async () => {
     const files = await createLog([2, 3, 20]);
     const whole = files.contents.get(pathOf(1))!;
     for (let size = 0; size < 5000; size += 37) {
@@ -168,7 +168,7 @@ describe("an offline reader", () => {
     }
   });
 
-  it("names the segment that is missing, and reads those behind it", async () => {
+  it("reports a missing segment and reads the segments after it", async () => {
     for (const firstIndex of [4, 7]) {
       const files = await createLog([1, 1, 1, 1, 1, 1, 1, 1], 20_000);
       files.contents.delete(pathOf(firstIndex));
@@ -181,7 +181,7 @@ describe("an offline reader", () => {
     }
   });
 
-  it("lists a foreign and a renamed segment", async () => {
+  it("reports a renamed segment and the gap that it leaves", async () => {
     const files = await createLog([1, 1, 1, 1, 1, 1, 1, 1], 20_000);
     const renamed = new MemoryFiles(files);
     await renamed.rename(pathOf(7), pathOf(9));
@@ -193,8 +193,8 @@ describe("an offline reader", () => {
   });
 });
 
-describe("an offline reader beside a node that writes", () => {
-  it("never calls the log damaged, whatever the node does to it meanwhile", async () => {
+describe("an offline reader while a node writes", () => {
+  it("never reports damage during appends and truncations", async () => {
     const { path, runtime, dispose } = await createRealDirectory();
     const options = { ...OPTIONS, path };
     const log = await SegmentedLog.open(runtime, options);

@@ -134,7 +134,7 @@ function pass(machine: LogMachine, durationMs: number): Promise<void> {
 
 describe("a log whose disk fails", () => {
   for (const code of ["ENOSPC", "EMFILE"]) {
-    it(`trap 51: waits where ${code} hits a new file, else keeps what was synced`, async () => {
+    it(`trap 51: waits if ${code} affects a new file, and never loses synced data`, async () => {
       const counts = { waited: 0, failed: 0 };
       for (const script of Object.keys(scripts) as (keyof typeof scripts)[]) {
         for (const call of numbersOf({ oneIn: 5 })) {
@@ -169,7 +169,7 @@ describe("a log whose disk fails", () => {
     });
   }
 
-  it("trap 51: ends at any other failed or partial write, and keeps what was synced", async () => {
+  it("trap 51: keeps synced entries after a failed or partial write", async () => {
     let failed = 0;
     for (const script of Object.keys(scripts) as (keyof typeof scripts)[]) {
       for (const call of numbersOf({ oneIn: 5 })) {
@@ -194,7 +194,7 @@ describe("a log whose disk fails", () => {
     assert.ok(failed > 5, `${failed} failed`);
   });
 
-  it("trap 51: goes on by itself, whatever room there was, once there is more", async () => {
+  it("trap 51: resumes once space is freed, wherever the disk became full", async () => {
     let waited = 0;
     for (const script of Object.keys(scripts) as (keyof typeof scripts)[]) {
       for (let leftBytes = 0; leftBytes < 6 * SEGMENT_BYTES; leftBytes += 15_000) {
@@ -215,8 +215,8 @@ describe("a log whose disk fails", () => {
   });
 });
 
-describe("a log whose process may open few files", () => {
-  it("waits before a roll that would need one more, and goes on once it may", async () => {
+describe("a log with a low limit of open files", () => {
+  it("delays a segment roll until a file descriptor is available", async () => {
     // Each limit makes a different open fail: a segment, the spare, or a brief open in a roll.
     for (let openMax = 4; openMax <= 12; openMax += 1) {
       await onMachine(`open ${openMax}`, async (machine) => {
@@ -247,7 +247,7 @@ describe("a log whose process may open few files", () => {
 });
 
 describe("a log whose disk cannot be read", () => {
-  it("says which file, hands out nothing, and goes on once it can", async () => {
+  it("fails reads with the file name, and works again after the error clears", async () => {
     await onFullDisk("read", async (machine, log) => {
       const range = { firstIndex: 1, lastIndex: 2, bytesMax: 1_000_000 };
       machine.disk.faults.readErrorChance = 1;
@@ -262,8 +262,8 @@ describe("a log whose disk cannot be read", () => {
   });
 });
 
-describe("a log without room", () => {
-  it("takes what fits, acknowledges no more, and says what it lacks", async () => {
+describe("a log without free disk space", () => {
+  it("acknowledges only the entries that fit and reports the shortage", async () => {
     await onFullDisk("says", async (machine, log) => {
       const changes: unknown[] = [];
       log.watchShortage(() => void changes.push(log.shortage?.neededBytes ?? null));
@@ -279,7 +279,7 @@ describe("a log without room", () => {
       log.append(largeBatch({ firstIndex: 5, count: 1, payloadBytes: 20_000 }));
       log.sync((error) => void synced.push(error));
       await pass(machine, 60_000);
-      assert.deepEqual(synced, [], "what has no place is not acknowledged");
+      assert.deepEqual(synced, [], "entry 5 is not acknowledged");
       const read = await log.read({ firstIndex: 1, lastIndex: 5, bytesMax: 1_000_000 });
       assert.equal(read.lastIndex, 5, "reads go on");
       machine.disk.faults.capacityBytes = Infinity;
@@ -289,7 +289,7 @@ describe("a log without room", () => {
     });
   });
 
-  it("writes nothing while the file system says that it is full", async () => {
+  it("attempts no writes while the file system reports too little space", async () => {
     await onFullDisk("calm", async (machine, log) => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = machine.disk.usedBytes + 40_000;
@@ -307,7 +307,7 @@ describe("a log without room", () => {
     });
   });
 
-  it("leaves the room to somebody else that is kept free, and no more than there is", async () => {
+  it("respects space reserved by keepFree, unless that much was never free", async () => {
     await onFullDisk("kept", async (machine, log) => {
       log.watchShortage(() => {});
       const append = (firstIndex: number) =>
@@ -335,7 +335,7 @@ describe("a log without room", () => {
     });
   });
 
-  it("tries less often where it is not told how much is free", async () => {
+  it("backs off if writes fail although free space is reported", async () => {
     await onFullDisk("quota", async (machine, log) => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = Infinity;
@@ -356,7 +356,7 @@ describe("a log without room", () => {
     });
   });
 
-  it("removes a prefix although something waits for room, which gives it some", async () => {
+  it("truncates a prefix while a write waits for space, which unblocks it", async () => {
     await onFullDisk("prefix", async (machine, log) => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = machine.disk.usedBytes;
@@ -372,7 +372,7 @@ describe("a log without room", () => {
     });
   });
 
-  it("ends what waits when it is closed, and fails at once where nobody watches", async () => {
+  it("aborts waiting work on close, and does not wait without watchShortage", async () => {
     await onFullDisk("closed", async (machine, log) => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = 0;
@@ -382,7 +382,7 @@ describe("a log without room", () => {
       await log.close();
       await cut;
       const unwatched = await SegmentedLog.open(machine.runtime!, OPTIONS);
-      assert.equal(unwatched.lastIndex, 4, "what was to be cut is there still");
+      assert.equal(unwatched.lastIndex, 4, "nothing was truncated");
       await assert.rejects(unwatched.truncateSuffix(1), /the disk is full/);
       await unwatched.close();
     });

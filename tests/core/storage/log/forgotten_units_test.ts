@@ -22,7 +22,7 @@ async function appendUnits(
   return log;
 }
 
-test("what precedes a large unit in its segment is forgotten, and is there still", async () => {
+test("evicts durable data before a large unit from the cache, and can still read it", async () => {
   const files = new MemoryFiles();
   const unsynced = new Map<string, number>();
   const { open } = files;
@@ -47,12 +47,12 @@ test("what precedes a large unit in its segment is forgotten, and is there still
   const log = await appendUnits(files, { count: 40, payloadBytes: 10_000 });
   const names = new Set(files.forgotten.map(({ path }) => path));
   assert.ok(names.size >= 4, [...names].join());
-  assert.ok(Math.max(...files.forgotten.map(({ bytes }) => bytes)) > 40_000, "five units and more");
+  assert.ok(Math.max(...files.forgotten.map(({ bytes }) => bytes)) > 40_000, "five or more units");
   await readRange(log, 1, log.lastIndex);
   await log.close();
 });
 
-test("small units are forgotten many at a time", async () => {
+test("evicts small units from the page cache in batches", async () => {
   const files = new MemoryFiles();
   const log = await appendUnits(files, { count: 400, payloadBytes: 500 });
   const segments = new Set(files.forgotten.map(({ path }) => path));

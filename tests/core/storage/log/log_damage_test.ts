@@ -98,7 +98,7 @@ async function createThreeSegments(): Promise<MemoryFiles> {
 }
 
 describe("recovery of a flipped byte", () => {
-  it("trap 48: keeps every entry or refuses, wherever the byte is", async () => {
+  it("trap 48: keeps every entry or fails, wherever the byte is", async () => {
     const { files, ends } = await createLog([1, 2, 5, 1]);
     const end = ends.at(-1)!;
     let refused = 0;
@@ -114,7 +114,7 @@ describe("recovery of a flipped byte", () => {
     assert.equal(refused, offsets.filter((offset) => offset < end + 64).length * 3);
   });
 
-  it("refuses a byte that becomes zero, also the only one of its sector", async () => {
+  it("fails if a byte becomes zero, even the only nonzero byte of a sector", async () => {
     const { files, ends } = await createLog([1, 1], 3000);
     const sparse = new MemoryFiles(files);
     const log = await SegmentedLog.open(sparse.runtime, OPTIONS);
@@ -133,7 +133,7 @@ describe("recovery of a flipped byte", () => {
     }
   });
 
-  it("refuses or keeps all in a log of several segments", async () => {
+  it("keeps every entry or fails in a log with several segments", async () => {
     const files = await createThreeSegments();
     for (const firstIndex of [1, 4, 7]) {
       const path = pathOf(firstIndex);
@@ -146,7 +146,7 @@ describe("recovery of a flipped byte", () => {
 });
 
 describe("recovery of a torn tail", () => {
-  it("trap 48: cuts the last unit where any set of its sectors was not written", async () => {
+  it("trap 48: drops the last unit if any of its sectors were not written", async () => {
     for (const first of [1, 3]) {
       const { files, ends } = await createLog([first, 14]);
       const [, start, end] = ends as [number, number, number];
@@ -173,7 +173,7 @@ describe("recovery of a torn tail", () => {
     }
   });
 
-  it("tells a sector that was given as zeros from one that is missing", async () => {
+  it("distinguishes a sector written as zeros from a missing sector", async () => {
     const { files, ends } = await createLog([1]);
     const log = await SegmentedLog.open(files.runtime, OPTIONS);
     const batch = createBatch({ firstIndex: 2, count: 1, term: 1, payloadBytes: 8000 });
@@ -194,7 +194,7 @@ describe("recovery of a torn tail", () => {
     assert.equal((outcome as { lastIndex: number }).lastIndex, 1);
   });
 
-  it("refuses a missing sector in a unit that another one follows", async () => {
+  it("fails if a sector is missing in a unit that is not the last", async () => {
     const { files, ends } = await createLog([8, 8]);
     const [start, middle] = ends as [number, number];
     for (let sector = start; sector < middle; sector += 512) {
@@ -204,7 +204,7 @@ describe("recovery of a torn tail", () => {
     }
   });
 
-  it("refuses data behind the reach of a crash", async () => {
+  it("fails on data too far past the end to come from a torn write", async () => {
     const files = new MemoryFiles();
     const options = { ...OPTIONS, segmentBytes: 16 * 1024 * 1024 / SEGMENT_FIRST_PART };
     await (await SegmentedLog.open(files.runtime, options)).close();
@@ -215,7 +215,7 @@ describe("recovery of a torn tail", () => {
 });
 
 describe("damage to an open log", () => {
-  it("fails the reads and cuts that meet it, and says where it is", async () => {
+  it("fails reads and truncations that reach it, and reports the offset", async () => {
     const { files, ends } = await createLog([4, 4]);
     const log = await SegmentedLog.open(files.runtime, OPTIONS);
     const bytes = files.contents.get(pathOf(1))!;
@@ -232,7 +232,7 @@ describe("damage to an open log", () => {
 });
 
 describe("recovery of missing and foreign segments", () => {
-  it("refuses where a segment in the middle, or the last one, is gone", async () => {
+  it("fails if a middle segment or the last segment is missing", async () => {
     for (const firstIndex of [4, 7]) {
       const files = await createThreeSegments();
       files.contents.delete(pathOf(firstIndex));
@@ -242,7 +242,7 @@ describe("recovery of missing and foreign segments", () => {
     }
   });
 
-  it("refuses a segment under another name, and one of another log", async () => {
+  it("rejects a renamed segment and a segment of another log", async () => {
     const renamed = await createThreeSegments();
     await renamed.rename(pathOf(7), pathOf(9));
     assert.equal(await recover(renamed), "refused");
@@ -254,13 +254,13 @@ describe("recovery of missing and foreign segments", () => {
     assert.equal(await recover(files), "refused");
   });
 
-  it("refuses a log without segments unless it is to be created", async () => {
+  it("rejects a log without segments if create is false", async () => {
     const { runtime } = new MemoryFiles();
     const open = SegmentedLog.open(runtime, { ...OPTIONS, create: false });
     await assert.rejects(open, BadDataError);
   });
 
-  it("refuses a good unit that does not chain to the one before it", async () => {
+  it("rejects a valid unit that does not chain to the previous unit", async () => {
     for (const fault of ["sequence", "previousChecksum"] as const) {
       const { files, ends } = await createLog([1, 1]);
       const options = { directory: "/data/log", mode: "read" } as const;

@@ -19,7 +19,7 @@ function restart(log: SegmentedLog, lastIncludedIndex: number): Promise<void> {
   return restartLogAfter(log, { lastIncludedIndex, isBase: true } as SnapshotMeta);
 }
 
-test("a log often emptied begins small each time and grows; others stay large", async () => {
+test("segments restart small and grow again only if isOftenEmptied is set", async () => {
   for (const isOftenEmptied of [true, false]) {
     const log = await SegmentedLog.open(new MemoryFiles().runtime, { ...OPTIONS, isOftenEmptied });
     await fill(log);
@@ -33,7 +33,7 @@ test("a log often emptied begins small each time and grows; others stay large", 
   }
 });
 
-test("a base behind the log makes one segment; one within it leaves no entry", async () => {
+test("a base past the log creates one segment; a base inside it empties the log", async () => {
   const files = new MemoryFiles();
   const log = await SegmentedLog.open(files.runtime, OPTIONS);
   await fill(log);

@@ -17,7 +17,7 @@ function createPending(): PendingRecords {
 }
 
 describe("PendingRecords", () => {
-  it("gives out whole records in their order, as many as fit", () => {
+  it("take returns complete records in order, up to the byte limit", () => {
     for (let limit = 0; limit <= 10 * SIZE; limit += SIZE / 2) {
       const pending = createPending();
       let next = 1;
@@ -37,7 +37,7 @@ describe("PendingRecords", () => {
     }
   });
 
-  it("removes what is behind any index", () => {
+  it("truncateSuffix removes the records after any index", () => {
     for (let kept = 0; kept <= 10; kept += 1) {
       const pending = createPending();
       pending.truncateSuffix(kept);
@@ -47,7 +47,7 @@ describe("PendingRecords", () => {
     }
   });
 
-  it("shows any range without giving it out", () => {
+  it("slices returns any range without removing it", () => {
     const pending = createPending();
     for (let firstIndex = 1; firstIndex <= 9; firstIndex += 1) {
       for (let lastIndex = firstIndex; lastIndex <= 9; lastIndex += 1) {
@@ -61,7 +61,7 @@ describe("PendingRecords", () => {
     assert.equal(pending.bytes, 9 * SIZE);
   });
 
-  it("refuses a batch that does not follow", () => {
+  it("rejects a batch that is empty or leaves a gap", () => {
     const pending = createPending();
     assert.throws(() => pending.push(createBatch({ firstIndex: 11, count: 1, term: 1 })));
     assert.throws(() => pending.push({ firstIndex: 10, lastIndex: 9, bytes: new Uint8Array(0) }));
@@ -69,7 +69,7 @@ describe("PendingRecords", () => {
 });
 
 describe("splitBatch", () => {
-  it("leaves either side null where it would be empty", () => {
+  it("returns null for an empty head or rest", () => {
     const batch = createBatch({ firstIndex: 1, count: 2, term: 1 });
     assert.deepEqual(splitBatch(batch, { lastIndex: 2 }), { head: batch, rest: null });
     assert.deepEqual(splitBatch(batch, { lastIndex: 0 }), { head: null, rest: batch });

@@ -9,7 +9,7 @@ import {
 import { EntryKind } from "../../../../src/base/types.ts";
 
 describe("encodeEntry", () => {
-  it("makes one record of any kind", () => {
+  it("encodes a no-op or a configuration as one valid record", () => {
     for (
       const [kind, payloadBytes] of [[EntryKind.noop, 0], [EntryKind.configuration, 77]] as const
     ) {

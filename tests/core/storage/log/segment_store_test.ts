@@ -56,7 +56,7 @@ test("a spare is filled with zeros while units are small", async () => {
   });
 });
 
-test("a spare is only reserved while units are large, and filled again after", async () => {
+test("a spare is only reserved for large units, and zero-filled again for small ones", async () => {
   await onLog(async (log, spares) => {
     await append(log, 30, 20_000);
     const large = { ...spares };
@@ -74,7 +74,7 @@ test("a spare is only reserved while units are large, and filled again after", a
   });
 });
 
-test("trap 49: a spare whose room cannot be reserved lacks room, and is made later", async () => {
+test("trap 49: a failed spare reservation reports a shortage and is retried", async () => {
   await onLog(async (log, spares, machine) => {
     await append(log, 30, 20_000);
     let shortages = 0;
@@ -83,13 +83,13 @@ test("trap 49: a spare whose room cannot be reserved lacks room, and is made lat
     const before = { ...spares };
     const appended = append(log, 6, 20_000);
     while (log.shortage === null) await pass(machine, 10);
-    assert.ok(spares.reserved > before.reserved, "it was asked for");
+    assert.ok(spares.reserved > before.reserved, "tried to reserve");
     assert.equal(log.shortage.isDisk, true);
     machine.disk.faults.capacityBytes = Infinity;
     await appended;
     await pass(machine, 60_000);
     assert.equal(log.shortage, null);
-    assert.equal(shortages, 2, "it began and ended");
+    assert.equal(shortages, 2, "start and end");
     await readRange(log, 1, log.lastIndex);
   });
 });
@@ -103,7 +103,7 @@ async function sizes(machine: LogMachine, folder: "log" | "spare"): Promise<numb
   return Promise.all(names.map(async (name) => (await files.size(`${path}/${name}`))! / 1024));
 }
 
-test("segments begin with a sixteenth of their size, and double up to it", async () => {
+test("segments start at 1/16 of the maximum size and double until they reach it", async () => {
   await onLog(async (log, _, machine) => {
     assert.deepEqual(await sizes(machine, "log"), [128]);
     assert.deepEqual(await sizes(machine, "spare"), []);
@@ -113,7 +113,7 @@ test("segments begin with a sixteenth of their size, and double up to it", async
   }, 32 * SEGMENT_BYTES);
 });
 
-test("segments do not grow by cuts of the suffix", async () => {
+test("suffix truncations do not increase the segment size", async () => {
   await onLog(async (log, _, machine) => {
     for (let round = 0; round < 4; round += 1) {
       await append(log, 2, 100);
@@ -123,7 +123,7 @@ test("segments do not grow by cuts of the suffix", async () => {
   }, 16 * SEGMENT_BYTES);
 });
 
-test("a log that is opened again goes on with segments as large as its last", async () => {
+test("a reopened log continues with the size of its last segment", async () => {
   const machine = await LogMachine.started("opened again");
   const options = { ...OPTIONS, segmentBytes: 16 * SEGMENT_BYTES };
   const isDone = await machine.run(async () => {
@@ -138,7 +138,7 @@ test("a log that is opened again goes on with segments as large as its last", as
   assert.ok(isDone);
 });
 
-test("trap 49: an entry larger than the spare waits for room for a larger one", async () => {
+test("trap 49: an entry larger than the spare waits for space for a larger spare", async () => {
   await onLog(async (log, _, machine) => {
     log.watchShortage(() => {});
     await append(log, 1, 10_000);

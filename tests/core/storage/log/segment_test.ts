@@ -31,7 +31,7 @@ async function createVersion(version: number, { isWhole }: { isWhole: boolean })
 }
 
 describe("a segment header", () => {
-  it("of a newer version asks for the newer program, and names both versions", async () => {
+  it("is rejected with both version numbers if its version is newer", async () => {
     const { runtime } = await createVersion(2, { isWhole: true });
     await assert.rejects(SegmentedLog.open(runtime, OPTIONS), {
       name: "BadDataError",
@@ -41,7 +41,7 @@ describe("a segment header", () => {
     });
   });
 
-  it("is damaged where its version changed alone, or is none", async () => {
+  it("is damaged if its version is 0 or does not match the checksum", async () => {
     for (
       const { version, isWhole } of [{ version: 2, isWhole: false }, { version: 0, isWhole: true }]
     ) {
@@ -62,7 +62,7 @@ function pointAt(index: number) {
 }
 
 describe("PositionIndex", () => {
-  it("finds the nearest point at or before an index, be it of a unit or the end of a read", () => {
+  it("finds the nearest unit start or read end at or before an index", () => {
     const points = new PositionIndex();
     const spaced = POINT_BYTES / 512;
     for (let index = 1; index <= 3 * spaced; index += 1) points.add(pointAt(index));
@@ -75,7 +75,7 @@ describe("PositionIndex", () => {
     assert.equal(points.find(2 * spaced + 2).index, 2 * spaced + 1);
   });
 
-  it("keeps the latest ends of reads, each once", () => {
+  it("keeps only the most recent read ends, without duplicates", () => {
     const points = new PositionIndex();
     points.add(pointAt(1));
     points.addReadEnd(pointAt(2));
@@ -90,7 +90,7 @@ describe("PositionIndex", () => {
 });
 
 describe("SegmentedLog", () => {
-  it("goes on reading where the last read ended", async () => {
+  it("continues a sequential read where the previous read ended", async () => {
     const machine = await LogMachine.started("read on");
     await machine.run(async () => {
       const options = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };

@@ -29,7 +29,7 @@ function optionsOf(parts: readonly Uint8Array[]) {
 }
 
 describe("encodeUnit", () => {
-  it("writes what its header says, and does not copy the records", () => {
+  it("writes a matching header and does not copy the records", () => {
     const { bytes } = createBatch({ firstIndex: 5, count: 1, term: 2, payloadBytes: 3 });
     const unit = encodeUnit(optionsOf([bytes]));
     assert.ok(unit.parts.includes(bytes));
@@ -54,7 +54,7 @@ describe("encodeUnit", () => {
     assert.equal(unitBodyFault(whole, header), null);
   });
 
-  it("makes a seal where there are no records", () => {
+  it("encodes a seal if there are no records", () => {
     const whole = joinBytes(encodeUnit(optionsOf([])).parts);
     assert.equal(whole.length, SEAL_BYTES);
     const header = decodeUnitHeader(whole, 0, { seed: SEED, position: 512 }) as UnitHeader;
@@ -72,7 +72,7 @@ describe("encodeUnit", () => {
     assert.equal(decodeUnitHeader(new Uint8Array(64), 0, { seed: SEED, position: 0 }), "blank");
   });
 
-  it("leaves no byte of a unit unprotected", () => {
+  it("detects a flipped bit in any byte of a unit", () => {
     const { bytes } = createBatch({ firstIndex: 5, count: 2, term: 2, payloadBytes: 1500 });
     const sparse = createBatch({ firstIndex: 7, count: 1, term: 2, payloadBytes: 5000 }).bytes;
     sparse.fill(0, 100, 4000);
@@ -90,7 +90,7 @@ describe("encodeUnit", () => {
 });
 
 describe("recordBytesFor", () => {
-  it("gives what surely fits, and agrees with unitBytesFor", () => {
+  it("returns a size that always fits and agrees with unitBytesFor", () => {
     const prng = new Prng(1);
     for (let round = 0; round < 2000; round += 1) {
       const size = prng.range(0, round < 1000 ? 5000 : 9 * 1024 * 1024) & ~7;
@@ -128,13 +128,13 @@ function split(bytes: Uint8Array, prng: Prng): Uint8Array[] {
 }
 
 describe("mapWeakSectors", () => {
-  it("is empty where every sector holds something", () => {
+  it("returns an empty map if no sector is weak", () => {
     const parts = [new Uint8Array(10_000).fill(1)];
     assert.equal(mapWeakSectors(parts, 576).length, 0);
     assert.equal(mapWeakSectors([], 576).length, 0);
   });
 
-  it("names exactly the sectors with fewer than two bytes, for any content", () => {
+  it("marks exactly the sectors with fewer than two nonzero bytes", () => {
     const prng = new Prng(7);
     for (let round = 0; round < 500; round += 1) {
       const position = prng.range(1, 40) * 64;
@@ -151,14 +151,14 @@ describe("mapWeakSectors", () => {
     }
   });
 
-  it("takes two bytes for a run of any length", () => {
+  it("encodes a long run of weak sectors in two or three bytes", () => {
     assert.equal(mapWeakSectors([new Uint8Array(64 * 512)], 512).length, 2);
     assert.equal(mapWeakSectors([new Uint8Array(1024 * 512)], 512).length, 3);
   });
 });
 
 describe("readWeakSectors", () => {
-  it("refuses what is no map", () => {
+  it("returns null for a malformed map", () => {
     for (const bytes of [[1], [0, 1], [1, 0], [0x80], [1, 1, 1], [9, 1], [1, 9]]) {
       assert.equal(readWeakSectors(Uint8Array.from(bytes), 5), null, `${bytes}`);
     }

@@ -35,9 +35,9 @@ async function leaveUnsynced(machine: LogMachine, ending: Ending): Promise<void>
   });
 }
 
-describe("recovery of what was never synced", () => {
+describe("recovery of unsynced data", () => {
   for (const ending of ["kill before the sync", "failed sync"] as const) {
-    it(`makes durable what it found after a ${ending}`, async () => {
+    it(`makes the recovered entries durable after a ${ending}`, async () => {
       for (let seed = 1; seed <= SEEDS; seed += 1) {
         const machine = await LogMachine.started(`${ending} ${seed}`);
         await leaveUnsynced(machine, ending);
@@ -56,7 +56,7 @@ describe("recovery of what was never synced", () => {
       }
     });
 
-    it(`makes durable the hard state that it found after a ${ending}`, async () => {
+    it(`makes the recovered hard state durable after a ${ending}`, async () => {
       for (let seed = 1; seed <= SEEDS; seed += 1) {
         const machine = await LogMachine.started(`hard state ${ending} ${seed}`);
         await machine.run(async () => {

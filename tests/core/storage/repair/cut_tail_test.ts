@@ -65,12 +65,12 @@ async function checkCut(
 ): Promise<void> {
   const { offset, bytes } = tail;
   const [old, now] = [before.contents.get(path)!, after.contents.get(path)!];
-  assert.equal(now.length, SHAPE_SEGMENT_BYTES, `${context}: the size that it was made with`);
+  assert.equal(now.length, SHAPE_SEGMENT_BYTES, `${context}: original size`);
   checkBytes(now.subarray(0, offset), old.subarray(0, offset), `${context}: good units`);
-  assert.ok(now.subarray(offset).every((byte) => byte === 0), `${context}: zeros behind them`);
+  assert.ok(now.subarray(offset).every((byte) => byte === 0), `${context}: zeroed tail`);
   const kept = after.contents.get(`/data/${name}`);
   checkBytes(kept, old.subarray(offset, offset + bytes), `${context}: what was cut`);
-  assert.ok(old.subarray(offset + bytes).every((byte) => byte === 0), `${context}: all of it`);
+  assert.ok(old.subarray(offset + bytes).every((byte) => byte === 0), `${context}: full copy`);
   for (const [other, content] of before.contents) {
     if (other !== path) checkBytes(after.contents.get(other), content, `${context}: ${other}`);
   }
@@ -109,7 +109,7 @@ class Repairs {
 const built = await buildShapes();
 
 describe("cutTail", () => {
-  it("gives a file that was cut its size back, or refuses where that loses more", async () => {
+  it("restores the size of a truncated file, unless its header is lost", async () => {
     const repairs = new Repairs();
     for (const shape of built) {
       const whole = shape.files.contents.get(lastPath(shape))!;
@@ -129,7 +129,7 @@ describe("cutTail", () => {
     assert.ok(repairs.counts.damaged > 10 && repairs.counts.elsewhere > 10);
   });
 
-  it("cuts exactly the unit that a flipped byte is in, where it is the last one", async () => {
+  it("removes exactly the last unit if it has a flipped byte", async () => {
     const repairs = new Repairs();
     for (const shape of built) {
       const { end } = shape.segments.at(-1)!;
@@ -150,7 +150,7 @@ describe("cutTail", () => {
     assert.ok(repairs.counts.damaged > 10 && repairs.counts.elsewhere > 10);
   });
 
-  it("trap 48: cuts nothing where something good is behind what is bad", async () => {
+  it("trap 48: removes nothing if valid data follows the damage", async () => {
     const shape = built.find(({ name }) => name === "units of different sizes")!;
     const files = new MemoryFiles(shape.files);
     files.contents.get(lastPath(shape))![512 + 70]! ^= 1;
@@ -159,7 +159,7 @@ describe("cutTail", () => {
     assert.deepEqual(finding.problems.map(({ offset, index }) => [offset, index]), [[576, 1]]);
   });
 
-  it("refuses a log without its last segment, or without any", async () => {
+  it("refuses if the last segment or all segments are missing", async () => {
     const shape = built.find(({ segments }) => segments.length > 1)!;
     const files = new MemoryFiles(shape.files);
     files.contents.delete(lastPath(shape));
@@ -170,7 +170,7 @@ describe("cutTail", () => {
     assert.equal((await repair(files)).finding.type, "elsewhere");
   });
 
-  it("keeps what was cut before: every copy has a name of its own", async () => {
+  it("saves each removed tail under a new name", async () => {
     const shape = built.find(({ name }) => name === "with a torn tail")!;
     const names = new Set<string | null>();
     const files = new MemoryFiles(shape.files);

@@ -91,9 +91,9 @@ const arriving: CrashOperation = {
   check: (found, told) => {
     const [instanceId, left] = JSON.parse(found);
     if (told !== "") {
-      assert.equal(instanceId, told, "it is the directory that others have heard of");
+      assert.equal(instanceId, told, "the announced instance id is kept");
     }
-    assert.equal(left, null, "no node takes part beside the file");
+    assert.equal(left, null, "the newcomer file is removed");
   },
   goOn: (runtime) => arrive(runtime),
 };

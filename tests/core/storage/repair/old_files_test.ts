@@ -35,7 +35,7 @@ async function folders({ files }: Runtime): Promise<string[]> {
 }
 
 describe("makeNewcomer", () => {
-  it("keeps all that there was, for no node to start in, and founds nothing", async () => {
+  it("quarantines all files, marks them removed and remembers the cluster id", async () => {
     const runtime = boot();
     const instanceId = await becomeMember(runtime);
     const aside = await putAside(runtime, 5, "removed");
@@ -49,12 +49,12 @@ describe("makeNewcomer", () => {
     assert.notEqual(newcomer.instanceId, instanceId);
   });
 
-  it("keeps two directories apart whose identities were damaged alike", async () => {
+  it("uses different folders for two identically damaged identities", async () => {
     const runtime = boot();
     assert.notEqual(await live(runtime, 1, true), await live(runtime, 2, true));
   });
 
-  it("takes the place of a rejoin that was cut short", async () => {
+  it("supersedes an interrupted rejoin", async () => {
     const runtime = boot();
     await becomeMember(runtime);
     await setMark(runtime.files, path, "rejoining");
@@ -62,7 +62,7 @@ describe("makeNewcomer", () => {
     await becomeMember(runtime);
   });
 
-  it("touches nothing of a newer program", async () => {
+  it("changes nothing if the identity has a newer format", async () => {
     const runtime = boot();
     await becomeMember(runtime);
     const header = { magic: "identity", formatVersion: FORMAT_MAX + 1, generation: 0 };
@@ -73,8 +73,8 @@ describe("makeNewcomer", () => {
   });
 });
 
-describe("the bound on old files", () => {
-  it("keeps the newest, and that of now whatever the clock says", async () => {
+describe("retention of quarantined files", () => {
+  it("keeps the newest folders, and the current one even if the clock went back", async () => {
     const runtime = boot();
     const made: string[] = [];
     for (const atMs of [8, 9, 10, 11, 1]) made.push(await live(runtime, atMs, atMs % 2 === 0));
@@ -84,7 +84,7 @@ describe("the bound on old files", () => {
     }
   });
 
-  it("gives up no data for directories that were removed before they took part", async () => {
+  it("prefers to delete folders of nodes that never finished initialization", async () => {
     const runtime = boot();
     const kept = await live(runtime, 1);
     for (const atMs of [2, 3, 4]) {
@@ -96,7 +96,7 @@ describe("the bound on old files", () => {
     assert.deepEqual([left.includes(kept), left.length], [true, QUARANTINES_MAX]);
   });
 
-  it("leaves what an operator has put aside, or into such a folder", async () => {
+  it("keeps the folder of a manual rejoin and files added by an operator", async () => {
     const runtime = boot();
     await becomeMember(runtime);
     const { asidePath } = await rejoinDirectory(runtime, { ...DIRECTORY, isNeeded: true });
@@ -110,7 +110,7 @@ describe("the bound on old files", () => {
     assert.deepEqual(await runtime.files.readDirectory(`${first}/log`), ["copy"]);
   });
 
-  it("holds on a file system that removes no directories", async () => {
+  it("works on a file system that cannot remove directories", async () => {
     const whole = boot();
     const { removeDirectory: _, ...files } = whole.files;
     const runtime = { ...whole, files };
@@ -119,7 +119,7 @@ describe("the bound on old files", () => {
     assert.deepEqual(left.filter(({ length }) => length > 0), [WHOLE, WHOLE]);
   });
 
-  it("knows of the last damage, whatever completes what was begun for it", async () => {
+  it("keeps the reason damaged when an interrupted quarantine is resumed", async () => {
     const runtime = boot();
     await runtime.files.makeDirectory(path);
     const name = "replaced-1";

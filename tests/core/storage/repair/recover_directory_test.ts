@@ -176,7 +176,7 @@ describe("recoverDirectory", () => {
   for (const hasSnapshot of [true, false]) {
     for (const kind of ["crash-before", "crash-after", "kill"] as const) {
       const what = `${kind} at every call, ${hasSnapshot ? "with" : "without"} a snapshot`;
-      it(`trap 49: is of the old cluster, of the new one, or refused: ${what}`, async () => {
+      it(`trap 49: leaves the old cluster, the new one or a startup error: ${what}`, async () => {
         const seen = new Set<string>();
         let calls = 0;
         for (const call of numbersOf({ oneIn: 5 })) {
@@ -189,7 +189,7 @@ describe("recoverDirectory", () => {
     }
   }
 
-  it("says what is given up, and changes nothing without the name of the cluster", () =>
+  it("explains the data loss and changes nothing without a valid confirmation", () =>
     onMember(async (runtime) => {
       for (const confirm of ["", "green", "f".repeat(32)]) {
         const error = await rejectionOf(recover(runtime, confirm), RefusedError);
@@ -204,7 +204,7 @@ describe("recoverDirectory", () => {
       }
     }));
 
-  it("tells what it did, and what it is when it was done before", () =>
+  it("returns the outcome, and reports wasDone if it is run again", () =>
     onMember(async (runtime) => {
       const outcome = await recover(runtime);
       const { clusterId } = outcome;
@@ -225,7 +225,7 @@ describe("recoverDirectory", () => {
       assert.match(error.message, /node 2 forms a quorum by itself/);
     }));
 
-  it("takes the name of the cluster as well, once: it outlives the recovery", () =>
+  it("accepts the cluster name as confirmation only for the first recovery", () =>
     onMember(async (runtime) => {
       const { formerClusterId } = await recover(runtime, "blue");
       assert.equal(formerClusterId, OLD);
@@ -240,7 +240,7 @@ describe("recoverDirectory", () => {
       assert.equal(again.formerClusterId, directory.clusterId);
     }));
 
-  it("refuses a directory that is none, and makes none", async () => {
+  it("rejects a missing directory and does not create it", async () => {
     const machine = await LogMachine.started("nothing");
     await machine.run(async (runtime) => {
       await assert.rejects(recover(runtime), BadDataError);

@@ -102,9 +102,9 @@ export const rejoining: CrashOperation = {
   check: (found, replaced) => {
     const { instanceId, replaces, born, stored, kept } = JSON.parse(found);
     const isOld = replaces.length === 0;
-    if (replaced !== "") assert.deepEqual(replaces, [replaced], "it is not the old one again");
+    if (replaced !== "") assert.deepEqual(replaces, [replaced], "the old one did not return");
     assert.ok(!replaces.includes(instanceId), "a new instance");
-    assert.equal(born, isOld, "the old one is born, and the new one has no vote yet");
+    assert.equal(born, isOld, "only the old instance is initialized");
     // The new directory has all intact data, and the old files are still in quarantine.
     assert.deepEqual(stored, isOld ? OLD : KEPT);
     assert.deepEqual(kept, isOld ? [] : ["hard_state", "identity", "00000000000000000001.segment"]);

@@ -162,8 +162,8 @@ async function describeDirectory(runtime: Runtime): Promise<string> {
 /** Entry 6, where the snapshots end, has `SNAPSHOT_TERM`. */
 const TERMS = [1, 1, 2, 3, 3, 3, 4, 4, 5, 5];
 
-describe("what a damaged directory keeps", () => {
-  it("the log up to the first damage, term and vote; and nothing behind it", async () => {
+describe("rejoining with a damaged directory", () => {
+  it("keeps the term, the vote and the log up to the first damage", async () => {
     const directory = await RejoiningDirectory.create({ terms: TERMS });
     directory.damage(5);
     directory.damage(9);
@@ -176,7 +176,7 @@ describe("what a damaged directory keeps", () => {
     assert.deepEqual((await directory.rejoin()).lastIndex, 4);
   });
 
-  it("the newest whole snapshot and the log behind it, whatever is wrong before", async () => {
+  it("keeps the newest intact snapshot and the log after it, despite earlier damage", async () => {
     const directory = await RejoiningDirectory.create({ terms: TERMS, snapshots: [metaOf(6)] });
     directory.damage(2);
     directory.damage(9);
@@ -184,7 +184,7 @@ describe("what a damaged directory keeps", () => {
     assert.equal(await directory.found(), "term 7, vote 2, snapshot 6, from 7: 7/4 8/4");
   });
 
-  it("a snapshot alone where the log does not go on from it", async () => {
+  it("keeps only the snapshot if the log does not continue from it", async () => {
     const stale = TERMS.map((term) => Math.min(term, SNAPSHOT_TERM - 1));
     const cases: [string, Stored, (directory: RejoiningDirectory) => void][] = [
       ["it ends before", { terms: TERMS.slice(0, 3), snapshots: [metaOf(6)] }, () => {}],
@@ -206,7 +206,7 @@ describe("what a damaged directory keeps", () => {
     }
   });
 
-  it("no snapshot that is damaged, or of a cluster that was given up", async () => {
+  it("drops a snapshot that is damaged or belongs to another cluster", async () => {
     const other = { ...metaOf(6), clusterId: "d".repeat(32) };
     for (const meta of [metaOf(6), other]) {
       const whole = await RejoiningDirectory.create({ terms: TERMS, snapshots: [meta] });
@@ -228,14 +228,14 @@ describe("what a damaged directory keeps", () => {
     }
   });
 
-  it("the term of the last entry at least, where no hard state can be read", async () => {
+  it("uses the term of the last entry if the hard state is unreadable", async () => {
     const directory = await RejoiningDirectory.create({ terms: TERMS });
     for (const offset of [20, 4096 + 20]) directory.damageFile("hard_state", offset);
     await directory.rejoin();
     assert.match(await directory.found(), /^term 5, vote 0, snapshot 0, from 1: .* 10\/5$/);
   });
 
-  it("nothing of a log whose last configuration is not of its directory", async () => {
+  it("drops a log whose last configuration does not list this directory", async () => {
     const nobody = bindingTo({ ...ANOTHER, nodeId: 2 });
     const cases: [RegExp, NonNullable<Stored["configurations"]>][] = [
       [/index 1 in its log records another data directory for node 1$/, () => ({
@@ -261,7 +261,7 @@ describe("what a damaged directory keeps", () => {
     }
   });
 
-  it("a snapshot alone where the log behind it is of another directory", async () => {
+  it("keeps only the snapshot if the log belongs to another directory", async () => {
     const cases: [RegExp, NonNullable<Stored["configurations"]>][] = [
       [/index 1 in its log records another data directory for node 1$/, () => ({
         1: bindingTo(ANOTHER),
@@ -282,7 +282,7 @@ describe("what a damaged directory keeps", () => {
     }
   });
 
-  it("a log with older instances of the node before its own", async () => {
+  it("keeps a log whose earlier configurations list older instances of the node", async () => {
     const configurations = (instanceId: InstanceId) => ({
       1: bindingTo(ANOTHER),
       4: bindingTo({ nodeId: 1, instanceId }),
@@ -293,7 +293,7 @@ describe("what a damaged directory keeps", () => {
     assert.equal((await directory.rejoin()).lastIndex, 8);
   });
 
-  it("nothing of a state that deviates, nor where that is asked for, but the term", async () => {
+  it("keeps only term and vote if the state diverged or keepsNothing is set", async () => {
     const stored = { terms: TERMS, snapshots: [metaOf(6)] };
     const deviating = await RejoiningDirectory.create({ ...stored, deviatesSince: 5 });
     assert.match((await deviating.rejoin()).reason, /diverged/);
@@ -304,7 +304,7 @@ describe("what a damaged directory keeps", () => {
     }
   });
 
-  it("is refused before anything is changed where there is no room to copy", async () => {
+  it("fails without changes if there is no space for the copy", async () => {
     const directory = await RejoiningDirectory.create({ terms: TERMS });
     const { disk } = directory.machine;
     disk.faults.capacityBytes = disk.usedBytes + 128 * 1024;

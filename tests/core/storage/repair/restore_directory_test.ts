@@ -110,7 +110,7 @@ async function tryCrash(call: number, kind: CrashKind) {
       );
       assert.match(error.message, /raft snapshot restore was interrupted/);
     }
-    if (reported !== null) assert.ok(isThere, "what was reported is there");
+    if (reported !== null) assert.ok(isThere, "a reported restore was lost");
     if (isThere) await verify(next);
     else await restore(next);
     await verify(next);
@@ -125,7 +125,7 @@ async function tryCrash(call: number, kind: CrashKind) {
 
 describe("restoreDirectory", () => {
   for (const kind of ["crash-before", "crash-after", "kill"] as const) {
-    it(`trap 49: is whole, or told apart and done again: ${kind} at every call`, async () => {
+    it(`trap 49: completes or can be retried after ${kind} at any disk call`, async () => {
       let calls = 0;
       for (const call of numbersOf({ oneIn: 5 })) {
         calls = call;
@@ -135,7 +135,7 @@ describe("restoreDirectory", () => {
     });
   }
 
-  it("refuses a backup that is damaged at any byte, and makes nothing", async () => {
+  it("rejects a backup that is damaged at any byte, and creates no files", async () => {
     const whole = new MemoryFiles();
     await backUp(whole.runtime);
     const { length } = whole.contents.get(FILE)!;
@@ -152,7 +152,7 @@ describe("restoreDirectory", () => {
     }
   });
 
-  it("refuses a backup whose state only a newer program reads, and makes nothing", async () => {
+  it("rejects a backup in a newer format, and creates no files", async () => {
     const files = new MemoryFiles();
     await backUp(files.runtime, FORMAT_MAX + 1);
     await assert.rejects(
@@ -162,7 +162,7 @@ describe("restoreDirectory", () => {
     assert.deepEqual([...files.contents.keys()], [FILE]);
   });
 
-  it("refuses a directory that holds anything, and leaves it alone", async () => {
+  it("rejects a non-empty directory and leaves it unchanged", async () => {
     const files = new MemoryFiles();
     await backUp(files.runtime);
     files.contents.set(`${PATH}/letter.txt`, new Uint8Array(3));

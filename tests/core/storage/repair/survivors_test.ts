@@ -62,7 +62,7 @@ function subsets(ids: readonly NodeId[]): NodeId[][] {
 }
 
 describe("planRecovery", () => {
-  it("keeps the log that ends with the latest term, however short, then the longest", () => {
+  it("keeps the log with the highest last term, and the longest log on a tie", () => {
     const short = survivor(1, { lastTerm: 6, lastIndex: 3 });
     const long = survivor(2, { lastTerm: 5, lastIndex: 300 });
     const longer = survivor(3, { lastTerm: 6, lastIndex: 4 });
@@ -71,7 +71,7 @@ describe("planRecovery", () => {
     assert.equal(planRecovery([short, longer, long]).keep, longer);
   });
 
-  it("goes on with none that is damaged, excluded, or without a configuration", () => {
+  it("never keeps a survivor that is damaged, excluded or has no configuration", () => {
     const best = { lastTerm: 9, lastIndex: 99 };
     const sound = survivor(1);
     for (
@@ -91,7 +91,7 @@ describe("planRecovery", () => {
     }
   });
 
-  it("finds out about 1 of 3, 2 of 3, and 2 of 4", () => {
+  it("reports quorum and possible loss for 1 of 3, 2 of 3 and 2 of 4 voters", () => {
     assert.deepEqual(outcome(planRecovery([survivor(2)])), {
       keep: 2,
       hasQuorum: false,
@@ -108,11 +108,11 @@ describe("planRecovery", () => {
     assert.deepEqual(
       outcome(planRecovery([survivor(1, { configuration }), survivor(2, { configuration })])),
       { keep: 1, hasQuorum: false, mayLose: false, missing: [3, 4] },
-      "every majority of four has one of any two in it",
+      "every majority of four includes one of the two",
     );
   });
 
-  it("takes a wiped directory under an old id for none of the voters", () => {
+  it("does not count a wiped directory with an old node id as a voter", () => {
     const wiped = survivor(2, { identity: { nodeId: 2, instanceId: instanceOf(8) } as Identity });
     assert.deepEqual(outcome(planRecovery([survivor(1), wiped])), {
       keep: 1,
@@ -122,7 +122,7 @@ describe("planRecovery", () => {
     });
   });
 
-  it("says what may be lost as a search through all quorums does", () => {
+  it("agrees with an exhaustive search of all quorums about possible loss", () => {
     let plans = 0;
     for (const [voters, old] of [[[1, 2, 3], []], [[1, 2, 3, 4], []], [[1, 2, 3], [3, 4, 5]]]) {
       const configuration = configurationOf(voters!, old!);
@@ -155,7 +155,7 @@ describe("planRecovery", () => {
 describe("readSurvivor", () => {
   const read = (world: DataWorld) => readSurvivor(world.runtime, world.path);
 
-  it("says what a sound directory holds, and that it is in use", async () => {
+  it("reports the state of an intact directory, and whether it is in use", async () => {
     const world = await DataWorld.create([[putEntry("a", "1")], [putEntry("b", "2")]]);
     const found = await read(world);
     assert.deepEqual(
@@ -170,7 +170,7 @@ describe("readSurvivor", () => {
     await world.dispose();
   });
 
-  it("counts a snapshot that is ahead of the log", async () => {
+  it("takes the last index from a snapshot that is ahead of the log", async () => {
     const world = await DataWorld.create([[putEntry("a", "1")]]);
     await world.writeSnapshot(9, [Uint8Array.of(1)]);
     const found = await read(world);
@@ -178,7 +178,7 @@ describe("readSurvivor", () => {
     await world.dispose();
   });
 
-  it("says what is wrong with each part, and trusts the log up to there alone", async () => {
+  it("reports a damaged log, hard state or snapshot, and the plan skips it", async () => {
     const template = await DataWorld.create([[putEntry("a", "1")], [putEntry("b", "2")]]);
     const cases: readonly (readonly [(world: DataWorld) => Promise<void>, RegExp])[] = [
       [(world) => world.flip(world.segment(), 512 + 70), /checksum mismatch/],
@@ -214,7 +214,7 @@ describe("readSurvivor", () => {
     await template.dispose();
   });
 
-  it("excludes who was removed, never took part, or was recovered in part", async () => {
+  it("excludes a node that was removed, never joined or was partly recovered", async () => {
     const cases = [
       [{ removed: true }, /it was removed/],
       [{ born: false }, /never joined/],

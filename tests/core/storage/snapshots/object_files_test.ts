@@ -83,7 +83,7 @@ async function receive(store: SnapshotDirectory, bytes: Uint8Array): Promise<voi
 }
 
 describe("openSnapshotObjects", () => {
-  it("has what it reported, whenever the process was killed", async () => {
+  it("keeps every reported snapshot if the process is killed at any point", async () => {
     const sent = await sentFile(30, "c");
     const objects = new NotedObjects(new Map());
     const store = await openSnapshotObjects(runtime.clock, objects);
@@ -96,16 +96,16 @@ describe("openSnapshotObjects", () => {
     for (const { disk, reported } of objects.left) {
       const again = await open(disk);
       const index = again.latest?.meta.lastIncludedIndex ?? 0;
-      assert.ok(index >= reported, `index ${index} is there, ${reported} was reported`);
+      assert.ok(index >= reported, `found index ${index}, but ${reported} was reported`);
       if (again.latest !== null) await verifySnapshot(again, again.latest, index);
       if (index < 30) await receive(again, sent);
       await writeSnapshot(again, 50, "e");
-      assert.equal(disk.size, 2, "nothing is left but the list and one part");
+      assert.equal(disk.size, 2, "only the file list and one part remain");
       await again.close();
     }
   });
 
-  it("keeps what it has where any change fails, and goes on with the next", async () => {
+  it("keeps its latest snapshot and stays usable if any one change fails", async () => {
     const sent = await sentFile(30, "c");
     for (let number = 1; number <= 12; number += 1) {
       const objects = new FailingObjects(new Map());
@@ -133,11 +133,11 @@ describe("openSnapshotObjects", () => {
       await store.close();
       const again = await open(objects.left);
       await verifySnapshot(again, again.latest!, 40);
-      assert.equal(objects.left.size, 2, "nothing stays for ever");
+      assert.equal(objects.left.size, 2, "no object is leaked");
     }
   });
 
-  it("trap 45: reads a snapshot on when a newer one has replaced it", async () => {
+  it("trap 45: keeps reading a snapshot after a newer one replaces it", async () => {
     const disk: Disk = new Map();
     const store = await open(disk);
     const old = await writeSnapshot(store, 10, "a");
@@ -147,11 +147,11 @@ describe("openSnapshotObjects", () => {
     assert.equal(hex(await reader.read(0, old.totalBytes)), hex(bytes));
     assert.equal((await reader.read(old.totalBytes - 5, 100)).length, 5);
     await reader.close();
-    assert.equal(disk.size, 2, "its part goes with the last reader");
+    assert.equal(disk.size, 2, "the last reader's close removes it");
     await store.close();
   });
 
-  it("refuses a store that is not its own, or has lost its list, and removes nothing", async () => {
+  it("rejects a store whose file list is missing or invalid, and removes nothing", async () => {
     const disk: Disk = new Map([["7-1", new Uint8Array(9)]]);
     await assert.rejects(open(disk), BadDataError);
     assert.equal(disk.size, 1);
@@ -160,7 +160,7 @@ describe("openSnapshotObjects", () => {
     assert.equal(disk.size, 2);
   });
 
-  it("refuses a snapshot of which a part is missing or has changed", async () => {
+  it("rejects a snapshot if one of its parts is missing or damaged", async () => {
     const disk: Disk = new Map();
     const store = await open(disk);
     const { totalBytes } = await writeSnapshot(store, 10);

@@ -45,7 +45,7 @@ function open(takeChunks: () => StateChunks) {
 }
 
 describe("openPassingSnapshot", () => {
-  it("gives a whole snapshot, and draws no more than is read soon", async () => {
+  it("produces a valid snapshot and limits how far it reads ahead", async () => {
     const state = new State();
     const reader = await open(() => state.take());
     const { totalBytes } = reader.snapshot;
@@ -66,14 +66,14 @@ describe("openPassingSnapshot", () => {
     assert.equal(state.taken, 2);
   });
 
-  it("fails where the state changed meanwhile, or is read elsewhere", async () => {
+  it("fails if the state changes or a read is not sequential", async () => {
     const state = new State();
     const reader = await open(() => state.take(state.taken === 0 ? 3 : 2));
     await assert.rejects(reader.read(100, 100), StorageError);
     await assert.rejects(reader.read(0, reader.snapshot.totalBytes), /The state changed/);
   });
 
-  it("lets the state go when it is closed", async () => {
+  it("releases the state when it is closed", async () => {
     const state = new State();
     const reader = await open(() => state.take());
     assert.equal((await reader.read(0, 100)).length, 100);

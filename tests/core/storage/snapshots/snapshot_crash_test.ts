@@ -41,12 +41,12 @@ async function receiveSent(store: SnapshotDirectory): Promise<void> {
 async function verifyStore(store: SnapshotDirectory, reported: Index): Promise<void> {
   const { latest } = store;
   const index = latest?.meta.lastIncludedIndex ?? 0;
-  assert.ok(index >= reported, `index ${index} is there, ${reported} was reported`);
+  assert.ok(index >= reported, `found index ${index}, but ${reported} was reported`);
   if (latest !== null) await verifySnapshot(store, latest, index);
 }
 
-describe("SnapshotDirectory on a bad disk", () => {
-  it("trap 45: a reader goes on when its file was replaced and removed", async () => {
+describe("SnapshotDirectory on a faulty disk", () => {
+  it("trap 45: a reader continues after its file is replaced and removed", async () => {
     const machine = await LogMachine.started("reader");
     await machine.run(async (runtime) => {
       const store = await openStore(runtime);
@@ -64,7 +64,7 @@ describe("SnapshotDirectory on a bad disk", () => {
     });
   });
 
-  it("trap 47: counts nothing of a file whose sync failed, though it can be read", async () => {
+  it("trap 47: does not resume from a readable file whose sync failed", async () => {
     const machine = await LogMachine.started("failed sync");
     await machine.run(async (runtime) => {
       const store = await openStore(runtime);
@@ -85,7 +85,7 @@ describe("SnapshotDirectory on a bad disk", () => {
     await machine.rebootAndRun(async (last) => verifyStore(await openStore(last), 30));
   });
 
-  it("trap 47: a rename whose sync of the directory failed reports no snapshot", async () => {
+  it("trap 47: reports no snapshot if the directory sync after the rename fails", async () => {
     const machine = await LogMachine.started("directory");
     await machine.run(async (runtime) => {
       const store = await openStore(runtime);

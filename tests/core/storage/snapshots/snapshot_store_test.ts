@@ -76,7 +76,7 @@ describe("SnapshotDirectory", () => {
     await store.close();
   });
 
-  it("gives back what was written, after a restart too", async () => {
+  it("returns the written snapshot, also after a restart", async () => {
     const { files, store } = await openEmptyStore();
     const written = await writeSnapshot(store, 10);
     assert.equal(store.latest, written);
@@ -87,7 +87,7 @@ describe("SnapshotDirectory", () => {
     await verifySnapshot(again, again.latest!, 10);
   });
 
-  it("takes an empty state, empty chunks and chunks larger than its own", async () => {
+  it("accepts an empty state, empty chunks and very large chunks", async () => {
     const store = await openStore(new MemoryFiles().runtime);
     const large = new Uint8Array(2_500_000).map((_, at) => at * 7);
     const empty = await store.write(metaOf(5), [][Symbol.iterator]());
@@ -96,7 +96,7 @@ describe("SnapshotDirectory", () => {
     const snapshot = await store.write(metaOf(6, "b"), chunks[Symbol.iterator]());
     let at = 0;
     for await (const chunk of store.state(snapshot)) {
-      assert.ok(chunk.every((byte, i) => byte === large[at + i]), `differs behind ${at}`);
+      assert.ok(chunk.every((byte, i) => byte === large[at + i]), `differs after ${at}`);
       at += chunk.length;
     }
     assert.equal(at, large.length);
@@ -118,7 +118,7 @@ describe("SnapshotDirectory", () => {
     assert.equal(names(files).length, 1);
   });
 
-  it("removes what a killed process was writing", async () => {
+  it("removes an unfinished file left by a killed process", async () => {
     const files = new MemoryFiles();
     const { bytes } = await sample();
     const name = `${"0".repeat(18)}10-${"a".repeat(32)}.writing`;
@@ -128,7 +128,7 @@ describe("SnapshotDirectory", () => {
     assert.deepEqual(names(files), []);
   });
 
-  it("rests between two slices, twice as long as one took", async () => {
+  it("pauses between time slices for twice the length of a slice", async () => {
     const files = new MemoryFiles();
     const restsMs: number[] = [];
     let nowMs = 0;
@@ -142,12 +142,12 @@ describe("SnapshotDirectory", () => {
     const clock = { ...runtime.clock, nowMs: () => (nowMs += 0.5), setTimer };
     const store = await openStore({ ...runtime, clock });
     await store.write(metaOf(10), stateOf(10, 100)[Symbol.iterator]());
-    assert.ok(restsMs.length >= 20, `${restsMs.length} for 100 chunks of half a millisecond`);
+    assert.ok(restsMs.length >= 20, `${restsMs.length} pauses for 100 chunks of 0.5 ms`);
     const restMs = 2 * 2.5;
     assert.deepEqual(new Set(restsMs), new Set([restMs]));
   });
 
-  it("leaves nothing behind where the state machine throws", async () => {
+  it("leaves no file behind if the state machine throws", async () => {
     const { files, store } = await openEmptyStore();
     let isReturned = false;
     const chunks: Iterator<Uint8Array, void> = {
@@ -160,12 +160,12 @@ describe("SnapshotDirectory", () => {
       },
     };
     await assert.rejects(store.write(metaOf(10), chunks), TypeError);
-    assert.ok(isReturned, "the chunks are told to end");
+    assert.ok(isReturned, "the iterator must be closed");
     assert.deepEqual(names(files), []);
     await writeSnapshot(store, 10);
   });
 
-  it("trap 49: a full disk fails the writing and harms nothing", async () => {
+  it("trap 49: a full disk fails the write and keeps the old snapshot", async () => {
     const files = new MemoryFiles();
     await writeSnapshot(await openStore(files.runtime), 10, "a");
     let isFull = true;
@@ -190,7 +190,7 @@ describe("SnapshotDirectory", () => {
     assert.deepEqual(names(files), []);
   });
 
-  it("ends a writing that is under way when it is closed", async () => {
+  it("aborts a write in progress when it is closed", async () => {
     const { files, store } = await openEmptyStore();
     function* endless(): Generator<Uint8Array, void> {
       for (;;) yield new Uint8Array(100_000);
@@ -201,7 +201,7 @@ describe("SnapshotDirectory", () => {
     assert.deepEqual(names(files), []);
   });
 
-  it("refuses a snapshot under the name of another", async () => {
+  it("rejects a snapshot file whose name does not match its content", async () => {
     const { bytes } = await sample();
     const files = new MemoryFiles();
     const path = `${SNAPSHOTS_PATH}/${"0".repeat(18)}11-${"a".repeat(32)}.snapshot`;
@@ -212,7 +212,7 @@ describe("SnapshotDirectory", () => {
 
 describe("SnapshotDirectory as a sender and a receiver", () => {
   for (const pieceBytes of [1, 7, 1_000, 1_000_000]) {
-    it(`receives what another sends, in pieces of ${pieceBytes} bytes`, async () => {
+    it(`receives a snapshot in chunks of ${pieceBytes} bytes`, async () => {
       const { bytes, snapshot } = await sample();
       const { files, store } = await openEmptyStore();
       const totalBytes = bytes.length;
@@ -227,7 +227,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     });
   }
 
-  it("trap 45: goes on where a broken connection left it", async () => {
+  it("trap 45: resumes a transfer after a broken connection", async () => {
     const { bytes, reception } = await sample();
     const store = await openStore(new MemoryFiles().runtime);
     await send(await store.receive(reception), bytes, { piecesMax: 3 });
@@ -237,7 +237,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     await verifySnapshot(store, store.latest!, 10);
   });
 
-  it("a received snapshot takes the place of older ones, whole and partial", async () => {
+  it("a received snapshot replaces older ones, both complete and partial", async () => {
     const { bytes, snapshot } = await sample();
     const { files, store } = await openEmptyStore();
     await writeSnapshot(store, 5, "b");
@@ -251,7 +251,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     assert.deepEqual([store.latest?.meta.lastIncludedIndex, names(files).length], [10, 1]);
   });
 
-  it("goes on after a restart with the parts that are whole", async () => {
+  it("resumes a transfer from the complete parts after a restart", async () => {
     const { bytes, reception } = await sample();
     const files = new MemoryFiles();
     const store = await openStore(files.runtime);
@@ -265,7 +265,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     await verifySnapshot(again, again.latest!, 10);
   });
 
-  it("keeps nothing of a partial file from its first damaged part on", async () => {
+  it("discards a partial file from its first damaged part onward", async () => {
     const { bytes, snapshot } = await sample();
     for (const at of [3, 40, 700, 2_000]) {
       const files = new MemoryFiles();
@@ -281,7 +281,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     }
   });
 
-  it("trap 45: throws away what was received of another snapshot", async () => {
+  it("trap 45: discards a partial transfer when another snapshot arrives", async () => {
     const { bytes, reception } = await sample();
     const { files, store } = await openEmptyStore();
     const first = await store.receive(reception);
@@ -293,7 +293,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     assert.equal((await store.receive(reception)).storedBytes, 0);
   });
 
-  it("refuses what is not the announced snapshot, and throws it away", async () => {
+  it("rejects and discards data that is not the announced snapshot", async () => {
     const { bytes, reception } = await sample();
     const flipped = bytes.slice();
     flipped[bytes.length - 30]! ^= 1;
@@ -314,7 +314,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     }
   });
 
-  it("trap 49: refuses to receive on a full disk, and can later", async () => {
+  it("trap 49: fails to receive on a full disk, and succeeds once it has space", async () => {
     const { bytes, reception } = await sample();
     const files = new MemoryFiles();
     let isFull = true;
@@ -327,7 +327,7 @@ describe("SnapshotDirectory as a sender and a receiver", () => {
     await verifySnapshot(store, store.latest!, 10);
   });
 
-  it("throws away what was received when it is told to", async () => {
+  it("discards the received data on abort", async () => {
     const { bytes, snapshot } = await sample();
     const { files, store } = await openEmptyStore();
     const receiver = await store.receive({ ...snapshot.meta, totalBytes: bytes.length });

@@ -23,8 +23,8 @@ const bytesOf = (length: number) => prng.fill(new Uint8Array(length)) as Uint8Ar
 const LENGTHS = [1, 16, 127, 128, 300, 20_000];
 const NUMBERS = [1, 127, 128, 2 ** 31 - 1, 2 ** 31, 2 ** 40 + 5, 2 ** 53 - 1];
 
-describe("hot messages of etcd", () => {
-  it("are read where they have nothing else", () => {
+describe("etcd messages on the fast path", () => {
+  it("are decoded if they have only the common fields", () => {
     for (const length of LENGTHS) {
       const [key, value] = [bytesOf(length), bytesOf(length - 1)];
       const plain = encodeMessage(PutRequest, { key, value });
@@ -41,7 +41,7 @@ describe("hot messages of etcd", () => {
     }
   });
 
-  it("are left to others where they have", () => {
+  it("are left to the general decoder if they have any other shape", () => {
     const [key, other] = [bytesOf(5), bytesOf(6)];
     const puts = [{}, { value: key }, { key, lease: 5n }, { key, prevKv: true }];
     for (const put of puts) {
@@ -76,7 +76,7 @@ describe("hot messages of etcd", () => {
     }
   });
 
-  it("are written as the tables write them", () => {
+  it("are encoded to the same bytes as by the general encoder", () => {
     const clusterId = 2n ** 64n - 5n;
     for (const memberId of [1n, 300n]) {
       const responses = new HotResponses({ clusterId, memberId });

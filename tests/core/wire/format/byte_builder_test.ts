@@ -20,7 +20,7 @@ function send(builder: ByteBuilder, stream: ReturnType<typeof sink>, value: numb
 }
 
 describe("A byte builder that sends to a stream", () => {
-  it("uses the memory again, as zeros, where the stream is done with it", () => {
+  it("zeroes and reuses the memory if the stream has released it", () => {
     const builder = new ByteBuilder();
     const stream = sink(true);
     const first = send(builder, stream, 7);
@@ -30,7 +30,7 @@ describe("A byte builder that sends to a stream", () => {
     assert.equal(builder.bytes.buffer, first.buffer);
   });
 
-  it("leaves the bytes alone where the stream is not done with them", () => {
+  it("does not overwrite bytes that the stream still uses", () => {
     const builder = new ByteBuilder();
     const stream = sink(false);
     const first = send(builder, stream, 7);
@@ -38,7 +38,7 @@ describe("A byte builder that sends to a stream", () => {
     assert.deepEqual(first, new Uint8Array(10).fill(7));
   });
 
-  it("keeps what is written while the stream takes the bytes", () => {
+  it("keeps bytes that are appended during the stream's write call", () => {
     const builder = new ByteBuilder();
     let isNested = false;
     const stream = sink(true, () => {

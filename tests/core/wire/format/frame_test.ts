@@ -33,7 +33,7 @@ function refusal(...first: readonly number[]): string {
   return "accepted";
 }
 
-test("FrameDecoder hands out a frame inside a chunk as a view of it", () => {
+test("FrameDecoder returns a frame that lies within one chunk as a view", () => {
   const chunk = new Uint8Array([...frameOf(2), ...frameOf(3)]);
   const decoder = new FrameDecoder();
   decoder.push(chunk);
@@ -43,7 +43,7 @@ test("FrameDecoder hands out a frame inside a chunk as a view of it", () => {
   assert.equal(decoder.bufferedBytes, 0);
 });
 
-test("FrameDecoder finds the same frames however the stream is cut", () => {
+test("FrameDecoder returns the same frames however the stream is split", () => {
   const sizes = fc.array(fc.integer({ min: 2, max: 2000 }), { minLength: 1, maxLength: 8 });
   const cuts = fc.array(fc.integer({ min: 1, max: 5000 }), { minLength: 1 });
   fc.assert(
@@ -79,7 +79,7 @@ test("FrameDecoder assembles a frame that comes byte by byte", () => {
   assert.deepEqual(decoder.next(), frame);
 });
 
-test("FrameDecoder says what foreign bytes look like (trap 55)", () => {
+test("FrameDecoder names the protocol of foreign bytes (trap 55)", () => {
   assert.match(refusal(...bytesOf("GET / HTTP/1.1\r\n")), /looks like an HTTP request/);
   assert.match(refusal(...bytesOf("POST /")), /looks like an HTTP request/);
   assert.match(refusal(...bytesOf("HTTP/1.1 400 Bad Request")), /HTTP response/);
@@ -90,7 +90,7 @@ test("FrameDecoder says what foreign bytes look like (trap 55)", () => {
   assert.match(refusal(0xff, 0xff, 0xff, 0xff), /4294967296 segments: expected exactly 1/);
 });
 
-test("FrameDecoder refuses zeros, and lengths beyond its limit, by the header alone", () => {
+test("FrameDecoder rejects short and oversized frames from the header alone", () => {
   assert.match(refusal(0, 0, 0, 0, 0, 0, 0, 0), /0 words: expected at least 2/);
   assert.match(refusal(0, 0, 0, 0, 1, 0, 0, 0), /1 word: expected at least 2/);
   assert.match(refusal(0, 0, 0, 0, 0xff, 0xff, 0xff, 0xff), /34359738368 bytes: expected at most/);
@@ -98,7 +98,7 @@ test("FrameDecoder refuses zeros, and lengths beyond its limit, by the header al
   assert.equal(refusal(0, 0, 0, 0, 0xff, 0xff, 0x1f, 0), "accepted");
 });
 
-test("FrameDecoder takes a lower limit for the first frame, and raises it for the next", () => {
+test("FrameDecoder allows its size limit to change between frames", () => {
   const decoder = new FrameDecoder();
   decoder.frameBytesMax = HELLO_FRAME_BYTES_MAX;
   decoder.push(new Uint8Array([...frameOf(511), ...frameOf(512)]));
@@ -110,7 +110,7 @@ test("FrameDecoder takes a lower limit for the first frame, and raises it for th
   assert.throws(() => decoder.next(), /4104 bytes: expected at most 4096/);
 });
 
-test("FrameDecoder hands what is behind the last frame to whoever takes over", () => {
+test("FrameDecoder returns the bytes after the last frame from takeRest", () => {
   const [first, second] = [frameOf(3), frameOf(4)];
   const stream = new Uint8Array([...first, ...second]);
   const decoder = new FrameDecoder();
@@ -122,7 +122,7 @@ test("FrameDecoder hands what is behind the last frame to whoever takes over", (
   assert.equal(decoder.next(), null);
 });
 
-test("FrameDecoder stays refused after an error", () => {
+test("FrameDecoder keeps failing after an error", () => {
   const decoder = new FrameDecoder();
   decoder.push(bytesOf("GET / HTTP/1.1"));
   assert.throws(() => decoder.next(), ProtocolError);
@@ -130,7 +130,7 @@ test("FrameDecoder stays refused after an error", () => {
   assert.throws(() => decoder.next(), ProtocolError);
 });
 
-test("FrameDecoder throws only ProtocolError at garbage and keeps no more than it got", () => {
+test("FrameDecoder on garbage throws only ProtocolError and buffers only its input", () => {
   const chunks = fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 20 });
   fc.assert(fc.property(chunks, (garbage) => {
     const decoder = new FrameDecoder();
@@ -148,7 +148,7 @@ test("FrameDecoder throws only ProtocolError at garbage and keeps no more than i
   }));
 });
 
-test("ByteBuilder never writes to what it handed out", () => {
+test("ByteBuilder never modifies bytes that it has returned", () => {
   const builder = new ByteBuilder(64);
   const taken: { readonly bytes: Uint8Array; readonly copy: Uint8Array }[] = [];
   for (let i = 1; i <= 100; i += 1) {

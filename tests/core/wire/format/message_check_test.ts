@@ -70,7 +70,7 @@ function refusal(bytes: Uint8Array, layout: StructLayout): string {
     checkMessage(counter.bytes, { segmentStart: 0, layout });
   } catch (error) {
     assert(error instanceof ProtocolError, String(error));
-    assert(counter.reads() <= READS_MAX, `${counter.reads()} reads are at most ${READS_MAX}`);
+    assert(counter.reads() <= READS_MAX, `${counter.reads()} reads, limit ${READS_MAX}`);
     return error.message;
   }
   return "accepted";
@@ -83,7 +83,7 @@ function statusWithMembers(...rest: readonly [number, number][]): string {
   return refusal(bytes, clientClientMessageLayout);
 }
 
-test("checkMessage visits every word of our messages at most once", () => {
+test("checkMessage visits each word of a valid message at most once", () => {
   const builder = new ByteBuilder();
   for (const message of peerMessages) {
     const frame = encodePeerMessage(message);
@@ -98,7 +98,7 @@ test("checkMessage visits every word of our messages at most once", () => {
   }
 });
 
-test("checkMessage refuses lists of nothing with 2^29 − 1 elements (DESIGN §5)", () => {
+test("checkMessage rejects lists that claim 2^29 − 1 absent elements (DESIGN §5)", () => {
   const count = 2 ** 29 - 1;
   for (const size of [0, 1, 2, 3, 4, 5, 6, 7]) {
     assert.match(
@@ -112,7 +112,7 @@ test("checkMessage refuses lists of nothing with 2^29 − 1 elements (DESIGN §5
   assert.match(empty, /its elements are shorter than a "StatusMember"/);
 });
 
-test("checkMessage refuses elements that do not fill their list, or are shorter than ours", () => {
+test("checkMessage rejects elements that do not fill their list or are too short", () => {
   const element = (words: number) =>
     Array.from({ length: words }, () => [0, 0] as [number, number]);
   const rest: [number, number][] = [[0, 0], [0, 0]];
@@ -127,7 +127,7 @@ test("checkMessage refuses elements that do not fill their list, or are shorter 
   assert.equal(newer, "accepted");
 });
 
-test("checkMessage refuses pointers that share words, which multiply work (DESIGN §5)", () => {
+test("checkMessage rejects overlapping pointers, which amplify work (DESIGN §5)", () => {
   // Two member lists point to the same words.
   const tag: [number, number] = [1 << 2, 1 | (2 << 16)];
   const once = list(2, COMPOSITE, 3);
@@ -140,7 +140,7 @@ test("checkMessage refuses pointers that share words, which multiply work (DESIG
   assert.match(refusal(large, kvCommandLayout), /"value" of "Command": it overlaps/);
 });
 
-test("checkMessage refuses pointers that leave the message, and pointers to themselves", () => {
+test("checkMessage rejects out-of-bounds and self-referencing pointers", () => {
   const at = (pointer: [number, number]) =>
     refusal(segment(struct(0, 0, 2), pointer, [0, 0]), kvCommandLayout);
   assert.match(at(list(1, BYTE, 1)), /points outside the message/);
@@ -152,7 +152,7 @@ test("checkMessage refuses pointers that leave the message, and pointers to them
   assert.match(refusal(loop, clientClientMessageLayout), /points outside|overlaps/);
 });
 
-test("checkMessage refuses far pointers, capabilities and pointers of another kind", () => {
+test("checkMessage rejects far pointers, capabilities and pointers of the wrong kind", () => {
   const at = (pointer: [number, number]) =>
     refusal(segment(struct(0, 0, 2), pointer, [0, 0], [0, 0]), kvCommandLayout);
   assert.match(at([2, 0]), /"key" of "Command": expected a pointer to bytes/);
@@ -165,7 +165,7 @@ test("checkMessage refuses far pointers, capabilities and pointers of another ki
   assert.match(refusal(new Uint8Array(12), kvCommandLayout), /12 bytes: expected a multiple of 8/);
 });
 
-test("checkMessage refuses texts without an end, and texts that are not UTF-8", () => {
+test("checkMessage rejects text that is not NUL-terminated or not UTF-8", () => {
   const at = (text: readonly number[]) => {
     const words = new Uint8Array(8);
     words.set(text);
@@ -181,7 +181,7 @@ test("checkMessage refuses texts without an end, and texts that are not UTF-8", 
   assert.match(at([0xed, 0xa0, 0x80, 0]), /not UTF-8/);
 });
 
-test("checkMessage refuses union members, enum values and integers that are not ours", () => {
+test("checkMessage rejects out-of-range union tags, enum values and integers", () => {
   const peer = (tag: number) =>
     refusal(segment(struct(0, 2, 1), [0, tag], [1, 0], [0, 0]), peerPeerMessageLayout);
   assert.equal(peer(13), "accepted");
@@ -205,7 +205,7 @@ test("checkMessage refuses union members, enum values and integers that are not 
   assert.match(amount(0, 0x200000), /beyond 2\^53/);
 });
 
-test("checkMessage does work in proportion to the bytes of a large list", () => {
+test("checkMessage does work proportional to the size of a large list", () => {
   const item = kvResults[10]!;
   assert(item.type === "list");
   const items = Array.from({ length: 1000 }, () => item.items[0]!);
@@ -217,10 +217,10 @@ test("checkMessage does work in proportion to the bytes of a large list", () => 
   assert(checkMessage(members, { segmentStart: 8, layout: storageConfigurationLayout }) > 0);
 });
 
-test("FrameDecoder refuses an HTTP request after a few bytes (DESIGN §5)", () => {
+test("FrameDecoder rejects an HTTP request after a few bytes (DESIGN §5)", () => {
   const counter = counted(bytesOf("GET / HTTP/1.1\r\n".repeat(1000)));
   const decoder = new FrameDecoder();
   decoder.push(counter.bytes);
   assert.throws(() => decoder.next(), /HTTP request/);
-  assert(counter.reads() <= 16, `${counter.reads()} reads are at most 16`);
+  assert(counter.reads() <= 16, `${counter.reads()} reads, limit 16`);
 });

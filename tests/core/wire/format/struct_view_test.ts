@@ -36,7 +36,7 @@ function roundTrip(answer: StatusResponse): StatusResponse {
 }
 
 describe("StructView", () => {
-  it("takes what an older build did not send for 0 and empty", () => {
+  it("reads fields that an older build did not send as 0 or empty", () => {
     // The struct has two words, nodeId and role, and no pointers.
     const short = frameOf([0, 2 | (1 << 16)], [0, STATUS_ANSWER], [7, 0], [0, 2], [3, 0], [2, 0]);
     const answer = decodeSealed(short);
@@ -49,7 +49,7 @@ describe("StructView", () => {
     assert.deepEqual({ ...answer, nodeId: 0, role: "follower" }, decodeSealed(none));
   });
 
-  it("follows pointers in any order, and passes over what a newer build added", () => {
+  it("follows pointers in any order, and skips fields that a newer build added", () => {
     // The root has four data words, of which two are known. The nested struct precedes the root.
     const root = viewFramed(
       frameOf(
@@ -63,7 +63,7 @@ describe("StructView", () => {
     assert.deepEqual([root.struct(1).integer(0), root.text(1), root.structs(1)], [0, "", []]);
   });
 
-  it("reads texts of any length and script", () => {
+  it("reads ASCII and non-ASCII text of any length", () => {
     for (const text of ["", "a", "é", "\ufeffmark", "x".repeat(64), "y".repeat(65), "日本語"]) {
       const answer = { ...sample, clusterName: text, notes: [text, "", text] };
       assert.deepEqual(roundTrip(answer), answer);

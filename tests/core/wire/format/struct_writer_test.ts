@@ -57,7 +57,7 @@ describe("StructWriter", () => {
     assert.deepEqual(written, new Uint8Array(message.toArrayBuffer()).subarray(8));
   });
 
-  it("makes a long message where the last one was, of which nothing is left", () => {
+  it("reuses the previous buffer for a long message and leaves no stale bytes", () => {
     const long = (characters: number): Uint8Array =>
       buildFlat(clientErrorAnswerLayout, (struct) => {
         struct.texts(2, Array.from({ length: 1_000 }, () => "x".repeat(characters)));
@@ -81,7 +81,7 @@ describe("StructWriter", () => {
     assert.ok(allocatedBytes < 1024, `${allocatedBytes} bytes`);
   });
 
-  it("refuses integers that a message cannot hold", () => {
+  it("rejects integers that a message cannot hold", () => {
     for (const value of [-1, 0.5, 2 ** 53, NaN]) {
       const fill = () => buildFlat(clientErrorAnswerLayout, (struct) => struct.integer(8, value));
       assert.throws(fill, /is an integer from 0 to 2\^53 − 1/);

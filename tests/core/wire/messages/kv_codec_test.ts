@@ -18,7 +18,7 @@ function words(bytes: Uint8Array): string[] {
 }
 
 describe("encodeKvCommand", () => {
-  it("leaves out the last word of data of increments, deletes and conditional puts", () => {
+  it("omits the last data word of increments, deletes and conditional puts", () => {
     assert.deepEqual(words(encodeKvCommand({ type: "increment", key, amount: -2 })), [
       ...["0000000002000300", "0000030000000000", "feffffffffffffff"],
       ...["090000001a000000", ZERO, ZERO, KEY],
@@ -37,7 +37,7 @@ describe("encodeKvCommand", () => {
 });
 
 describe("encodeKvResult", () => {
-  it("leaves out the last pointer of their results", () => {
+  it("omits the last pointer of increment, delete and conditionFailed results", () => {
     const root = "0000000004000100";
     assert.deepEqual(
       words(encodeKvResult({ type: "increment", revision: 9, value: -2 })),

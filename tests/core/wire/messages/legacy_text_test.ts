@@ -102,7 +102,7 @@ describe("reason codes on the wire", () => {
     for (const [reason, code] of cases) assert.equal(replyCode({ reason }, ""), code, reason);
   });
 
-  it("are derived from the reason for which an older version delays an upgrade", () => {
+  it("are derived from an older version's reason for delaying an upgrade", () => {
     const status = clientMessages.find((message) => message.type === "statusAnswer")!;
     const formatWaits = [
       { id: 1, reason: "it is not connected: start it; remove it only if it is gone for good" },

@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { nodeStatusOf } from "../../../../src/core/wire/messages/node_status.ts";
 import { clientMessages } from "../wire_samples.ts";
 
-test("NodeStatus has null for what is not there", () => {
+test("NodeStatus uses null for every absent value", () => {
   const sample = clientMessages.find((message) => message.type === "statusAnswer")!;
   const there = nodeStatusOf({
     ...sample,

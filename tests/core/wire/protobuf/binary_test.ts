@@ -30,13 +30,13 @@ function refuses(type: Parameters<typeof decodeMessage>[0], hex: string, why: Re
 }
 
 describe("protobuf binary", () => {
-  it("reads and writes the bytes of Google's implementation", () => {
+  it("reads and writes the same bytes as Google's implementation", () => {
     for (const { type, hex } of etcdSamples) {
       assert.equal(hexOf(encodeMessage(type, decodeMessage(type, bytesOfHex(hex)) as never)), hex);
     }
   });
 
-  it("gives every field that was not sent its default", () => {
+  it("gives absent fields their default values", () => {
     assert.deepEqual(decodeMessage(PutRequest, new Uint8Array()), {
       key: new Uint8Array(),
       value: new Uint8Array(),
@@ -47,13 +47,13 @@ describe("protobuf binary", () => {
     });
   });
 
-  it("sends a choice with its default, and nothing else that has it", () => {
+  it("omits default values except in a oneof field", () => {
     assert.equal(hexOf(encodeMessage(Compare, { version: 0 })), "2000");
     assert.equal(hexOf(encodeMessage(RangeRequest, { limit: 0, sortOrder: "NONE" })), "");
     assert.equal(hexOf(encodeMessage(WatchRequest, { progressRequest: {} })), "1a00");
   });
 
-  it("takes the last of several values, and puts the pieces of a message together", () => {
+  it("keeps the last value of a duplicate field, and merges embedded messages", () => {
     assert.equal(decodeMessage(RangeRequest, bytesOfHex("18011802")).limit, 2);
     const compare = decodeMessage(Compare, bytesOfHex("20073a0161"));
     assert.deepEqual([compare.version, compare.value], [undefined, bytesOfHex("61")]);
@@ -61,7 +61,7 @@ describe("protobuf binary", () => {
     assert.deepEqual([createRequest?.key, createRequest?.startRevision], [bytesOfHex("61"), 1]);
   });
 
-  it("writes items that are in binary form already as it writes all others", () => {
+  it("writes pre-encoded items the same way as plain items", () => {
     const items = ["a", "b", "c"].map((key) => ({
       key: new TextEncoder().encode(key),
       version: 1,
@@ -79,7 +79,7 @@ describe("protobuf binary", () => {
     assert.equal(text, JSON.stringify(toJson(TxnResponse, answer(items))));
   });
 
-  it("keeps no more memory than a long message has", () => {
+  it("allocates exactly the needed size for a long message", () => {
     const value = new Uint8Array(1_000);
     const kvs = Array.from({ length: 1_100 }, () => ({ value }));
     for (let i = 0; i < 2; i += 1) {
@@ -88,14 +88,14 @@ describe("protobuf binary", () => {
     }
   });
 
-  it("reads integers of a list packed and one by one", () => {
+  it("reads both packed and unpacked repeated integers", () => {
     for (const hex of ["2a020001", "28002801", "28002a0101"]) {
       const { filters } = decodeMessage(WatchCreateRequest, bytesOfHex(hex));
       assert.deepEqual(filters, ["NOPUT", "NODELETE"]);
     }
   });
 
-  it("goes past fields of every layout that it does not know", () => {
+  it("skips unknown fields of every wire type", () => {
     // Fields 100 to 104: varint, fixed64, length-delimited, nested groups, fixed32.
     const unknown = "a00605" + "a9060102030405060708" + "b206027878" + "bb0608050b0cbc06" +
       "c50601020304";
@@ -111,7 +111,7 @@ describe("protobuf binary", () => {
     }
   });
 
-  it("says what is wrong with other bytes, and where", () => {
+  it("reports the cause and position of malformed input", () => {
     refuses(PutRequest, "0a05616263", /ends 2 bytes too soon, at byte 2$/);
     refuses(PutRequest, "18ff", /ends within an integer, at byte 2$/);
     refuses(PutRequest, "18ffffffffffffffffffff01", /more than 10 bytes/);
@@ -121,7 +121,7 @@ describe("protobuf binary", () => {
     refuses(PutRequest, "bc06", /wire type 4/);
   });
 
-  it("bounds how deep and how many messages are, however few bytes they take", () => {
+  it("limits nesting depth and item count, even in a small message", () => {
     let deep: Uint8Array = new Uint8Array();
     for (let depth = 0; depth < 51; depth += 1) {
       deep = encodeMessage(TxnRequest, {

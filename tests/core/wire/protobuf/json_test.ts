@@ -20,7 +20,7 @@ import { bytesOfHex, etcdSamples, hexOf } from "./etcd_samples.ts";
 import { thrownBy } from "../../../kit/thrown_by.ts";
 
 describe("protobuf json", () => {
-  it("reads and writes the JSON of Google's implementation", () => {
+  it("reads and writes the same JSON as Google's implementation", () => {
     for (const { type, hex, json } of etcdSamples) {
       const value = decodeMessage(type, bytesOfHex(hex)) as never;
       assert.deepEqual(toJson(type, value), json);
@@ -29,7 +29,7 @@ describe("protobuf json", () => {
     }
   });
 
-  it("takes names in camel case, numbers for texts, and leaves out what it does not know", () => {
+  it("accepts camelCase names and numbers for strings, and ignores unknown fields", () => {
     const range = fromJson(RangeRequest, {
       rangeEnd: "_-8",
       sort_order: 2,
@@ -50,7 +50,7 @@ describe("protobuf json", () => {
     assert.equal(fromJson(Compare, { version: 0 }).version, 0);
   });
 
-  it("reads the largest integers as the nearest that a number has, also from bytes", () => {
+  it("clamps large integers to MAX_SAFE_INTEGER, in JSON and in binary", () => {
     const limit = fromJson(RangeRequest, { limit: "9223372036854775807" });
     const bytes = decodeMessage(RangeRequest, bytesOfHex("18ffffffffffffffff7f"));
     assert.deepEqual([limit.limit, bytes.limit], new Array(2).fill(Number.MAX_SAFE_INTEGER));
@@ -67,7 +67,7 @@ describe("protobuf json", () => {
     ]);
   });
 
-  it("says what is wrong, and where", () => {
+  it("reports the cause and position of malformed input", () => {
     const wrong: [unknown, RegExp][] = [
       [[], /TxnRequest is an array, expected an object/],
       [{ compare: {} }, /TxnRequest.compare is an object .*, expected a list/],

@@ -47,7 +47,7 @@ describe("EtcdConnection", () => {
     gRPC: requestOf(callHeaders("/etcdserverpb.KV/Range")),
   };
   for (const [protocol, question] of Object.entries(questions)) {
-    it(`tells who may not come in why, by ${protocol}, and ends`, async () => {
+    it(`sends a rejected client the reason over ${protocol}, then closes`, async () => {
       const { stream, complaints, say } = refusedWorld();
       const answer = await say(...question);
       assert.match(answer, /the dialer has shown no certificate.*raft help tls client/);
@@ -56,7 +56,7 @@ describe("EtcdConnection", () => {
     });
   }
 
-  it("has nobody stay who may not come in, and asks for nothing", async () => {
+  it("disconnects a rejected client that sends no request before the timeout", async () => {
     const { stream, clock, say } = refusedWorld();
     await say(PREFACE, frameOf(FrameType.settings, 0));
     await clock.pass(HANDSHAKE_TIMEOUT_MS - 1);

@@ -34,7 +34,7 @@ describe("etcd port", () => {
     return await fetch(`http://${node.etcdAddress}/v3/${path}`, init);
   }
 
-  it("has the keys that the cluster has, and every member's address, at any node", async () => {
+  it("serves the cluster's keys and all member addresses on every node", async () => {
     await using first = await Raft.start(optionsOf(1));
     await first.ready("leader", { timeoutMs: 30_000 });
     const formation = { kind: "join", endpoints: [first.address], learner: true } as const;
@@ -60,7 +60,7 @@ describe("etcd port", () => {
     assert.match(await told, /"created":true.*\n.*server stopped/);
   });
 
-  it("says how nodes are, and what to do in place of what is left out", async () => {
+  it("reports node status, and suggests alternatives to unsupported calls", async () => {
     await using first = await Raft.start(optionsOf(5));
     await first.ready("leader", { timeoutMs: 30_000 });
     const formation = { kind: "join", endpoints: [first.address], learner: true } as const;
@@ -123,7 +123,7 @@ describe("etcd port", () => {
     }
   });
 
-  it("lets in whom the node lets in, to do what that one may", async () => {
+  it("applies the node's TLS authentication and authorization", async () => {
     const authority = await TestAuthority.create();
     const tls = await authority.issue({ name: "node-7", isForServers: true });
     await using node = await Raft.start(optionsOf(7, { tls }));
@@ -153,7 +153,7 @@ describe("etcd port", () => {
     assert.match(await put(), /^HTTP\/1.1 400 .*this node takes encrypted connections only/s);
   });
 
-  it("is told taken before anything is done, and is for the key-value store alone", async () => {
+  it("fails before writing data if the port is in use or the state machine is custom", async () => {
     await using first = await Raft.start(optionsOf(3));
     const port = Number(first.etcdAddress?.split(":")[1]);
     const taken = optionsOf(4, { etcd: { host: "127.0.0.1", port } });

@@ -67,7 +67,7 @@ class Watch {
 }
 
 describe("a node whose disk is full", () => {
-  it("sends clients of etcd's API to other nodes, until there is room again", async () => {
+  it("turns etcd clients away until it has free space again", async () => {
     const world = new ClusterWorld(3, {
       nodeCount: 3,
       answersEtcd: true,
@@ -98,7 +98,7 @@ describe("a node whose disk is full", () => {
     assert.equal((await Watch.open(world, follower)).hasBegun, true);
   });
 
-  it("has programs that read pages speak HTTP/1.1 while calls are sent away", async () => {
+  it("prefers HTTP/1.1 in ALPN while it rejects calls", async () => {
     const clock = new DriverClock();
     let listening: ListenOptions | null = null;
     const listen = (options: ListenOptions): Promise<unknown> => {
@@ -128,8 +128,8 @@ describe("a node whose disk is full", () => {
   });
 });
 
-describe("a node that waits for the others since its start", () => {
-  it("is not to be started anew", async () => {
+describe("a restarted node that waits for its peers", () => {
+  it("passes liveness probes but is not ready", async () => {
     const createMachine = () => new KeyValueStore();
     const world = new ClusterWorld(4, { nodeCount: 3, answersEtcd: true, createMachine });
     await world.propose(PUT);

@@ -20,8 +20,8 @@ function greeted(): Http2Peer {
   return peer;
 }
 
-describe("a connection of HTTP/2 whose certificate expires", () => {
-  it("says GOAWAY, ends what is endless, and answers what is under way", async () => {
+describe("an HTTP/2 connection whose client certificate expires", () => {
+  it("sends GOAWAY, ends long-lived streams, and completes in-flight calls", async () => {
     const peer = greeted();
     peer.call(1, "/watch", "").call.isEndless = true;
     peer.request(3, callHeaders("/put"));
@@ -44,7 +44,7 @@ describe("a connection of HTTP/2 whose certificate expires", () => {
     assert.equal(peer.stream.isClosed, true);
   });
 
-  it("waits for no answer for ever", async () => {
+  it("closes after a timeout if a call never completes", async () => {
     const peer = greeted();
     peer.call(1, "/put", "");
     await peer.clock.pass(LEFT_MS + EXPIRED_GRACE_MS);
@@ -52,8 +52,8 @@ describe("a connection of HTTP/2 whose certificate expires", () => {
   });
 });
 
-describe("a connection of HTTP/1.1 whose certificate expires", () => {
-  it("ends with the answer that is under way, once that is sent", async () => {
+describe("an HTTP/1.1 connection whose client certificate expires", () => {
+  it("closes after the in-flight response is sent", async () => {
     const peer = certified(new Http1Peer());
     const exchange = peer.send(post("first"));
     await peer.clock.pass(LEFT_MS);
@@ -68,7 +68,7 @@ describe("a connection of HTTP/1.1 whose certificate expires", () => {
     assert.deepEqual([peer.stream.isClosed, peer.exchanges.length], [true, 1]);
   });
 
-  it("refuses what is endless, or has not come as a whole", async () => {
+  it("rejects long-lived and partially received requests", async () => {
     for (const isEndless of [true, false]) {
       const peer = certified(new Http1Peer());
       peer.send(post("body").slice(0, isEndless ? undefined : -1)).isEndless = isEndless;
@@ -78,7 +78,7 @@ describe("a connection of HTTP/1.1 whose certificate expires", () => {
     }
   });
 
-  it("has a busy client connect anew just before, so that no request crosses the end", async () => {
+  it("makes an active client reconnect shortly before the expiry", async () => {
     const peer = certified(new Http1Peer((exchange) => exchange.respond(200, "text/plain", "")));
     peer.send(post(""));
     assert.doesNotMatch(peer.heard(), /connection: close/);
@@ -87,7 +87,7 @@ describe("a connection of HTTP/1.1 whose certificate expires", () => {
     assert.match(peer.heard(), /^HTTP\/1.1 200 [^]*connection: close/);
   });
 
-  it("takes no first request that comes after the end", () => {
+  it("rejects a first request that arrives after the expiry", () => {
     const peer = certified(new Http1Peer(), 0);
     peer.send(post(""));
     assert.deepEqual([peer.stream.isClosed, peer.exchanges.length], [true, 0]);

@@ -59,7 +59,7 @@ describe("HeaderReader", () => {
     }
   });
 
-  it("agrees with an encoder that chooses every form, and changes the size of its table", () => {
+  it("decodes random representations and table size updates", () => {
     const prng = new Prng("headers");
     for (let connection = 0; connection < 60; connection += 1) {
       const reader = new HeaderReader();
@@ -72,7 +72,7 @@ describe("HeaderReader", () => {
     }
   });
 
-  it("refuses what has no meaning", () => {
+  it("rejects malformed header blocks", () => {
     const blocks = {
       "80": /no index 0/,
       "be": /no index 62/,
@@ -99,7 +99,7 @@ describe("HeaderReader", () => {
 });
 
 describe("RequestReader", () => {
-  it("knows the same bytes again as long as they mean the same", () => {
+  it("does not reuse a cached header block after the dynamic table changes", () => {
     const reader = new RequestReader();
     const valueOf = (hex: string) => {
       const block = bytesOfHex(hex);

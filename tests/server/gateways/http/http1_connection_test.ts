@@ -16,7 +16,7 @@ async function bodyOf(exchange: HttpExchange): Promise<string> {
 }
 
 describe("Http1Connection", () => {
-  it("answers one request after the other on a connection", async () => {
+  it("serves consecutive requests on one connection", async () => {
     const peer = new Http1Peer();
     const first = peer.send(post('{"key":"YQ=="}'));
     assert.deepEqual([first.method, first.path], ["POST", "/v3/kv/range"]);
@@ -33,7 +33,7 @@ describe("Http1Connection", () => {
     assert.equal(peer.complaint, undefined);
   });
 
-  it("reads requests in whatever pieces they come, and bodies in pieces of their own", async () => {
+  it("parses requests that arrive byte by byte, and chunked bodies", async () => {
     const peer = new Http1Peer();
     const pieces = "3\r\nabc\r\nA;note=1\r\n0123456789\r\n0\r\nLast: header\r\n\r\n";
     const text = post(pieces, "transfer-encoding: Chunked\r\n") + post("xyz");
@@ -43,7 +43,7 @@ describe("Http1Connection", () => {
     assert.equal(await bodyOf(peer.exchanges[1]!), "xyz");
   });
 
-  it("keeps what is sent ahead until the answer before it is complete", () => {
+  it("buffers pipelined requests until the previous response is complete", () => {
     const peer = new Http1Peer();
     peer.send(GET + GET);
     assert.equal(peer.exchanges.length, 1);
@@ -55,7 +55,7 @@ describe("Http1Connection", () => {
     assert.ok(peer.stream.isClosed);
   });
 
-  it("answers nothing more to a client that does not read", async () => {
+  it("pauses while the client does not read", async () => {
     const peer = new Http1Peer();
     peer.stream.writeBufferedBytes = 1e6;
     peer.send(GET + GET).respond(200, "text/plain", "large");
@@ -67,7 +67,7 @@ describe("Http1Connection", () => {
     assert.equal(peer.complaint, undefined);
   });
 
-  it("sends an answer in pieces, and says when its client is gone", async () => {
+  it("streams a chunked response, and reports a client disconnect", async () => {
     const peer = new Http1Peer();
     const exchange = peer.send(post("{}"));
     const events: string[] = [];
@@ -90,7 +90,7 @@ describe("Http1Connection", () => {
     assert.equal(peer.complaint, null);
   });
 
-  it("ends what goes on when the node stops, and answers what waits", async () => {
+  it("ends streams and completes pending requests when the node stops", async () => {
     const watching = new Http1Peer();
     watching.send(GET).begin(200, "application/json");
     watching.heard();
@@ -107,7 +107,7 @@ describe("Http1Connection", () => {
     await sending.connection.stop();
   });
 
-  it("leaves an answer for a request that crosses the end of an idle connection", async () => {
+  it("sends 408 on closing an idle connection, in case a request is in transit", async () => {
     const peer = new Http1Peer();
     peer.send(GET).respond(200, "text/plain", "");
     peer.heard();
@@ -117,7 +117,7 @@ describe("Http1Connection", () => {
     assert.deepEqual([peer.stream.isClosed, peer.complaint], [true, null]);
   });
 
-  it("says go on to who asks, sends no body for HEAD, and knows HTTP/1.0", () => {
+  it("supports 100-continue, HEAD and HTTP/1.0", () => {
     const peer = new Http1Peer();
     peer.send(post("", "Content-Length: 2\r\nExpect: 100-continue\r\n"));
     assert.equal(peer.heard(), "HTTP/1.1 100 Continue\r\n\r\n");
@@ -136,7 +136,7 @@ describe("Http1Connection", () => {
     assert.ok(peer.stream.isClosed);
   });
 
-  it("refuses what two programs could read differently, and what is too much", () => {
+  it("rejects malformed, ambiguous and oversized requests", () => {
     const refusals: [string, RegExp][] = [
       ["nonsense\r\n", /^HTTP\/1.1 400 .*Malformed HTTP\/1.1 request line\n$/s],
       ["GET / HTTP/1.1\n", /400 .*without a carriage return/s],
@@ -168,11 +168,11 @@ describe("Http1Connection", () => {
     }
   });
 
-  it("does not wait for headers for ever", async () => {
+  it("times out on incomplete headers", async () => {
     const peer = new Http1Peer();
     peer.send(GET).respond(200, "text/plain", "");
     await peer.clock.pass(10 * HANDSHAKE_TIMEOUT_MS);
-    assert.equal(peer.complaint, undefined, "between two requests there is no hurry");
+    assert.equal(peer.complaint, undefined, "an idle connection does not time out");
     peer.heard();
     peer.send("GET / HTTP/1.1\r\n");
     await peer.clock.pass(HANDSHAKE_TIMEOUT_MS - 1);

@@ -47,7 +47,7 @@ function ask(session: http2.ClientHttp2Session, body: Uint8Array): Promise<Answe
 
 describe("acceptHttp", () => {
   it(
-    "serves a strict client, many calls at once and large ones, until it stops",
+    "serves many concurrent and large calls from node:http2, then stops",
     { skip },
     async () => {
       const { network, clock } = await detectRuntime();
@@ -73,7 +73,7 @@ describe("acceptHttp", () => {
       const answers = await Promise.all(bodies.map((body) => ask(session, body)));
       for (const [i, { body, status }] of answers.entries()) {
         assert.equal(status, "0");
-        assert.equal(Buffer.compare(body, bodies[i]!), 0, `answer ${i}`);
+        assert.equal(Buffer.compare(body, bodies[i]!), 0, `reply ${i}`);
       }
       const closed = new Promise((resolve) => session.on("close", resolve));
       await Promise.all(connections.map((connection) => connection.stop()));

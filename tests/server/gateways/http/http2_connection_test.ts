@@ -18,7 +18,7 @@ import {
 const START = "headers :status=200 content-type=application/grpc";
 
 describe("Http2Connection", () => {
-  it("takes a call, and answers with headers, a message and a status", async () => {
+  it("accepts a call, and responds with headers, a message and a status", async () => {
     const peer = Http2Peer.greeted();
     const { call, events, messages } = peer.call(1, "/etcdserverpb.KV/Range?", "key");
     assert.equal(call.path, "/etcdserverpb.KV/Range");
@@ -33,17 +33,17 @@ describe("Http2Connection", () => {
       "1 data 10",
       "1 headers grpc-status=0 end",
     ]);
-    assert.equal(peer.stream.writeCount, 2, "the greeting and the answer take a write each");
+    assert.equal(peer.stream.writeCount, 2, "one write for handshake, one for response");
   });
 
-  it("answers with one frame where there is no message", async () => {
+  it("responds with a single frame if there is no message", async () => {
     const peer = Http2Peer.greeted();
     peer.call(1, "/a", "").call.finish(9, "not a leader: 50 % é");
     const status = "grpc-status=9 grpc-message=not a leader: 50 %25 %C3%A9";
     assert.deepEqual(await peer.heard(), [`1 ${START} ${status} end`]);
   });
 
-  it("says what every answer has in a byte, if the client keeps a table for it", async () => {
+  it("indexes common response headers if the client has a dynamic table", async () => {
     for (const [settings, bytes] of [[[], 12], [setting(1, 0), 44]] as const) {
       const peer = Http2Peer.greeted(Uint8Array.from(settings));
       for (const streamId of [1, 3, 5]) {
@@ -63,7 +63,7 @@ describe("Http2Connection", () => {
     }
   });
 
-  it("takes headers in pieces, padding, priorities, and what it does not know", async () => {
+  it("accepts continuations, padding, priorities and unknown frame types", async () => {
     const peer = Http2Peer.greeted();
     const block = blockOf(callHeaders("/a"));
     const first = joinBytes([
@@ -92,7 +92,7 @@ describe("Http2Connection", () => {
     assert.deepEqual(await peer.heard(), []);
   });
 
-  it("finds the same however the bytes are cut", () => {
+  it("parses the same messages for any chunk size", () => {
     const message = new Uint8Array(40_000).map((_, i) => i);
     const data = messageOf(message);
     const bytes = joinBytes([
@@ -113,7 +113,7 @@ describe("Http2Connection", () => {
     }
   });
 
-  it("carries messages both ways until both sides have ended", async () => {
+  it("streams messages in both directions until the call ends", async () => {
     const peer = Http2Peer.greeted();
     peer.request(1, callHeaders("/watch"));
     const { call, events } = peer.calls[0]!;
@@ -133,7 +133,7 @@ describe("Http2Connection", () => {
     assert.deepEqual(await peer.heard(), []);
   });
 
-  it("tells a call once that nobody waits for it", async () => {
+  it("cancels a call exactly once on a reset or disconnect", async () => {
     const peer = Http2Peer.greeted();
     const heard = [1, 3, 5].map((id) => peer.call(id, "/a", "").events);
     peer.send(frameOf(FrameType.resetStream, 1, numbers(8)));
@@ -147,7 +147,7 @@ describe("Http2Connection", () => {
     assert.equal(peer.complaint, null);
   });
 
-  it("counts a call once, with the status that it ends with", async () => {
+  it("counts a call once, with its final status", async () => {
     const peer = Http2Peer.greeted();
     peer.request(1, callHeaders("/a", [["grpc-timeout", "5m"]]), { isEnd: true });
     for (const id of [3, 5, 7]) peer.call(id, "/a", "");
@@ -166,7 +166,7 @@ describe("Http2Connection", () => {
     assert.deepEqual(ends, ["0: 4", "1: 13", "2: 1", "3: 1"]);
   });
 
-  it("ends a call when its client has said that it waits no longer", async () => {
+  it("cancels a call after its grpc-timeout expires", async () => {
     const peer = Http2Peer.greeted();
     for (const [id, timeout] of [[1, "5S"], [3, "200m"], [5, "100000u"], [7, "soon"]] as const) {
       peer.request(id, callHeaders("/a", [["grpc-timeout", timeout]]), { isEnd: true });
@@ -183,7 +183,7 @@ describe("Http2Connection", () => {
     assert.equal(peer.clock.waiting, 0);
   });
 
-  it("waits for years where a client says so, with timers that runtimes have", async () => {
+  it("handles a grpc-timeout of years without overflowing the timer", async () => {
     const peer = Http2Peer.greeted();
     const delays: number[] = [];
     const { setTimer } = peer.clock;
@@ -197,7 +197,7 @@ describe("Http2Connection", () => {
     assert.ok(delays.length < 10 && Math.max(...delays) < 2 ** 31, delays.join());
   });
 
-  it("refuses messages that are compressed, too long or cut", async () => {
+  it("rejects compressed, oversized and truncated messages", async () => {
     const peer = Http2Peer.greeted();
     const tooLong = joinBytes([Uint8Array.of(0), numbers(FRAME_BYTES_MAX + 1)]);
     const bodies = [Uint8Array.of(1, 0, 0, 0, 0), tooLong, messageOf("whole").slice(0, 7)];
@@ -210,7 +210,7 @@ describe("Http2Connection", () => {
     assert.deepEqual(statuses, ["grpc-status=12", "grpc-status=8", "grpc-status=13"]);
   });
 
-  it("answers pings and settings at once", async () => {
+  it("acknowledges pings and settings immediately", async () => {
     const peer = Http2Peer.greeted();
     peer.send(frameOf(FrameType.ping, 0, bytesOf("12345678")));
     const answer = peer.stream.take();
@@ -222,7 +222,7 @@ describe("Http2Connection", () => {
     assert.deepEqual(await peer.heard(), ["settings ack"]);
   });
 
-  it("stops when what waits for an answer has it, and ends what would go on", async () => {
+  it("completes unary calls and cancels streams when it stops", async () => {
     const peer = Http2Peer.greeted();
     const unary = peer.call(1, "/a", "");
     peer.request(3, callHeaders("/watch"));
@@ -243,18 +243,18 @@ describe("Http2Connection", () => {
     assert.equal(peer.complaint, null);
   });
 
-  it("stops at once where all that is left would go on", async () => {
+  it("stops immediately if no unary call is pending", async () => {
     const peer = Http2Peer.greeted();
     peer.request(1, callHeaders("/watch"));
     const silent = new Http2Peer();
     silent.send(PREFACE);
     for (const { connection, clock } of [peer, silent]) {
       await connection.stop();
-      assert.equal(clock.waiting, 0, "no timer holds up the process");
+      assert.equal(clock.waiting, 0, "no timer keeps the process up");
     }
   });
 
-  it("answers what a client sends before it has heard that it is to leave", async () => {
+  it("serves a request that the client sent before it received GOAWAY", async () => {
     const peer = Http2Peer.greeted();
     peer.request(1, callHeaders("/watch"));
     peer.calls[0]!.call.isEndless = true;
@@ -272,7 +272,7 @@ describe("Http2Connection", () => {
     assert.deepEqual([peer.stream.isClosed, peer.clock.waiting], [true, 0]);
   });
 
-  it("has a client leave that never answers the ping", async () => {
+  it("closes after the grace period if the shutdown ping is not acknowledged", async () => {
     const peer = Http2Peer.greeted();
     void peer.connection.drain("stopped");
     await peer.clock.pass(STOP_GRACE_MS);
@@ -280,7 +280,7 @@ describe("Http2Connection", () => {
     assert.deepEqual([peer.stream.isClosed, peer.clock.waiting], [true, 0]);
   });
 
-  it("counts the bytes of messages each way", () => {
+  it("counts message bytes in both directions", () => {
     const peer = Http2Peer.greeted();
     peer.request(1, callHeaders("/a"));
     const traffic = { sentBytes: 0, receivedBytes: 0 };
@@ -290,7 +290,7 @@ describe("Http2Connection", () => {
     assert.deepEqual(traffic, { sentBytes: 5, receivedBytes: 3 });
   });
 
-  it("stops although a call is never answered", async () => {
+  it("stops after a timeout if a call never completes", async () => {
     const peer = Http2Peer.greeted();
     const { events } = peer.call(1, "/a", "");
     void peer.connection.stop();
@@ -305,7 +305,7 @@ describe("ExchangeStream", () => {
   const page = (method: string, path: string) =>
     [[":method", method], [":scheme", "http"], [":path", path]] as const;
 
-  it("takes requests that are none of gRPC, and answers them", async () => {
+  it("serves requests that are not gRPC", async () => {
     const peer = Http2Peer.greeted();
     peer.request(1, [...page("POST", "/v3/kv/put?x=1"), ["content-type", "application/json"]]);
     const [exchange] = peer.exchanges;
@@ -323,7 +323,7 @@ describe("ExchangeStream", () => {
     ]);
   });
 
-  it("answers HEAD without a body, and in pieces where that is asked for", async () => {
+  it("omits the body for HEAD, and supports streamed responses", async () => {
     const peer = Http2Peer.greeted();
     peer.request(1, page("HEAD", "/health"), { isEnd: true });
     peer.exchanges[0]!.respond(200, "text/plain", "ok");
@@ -341,7 +341,7 @@ describe("ExchangeStream", () => {
     ]);
   });
 
-  it("rejects a body that is too long, or whose client is gone", async () => {
+  it("rejects a body if it is too long or the client disconnects", async () => {
     const peer = Http2Peer.greeted();
     peer.request(1, page("POST", "/a"));
     peer.request(3, page("POST", "/b"));

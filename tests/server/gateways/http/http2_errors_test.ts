@@ -146,7 +146,7 @@ const endStream: readonly (readonly [what: string, code: Code, ...frames: Uint8A
   ],
 ];
 
-describe("Http2Connection, with a client that is wrong,", () => {
+describe("Http2Connection, after a protocol error,", () => {
   for (const [what, code, ...frames] of endConnection) {
     it(`ends the connection for ${what}`, async () => {
       const peer = Http2Peer.greeted();
@@ -158,7 +158,7 @@ describe("Http2Connection, with a client that is wrong,", () => {
   }
 
   for (const [what, code, ...frames] of endStream) {
-    it(`ends one stream for ${what}`, async () => {
+    it(`resets only the stream for ${what}`, async () => {
       const peer = Http2Peer.greeted();
       peer.send(...frames);
       assert.deepEqual(await peer.heard(), [`1 reset ${CODES[code]}`]);
@@ -167,7 +167,7 @@ describe("Http2Connection, with a client that is wrong,", () => {
     });
   }
 
-  it("ends the connection for other first bytes, and other first frames", async () => {
+  it("ends the connection for an invalid preface or first frame", async () => {
     const first = [
       joinBytes([PREFACE.slice(0, -1), bytesOf("x")]),
       joinBytes([PREFACE, frameOf(ping, 0, new Uint8Array(8))]),

@@ -22,7 +22,7 @@ function widen(peer: Http2Peer, streamId: number, bytes: number): void {
 }
 
 describe("Http2Connection", () => {
-  it("knows what it holds of a message that does not end, whatever is answered meanwhile", () => {
+  it("counts the bytes of an incomplete request message while it sends responses", () => {
     const peer = Http2Peer.greeted();
     peer.request(1, callHeaders("/a"));
     const [{ call } = assert.fail("there is no call")] = peer.calls;
@@ -33,14 +33,14 @@ describe("Http2Connection", () => {
       return peer.connection.heldBytes;
     };
     assert.ok(heldAfter(message.subarray(0, 15_000)) >= 15_000);
-    assert.ok(heldAfter(message.subarray(15_000)) < 15_000, "it is whole, and answered");
+    assert.ok(heldAfter(message.subarray(15_000)) < 15_000, "the message is complete");
     peer.stream.writeBufferedBytes = 1e6;
     assert.ok(peer.connection.heldBytes >= 1e6);
   });
 });
 
 describe("Http2Sender", () => {
-  it("sends as much of a message as the client takes, and the status behind it", async () => {
+  it("sends only what the window allows, and sends the status last", async () => {
     const peer = Http2Peer.greeted(setting(4, 10));
     const { call } = peer.call(1, "/a", "");
     call.send(bytesOf("0123456789"));
@@ -52,7 +52,7 @@ describe("Http2Sender", () => {
     assert.deepEqual(await peer.heard(), ["1 data 1", "1 headers grpc-status=0 end"]);
   });
 
-  it("sends a message in pieces as one, and knows what waits of it", async () => {
+  it("sends several buffers as one message, and counts the unsent bytes", async () => {
     const rest = [bytesOf("abc"), bytesOf(""), bytesOf("defgh")];
     for (const window of [100, 7]) {
       const peer = Http2Peer.greeted(setting(4, window));
@@ -62,7 +62,7 @@ describe("Http2Sender", () => {
       assert.equal(peer.connection.unreadBytes, window === 100 ? 0 : 8);
       call.finish(0);
       await peer.heard();
-      assert.equal(peer.connection.unreadBytes, 0, "an answer that is complete");
+      assert.equal(peer.connection.unreadBytes, 0, "the response is complete");
     }
     const peer = Http2Peer.greeted(setting(4, 7));
     const { call } = peer.call(1, "/a", "");
@@ -74,7 +74,7 @@ describe("Http2Sender", () => {
     assert.match(sent, /\n01[^a-h]*abcdefgh$/s);
   });
 
-  it("follows settings that change the windows of open streams, also below nothing", async () => {
+  it("applies SETTINGS changes to open stream windows, even below zero", async () => {
     const peer = Http2Peer.greeted(setting(4, 100));
     const { call } = peer.call(1, "/a", "");
     call.send(new Uint8Array(195));
@@ -88,7 +88,7 @@ describe("Http2Sender", () => {
     assert.deepEqual(await peer.heard(), ["settings ack", "1 data 70"]);
   });
 
-  it("shares the window of the connection among streams, a frame each", async () => {
+  it("shares the connection window among streams, one frame at a time", async () => {
     const peer = Http2Peer.greeted(setting(4, 2 ** 20));
     for (const id of [1, 3]) {
       const { call } = peer.call(id, "/a", "");
@@ -115,7 +115,7 @@ describe("Http2Sender", () => {
     ]);
   });
 
-  it("sends every byte of messages in their order, however small the steps", () => {
+  it("sends all message bytes in order, however small the window updates", () => {
     const peer = Http2Peer.greeted(setting(4, 0));
     const { call } = peer.call(1, "/a", "");
     const messages = [3, 0, 2_000, 1, 30_000].map((length, i) =>
@@ -136,7 +136,7 @@ describe("Http2Sender", () => {
     assert.ok(isSameBytes(joinBytes(sent), joinBytes(messages.map(messageOf))));
   });
 
-  it("tells a stream whether its client reads, by its windows and by its socket", async () => {
+  it("applies backpressure from both the window and the socket buffer", async () => {
     const peer = Http2Peer.greeted(setting(4, 0));
     widen(peer, 0, 2 ** 30);
     peer.request(1, callHeaders("/watch"));
@@ -152,7 +152,7 @@ describe("Http2Sender", () => {
     peer.stream.writeBufferedBytes = 2 ** 21;
     widen(peer, 1, 2);
     assert.equal(call.takesMore, false);
-    assert.equal(peer.stream.isPaused, true, "what it sends meanwhile waits at its side");
+    assert.equal(peer.stream.isPaused, true, "the server stops reading requests");
     await peer.clock.pass(100);
     widen(peer, 1, 100);
     assert.deepEqual(events, ["drained"]);
@@ -166,7 +166,7 @@ describe("Http2Sender", () => {
 });
 
 describe("RequestRoom", () => {
-  it("lets a client send more before it has to stop", async () => {
+  it("extends the window before the client uses it up", async () => {
     const peer = Http2Peer.greeted();
     peer.request(1, callHeaders("/a"));
     const message = messageOf(new Uint8Array(12 * 2 ** 20));
@@ -176,12 +176,12 @@ describe("RequestRoom", () => {
     peer.send(frameOf(data, 1, undefined, Flag.endStream));
     assert.deepEqual(peer.calls[0]!.events, [`message of ${12 * 2 ** 20}`, "ended"]);
     const windows = await peer.heard();
-    assert.equal(windows[0], "1 window 1048576", "a large one when half of the first is used");
+    assert.equal(windows[0], "1 window 1048576", "the window grows when half of it is used");
     assert.equal(windows.filter((line) => line === "1 window 540672").length, 23);
     assert.equal(windows.filter((line) => line === "0 window 8388608").length, 1);
   });
 
-  it("has the next one go on when a request is whole, whether it is answered or not", async () => {
+  it("opens the next stream's window once a request is fully received", async () => {
     const peer = Http2Peer.greeted();
     const first = messageOf(new Uint8Array(40_000));
     for (let id = 1; id < 100; id += 2) {
@@ -196,7 +196,7 @@ describe("RequestRoom", () => {
     assert.deepEqual(next.map((line) => line.split(" ")[0]), ["65", "67", "69"]);
   });
 
-  it("has large requests go on one after the other where there are many", async () => {
+  it("completes many concurrent large requests without exceeding a limit", async () => {
     const peer = Http2Peer.greeted();
     const count = 800;
     const message = messageOf(new Uint8Array(100_000));

@@ -46,18 +46,18 @@ function assertSaid(peer: Http2Peer, limit: LimitName): void {
 }
 
 describe("Http2Connection, with a hostile client,", () => {
-  it("ends headers that do not end, however little each frame has", async () => {
+  it("disconnects on endless CONTINUATION frames of any size", async () => {
     for (const bytes of [0, 1, 16_384]) {
       const peer = Http2Peer.greeted();
       peer.send(frameOf(headers, 1, request));
       repeat(peer, () => frameOf(continuation, 1, new Uint8Array(bytes)));
       assert.match((await peer.heard()).at(-1)!, /^goAway 0 code 11$/);
       assertSaid(peer, bytes === 0 ? "http_idle_frames" : "http_headers");
-      assert.equal(peer.complaint, null, "it is said already");
+      assert.equal(peer.complaint, null, "already logged");
     }
   });
 
-  it("refuses few bytes that stand for many headers, and goes on", async () => {
+  it("rejects an HPACK bomb and keeps the connection open", async () => {
     const peer = Http2Peer.greeted();
     const large = [0x40, 1, 0x78, ...integer(0, 7, 4_000), ...new Uint8Array(4_000).fill(0x79)];
     const bomb = Uint8Array.from([...request, ...large, ...new Uint8Array(12_000).fill(0x80 | 62)]);
@@ -71,14 +71,14 @@ describe("Http2Connection, with a hostile client,", () => {
     assert.equal(next?.call.header("x")?.length, 4_000);
   });
 
-  it("keeps no more of a client's headers than its table has", () => {
+  it("rejects a dynamic table size above the limit", () => {
     const peer = Http2Peer.greeted();
     const larger = Uint8Array.from([...integer(0x20, 5, 65_536), ...request]);
     peer.send(frameOf(headers, 1, larger, Flag.endHeaders));
     assert.match(peer.complaint!, /table size update to 65536 bytes/);
   });
 
-  it("ends a connection that resets, pings and sets without an end", async () => {
+  it("disconnects on a flood of resets, pings or other control frames", async () => {
     const floods: readonly ((round: number) => Uint8Array)[] = [
       (round) => {
         const id = 2 * round + 1;
@@ -100,7 +100,7 @@ describe("Http2Connection, with a hostile client,", () => {
     }
   });
 
-  it("bears pings and small windows that come with calls", () => {
+  it("tolerates pings and small window updates that accompany calls", () => {
     const peer = Http2Peer.greeted();
     const others = [frameOf(ping, 0, new Uint8Array(8)), frameOf(windowUpdate, 0, numbers(5))];
     const message = messageOf("");
@@ -115,7 +115,7 @@ describe("Http2Connection, with a hostile client,", () => {
     assert.equal(peer.stream.isClosed, false);
   });
 
-  it("takes so many calls at once, and refuses the next", async () => {
+  it("rejects calls above the concurrency limit", async () => {
     const peer = Http2Peer.greeted();
     for (let i = 0; i <= CLIENT_REQUESTS_MAX; i += 1) {
       peer.send(frameOf(headers, 2 * i + 1, request, Flag.endHeaders));
@@ -124,7 +124,7 @@ describe("Http2Connection, with a hostile client,", () => {
     assert.deepEqual(await peer.heard(), [`${2 * CLIENT_REQUESTS_MAX + 1} reset 7`]);
   });
 
-  it("holds a bounded amount of requests that do not end, and takes others then", () => {
+  it("limits the memory for incomplete requests, and still accepts new ones", () => {
     const peer = Http2Peer.greeted();
     const begun = joinBytes([Uint8Array.of(0), numbers(2 ** 24), new Uint8Array(16_379)]);
     let sent = 0;
@@ -139,7 +139,7 @@ describe("Http2Connection, with a hostile client,", () => {
     assert.deepEqual(peer.call(9_999, "/a", "next").events, ["message of 4", "ended"]);
   });
 
-  it("has no large answer wait behind another while all clients hold too much", async () => {
+  it("rejects a second large response while total client memory is too high", async () => {
     const peer = Http2Peer.greeted(setting(4, 0));
     peer.isMemoryFull = true;
     for (const [i, bytes] of [2 ** 20, 2 ** 20, 100].entries()) {
@@ -155,7 +155,7 @@ describe("Http2Connection, with a hostile client,", () => {
     assert.match((await peer.heard()).join("\n"), /3 headers .*grpc-status=14/);
   });
 
-  it("holds a bounded amount of answers that nobody reads, each for a while", async () => {
+  it("limits the size and lifetime of unread responses", async () => {
     const peer = Http2Peer.greeted(setting(4, 0));
     const answer = new Uint8Array(2 ** 20);
     const count = 2 * WRITE_BUFFER_BYTES_MAX / answer.length;
@@ -174,7 +174,7 @@ describe("Http2Connection, with a hostile client,", () => {
     assert.equal(peer.clock.waiting, 0);
   });
 
-  it("reads nothing more from a client that does not read", async () => {
+  it("stops reading from a client that does not read", async () => {
     const peer = Http2Peer.greeted();
     peer.stream.writeBufferedBytes = 2 ** 21;
     peer.send(frameOf(ping, 0, new Uint8Array(8)));
@@ -184,7 +184,7 @@ describe("Http2Connection, with a hostile client,", () => {
     assert.equal(peer.clock.waiting, 0);
   });
 
-  it("gives a client a while to say hello", async () => {
+  it("disconnects if the handshake times out", async () => {
     for (const first of [[], bytesOf("PR"), PREFACE.slice(0, 10), PREFACE]) {
       const peer = new Http2Peer();
       if (first.length > 0) peer.send(Uint8Array.from(first));
@@ -196,7 +196,7 @@ describe("Http2Connection, with a hostile client,", () => {
     }
   });
 
-  it("allocates for what has come, not for what is announced", () => {
+  it("allocates for the bytes received, not for the declared length", () => {
     const peer = Http2Peer.greeted();
     const announced = messageOf(new Uint8Array(2 ** 24)).slice(0, 6);
     const constructor = globalThis.Uint8Array;

@@ -111,7 +111,7 @@ function randomRequest(random: Prng): Asked {
 }
 
 describe("access rules", () => {
-  it("leave the entries of a rehearsal to whoever may save a backup", async () => {
+  it("allow recording log entries only to clients that may save a backup", async () => {
     const world = new AccessWorld(1, 1);
     await world.until(() => world.cluster.leader !== null, "a leader");
     const operator = new KeyValueClient(world.client("root", "operator"));
@@ -125,7 +125,7 @@ describe("access rules", () => {
     assert.equal((await world.result(record("ops", "operator"))).lastIndex, world.lastIndex);
   });
 
-  it("are judged as a naive judge does, and what is denied leaves no trace", async () => {
+  it("match a simple reference model, and denied requests never reach the log", async () => {
     const world = new AccessWorld(1, 1);
     await world.until(() => world.cluster.leader !== null, "a leader");
     const random = new Prng("access");
@@ -155,7 +155,7 @@ describe("access rules", () => {
         const outcome = await world.settle(ask(store));
         const isDenied = outcome instanceof DeniedError;
         assert.equal(isDenied, !isAllowed, `${name} ${ask} ${JSON.stringify([needs, rules])}`);
-        if (isDenied) assert.equal(world.lastIndex, before, "nothing came into the log");
+        if (isDenied) assert.equal(world.lastIndex, before, "the log is unchanged");
         counts[isDenied ? "denied" : "allowed"] += 1;
       }
     }
@@ -165,7 +165,7 @@ describe("access rules", () => {
     assert.ok(readings.deniedRequests >= counts.denied);
   });
 
-  it("judge what a follower hands on by who asked there", async () => {
+  it("check a forwarded request against the original caller", async () => {
     const world = new AccessWorld(2, 3);
     await world.until(() => world.cluster.leader !== null, "a leader");
     const operator = new KeyValueClient(world.client("root", "operator"));
@@ -182,7 +182,7 @@ describe("access rules", () => {
     await world.denies(world.client("eve").transferLeadership(), /Only operators may/);
   });
 
-  it("judge so as well where another authority has named the nodes", async () => {
+  it("check forwarded requests if node certificates come from an external CA", async () => {
     const world = new AccessWorld(5, 3);
     await world.until(() => world.cluster.leader !== null, "a leader");
     for (const { machine: { name } } of world.cluster.nodes) {
@@ -201,7 +201,7 @@ describe("access rules", () => {
     );
   });
 
-  it("keep a session for the client that has opened it", async () => {
+  it("restrict a session to the client that opened it", async () => {
     const world = new AccessWorld(6, 1);
     await world.until(() => world.cluster.leader !== null, "a leader");
     const operator = new KeyValueClient(world.client("root", "operator"));
@@ -225,7 +225,7 @@ describe("access rules", () => {
     await world.result(session.close());
   });
 
-  it("end a watch before it tells what its reader may not read any more", async () => {
+  it("end a watch before it sends a key that the client may no longer read", async () => {
     const world = new AccessWorld(3, 3);
     await world.until(() => world.cluster.leader !== null, "a leader");
     const operator = new KeyValueClient(world.client("root", "operator"));
@@ -244,7 +244,7 @@ describe("access rules", () => {
     await world.denies(watch.next(), /Cannot read all keys from "a" on/);
   });
 
-  it("are an operator's to set, and nobody loses his last way in", async () => {
+  it("can be set only by an operator or the node's embedded client", async () => {
     const world = new AccessWorld(4, 1);
     await world.until(() => world.cluster.leader !== null, "a leader");
     const rules = [{ name: "ann", may: "write", prefix: "" }] as const;
@@ -274,7 +274,7 @@ describe("access rules", () => {
   });
 });
 
-describe("who asks", () => {
+describe("a caller", () => {
   const clock = { nowMs: () => 0 } as Clock;
   const access = new AccessControl({
     clock,
@@ -290,7 +290,7 @@ describe("who asks", () => {
   };
   const caller = { name: "ann", role: "operator" as const };
 
-  it("is believed of others only from a node", () => {
+  it("is taken from a forwarding handshake only if a node sent it", () => {
     assert.deepEqual(access.callerOf(certificate("node-1"), { ...hello, caller }), caller);
     assert.equal(access.callerOf(certificate("node-1"), hello), null);
     const eve = access.callerOf(certificate("eve"), { ...hello, caller });
@@ -306,7 +306,7 @@ describe("who asks", () => {
     assert.equal(access.callerOf(reader, { ...hello, caller })?.role, "reader");
   });
 
-  it("may join the cluster where it is a node, and take in nobody else", () => {
+  it("with a node certificate may add itself to the cluster, but no other node", () => {
     const host = { isForServers: true, hosts: ["db2.example"] };
     const mayChange = (change: Partial<MemberChange>, shown: Partial<PeerCertificate> = host) => {
       const address = "db2.example:7238";
@@ -321,11 +321,11 @@ describe("who asks", () => {
     assert.ok(mayChange({ action: "rejoin" }));
     assert.ok(!mayChange({}, { ...host, isForServers: false }), "a client");
     assert.ok(!mayChange({ address: "db3.example:7238" }), "another node");
-    assert.ok(!mayChange({ action: "rejoin", id: 1 }), "in the place of a member elsewhere");
-    assert.ok(!mayChange({ action: "remove" }), "what operators do");
+    assert.ok(!mayChange({ action: "rejoin", id: 1 }), "replacing a member on another host");
+    assert.ok(!mayChange({ action: "remove" }), "operators only");
   });
 
-  it("has the role that stands in its certificate, whatever the state machine", () => {
+  it("has the role in its certificate, for any state machine", () => {
     const commands = [null, "reader", "writer", "operator"].map((role) => {
       const caller = access.callerOf(certificate("ann", role as Role | null), hello);
       const judge = access.authorizerOf(caller);

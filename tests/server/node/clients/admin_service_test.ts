@@ -21,8 +21,8 @@ const requests: readonly ClientMessage[] = [
   { type: "triggerSnapshot", requestId: 4 },
 ];
 
-describe("ClientService: what operators ask for", () => {
-  it("is handed to the backend, and its outcome answered", async () => {
+describe("ClientService: admin requests", () => {
+  it("are passed to the backend, and its results are returned", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.send(...requests);
     await world.run(10);
@@ -40,7 +40,7 @@ describe("ClientService: what operators ask for", () => {
     ]);
   });
 
-  it("is refused in the words of the wire", async () => {
+  it("report backend errors with protocol error codes", async () => {
     const cases: readonly (readonly [RaftError, string, string])[] = [
       [new RefusedError("x", ["1 of 2 up"]), "refused", "no"],
       [new ChangeInProgressError("x"), "changeInProgress", "no"],
@@ -62,7 +62,7 @@ describe("ClientService: what operators ask for", () => {
     }
   });
 
-  it("is bounded like other requests, and may be answered after its client has gone", async () => {
+  it("count toward the request limit, and may complete after a disconnect", async () => {
     const { world, client } = await ServiceWorld.withClient();
     let open: () => void = () => {};
     world.backend.adminGate = new Promise((resolve) => open = resolve);

@@ -27,7 +27,7 @@ class HeldReader implements SnapshotReader {
   }
 
   read(offset: number, bytesMax: number): Promise<Uint8Array> {
-    assert.equal(this.closedCount, 0, "nothing is read of what is closed");
+    assert.equal(this.closedCount, 0, "a closed reader must not be read");
     this.lengths.push(bytesMax);
     return new Promise((resolve) => this.#held.push(() => resolve(Uint8Array.of(offset & 255))));
   }
@@ -62,7 +62,7 @@ const open = { type: "openSnapshot", requestId: 3, consistency: "linearizable" }
 const read = (offset: number) => ({ type: "readSnapshot", requestId: 4, offset }) as const;
 
 describe("BackupSession", () => {
-  it("says what it has opened, as it was asked for", async () => {
+  it("opens a snapshot with the requested consistency, and describes it", async () => {
     const { session, asked } = sessionOf([new HeldReader(30)]);
     assert.deepEqual(await session.open(open), {
       type: "snapshotOpened",
@@ -77,7 +77,7 @@ describe("BackupSession", () => {
     assert.deepEqual(asked, ["linearizable"]);
   });
 
-  it("reads pieces of the size that the client counts on, its end included", async () => {
+  it("reads chunks of the size that the client expects, even at the end", async () => {
     const reader = new HeldReader(30);
     const { session } = sessionOf([reader]);
     await session.open(open);
@@ -94,7 +94,7 @@ describe("BackupSession", () => {
     assert.deepEqual(reader.lengths, [SNAPSHOT_SEND_BYTES_MAX, SNAPSHOT_SEND_BYTES_MAX]);
   });
 
-  it("refuses what is not open, and what lies behind the end", async () => {
+  it("rejects a read if no snapshot is open or the offset is past the end", async () => {
     const { session } = sessionOf([new HeldReader(30)]);
     await assert.rejects(session.read(read(0)), NotFoundError);
     await session.open(open);
@@ -103,7 +103,7 @@ describe("BackupSession", () => {
     await assert.rejects(session.read(read(0)), NotFoundError);
   });
 
-  it("has so many reads under way and no more, whatever is opened meanwhile", async () => {
+  it("limits concurrent reads, including those of a replaced snapshot", async () => {
     const readers = [new HeldReader(10), new HeldReader(20)];
     const { session } = sessionOf(readers);
     await session.open(open);
@@ -118,7 +118,7 @@ describe("BackupSession", () => {
     assert.equal((await last).offset, 9);
   });
 
-  it("opens one at a time, and another one after a failure", async () => {
+  it("rejects concurrent opens, and allows another open after a failure", async () => {
     const { session } = sessionOf([null, new HeldReader(10)]);
     const first = session.open(open);
     await assert.rejects(session.open(open), OverloadedError);
@@ -126,7 +126,7 @@ describe("BackupSession", () => {
     assert.equal((await session.open(open)).index, 10);
   });
 
-  it("closes what another one replaces once, after its last read", async () => {
+  it("closes a replaced snapshot once, after its last read", async () => {
     const readers = [new HeldReader(10), new HeldReader(20)];
     const { session } = sessionOf(readers);
     await session.open(open);
@@ -139,7 +139,7 @@ describe("BackupSession", () => {
     assert.deepEqual(readers.map(({ closedCount }) => closedCount), [1, 1]);
   });
 
-  it("closes what is opened after the connection has ended", async () => {
+  it("closes a snapshot that finishes opening after the session is closed", async () => {
     const reader = new HeldReader(10);
     const { session } = sessionOf([reader]);
     const opening = session.open(open);
@@ -149,7 +149,7 @@ describe("BackupSession", () => {
     await assert.rejects(session.read(read(0)), NotFoundError);
   });
 
-  it("closes at its end what nobody reads, and the rest when it was read", async () => {
+  it("waits for pending reads before it closes the snapshot", async () => {
     const reader = new HeldReader(10);
     const { session } = sessionOf([reader]);
     await session.open(open);

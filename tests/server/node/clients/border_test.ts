@@ -95,9 +95,9 @@ class World {
   }
 }
 
-describe("a state machine of an application", () => {
+describe("an application's state machine", () => {
   for (const how of ["throws", "returns nothing", "returns text", "is asynchronous"]) {
-    it(`answers its caller alone where a query ${how}`, async () => {
+    it(`fails only the caller if a query ${how}`, async () => {
       const world = await new World().start();
       const asked = [world.client.query(bytes(how)), world.leader.raft.query(bytes(how))];
       for (const query of asked) {
@@ -111,7 +111,7 @@ describe("a state machine of an application", () => {
       world.client.close();
     });
 
-    it(`has the node be stuck, and names the entry where apply ${how}`, async () => {
+    it(`makes the node report a stuck entry if apply ${how}`, async () => {
       const world = await new World().start();
       const { leader } = world;
       const last = leader.status().lastIndex;
@@ -124,7 +124,7 @@ describe("a state machine of an application", () => {
     });
   }
 
-  it("tells its caller alone where an answer is too large to be sent", async () => {
+  it("fails only the caller if a result is too large to send", async () => {
     const world = await new World().start();
     const asked = world.client.query(bytes("returns too much"));
     await assert.rejects(world.settle(asked), TooLargeError);
@@ -135,7 +135,7 @@ describe("a state machine of an application", () => {
     world.client.close();
   });
 
-  it("refuses a command by throwing, and one that is too large, and leads on", async () => {
+  it("keeps its leader if refusal() throws or a command is oversized or invalid", async () => {
     const world = await new World().start();
     const { raft } = world.leader;
     const proposed = raft.propose(bytes("refusal throws"));
@@ -153,7 +153,7 @@ describe("a state machine of an application", () => {
 });
 
 describe("startNode", () => {
-  it("refuses options that cannot be meant, and makes nothing", async () => {
+  it("rejects invalid options without touching the disk", async () => {
     const peers = [{ id: 1, address: "n1:7238" }];
     const wrong: [Record<string, unknown>, RegExp][] = [
       [

@@ -32,7 +32,7 @@ import { plainHello } from "../../../kit/plain_messages.ts";
 import { COMMAND_ID, NOTHING, RawClient, ServiceWorld } from "./client_service_world.ts";
 
 describe("ClientService", () => {
-  it("accepts a hello, and takes the requests that came with it", async () => {
+  it("accepts a handshake and the requests that arrive with it", async () => {
     const world = await ServiceWorld.start();
     const dialed = world.dialer.network.connect({ host: "n1", port: 7238, timeoutMs: 1_000 });
     const connected = dialed.then((stream) => new RawClient(stream));
@@ -44,7 +44,7 @@ describe("ClientService", () => {
     assert.equal(world.service.connectionCount, 1);
   });
 
-  it("refuses a hello with the backend's reason, and closes", async () => {
+  it("rejects a handshake with the backend's reason, and closes", async () => {
     const world = await ServiceWorld.start();
     world.backend.refusal = "wrongCluster";
     const client = await world.connect();
@@ -58,7 +58,7 @@ describe("ClientService", () => {
     assert.equal(world.service.connectionCount, 0);
   });
 
-  it("warns of no client that comes before the node is ready", async () => {
+  it("logs no warning if a client connects before the node is ready", async () => {
     const world = await ServiceWorld.start();
     world.backend.refusal = "notReady";
     const client = await world.connect();
@@ -67,7 +67,7 @@ describe("ClientService", () => {
     assert.deepEqual(world.warnings, []);
   });
 
-  it("hands requests on with their ids, and answers in any order with one write", async () => {
+  it("passes requests on with their ids, and batches out-of-order responses", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.propose(11, 12);
     client.query(13);
@@ -100,7 +100,7 @@ describe("ClientService", () => {
     assert.equal(refusal.logTimeMs, 1234);
   });
 
-  it("answers what came together and is ready at once with one write", async () => {
+  it("batches immediately available responses into one write", async () => {
     const { world, client } = await ServiceWorld.withClient();
     const writes = countWrites(world);
     world.backend.proposeTo = (_id, result, sink, requestId) => {
@@ -112,7 +112,7 @@ describe("ClientService", () => {
     assert.equal(writes(), 1);
   });
 
-  it("names the leader with every other error, and keeps what the error concludes", async () => {
+  it("includes the leader and the applied status in error responses", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.propose(1, 2, 3);
     await world.run(10);
@@ -159,7 +159,7 @@ describe("ClientService", () => {
     assert.equal(sink.beforeBlockingQuery!(), false);
   });
 
-  it("shows life to who sends a large request slowly, and knows what that is", async () => {
+  it("sends keepalives during a slow upload if the client's protocol has them", async () => {
     for (const [protocol, shown] of [[2, 0], [KEEPALIVE_PROTOCOL, 8]] as const) {
       const world = await ServiceWorld.start();
       world.backend.protocol = protocol;
@@ -177,18 +177,18 @@ describe("ClientService", () => {
         client.stream.write(request.subarray(sent, sent + 50_000));
         await world.run(100);
         if (sent === 500_000) {
-          assert.ok(world.memory.heldBytes >= sent, "it counts with the others");
+          assert.ok(world.memory.heldBytes >= sent, "it counts as client memory");
         }
       }
       assert.equal(world.backend.taken.length, 1);
       assert.ok(client.answers.every((answer) => answer === "queryAnswer 0"), `${client.answers}`);
       assert.ok(!client.received.some(isQueryNotice));
       const count = client.answers.length;
-      assert.ok(count >= shown / 2 && count <= shown, `protocol ${protocol}: ${count} signs`);
+      assert.ok(count >= shown / 2 && count <= shown, `protocol ${protocol}: ${count} sent`);
     }
   });
 
-  it("drops answers for a client that is gone (ancestor A10 the other way)", async () => {
+  it("drops responses for a disconnected client (the reverse of ancestor A10)", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.propose(1);
     await world.run(10);
@@ -200,7 +200,7 @@ describe("ClientService", () => {
     assert.deepEqual(world.warnings, []);
   });
 
-  it("answers what is done before it closes, and takes no new clients", async () => {
+  it("sends completed responses before it closes, and rejects new clients", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.propose(1);
     await world.run(10);
@@ -216,7 +216,7 @@ describe("ClientService", () => {
   });
 });
 
-describe("ClientService: bounds", () => {
+describe("ClientService: limits", () => {
   it("closes only the connection that sends garbage (trap 55, ancestor A9)", async () => {
     const world = await ServiceWorld.start();
     const good = await world.connect();
@@ -252,7 +252,7 @@ describe("ClientService: bounds", () => {
     assert.deepEqual(good.answers, ["statusAnswer 1"]);
   });
 
-  it("refuses more requests than it may have unanswered", async () => {
+  it("rejects requests above the in-flight limit", async () => {
     const { world, client } = await ServiceWorld.withClient();
     const ids = Array.from({ length: CLIENT_REQUESTS_MAX + 2 }, (_, index) => index + 1);
     client.propose(...ids);
@@ -268,7 +268,7 @@ describe("ClientService: bounds", () => {
     assert.equal(world.backend.taken.length, 1);
   });
 
-  it("refuses a command behind too many bytes of others, until some are answered", async () => {
+  it("rejects a command while too many command bytes are in flight", async () => {
     const { world, client } = await ServiceWorld.withClient();
     const command = new Uint8Array(8 * 1024 * 1024);
     const send = async (requestId: number): Promise<void> => {
@@ -286,7 +286,7 @@ describe("ClientService: bounds", () => {
     assert.equal(world.backend.taken.length, 1);
   });
 
-  it("refuses more clients than it may have", async () => {
+  it("rejects clients above the connection limit", async () => {
     const world = await ServiceWorld.start();
     const streams: string[] = [];
     for (let i = 0; i <= CONNECTIONS_MAX; i++) {
@@ -305,7 +305,7 @@ describe("ClientService: bounds", () => {
     assert.equal(world.service.connectionCount, 0);
   });
 
-  it("does not read on from a client that does not read", async () => {
+  it("stops reading from a client that does not read", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.stream.pause();
     const large = new Uint8Array(VALUE_BYTES_MAX);
@@ -325,7 +325,7 @@ describe("ClientService: bounds", () => {
     assert.deepEqual(world.warnings, []);
   });
 
-  it("hands out no more of its black box than a client reads", async () => {
+  it("sends flight recorder data only as fast as the client reads", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.stream.pause();
     const count = WRITE_BUFFER_BYTES_MAX / (256 * 1024) + 10;
@@ -337,7 +337,7 @@ describe("ClientService: bounds", () => {
     assert.deepEqual(world.warnings, []);
   });
 
-  it("refuses reads whose answers pile up, and cuts off who still does not read", async () => {
+  it("rejects reads if responses pile up, and then disconnects the client", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.stream.pause();
     const large = new Uint8Array(VALUE_BYTES_MAX);

@@ -43,8 +43,8 @@ async function outcomes(world: ClusterWorld, store: KeyValueClient, key: string)
   return seen;
 }
 
-describe("KeyValueClient in the process of a node", () => {
-  it("has the outcomes and errors of one far away, at the leader and at a follower", async () => {
+describe("KeyValueClient embedded in a node", () => {
+  it("returns the same results and errors as a remote client, on every node", async () => {
     const world = await ledWorld(11);
     const { cluster } = world;
     const runtime = world.world.addMachine("client").boot();
@@ -62,7 +62,7 @@ describe("KeyValueClient in the process of a node", () => {
     client.close();
   });
 
-  it("asks its own node without a connection, and ends with it", async () => {
+  it("uses its own node without a connection, and closes when the node stops", async () => {
     const world = await ledWorld(12);
     const follower = world.cluster.nodes.find((node) => node !== world.cluster.leader)!;
     const { raft, readings } = follower.running!;
@@ -77,12 +77,12 @@ describe("KeyValueClient in the process of a node", () => {
     assert.equal(readings().clientConnections, 0);
     const late = store.put("a", "1");
     await world.settle(raft.stop());
-    assert.ok("index" in await world.settle(late), "what was asked before is answered");
+    assert.ok("index" in await world.settle(late), "the earlier request completes");
     const after = await world.settle(store.get("a"));
     assert.equal((after as RaftError).code, "shutdown");
   });
 
-  it("is closed where it is made when the node stops, or later", async () => {
+  it("is already closed if it is created during or after shutdown", async () => {
     const world = await ledWorld(14);
     const { raft } = world.cluster.nodes[0]!.running!;
     const stopped = raft.stop();
@@ -94,7 +94,7 @@ describe("KeyValueClient in the process of a node", () => {
     }
   });
 
-  it("works for the next who asks where somebody has closed it", async () => {
+  it("gets a new client if the previous one was closed", async () => {
     const world = await ledWorld(15);
     const { raft } = world.cluster.nodes[0]!.running!;
     const client = raft.client;
@@ -104,7 +104,7 @@ describe("KeyValueClient in the process of a node", () => {
     assert.ok("revision" in await world.settle(new KeyValueClient(raft).put("a", "1")));
   });
 
-  it("lets go of a client that leaves before it has read its answers", async () => {
+  it("releases a client that closes before it reads its responses", async () => {
     const started = await ServiceWorld.start();
     const { backend, node, world: { scheduler } } = started;
     const here = { address: "here:1", clusterId: CLUSTER_ID };
@@ -121,10 +121,10 @@ describe("KeyValueClient in the process of a node", () => {
     await started.run(100);
     const { eventCount } = scheduler;
     await started.run(100);
-    assert.equal(scheduler.eventCount, eventCount, "nobody looks after a client that is gone");
+    assert.equal(scheduler.eventCount, eventCount, "a timer outlives the closed client");
   });
 
-  it("goes to the next leader when the leader dies, and counts once", async () => {
+  it("fails over after a leader crash and applies each command once", async () => {
     const world = await ledWorld(13);
     const { cluster } = world;
     const leader = cluster.leader!;

@@ -83,7 +83,7 @@ async function count(store: KeyValueClient, isOver: () => boolean) {
 }
 
 describe("a client whose certificate expires", () => {
-  it("is told so, and knows of each command what became of it", async () => {
+  it("gets an expiry error and knows the outcome of every command", async () => {
     for (let seed = 1; seed <= 2; seed += 1) {
       const world = await new ExpiryWorld(seed).led();
       const { store } = world.holder("alice", 100);
@@ -102,7 +102,7 @@ describe("a client whose certificate expires", () => {
     }
   });
 
-  it("notices nothing where it was renewed: no error, no gap, no lost lock", async () => {
+  it("sees no error, watch gap or lost lock if the certificate was renewed", async () => {
     const world = await new ExpiryWorld(5).led();
     const { client, store, runtime, dials } = world.holder("alice", 3_000);
     const lock = await world.result(acquireLock(store, "job", { ttlMs: 1_000, runtime }));
@@ -129,7 +129,7 @@ describe("a client whose certificate expires", () => {
     assert.equal(lock.lost.aborted, false);
   });
 
-  it("gets an answer that takes long, and others meanwhile only where renewed", async () => {
+  it("completes a slow request, but can send new ones only after a renewal", async () => {
     const world = await new ExpiryWorld(9).led();
     const [renewed, expired] = [world.holder("alice", 1_000), world.holder("bob", 1_000)];
     const endMs = world.wallMs + 1_000;
@@ -152,7 +152,7 @@ describe("a client whose certificate expires", () => {
     await world.result(puts);
   });
 
-  it("gets the rest of a snapshot that it has opened", async () => {
+  it("finishes a snapshot download that it started earlier", async () => {
     const world = await new ExpiryWorld(6).led();
     const { client, store } = world.holder("alice", 5_000);
     await world.result(store.put("large", new Uint8Array(2 * SNAPSHOT_SEND_BYTES_MAX)));
@@ -167,7 +167,7 @@ describe("a client whose certificate expires", () => {
     assert.ok(await world.settle(store.get("large")) instanceof DeniedError);
   });
 
-  it("is served nothing new, and told in the end that the rest was not taken", async () => {
+  it("has new requests rejected as not sent, and is later disconnected", async () => {
     const world = await new ExpiryWorld(10).led();
     const { runtime, store } = world.holder("alice", 1_000);
     await world.result(store.put("key", "1"));
@@ -204,7 +204,7 @@ describe("a client whose certificate expires", () => {
     assert.deepEqual(ends.map(({ sent }) => sent), [false]);
   });
 
-  it("is not cut off by a clock that jumps, nor kept in", async () => {
+  it("is disconnected on time even if the wall clock jumps", async () => {
     for (const jumpMs of [YEAR_MS, -YEAR_MS]) {
       const world = await new ExpiryWorld(7).led();
       const { store } = world.holder("alice", 2_000);
@@ -220,7 +220,7 @@ describe("a client whose certificate expires", () => {
 });
 
 describe("a cluster whose certificates all expire", () => {
-  it("goes on, and so do the programs in its nodes", async () => {
+  it("keeps running and keeps serving clients that use a node certificate", async () => {
     const world = await new ExpiryWorld(8, 5_000).led();
     const { leader } = world.cluster;
     const { term } = leader!.running!.raft.status();

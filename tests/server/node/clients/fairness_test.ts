@@ -33,7 +33,7 @@ async function startWorld() {
 }
 
 it(
-  "a single put is applied three batches behind a flood at most",
+  "a single put waits for at most three batches of another client's flood",
   async () => {
     const { world, nodes, flood, single } = await startWorld();
     let answered = 0;

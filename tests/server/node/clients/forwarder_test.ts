@@ -19,7 +19,7 @@ async function followerWorld(forwarding: "wanted" | "none" | "done" = "wanted") 
 
 function lastError({ received }: RawClient): ErrorResponse {
   const answer = received.at(-1);
-  assert.ok(answer?.type === "errorAnswer", `an error, not a ${answer?.type}`);
+  assert.ok(answer?.type === "errorAnswer", `unexpected ${answer?.type}`);
   return answer;
 }
 
@@ -27,8 +27,8 @@ const byText = (a: string, b: string) => a < b ? -1 : 1;
 const add = { action: "add", id: 4, address: "n4:7238", instanceId: "" } as const;
 const change = { type: "changeMembership", requestId: 8, changes: [add], force: true } as const;
 
-describe("a follower that is to hand requests on", () => {
-  it("has the leader answer commands, and answers queries itself", async () => {
+describe("a follower with forwarding enabled", () => {
+  it("forwards commands to the leader and serves queries itself", async () => {
     const { leader, follower, client } = await followerWorld();
     client.propose(5, 6);
     client.query(7);
@@ -45,7 +45,7 @@ describe("a follower that is to hand requests on", () => {
     assert.deepEqual([answer.index, answer.result], [7, Uint8Array.of(1, 2, 3)]);
   });
 
-  it("has the leader change the members and hand over, and takes snapshots itself", async () => {
+  it("forwards membership changes and transfers, but takes snapshots itself", async () => {
     const { leader, follower, client } = await followerWorld();
     client.send({ ...change, isDrain: false });
     client.send({ type: "transferLeadership", requestId: 9, target: 3 });
@@ -60,7 +60,7 @@ describe("a follower that is to hand requests on", () => {
     ]);
   });
 
-  it("gives back what the leader refuses, word by word, with its log time", async () => {
+  it("relays the leader's error unchanged, with the leader's log time", async () => {
     const { leader, follower, client } = await followerWorld();
     client.propose(5);
     await follower.run(20);
@@ -74,7 +74,7 @@ describe("a follower that is to hand requests on", () => {
     assert.deepEqual([message, logTimeMs], ["Cannot take more", 777_000]);
   });
 
-  it("does not know what became of a request whose answer is lost, nor repeats it", async () => {
+  it("reports an unknown outcome and does not retry if the response is lost", async () => {
     const { leader, follower, client } = await followerWorld();
     leader.backend.adminGate = new Promise(() => {});
     client.propose(5);
@@ -92,7 +92,7 @@ describe("a follower that is to hand requests on", () => {
     assert.equal(leader.backend.taken.length, 2, "the next request has a new connection");
   });
 
-  it("says that nothing was applied where it does not reach the leader either", async () => {
+  it("reports that nothing was applied if it cannot reach the leader", async () => {
     const { follower, client } = await followerWorld();
     follower.backend.leader = { id: 1, address: "n1:1" };
     client.propose(5);
@@ -102,7 +102,7 @@ describe("a follower that is to hand requests on", () => {
     assert.match(message, /node 1 at n1:1: connection refused/);
   });
 
-  it("names a leader of an older program, and does not ask it again for a while", async () => {
+  it("redirects to a leader that is too old, and backs off before dialing again", async () => {
     const { leader, follower, client } = await followerWorld();
     leader.backend.refusal = "noCommonVersion";
     for (const requestId of [5, 6]) {
@@ -120,7 +120,7 @@ describe("a follower that is to hand requests on", () => {
     assert.equal(leader.backend.taken.length, 1);
   });
 
-  it("follows the leader, and still gives the answers of the former one", async () => {
+  it("switches to a new leader and still relays the former leader's responses", async () => {
     const { leader, follower, client } = await followerWorld();
     const next = await ServiceWorld.start("n3", leader.world);
     client.propose(5);
@@ -132,10 +132,10 @@ describe("a follower that is to hand requests on", () => {
     next.answerAll(NOTHING);
     await follower.run(20);
     assert.deepEqual(client.answers.toSorted(byText), ["proposeAnswer 5", "proposeAnswer 6"]);
-    assert.equal(leader.service.connectionCount, 0, "the connection to it has ended");
+    assert.equal(leader.service.connectionCount, 0, "the old connection is closed");
   });
 
-  it("gives up a command at a silent leader once another leads, and nothing else", async () => {
+  it("fails only commands at an unresponsive leader after a leader change", async () => {
     const { leader, follower, client } = await followerWorld();
     leader.backend.adminGate = new Promise(() => {});
     client.propose(5);
@@ -151,7 +151,7 @@ describe("a follower that is to hand requests on", () => {
     assert.equal(client.answers.length, 1);
   });
 
-  it("keeps no connection to a former leader that it was asking for a sign of life", async () => {
+  it("disconnects from a former leader even with a liveness probe in flight", async () => {
     const { leader, follower, client } = await followerWorld();
     const next = await ServiceWorld.start("n3", leader.world);
     // A membership change is not idempotent, so it waits for the former leader without a timeout.
@@ -173,7 +173,7 @@ describe("a follower that is to hand requests on", () => {
     assert.equal(leader.service.connectionCount, 0);
   });
 
-  it("ends its connection to the leader when its last client has gone", async () => {
+  it("disconnects from the leader after its last client disconnects", async () => {
     const { leader, follower, client } = await followerWorld();
     client.propose(5);
     await follower.run(20);
@@ -186,8 +186,8 @@ describe("a follower that is to hand requests on", () => {
   });
 });
 
-describe("a forwarder whose clients have gone", () => {
-  it("has a connection for what is left to tidy up, and no longer", async () => {
+describe("a forwarder whose clients have disconnected", () => {
+  it("stays connected only until its cleanup commands complete", async () => {
     const { leader, follower } = await followerWorld();
     const { node, release } = new Forwarders(follower.node, follower.backend).take(null);
     release();
@@ -201,9 +201,9 @@ describe("a forwarder whose clients have gone", () => {
   });
 });
 
-describe("a follower that is not to hand requests on", () => {
+describe("a follower with forwarding disabled", () => {
   for (const forwarding of ["none", "done"] as const) {
-    it(`answers them itself (${forwarding})`, async () => {
+    it(`handles commands locally (${forwarding})`, async () => {
       const { leader, follower, client } = await followerWorld(forwarding);
       client.propose(5);
       await follower.run(20);

@@ -31,8 +31,8 @@ class ForwardingWorld extends ClusterWorld {
   }
 }
 
-describe("a client that reaches one follower only", () => {
-  it("has it do everything that the leader does", async () => {
+describe("a client that can reach only one follower", () => {
+  it("can perform every leader operation through that follower", async () => {
     const world = new ForwardingWorld(1);
     await world.until(() => world.leaderId !== 0, "a leader");
     const { leaderId } = world;
@@ -65,7 +65,7 @@ describe("a client that reaches one follower only", () => {
     client.close();
   });
 
-  it("is served soon although what it sends to the leader vanishes", async () => {
+  it("is served quickly even though its packets to the leader are dropped", async () => {
     const world = new ForwardingWorld(3);
     await world.until(() => world.leaderId !== 0, "a leader");
     const { leaderId } = world;
@@ -86,7 +86,7 @@ describe("a client that reaches one follower only", () => {
     client.close();
   });
 
-  it("goes to the leader itself once there is a way", async () => {
+  it("connects directly to the leader once the leader is reachable", async () => {
     const world = new ForwardingWorld(2);
     await world.until(() => world.leaderId !== 0, "a leader");
     const leader = world.cluster.leader!;
@@ -94,7 +94,7 @@ describe("a client that reaches one follower only", () => {
     const store = new KeyValueClient(client);
     await world.result(store.put("a", "1"));
     const connections = () => leader.running!.readings().clientConnections;
-    assert.equal(connections(), 1, "the follower's, for those that it hands on");
+    assert.equal(connections(), 1, "only the follower's forwarding connection");
     world.world.network.mendAll();
     for (let i = 0; i < 30; i += 1) {
       await world.result(store.put("a", "1"));
@@ -106,7 +106,7 @@ describe("a client that reaches one follower only", () => {
 });
 
 describe("clients that reach one node each", () => {
-  it("see one history while leaders crash and hand over", async () => {
+  it("see a linearizable history during leader crashes and transfers", async () => {
     const world = new ForwardingWorld(3);
     const { cluster } = world;
     await world.until(() => world.leaderId !== 0, "a leader");
@@ -143,7 +143,7 @@ describe("clients that reach one node each", () => {
     );
     for (const { id } of cluster.nodes) {
       const own = written.filter(({ client }) => client === `client-${id}`);
-      assert.ok(own.length > 20, `client ${id} was answered ${own.length} writes`);
+      assert.ok(own.length > 20, `client ${id} completed ${own.length} writes`);
     }
   });
 });

@@ -7,7 +7,7 @@ import { NOTHING, ServiceWorld } from "./client_service_world.ts";
 const WATCH = { type: "watch", consistency: "stale", maxAgeMs: 0, watch: NOTHING } as const;
 
 describe("ClientService: watches", () => {
-  it("are told together what is the same for them, and end with their client", async () => {
+  it("share one message for the same result, and end when the client closes", async () => {
     const { world, client } = await ServiceWorld.withClient();
     client.send({ ...WATCH, requestId: 1 }, { ...WATCH, requestId: 2 });
     await world.run(10);
@@ -22,7 +22,7 @@ describe("ClientService: watches", () => {
     assert.deepEqual(world.backend.cancelled, [2, null]);
   });
 
-  it("wait in the history while their client does not read, and count as no request", async () => {
+  it("pause while the client does not read, and are exempt from the request limit", async () => {
     const { world, client } = await ServiceWorld.withClient();
     const ids = Array.from({ length: CLIENT_REQUESTS_MAX + 1 }, (_, i) => i + 1);
     client.send(...ids.map((requestId) => ({ ...WATCH, requestId })));
@@ -38,7 +38,7 @@ describe("ClientService: watches", () => {
     };
     await tell();
     const unread = count * WATCH_RESPONSE_BYTES;
-    assert.ok(unread >= WATCH_UNREAD_BYTES_MAX && count < 1_000, `${unread} bytes wait`);
+    assert.ok(unread >= WATCH_UNREAD_BYTES_MAX && count < 1_000, `${unread} bytes unread`);
     client.stream.resume();
     await world.run(1_000);
     assert.equal(client.received.length, 1 + count);

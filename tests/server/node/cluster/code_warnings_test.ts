@@ -21,8 +21,8 @@ async function firstRelease(seed: string, make: () => StateMachine): Promise<Rel
   return world;
 }
 
-describe("a node that meets other code", () => {
-  it("warns before it applies, and says so for as long as it holds", async () => {
+describe("a node whose state machine code changed", () => {
+  it("warns before it applies a command, and for as long as the code differs", async () => {
     const world = await firstRelease("warns", () => silentRelease(1));
     await world.send(5);
     assert.equal(notesAt(world, 3), "");
@@ -50,13 +50,13 @@ describe("a node that meets other code", () => {
     assert.match(
       notesAt(world, 3),
       /^state machine code "A" wrote this node's log/,
-      "also after another start",
+      "also after a restart",
     );
     await world.result(world.node(3).raft!.triggerSnapshot());
     assert.equal(notesAt(world, 3), "");
   });
 
-  it("says nothing of a release that was taken back before its first command", async () => {
+  it("does not warn about a release rolled back before its first command", async () => {
     const world = await firstRelease("back", () => silentRelease(1));
     await world.send(5);
     await world.deploy(3, silentRelease(1), { version: "B" });
@@ -65,7 +65,7 @@ describe("a node that meets other code", () => {
     assert.deepEqual(IDS.map((id) => notesAt(world, id)), ["", "", ""]);
   });
 
-  it("says nothing where the machine says its versions, or is the store", async () => {
+  it("does not warn if the state machine declares versions or is the built-in store", async () => {
     const world = await firstRelease("said", () => silentRelease(1));
     await world.send(5);
     await world.deploy(3, release(1, 1), { version: "B" });
@@ -75,7 +75,7 @@ describe("a node that meets other code", () => {
     assert.deepEqual(IDS.map((id) => notesAt(store, id)), ["", "", ""]);
   });
 
-  it("is named with what it runs, once states differ", async () => {
+  it("is listed with its code version in the divergence alarm", async () => {
     const world = await firstRelease("differ", () => silentRelease(1));
     await world.send(50);
     await world.deploy(3, silentRelease(2), { version: "B" });

@@ -15,8 +15,8 @@ const members = [1, 2, 3].map((id) => ({
   instanceId: String(id).repeat(32),
 }));
 
-describe("Formation of founders that have agreed", () => {
-  it("has a first entry whose bytes no setting changes, and no later program may", () => {
+describe("Formation with agreed initial members", () => {
+  it("writes a first entry whose bytes depend on neither settings nor release", () => {
     const stateMachine = { machineVersions: { oldest: 2, newest: 3 } };
     const all = [{ holdFormat: true }, { formatMax: FORMAT_MAX + 1 }, { stateMachine }];
     for (const [at, { id: nodeId, instanceId }] of members.entries()) {

@@ -53,12 +53,12 @@ describe("the original nodes after a restore or recovery", () => {
     await world.until(() => world.node(3).ended?.error instanceof DeniedError);
   });
 
-  it("stop as a witness whose servers are all in the restored cluster", async () => {
+  it("stop if the node is a witness whose servers are all in the restored cluster", async () => {
     const world = await restoredBeside({ isAutomatic: true, witness: true });
     await world.until(() => world.node(3).ended?.error instanceof RemovedError);
   });
 
-  it("stop as a learner that was running during a recovery", async () => {
+  it("stop if the node is a learner that was running during a recovery", async () => {
     const world = await MembershipWorld.grown("learner", 2, SHOP);
     world.start(3, {
       ...SHOP,
@@ -74,7 +74,7 @@ describe("the original nodes after a restore or recovery", () => {
 });
 
 describe("retireSide", () => {
-  it("retires a side without a quorum for good, and leaves the other side alone", async () => {
+  it("permanently retires a side without a quorum and leaves the other running", async () => {
     const world = await restoredBeside({ isAutomatic: true });
     await world.until(() => forksOf(world, 1).length > 0);
     const runtime = world.world.addMachine("operator").boot();

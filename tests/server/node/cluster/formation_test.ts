@@ -26,7 +26,7 @@ function cannotDial(runtime: Runtime): Runtime {
 }
 
 describe("formation", () => {
-  it("is over when all have met, with the same first entry everywhere", async () => {
+  it("completes after all nodes connect, with the same first entry on each", async () => {
     const { nodes } = await formedWorld("three");
     for (const { raft, lines } of nodes) {
       assert.ok(
@@ -43,7 +43,7 @@ describe("formation", () => {
     }
   });
 
-  it("waits for the last listed node, says for whom, and takes no command", async () => {
+  it("waits for the last listed node, names it, and rejects commands", async () => {
     const world = new FormationWorld("missing");
     const [one, two] = [world.start(1, three), world.start(2, three)];
     await world.pass(20_000);
@@ -56,7 +56,7 @@ describe("formation", () => {
     await world.formed(one, two, world.start(3, three));
   });
 
-  it("needs no two nodes to be started at the same time or in an order", async () => {
+  it("completes regardless of the order and timing of node starts", async () => {
     const world = new FormationWorld("order");
     const three_ = world.start(3, three);
     await world.pass(3_000);
@@ -77,7 +77,7 @@ describe("formation", () => {
     }
   });
 
-  it("a node that formed ignores the list, and needs the others no more", async () => {
+  it("a restarted member ignores the peer list and does not wait for all peers", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("restart");
     for (const node of [one, two, other]) world.kill(node.id, "power_loss");
     const restarted = [
@@ -87,7 +87,7 @@ describe("formation", () => {
     await world.formed(...restarted);
   });
 
-  it("a cluster of one is led at once, when it forms and whenever its node starts", async () => {
+  it("a single node becomes leader immediately, at bootstrap and on restart", async () => {
     const world = new FormationWorld("one");
     for (let start = 0; start < 3; start += 1) {
       const node = world.start(1, { formation: peersOf(1) });
@@ -98,7 +98,7 @@ describe("formation", () => {
     }
   });
 
-  it("two nodes with different lists never form, and say why", async () => {
+  it("nodes with different peer lists never form a cluster, and report why", async () => {
     const world = new FormationWorld("lists");
     const one = world.start(1, { formation: peersOf(1, 2) });
     const two = world.start(2, three);
@@ -111,7 +111,7 @@ describe("formation", () => {
     }
   });
 
-  it("two nodes with different cluster names never form", async () => {
+  it("nodes with different cluster names never form a cluster", async () => {
     const world = new FormationWorld("names");
     const pair = { formation: peersOf(1, 2) };
     const one = world.start(1, { ...pair, clusterName: "blue" });
@@ -121,13 +121,13 @@ describe("formation", () => {
     assert.deepEqual([one.isBorn, two.isBorn], [false, false]);
   });
 
-  it("a node that is not in its own list does not start", async () => {
+  it("a node that is missing from its own peer list does not start", async () => {
     const world = new FormationWorld("self");
     const node = await world.startUntilEnded(4, three);
     assert.match(node.failure, /node 4 because it is not in the list of peers: 1, 2, 3/);
   });
 
-  it("a node without an identity needs a formation", async () => {
+  it("an uninitialized node does not start with the formation kind existing", async () => {
     const world = new FormationWorld("existing");
     const node = await world.startUntilEnded(1, { formation: { kind: "existing" } });
     assert.match(
@@ -136,7 +136,7 @@ describe("formation", () => {
     );
   });
 
-  it("the list may be mended before the cluster has formed", async () => {
+  it("the peer list can be corrected before the cluster has formed", async () => {
     const world = new FormationWorld("mended");
     const one = world.start(1, { formation: peersOf(1, 9) });
     await world.pass(2_000);
@@ -145,7 +145,7 @@ describe("formation", () => {
     await world.formed(world.start(1, pair), world.start(2, pair));
   });
 
-  it("what was learned under another list is void", async () => {
+  it("a node discards what it learned under a different peer list", async () => {
     const world = new FormationWorld("void");
     const before = { formation: peersOf(1, 2, 9) };
     const one = world.start(1, before);
@@ -161,7 +161,7 @@ describe("formation", () => {
 });
 
 describe("a wiped node", () => {
-  it("trap 14: is refused by a cluster that formed, and stops", async () => {
+  it("trap 14: is rejected by a formed cluster, and stops", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("wiped");
     world.kill(two.id, "power_loss");
     world.start(2, { ...three, dataPath: "/empty" });
@@ -170,13 +170,13 @@ describe("a wiped node", () => {
     await world.until(() => two.ended !== null);
     assert.ok(two.ended!.error instanceof DeniedError);
     assert.match(two.ended!.error.message, /has no record of its votes/);
-    assert.equal(await ready, two.ended!.error, "who waits is told");
+    assert.equal(await ready, two.ended!.error, "ready() rejects too");
     await world.pass(10_000);
     assert.deepEqual([one.ended, other.ended], [null, null]);
     assert.ok(one.raft!.leader !== null);
   });
 
-  it("trap 14: is refused by nodes that were restarted meanwhile", async () => {
+  it("trap 14: is rejected by nodes that have restarted in the meantime", async () => {
     const { world, nodes } = await formedWorld("wiped, all restarted");
     for (const node of nodes) world.kill(node.id, "power_loss");
     const two = world.start(2, { ...three, dataPath: "/empty" });
@@ -185,7 +185,7 @@ describe("a wiped node", () => {
     assert.ok(two.ended!.error instanceof DeniedError);
   });
 
-  it("trap 14: is refused before the cluster formed, by who has met it", async () => {
+  it("trap 14: is rejected before bootstrap by a node that saw it earlier", async () => {
     const world = new FormationWorld("wiped early");
     const one = world.start(1, three);
     const two = world.start(2, three);
@@ -200,7 +200,7 @@ describe("a wiped node", () => {
     assert.equal(one.ended, null);
   });
 
-  it("trap 14: does not form by being dialed, where it reaches nobody itself", async () => {
+  it("trap 14: does not initialize from incoming connections if it cannot dial out", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("one way");
     world.kill(two.id);
     world.firstEntries.delete(two.id);
@@ -208,11 +208,11 @@ describe("a wiped node", () => {
     const linesBefore = one.lines.length;
     world.start(2, { ...three, dataPath: "/empty", wrapRuntime: cannotDial });
     await world.pass(30_000);
-    assert.equal(two.isBorn, false, "it was born again without its votes");
+    assert.equal(two.isBorn, false, "it initialized without its votes");
     assert.deepEqual([one.ended, other.ended], [null, null]);
     for (const { raft } of [one, other]) {
       const status = raft!.status().members.find(({ id }) => id === 2)!;
-      assert.equal(status.reachable, false, "a stranger counts as node 2");
+      assert.equal(status.reachable, false, "the wiped node counts as node 2");
     }
     const lines = one.lines.slice(linesBefore);
     assert.ok(
@@ -222,7 +222,7 @@ describe("a wiped node", () => {
     assert.ok(lines.length < 5, `the log is flooded: ${lines.length} lines`);
   });
 
-  it("trap 14: two wiped nodes of three do not found the cluster anew", async () => {
+  it("trap 14: two wiped nodes of three do not bootstrap the cluster again", async () => {
     const { world, nodes: [one, two, other] } = await formedWorld("two wiped");
     for (const node of [two, other]) {
       world.kill(node.id, "power_loss");
@@ -281,7 +281,7 @@ async function crashAt(
   return true;
 }
 
-describe("a loss of power during birth", () => {
+describe("a power loss during bootstrap", () => {
   const clusters = [
     { name: "a node of two", ids: [1, 2], callsAbove: 60 },
     { name: "a bootstrap", ids: [1], callsAbove: 50 },
@@ -299,7 +299,7 @@ describe("a loss of power during birth", () => {
     }
   }
 
-  it("never lets a node be born whom the other may forget", async () => {
+  it("never lets a node initialize before its peer has stored its identity", async () => {
     const pair = { formation: peersOf(1, 2) };
     let bornCount = 0;
     for (let number = 1;; number += 1) {
@@ -318,6 +318,6 @@ describe("a loss of power during birth", () => {
       await world.until(() => two.ended !== null);
       assert.match(two.ended!.error!.message, /has no record of its votes/, `call ${number}`);
     }
-    assert.ok(bornCount > 0, "node 2 was never born while node 1 was not");
+    assert.ok(bornCount > 0, "node 2 never initialized before node 1");
   });
 });

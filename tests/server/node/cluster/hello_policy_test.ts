@@ -148,14 +148,14 @@ describe("judgeHello", () => {
   }
 
   for (const { name, hello, refusal, reason } of refused) {
-    it(`refuses ${name}`, () => {
+    it(`rejects ${name}`, () => {
       const verdict = checkHello(hello, policy);
       assert.equal(verdict.refusal, refusal);
       assert.match(verdict.reason, reason);
     });
   }
 
-  it("trap 38: a member that was removed is told, by which committed configuration", () => {
+  it("trap 38: notifies a removed member, with the committed configuration index", () => {
     const unknown = { ...peer, nodeId: 4 };
     for (const configurationIndex of [1, 9, 10]) {
       const verdict = checkHello({ ...unknown, configurationIndex }, policy);
@@ -163,7 +163,7 @@ describe("judgeHello", () => {
     }
   });
 
-  it("an older node hears that it was removed rather than that it is to be upgraded", () => {
+  it("reports removal rather than a version mismatch to an older removed node", () => {
     const judge = (nodeId: number) => {
       const older = { ...peer, nodeId, formatMax: 1, configurationIndex: 9 };
       return checkHello(older, { ...policy, format: 2 }).refusal;
@@ -171,18 +171,18 @@ describe("judgeHello", () => {
     assert.deepEqual([judge(2), judge(4)], ["noCommonVersion", "removedMember"]);
   });
 
-  it("trap 38: a node that lags locks out nobody whom a newer configuration may have added", () => {
+  it("trap 38: a lagging node accepts a peer that a newer configuration may have added", () => {
     const unknown = { ...peer, nodeId: 4 };
     const judge = (configurationIndex: number, by = policy) =>
       checkHello({ ...unknown, configurationIndex }, by).refusal;
-    assert.equal(judge(11), "none", "what is not committed here may not stay");
+    assert.equal(judge(11), "none", "uncommitted entries may be overwritten");
     assert.equal(judge(30), "none");
     const restarted = { ...policy, standing: { ...policy.standing, committedIndex: null } };
     assert.equal(judge(1, restarted), "none", "nothing is known to be committed");
-    assert.equal(judge(30, forming), "unknownMember", "a list is all there is");
+    assert.equal(judge(30, forming), "unknownMember", "only the list counts");
   });
 
-  it("trap 14: another data directory under a known id needs a newer configuration", () => {
+  it("trap 14: accepts a known id with a new directory only from a newer configuration", () => {
     const other = { ...peer, instanceId: OTHER_INSTANCE };
     const judge = (configurationIndex: number, by = policy) =>
       checkHello({ ...other, configurationIndex }, by).refusal;
@@ -190,37 +190,37 @@ describe("judgeHello", () => {
     assert.equal(judge(21, forming), "wrongInstance");
   });
 
-  it("trap 14: nobody takes a free place by a hello: who held its id was removed", () => {
+  it("trap 14: a handshake cannot claim a free slot, even by its former member", () => {
     const free: HelloPolicy = { ...policy, instanceOf: () => "" };
     const judge = (configurationIndex: number) =>
       checkHello({ ...peer, configurationIndex }, free).refusal;
     assert.deepEqual([judge(0), judge(10)], ["unknownMember", "removedMember"]);
-    assert.equal(judge(21), "none", "a newer configuration may have bound the place to it");
+    assert.equal(judge(21), "none", "a newer configuration may have given it the slot");
   });
 
-  it("trap 14: who joins listens to nobody that may take it for its predecessor", () => {
+  it("trap 14: a joiner rejects peers that may mistake it for its predecessor", () => {
     const judge = (configurationIndex: number, by = joining) =>
       checkHello({ ...peer, configurationIndex }, by).refusal;
     assert.deepEqual([judge(0), judge(24), judge(25)], ["notReady", "notReady", "none"]);
     const asking = { ...joining, standing: { ...joining.standing, latestIndex: 0 } };
-    assert.equal(judge(0, asking), "notReady", "it was not taken in yet");
+    assert.equal(judge(0, asking), "notReady", "it was not added yet");
     assert.equal(judge(9, asking), "notReady");
   });
 
-  it("who belongs to no cluster yet accepts nobody", () => {
+  it("rejects every handshake if the node has no cluster yet", () => {
     for (const hello of [peer, client]) {
       assert.equal(checkHello(hello, { ...joining, clusterId: "" }).refusal, "notReady");
     }
   });
 
-  it("says first that versions do not fit, as nothing else of the hello can be trusted", () => {
+  it("reports a version mismatch first, because other fields cannot be trusted", () => {
     const hello = { ...peer, protocolMin: 11, protocolMax: 11, clusterId: OTHER_CLUSTER };
     assert.equal(checkHello(hello, policy).refusal, "noCommonVersion");
   });
 });
 
 describe("commonProtocol", () => {
-  it("is the newest version that both speak", () => {
+  it("is the newest version that both sides support", () => {
     assert.equal(commonProtocol(peer), 1);
     assert.equal(commonProtocol({ ...peer, protocolMax: 11 }), 10);
   });

@@ -35,7 +35,7 @@ class Writing {
 }
 
 describe("IdentityWriter", () => {
-  it("waits for room, and keeps the order of the changes", async () => {
+  it("waits for free space and keeps the changes in order", async () => {
     const writing = new Writing();
     void writing.writer.save((before) => ({ ...before, clusterName: "first" }));
     void writing.writer.save((before) => ({
@@ -52,7 +52,7 @@ describe("IdentityWriter", () => {
     assert.deepEqual([writing.failures, writing.clock.waiting], [[], 0]);
   });
 
-  it("ends with the node, and leaves no timer behind", async () => {
+  it("stops with the node and leaves no timer running", async () => {
     const writing = new Writing();
     writing.writer.save((before) => before).catch(() => {});
     await writing.clock.settle();
@@ -61,7 +61,7 @@ describe("IdentityWriter", () => {
     assert.deepEqual([writing.clock.waiting, writing.tries], [0, 2]);
   });
 
-  it("does not try again what failed otherwise", async () => {
+  it("does not retry errors other than a full disk", async () => {
     const writing = new Writing();
     writing.error = new FileError("EIO", "identity", "It is broken");
     writing.writer.save((before) => before).catch(() => {});

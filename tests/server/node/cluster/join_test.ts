@@ -38,11 +38,11 @@ function answersOf(endpoints: readonly string[]) {
 const isText = (answer: unknown): boolean => typeof answer === "string";
 
 describe("ForeignAnswers", () => {
-  it("passes another cluster by, and gives up when nobody else answers for long enough", () => {
+  it("skips another cluster, and gives up if no other endpoint responds in time", () => {
     const { ask, after } = answersOf(["n1:1", "n2:1"]);
     assert.match(String(ask("n1:1", FOREIGN)), /Cannot join cluster "raft" \(other\) at n1:1/);
     after(FOREIGN_TIMEOUT_MS);
-    assert.ok(isText(ask("n1:1", FOREIGN)), "node 2 was not asked yet");
+    assert.ok(isText(ask("n1:1", FOREIGN)), "node 2 was not tried yet");
     ask("n2:1");
     const error = ask("n1:1", FOREIGN);
     assert.ok(error instanceof DeniedError);
@@ -51,7 +51,7 @@ describe("ForeignAnswers", () => {
     assert.doesNotMatch(error.fix.join(), /n1:1/);
   });
 
-  it("gives up for a certificate, unless it is for its dates", () => {
+  it("gives up on a certificate error, unless it is about the validity period", () => {
     const { untrusted, after } = answersOf(["n1:1"]);
     const twice = (what: ReasonCode): void => {
       untrusted("n1:1", what);
@@ -67,7 +67,7 @@ describe("ForeignAnswers", () => {
     assert.throws(() => twice("untrusted_authority"), DeniedError);
   });
 
-  it("never gives up for a stranger once it has met its own cluster", () => {
+  it("never gives up because of another cluster after it has reached its own", () => {
     const { ask, after } = answersOf(["n1:1", "n2:1"]);
     assert.equal(ask("n2:1", OWN), null);
     for (let round = 0; round < 5; round += 1) {
@@ -77,7 +77,7 @@ describe("ForeignAnswers", () => {
     }
   });
 
-  it("waits anew after any other answer", () => {
+  it("resets the timeout after any other response", () => {
     const { ask, after } = answersOf(["n1:1", "n2:1"]);
     for (let round = 0; round < 5; round += 1) {
       assert.ok(isText(ask("n1:1", FOREIGN)));
@@ -86,7 +86,7 @@ describe("ForeignAnswers", () => {
     }
   });
 
-  it("names the cluster that took the place of its own, whoever else answers", () => {
+  it("reports the cluster that replaced its own, regardless of other responses", () => {
     const { ask, after } = answersOf(["n1:1", "n2:1"]);
     assert.equal(ask("n2:1", OWN), null);
     assert.ok(isText(ask("n1:1", FORMER)));

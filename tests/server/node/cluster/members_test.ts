@@ -44,7 +44,7 @@ function run(node: ThisNode, membership: MembershipView): void {
 }
 
 describe("members", () => {
-  it("a node that joins is born once its log holds durably that it is a member", async () => {
+  it("a joining node is initialized only after its membership entry is durable", async () => {
     const saved: Identity[] = [];
     const directory = {
       identity: JOINING,
@@ -64,13 +64,13 @@ describe("members", () => {
     run(node, membership);
     members.follow();
     for (let hop = 0; hop < 50; hop += 1) await undefined;
-    assert.deepEqual(saved, [], "a crash now leaves a log that does not know this node");
+    assert.deepEqual(saved, [], "the membership entry is not durable yet");
     isDurable();
     for (let hop = 0; hop < 50; hop += 1) await undefined;
     assert.deepEqual(saved.map(({ born }) => born), [true]);
   });
 
-  it("a member that has rejoined is dialed again by a node that lags, without a new hello", () => {
+  it("a lagging node can redial a rejoined member without a new incoming handshake", () => {
     const { members, node } = membersOf({ directory: { identity: { ...JOINING, joinIndex: 1 } } });
     const learn = (index: number): void => {
       const known = { index, configuration: configurationOf([1, 2, 4]) };
@@ -90,7 +90,7 @@ describe("members", () => {
     assert.throws(() => members.checkInstance(2, instanceId), /another data directory/);
   });
 
-  it("a peer that knows this node with another directory is named, and stops nobody", () => {
+  it("a running node only warns if a peer knows it with another data directory", () => {
     const lines: [string, unknown][] = [];
     const warn = (message: string, fields?: object) =>
       void lines.push([message, (fields as { readonly peer?: number }).peer]);
@@ -112,17 +112,17 @@ describe("members", () => {
       members.refused(2, reply);
       clock.atMs += 1_000;
     }
-    assert.deepEqual(lines.map(([, peer]) => peer), [2], "it is said once");
+    assert.deepEqual(lines.map(([, peer]) => peer), [2], "it is logged once");
     assert.match(lines[0]![0], /A peer has this node registered with another data directory/);
     assert.deepEqual(members.notes.map(({ code }) => code), ["peer_refused"]);
     assert.match(members.notes[0]!.message, /^node 2 refuses this node, .*another data directory/);
     members.connected(2);
     assert.deepEqual(members.notes, []);
     members.refused(2, reply);
-    assert.equal(lines.length, 2, "it is news again");
+    assert.equal(lines.length, 2, "it is logged again");
   });
 
-  it("a node that forms a cluster stops at the first such word: it has none yet", async () => {
+  it("a bootstrapping node stops at the first wrongInstance rejection", async () => {
     const error = await new Promise<Error>((fail) => {
       const { members } = membersOf({ owner: { fail } });
       const reply = { refusal: "wrongInstance", reason: "forgotten", address: "" };

@@ -36,8 +36,8 @@ async function untilApplied(world: MembershipWorld, node: MemberNode, index: num
   assert.ok(node.raft!.status().lastIndex < index + 10, "the log arrived all at once");
 }
 
-describe("membership of whole nodes", () => {
-  it("a cluster grows from one node to five by joins, and works all the time", async () => {
+describe("membership changes in a simulated cluster", () => {
+  it("a cluster grows from one node to five by joins and stays available", async () => {
     const world = await MembershipWorld.grown("grow", 1);
     for (const size of [3, 5]) {
       for (const id of [size - 1, size]) world.start(id);
@@ -48,7 +48,7 @@ describe("membership of whole nodes", () => {
     assert.equal(world.node(5).raft!.clusterId, world.node(1).raft!.clusterId);
   });
 
-  it("nobody logs what looks like a fault where a node joins by a follower", async () => {
+  it("no node logs a failure when a node joins through a follower", async () => {
     const world = await MembershipWorld.grown("calm", 2);
     world.start(3, { formation: { kind: "join", endpoints: [addressOf(2)], learner: false } });
     await world.settled([1, 2, 3]);
@@ -66,7 +66,7 @@ describe("membership of whole nodes", () => {
     await world.settledAndWorking([1, 2, 3]);
   });
 
-  it("two of three members are replaced at once, and the old ones are told and stop", async () => {
+  it("two of three members are replaced at once, and the removed nodes stop", async () => {
     const world = await MembershipWorld.grown("replace", 3);
     const join = { kind: "join", endpoints: [addressOf(1)], learner: true } as const;
     for (const id of [4, 5]) world.start(id, { formation: join });
@@ -88,7 +88,7 @@ describe("membership of whole nodes", () => {
     await world.works([1, 4, 5]);
   });
 
-  it("trap 37: the leader is removed: another leads, and the old one stops", async () => {
+  it("trap 37: a removed leader stops and another node takes over", async () => {
     const world = await MembershipWorld.grown("remove-leader", 3);
     assert.equal(world.leader?.id, 1);
     await world.change(change("remove", 1));
@@ -98,7 +98,7 @@ describe("membership of whole nodes", () => {
     await world.settledAndWorking([2, 3]);
   });
 
-  it("trap 27: an id is removed and comes back with an empty directory in one term", async () => {
+  it("trap 27: a removed id rejoins with an empty directory in the same term", async () => {
     const world = await MembershipWorld.grown("come-back", 3);
     await world.works([1, 2, 3]);
     const { term } = world.leader!.raft!.status();
@@ -110,7 +110,7 @@ describe("membership of whole nodes", () => {
     assert.equal(again.raft!.status().lastIndex, world.node(1).raft!.status().lastIndex);
   });
 
-  it("trap 27: an id comes back in a cluster that was formed from a list", async () => {
+  it("trap 27: a removed id rejoins a cluster that was formed from a peer list", async () => {
     const world = new MembershipWorld("formed");
     const peers = [1, 2, 3].map((id) => ({ id, address: addressOf(id) }));
     for (const { id } of peers) world.start(id, { formation: { kind: "peers", peers } });
@@ -121,7 +121,7 @@ describe("membership of whole nodes", () => {
     await world.settledAndWorking([1, 2, 3]);
   });
 
-  it("a node whose log the others have forgotten joins by a snapshot", async () => {
+  it("a node joins through a snapshot if the leader has compacted its log", async () => {
     const world = await MembershipWorld.grown("snapshot", 3);
     for (let count = 0; count < 20; count += 1) {
       await world.result(world.leader!.raft!.propose(new Uint8Array(20_000)));
@@ -130,12 +130,12 @@ describe("membership of whole nodes", () => {
     assert.ok(world.leader!.raft!.status().firstIndex > 10);
     const node = world.start(4);
     await world.settled([1, 2, 3, 4]);
-    assert.ok(node.raft!.status().firstIndex > 10, "its log starts behind a snapshot");
+    assert.ok(node.raft!.status().firstIndex > 10, "its log starts after a snapshot");
     world.start(4, { formation: { kind: "existing" } });
     await world.settledAndWorking([1, 2, 3, 4]);
   });
 
-  it("a removed directory is refused at its next start, at once", async () => {
+  it("a removed node's data directory is rejected immediately on restart", async () => {
     const world = await MembershipWorld.grown("removed-start", 3);
     await world.change(change("remove", 3));
     await world.until(() => world.node(3).ended !== null);
@@ -148,7 +148,7 @@ describe("membership of whole nodes", () => {
     assert.match(error.fix.join(), /nodeId 3 and formation .*endpoints: \["node-1:7238"\]/);
   });
 
-  it("trap 38: a member that was away when it was removed is told when it is back", async () => {
+  it("trap 38: a member removed while it was down is notified when it returns", async () => {
     const world = await MembershipWorld.grown("told", 3);
     world.kill(3);
     await world.pass(3_000);
@@ -158,10 +158,10 @@ describe("membership of whole nodes", () => {
     const node = await world.startUntilEnded(3);
     assert.match(node.text, /This node was removed from the cluster .*reported by node [12]/);
     await world.pass(5_000);
-    assert.equal(world.leader!.raft!.status().term, term, "it disturbed nobody");
+    assert.equal(world.leader!.raft!.status().term, term, "it caused no election");
   });
 
-  it("trap 14: a removed directory takes no place under its id, an empty one does", async () => {
+  it("trap 14: an empty directory can claim a re-added id, but a removed one cannot", async () => {
     const world = await MembershipWorld.grown("place", 3);
     world.kill(3);
     await world.change(change("remove", 3));
@@ -210,7 +210,7 @@ describe("membership of whole nodes", () => {
     await world.settledAndWorking([1, 2, 3, 4]);
   });
 
-  it("trap 23: what a joining node has acknowledged outlives a crash", async () => {
+  it("trap 23: entries acknowledged by a joining node survive a crash", async () => {
     const world = await startSlowLeader("half-joined");
     await writeSlowEntries(world, 40);
     const node = world.start(2);
@@ -218,12 +218,12 @@ describe("membership of whole nodes", () => {
     await world.until(() => lastIndex() > 5);
     assert.ok(lastIndex() < 40, `the log came at once, to ${lastIndex()}`);
     await world.until(() => world.leader!.raft!.status().members[1]!.matchIndex > 5);
-    assert.equal(membersSeen(node), "[[1],[]]", "it has not met itself yet");
+    assert.equal(membersSeen(node), "[[1],[]]", "it has not read its own join");
     world.start(2);
     await world.settledAndWorking([1, 2]);
   });
 
-  it("a node that was removed before it heard of its join may join again", async () => {
+  it("a node removed before it learned of its join can join again", async () => {
     // Node 2 reads its removal before it reads that it was added again.
     const world = await startSlowLeader("removed-unborn");
     world.start(2);
@@ -243,7 +243,7 @@ describe("membership of whole nodes", () => {
     await world.settled([1, 2]);
   });
 
-  it("a voter whose birth was not stored is back, though nobody can take it in", async () => {
+  it("a voter that crashed before it was initialized returns without a leader", async () => {
     const world = await MembershipWorld.grown("unborn-voter", 1);
     const { disk } = world.start(2).machine;
     const calm = disk.faults.metadataLatency;
@@ -260,7 +260,7 @@ describe("membership of whole nodes", () => {
     await world.until(isVoter);
     world.kill(2);
     await world.pass(5_000);
-    assert.equal(world.leader, null, "node 1 leads no more: it needs node 2");
+    assert.equal(world.leader, null, "node 1 has no quorum without node 2");
     assert.equal(identities, 4);
     Object.assign(disk.faults, { onCall: null, metadataLatency: calm });
     world.start(2);
@@ -279,13 +279,13 @@ describe("membership of whole nodes", () => {
     await world.change(change("add", 4));
     await world.pass(5_000);
     assert.deepEqual(world.leader!.raft!.status().promotions, [4]);
-    assert.equal(membersSeen(world.leader!), "[[1,2,3],[4]]", "nobody is there");
+    assert.equal(membersSeen(world.leader!), "[[1,2,3],[4]]", "node 4 is not running");
     world.start(4);
     await world.settled([1, 2, 3, 4]);
     assert.deepEqual(world.leader!.raft!.status().promotions, []);
   });
 
-  it("a slot made for a learner is bound by whoever joins, and stays a learner", async () => {
+  it("a node that joins into a learner slot stays a learner", async () => {
     const world = await MembershipWorld.grown("slot", 3);
     await world.change(change("addLearner", 4));
     world.start(4);
@@ -296,7 +296,7 @@ describe("membership of whole nodes", () => {
     await world.works([1, 2, 3, 4]);
   });
 
-  it("trap 14: who joins anew does not take the slot of its predecessor for its own", async () => {
+  it("trap 14: a rejoining node does not mistake its predecessor's slot for its own", async () => {
     const world = await startSlowLeader("slot-again");
     await world.change(change("addLearner", 2));
     await writeSlowEntries(world, 10);
@@ -315,7 +315,7 @@ describe("membership of whole nodes", () => {
     await world.works([1, 2]);
   });
 
-  it("a removal that would lose the quorum is refused with the numbers", async () => {
+  it("a removal that would lose the quorum is rejected with the voter counts", async () => {
     const world = await MembershipWorld.grown("quorum", 3);
     world.kill(3);
     await world.pass(3_000);
@@ -328,7 +328,7 @@ describe("membership of whole nodes", () => {
     assert.equal(membersSeen(world.leader!), "[[1,2,3],[]]");
   });
 
-  it("trap 14: a wiped member is not taken in under its old id", async () => {
+  it("trap 14: a wiped member cannot join under its old id", async () => {
     const world = await MembershipWorld.grown("wiped", 3);
     world.kill(3);
     const node = await world.startUntilEnded(3, { dataPath: "/data-2" });
@@ -342,7 +342,7 @@ describe("membership of whole nodes", () => {
     assert.equal(membersSeen(world.leader!), "[[1,2,3],[]]");
   });
 
-  it("trap 14: a directory whose place another one has taken stops", async () => {
+  it("trap 14: a node stops if another data directory has taken over its id", async () => {
     const world = await MembershipWorld.grown("replaced", 3);
     world.kill(3);
     await world.change(change("remove", 3));
@@ -364,7 +364,7 @@ describe("membership of whole nodes", () => {
     await world.settledAndWorking([1, 2, 3]);
   });
 
-  it("trap 28: a node that was promised to another cluster does not join", async () => {
+  it("trap 28: a node configured for another cluster does not join", async () => {
     const world = await MembershipWorld.grown("wrong-cluster", 1, { clusterName: "blue" });
     const node = await world.startUntilEnded(2, { clusterName: "green" });
     assert.match(node.failure, /Cannot join cluster "blue" .* for cluster "green"; no member/);
@@ -372,7 +372,7 @@ describe("membership of whole nodes", () => {
     await world.settled([1, 3]);
   });
 
-  it("trap 28: a node that meets another cluster at one endpoint asks the next", async () => {
+  it("trap 28: a node that finds another cluster at one endpoint tries the next", async () => {
     const world = await MembershipWorld.grown("stranger", 1, { clusterName: "blue" });
     world.start(9, { formation: { kind: "bootstrap" }, clusterName: "red", isForeign: true });
     await world.until(() => (world.node(9).raft?.leader ?? null) !== null);
@@ -383,14 +383,14 @@ describe("membership of whole nodes", () => {
     assert.match(node.text, /Join request not accepted yet .*cluster \\"red\\".* at node-9:7238/);
     const lost = world.start(3, { clusterName: "blue", formation: formation([9, 8]) });
     await world.pass(2_000);
-    assert.equal(lost.ended, null, "its own may be away for a moment");
+    assert.equal(lost.ended, null, "its cluster may be briefly down");
     await world.until(() => lost.ended !== null);
     assert.match(lost.failure, /Cannot join cluster "red" .*no member of its own cluster/);
     const { fix } = lost.ended!.error as DeniedError;
-    assert.doesNotMatch(fix.join(), /node-9/, "the stranger is no way out");
+    assert.doesNotMatch(fix.join(), /node-9/, "the fix names the wrong cluster");
   });
 
-  it("a node that nobody takes in goes on asking, and has people look after a while", async () => {
+  it("a node that cannot join keeps retrying and warns after a while", async () => {
     const world = new MembershipWorld("nobody");
     const endpoints = [addressOf(9)];
     const node = world.start(2, { formation: { kind: "join", endpoints, learner: false } });
@@ -402,7 +402,7 @@ describe("membership of whole nodes", () => {
     await world.settled([2, 9]);
   });
 
-  it("a member is given no address where it does not answer", async () => {
+  it("an address change is rejected if the member is unreachable there", async () => {
     const world = await MembershipWorld.grown("typo", 3);
     const refusal = (changes: MemberChange[], force = false) =>
       world.request({ changes, force }).then(() => null, (error) => error as RefusedError);
@@ -423,7 +423,7 @@ describe("membership of whole nodes", () => {
     );
   });
 
-  it("a member moves: the cluster is told its address, and so is its directory", async () => {
+  it("a member's new address is stored in the cluster and in its data directory", async () => {
     const world = await MembershipWorld.grown("move", 3);
     world.start(3, { port: 9000 });
     await world.until(() => /is registered at another address/.test(world.node(3).text));

@@ -20,8 +20,8 @@ function checkStopped(world: MembershipWorld): void {
   assert.match(failure, /node-[23]:7238 reports that .* already a member of cluster [0-9a-f]{32}/);
 }
 
-describe("a founder that is a member of another cluster", () => {
-  it("stops as soon as that one dials it, stays so, and comes back with its own data", async () => {
+describe("a node that bootstraps while it is a member of another cluster", () => {
+  it("stops when that cluster dials it, until it is started with its real data", async () => {
     const world = await MembershipWorld.grown("three", 3);
     world.start(1, UNMOUNTED);
     await world.until(() => world.node(1).ended !== null, 5_000);
@@ -29,12 +29,12 @@ describe("a founder that is a member of another cluster", () => {
     const startedMs = world.world.scheduler.nowMs;
     await world.startUntilEnded(1, UNMOUNTED);
     checkStopped(world);
-    assert.ok(world.world.scheduler.nowMs - startedMs < 100, "nobody has to tell it again");
+    assert.ok(world.world.scheduler.nowMs - startedMs < 100, "it needs no second notification");
     world.start(1, { formation: ALONE });
     await world.settledAndWorking([1, 2, 3]);
   });
 
-  it("stops in a cluster of two, whose other member has the data and goes on", async () => {
+  it("stops in a cluster of two, while the member with the data keeps running", async () => {
     const world = await MembershipWorld.grown("two", 2);
     world.start(1, UNMOUNTED);
     await world.until(() => world.node(1).ended !== null, 10_000);
@@ -45,7 +45,7 @@ describe("a founder that is a member of another cluster", () => {
     await world.settledAndWorking([1, 2]);
   });
 
-  it("is one as well that was started with a list of itself", async () => {
+  it("also stops if it bootstrapped from a peer list that names only itself", async () => {
     const list: ClusterFormation = { kind: "peers", peers: [{ id: 1, address: addressOf(1) }] };
     const world = await MembershipWorld.grown("list", 1, { formation: list });
     world.start(1, { formation: list });
@@ -56,7 +56,7 @@ describe("a founder that is a member of another cluster", () => {
     checkStopped(world);
   });
 
-  it("goes on where it was removed, which a member that lags does not know yet", async () => {
+  it("keeps running if it was removed, even if a lagging member still dials it", async () => {
     const world = await MembershipWorld.grown("removed", 4);
     world.kill(4);
     await world.change(change("remove", 1));
@@ -68,7 +68,7 @@ describe("a founder that is a member of another cluster", () => {
     assert.equal(world.node(1).ended, null);
   });
 
-  it("goes on where a node that forms a cluster has it in its list", async () => {
+  it("keeps running if it is only in the peer list of a bootstrapping node", async () => {
     const world = await MembershipWorld.grown("meant", 1);
     const peers = [1, 9].map((id) => ({ id, address: addressOf(id) }));
     await world.startUntilEnded(9, { formation: { kind: "peers", peers }, isForeign: true });
@@ -76,7 +76,7 @@ describe("a founder that is a member of another cluster", () => {
     assert.equal(world.node(1).ended, null);
   });
 
-  it("goes on at an address where another cluster merely looks for a member", async () => {
+  it("keeps running at an address that is only an alternative for that member", async () => {
     const world = await MembershipWorld.grown("elsewhere", 3);
     const otherAddresses = [{ id: 1, address: "node-1:7000" }];
     for (const id of [2, 3]) {
@@ -88,7 +88,7 @@ describe("a founder that is a member of another cluster", () => {
     assert.equal(world.node(1).ended, null);
   });
 
-  it("goes on once it has served for long: nobody who comes back stops it", async () => {
+  it("keeps running if its own cluster has been serving for a long time", async () => {
     const world = await MembershipWorld.grown("old", 2);
     world.kill(2);
     // A long heartbeat interval makes the idle hour cheap to simulate.

@@ -12,7 +12,7 @@ function addressesSeen({ raft }: MemberNode): string[] {
 }
 
 describe("members that moved", () => {
-  it("all at once, they find each other by the list of their start", async () => {
+  it("reconnect through otherAddresses if all of them moved at once", async () => {
     const world = await MembershipWorld.grown("fleet", 3);
     for (const id of IDS) world.kill(id);
     const otherAddresses = IDS.map((id) => ({ id, address: `node-${id}:${PORT}` }));
@@ -25,14 +25,14 @@ describe("members that moved", () => {
     await world.works(IDS);
   });
 
-  it("one alone is found by what it says, and needs no list", async () => {
+  it("need no address list if only one moved, because it reports its address", async () => {
     const world = await MembershipWorld.grown("one", 3);
     world.start(3, { port: PORT });
     await world.until(() => addressesSeen(world.node(1))[2] === `node-3:${PORT}`);
     await world.settledAndWorking(IDS);
   });
 
-  it("in a cluster of two, they find each other as well", async () => {
+  it("also reconnect in a cluster of two", async () => {
     const world = await MembershipWorld.grown("two", 2);
     const pair = [1, 2];
     for (const id of pair) world.kill(id);

@@ -40,8 +40,8 @@ async function checkWarned(world: MembershipWorld, node: MemberNode, otherId = 1
   assert.match(node.text, both);
 }
 
-describe("a node whose start names another cluster", () => {
-  it("ends where it is alone and never had a command, and nothing else changes", async () => {
+describe("a node whose start options point to another cluster", () => {
+  it("stops if it is alone and unused, and does not affect the other cluster", async () => {
     const world = await MembershipWorld.grown("blank", 2);
     await start(world, { formation: ALONE });
     const before = [world.node(1).text, world.node(1).raft!.status().lastIndex];
@@ -64,7 +64,7 @@ describe("a node whose start names another cluster", () => {
 
   for (const hasSnapshot of [false, true]) {
     const where = hasSnapshot ? "a snapshot" : "its log";
-    it(`goes on with a command in ${where}`, async () => {
+    it(`keeps running with a command in ${where}`, async () => {
       const world = await MembershipWorld.grown("command", 1);
       const { raft } = await start(world, { formation: ALONE });
       await world.result(raft!.propose(Uint8Array.of(1)));
@@ -88,7 +88,7 @@ describe("a node whose start names another cluster", () => {
     }
   }
 
-  it("goes on where the answer comes before its log is applied", async () => {
+  it("keeps running if the response arrives before its log is applied", async () => {
     const world = await MembershipWorld.grown("early", 1);
     const { raft } = await start(world, { formation: ALONE });
     await world.result(raft!.propose(Uint8Array.of(1)));
@@ -104,7 +104,7 @@ describe("a node whose start names another cluster", () => {
     await checkWarned(world, node);
   });
 
-  it("goes on where it was restored, if only from a backup of nothing", async () => {
+  it("keeps running if it was restored, even from an empty backup", async () => {
     const world = await MembershipWorld.grown("restored", 1);
     const store = () => ({ stateMachine: new KeyValueStore() });
     const { raft, machine } = await start(world, { formation: ALONE, ...store() });
@@ -118,7 +118,7 @@ describe("a node whose start names another cluster", () => {
     await checkWarned(world, node);
   });
 
-  it("waits for nobody, finds who comes later, and forgets who has gone", async () => {
+  it("starts without waiting, and warns only while that cluster is reachable", async () => {
     const world = await MembershipWorld.grown("later", 1);
     await start(world, { formation: ALONE });
     world.start(8, { formation: joining(7), isForeign: true });
@@ -142,7 +142,7 @@ describe("a node whose start names another cluster", () => {
     assert.equal(notesOf(node), "");
   });
 
-  it("goes on where it names itself, nobody, or an address that it has left", async () => {
+  it("keeps running if given its own address, an unused one or its former one", async () => {
     const world = await MembershipWorld.grown("itself", 1);
     await start(world, { formation: ALONE });
     const node = await start(world, { formation: joining(7, 9) });
@@ -152,7 +152,7 @@ describe("a node whose start names another cluster", () => {
     await checkWarned(world, await start(world, { formation: { kind: "peers", peers } }));
   });
 
-  it("is not advised to follow a member that was started on another directory", async () => {
+  it("is not advised to join a member that was started on the wrong directory", async () => {
     const world = await MembershipWorld.grown("stray", 3);
     world.start(2);
     world.kill(1);

@@ -60,7 +60,7 @@ function newestAtBoth(run: CountingWorld, store: KeyValueClient): Promise<number
 
 describe("a restored cluster", () => {
   for (const formatMax of [4, 5]) {
-    it(`has the restore for its newest revision at once, from format ${formatMax}`, async () => {
+    it(`immediately reports the restore as its newest revision (format ${formatMax})`, async () => {
       const run = new CountingWorld(22);
       const [machine, second] = run.machines as [SimulatedMachine, SimulatedMachine];
       const old = simulatedOptions(1, { dataPath: "/old", formatMax });
@@ -85,7 +85,7 @@ describe("a restored cluster", () => {
 });
 
 describe("a recovered cluster", () => {
-  it("goes on 10^12 higher, with leases and sessions, for those who join as well", async () => {
+  it("numbers revisions, leases and sessions 10^12 higher, also on joiners", async () => {
     const { run, machine, revision, newest, lease } = await lose(21);
     assert.ok(newest !== null && newest >= revision + LEAP && newest < revision + LEAP + 10);
     await run.settle(begin(machine, 1));
@@ -95,7 +95,7 @@ describe("a recovered cluster", () => {
     assert.deepEqual(await newestAtBoth(run, store), [newest, newest]);
     const kept = await run.settle(store.get("k"));
     assert.ok(kept.found);
-    assert.equal(kept.revision, revision, "what is there keeps its revision");
+    assert.equal(kept.revision, revision, "existing keys keep their revision");
     const next = await run.settle(store.put("k", "theirs"));
     assert.ok(next.revision > newest, `${next.revision} follows ${newest}`);
     const condition = { type: "revision", revision: revision + 1 } as const;
@@ -110,7 +110,7 @@ describe("a recovered cluster", () => {
     assert.ok(session.number > newest);
     await run.settle(new KeyValueClient(session).put("numbered", "1"));
     const read = store.get("numbered", { endpoint: "n2:7238" });
-    assert.ok((await run.settle(read)).found, "who joins gets the snapshot and what follows");
+    assert.ok((await run.settle(read)).found, "the joiner gets the snapshot and the log");
     raft.close();
   });
 });

@@ -26,7 +26,7 @@ const OFFER = "raft start --id 4 --data /raft4-2 --join node-1:7238 --listen new
 describe("a new machine with an id that is in use", () => {
   const peers = [{ id: 1, address: addressOf(1) }, { id: 3, address: "new:7238" }];
   for (const formation of [JOIN, { kind: "peers", peers } as const]) {
-    it(`is told where that node runs, and a free id: ${formation.kind}`, async () => {
+    it(`is shown where that node runs, and a free id: ${formation.kind}`, async () => {
       const said = await refusalOf(await MembershipWorld.grown("up", 3), formation);
       assert.match(said, /^[^:]*: Node 3 is running at node-3:7238/);
       assert.ok(said.endsWith(OFFER), said);
@@ -34,7 +34,7 @@ describe("a new machine with an id that is in use", () => {
     });
   }
 
-  it("is not given a command that removes a node which may come back", async () => {
+  it("is not advised to remove an unreachable node, which may return", async () => {
     const world = await MembershipWorld.grown("down", 3);
     world.kill(3);
     await world.pass(5_000);

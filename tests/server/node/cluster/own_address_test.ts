@@ -76,7 +76,7 @@ class Addressed {
 }
 
 describe("OwnAddress", () => {
-  it("is set by the only member, which was restored or has moved", async () => {
+  it("is set by a sole member that was restored or has moved", async () => {
     for (const before of ["", "elsewhere:9"]) {
       const world = new Addressed(configurationOf(memberAt(1, before)));
       world.own.check();
@@ -85,11 +85,11 @@ describe("OwnAddress", () => {
       assert.deepEqual(world.asked, [{ changes: [change], force: false }]);
       assert.equal(world.lines.length, 1);
       world.own.check();
-      assert.equal(world.asked.length, 1, "it is right now");
+      assert.equal(world.asked.length, 1, "it is correct now");
     }
   });
 
-  it("is left alone where it is right, by others, and where it is for the operator", () => {
+  it("is unchanged if correct, on a follower, or if the operator must set it", () => {
     const right = new Addressed(configurationOf(memberAt(1, "n1:1")));
     const other = new Addressed(configurationOf(memberAt(2, "")));
     const follower = new Addressed(configurationOf(memberAt(1, "")));
@@ -101,13 +101,13 @@ describe("OwnAddress", () => {
     }
   });
 
-  it("is set among several members where none is known", () => {
+  it("is set in a larger cluster if no address is registered", () => {
     const world = new Addressed(configurationOf(memberAt(1, ""), memberAt(2, "n2:1")));
     world.own.check();
     assert.equal(world.asked.length, 1);
   });
 
-  it("is asked for once at a time, and again while another change is under way", async () => {
+  it("sends one request at a time, and retries if another change is in progress", async () => {
     const world = new Addressed(configurationOf(memberAt(1, "")));
     world.outcomes.push(new ChangeInProgressError("nothing is committed yet"));
     world.own.check();
@@ -122,7 +122,7 @@ describe("OwnAddress", () => {
     assert.equal(world.lines.length, 1);
   });
 
-  it("waits for the next election where it leads no longer", async () => {
+  it("waits for the next election after losing leadership", async () => {
     const world = new Addressed(configurationOf(memberAt(1, "")));
     world.outcomes.push(new NotLeaderError(null, null));
     world.own.check();
@@ -135,7 +135,7 @@ describe("OwnAddress", () => {
 });
 
 describe("checkAdvertised", () => {
-  it("warns of a port at which others do not find the node", async () => {
+  it("warns if the node is unreachable at its advertised port", async () => {
     const warnings: string[] = [];
     const check = async (listens: string): Promise<void> => {
       const node = {
@@ -157,7 +157,7 @@ describe("checkAdvertised", () => {
     assert.deepEqual(warnings, ["This node is unreachable at its advertised address"]);
   });
 
-  it("looks no more once the node stops, and warns of nothing", async () => {
+  it("cancels its probe without a warning when the node stops", async () => {
     const folder = mkdtempSync(join(tmpdir(), "raft-advertised-"));
     // This server accepts connections but never responds.
     const silent = createServer().listen(0, "127.0.0.1");

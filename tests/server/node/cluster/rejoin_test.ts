@@ -91,7 +91,7 @@ describe("a node with a damaged directory", () => {
     assert.deepEqual(identity.replaces, []);
   });
 
-  it("is not let in while the others are no quorum, and is once they are", async () => {
+  it("cannot rejoin until the other nodes have a quorum", async () => {
     const world = new RejoinWorld();
     await world.write(3);
     const node = world.node(3);
@@ -100,12 +100,12 @@ describe("a node with a damaged directory", () => {
     assert.ok(!(await world.rejoin(node) instanceof Error));
     world.startAnew(node);
     await world.pass(10_000);
-    assert.equal(node.running?.raft.leader ?? null, null, "it takes part in nothing");
+    assert.equal(node.running?.raft.leader ?? null, null, "it does not participate");
     world.cluster.start(world.node(2));
     await world.until(() => node.watch.lastApplied >= 4 && world.isVoter(3), "node 3 is back");
   });
 
-  it("rejoins only for a reason", async () => {
+  it("refuses to rejoin if the directory is intact", async () => {
     const world = new RejoinWorld();
     await world.write(3);
     const node = world.node(3);

@@ -45,8 +45,8 @@ function checkTold({ ended, failure }: MemberNode): void {
   assert.match(failure, /Node 2 was removed from its cluster: .*with an empty data directory/);
 }
 
-describe("a node that was taken in and removed before it was reached", () => {
-  it("is told when it is reached, stops, and stays so", async () => {
+describe("a joiner that was added and removed before the leader reached it", () => {
+  it("learns of the removal after the partition ends, and stops permanently", async () => {
     const world = await OrphanWorld.unreached();
     await world.change(REMOVAL);
     await world.pass(5_000);
@@ -56,10 +56,10 @@ describe("a node that was taken in and removed before it was reached", () => {
     assert.equal(await world.isRemoved(), true);
     const again = await world.startUntilEnded(2);
     checkTold(again);
-    assert.equal(membersSeen(world.node(1)), "[[1],[]]", "nobody has added it again");
+    assert.equal(membersSeen(world.node(1)), "[[1],[]]", "it was not added again");
   });
 
-  it("is told when it is started again", async () => {
+  it("learns of the removal after a restart", async () => {
     const world = await OrphanWorld.unreached();
     world.kill(2);
     await world.change(REMOVAL);
@@ -71,7 +71,7 @@ describe("a node that was taken in and removed before it was reached", () => {
 
   for (const isDown of [false, true]) {
     const how = isDown ? "started again" : "as it runs";
-    it(`takes a place that was made for it, ${how}`, async () => {
+    it(`takes a new slot created for its id, ${how}`, async () => {
       const world = await OrphanWorld.unreached();
       if (isDown) world.kill(2);
       await world.write(2);
@@ -81,14 +81,14 @@ describe("a node that was taken in and removed before it was reached", () => {
       world.cut(2, [1], true);
       if (isDown) world.start(2);
       await world.settledAndWorking([1, 2]);
-      assert.equal(world.node(2).ended, null, "its removal is of an earlier membership");
+      assert.equal(world.node(2).ended, null, "the removal is from an earlier membership");
       // It also ignores the old removal when it replays its log after a restart.
       world.start(2);
       await world.settled([1, 2]);
     });
   }
 
-  it("stops where another directory has its id now", async () => {
+  it("stops if another data directory now has its id", async () => {
     const world = await OrphanWorld.unreached();
     await world.change(REMOVAL);
     await world.change({ ...change("add", 2), instanceId: "f".repeat(32) });
@@ -97,7 +97,7 @@ describe("a node that was taken in and removed before it was reached", () => {
     assert.match(world.node(2).failure, /is registered with another data directory/);
   });
 
-  it("joins where it is a member still: that it asks changes nothing", async () => {
+  it("joins if it is still a member, and its repeated request changes nothing", async () => {
     const world = await OrphanWorld.unreached();
     const { configurationIndex } = world.leader!.raft!.status();
     await world.pass(5_000);

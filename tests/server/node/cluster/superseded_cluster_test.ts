@@ -43,7 +43,7 @@ function told(isLed: () => boolean) {
 }
 
 describe("SupersededCluster", () => {
-  it("stops after having known no leader for long enough, and says how to go on", () => {
+  it("stops the node after a timeout without a leader, and suggests a fix", () => {
     const { clock, tell } = told(() => false);
     assert.equal(tell(), null);
     clock.atMs += PATIENCE_MS - 1;
@@ -58,13 +58,13 @@ describe("SupersededCluster", () => {
     assert.match(commandFixOf(error!).join("\n"), /raft start --id 3 --data NEW --join n1:7238/);
   });
 
-  it("counts from when it was told first, not from its start", () => {
+  it("starts the timeout at the first report, not at startup", () => {
     const { clock, tell } = told(() => false);
     clock.atMs += 10 * PATIENCE_MS;
     assert.equal(tell(), null);
   });
 
-  it("goes on while it hears of a leader, and waits anew after that", () => {
+  it("keeps running while there is a leader, and then restarts the timeout", () => {
     let isLed = false;
     const { clock, tell } = told(() => isLed);
     tell();
@@ -78,12 +78,12 @@ describe("SupersededCluster", () => {
     assert.notEqual(tell(), null);
   });
 
-  it("stops where those who answer for any other cluster leave no quorum, and no sooner", () => {
+  it("stops only if so many peers are in another cluster that no quorum remains", () => {
     const { clock, former, tell } = told(() => false);
     const after = (ms: number): void => void (clock.atMs += ms);
     assert.equal(tell(1, FOREIGN), null);
     after(PATIENCE_MS);
-    assert.equal(tell(1, FOREIGN), null, "one stray node stops nobody");
+    assert.equal(tell(1, FOREIGN), null, "one peer is not enough");
     assert.equal(tell(2, FOREIGN), null);
     after(PATIENCE_MS - 1);
     assert.equal(tell(2, FOREIGN), null);
@@ -97,11 +97,11 @@ describe("SupersededCluster", () => {
     assert.match(commandFixOf(error!).join("\n"), /raft start --id 3 --data NEW --join n1:7238/);
   });
 
-  it("goes on where single nodes of other clusters are in the place of its members", () => {
+  it("keeps running if no two rejecting peers belong to the same other cluster", () => {
     const { clock, former, tell } = told(() => false);
     const pair = { ...VOTERS, voters: VOTERS.voters.slice(1) };
     for (let round = 0; round < 5; round += 1) {
-      assert.equal(former.rejected(2, FOREIGN, pair), null, "one of two is the other half");
+      assert.equal(former.rejected(2, FOREIGN, pair), null, "one peer of two is not enough");
       clock.atMs += PATIENCE_MS;
     }
     former.accepted(2);
@@ -110,24 +110,24 @@ describe("SupersededCluster", () => {
       assert.equal(
         tell(2, { ...FOREIGN, clusterId: "another" }),
         null,
-        "no two are of one cluster",
+        "their clusters differ",
       );
       clock.atMs += PATIENCE_MS;
     }
   });
 
-  it("stops where those who know it with another directory leave no quorum, and no sooner", () => {
+  it("stops only if so many peers report wrongInstance that no quorum remains", () => {
     let isLed = true;
     const { clock, former, tell } = told(() => isLed);
     const after = (ms: number): void => void (clock.atMs += ms);
     for (const peer of [1, 2, 1, 2]) {
-      assert.equal(tell(peer, REPLACED), null, "it hears a leader");
+      assert.equal(tell(peer, REPLACED), null, "it has a leader");
       after(PATIENCE_MS);
     }
     isLed = false;
     assert.equal(tell(1, REPLACED), null);
     after(PATIENCE_MS);
-    assert.equal(tell(1, REPLACED), null, "one stray node stops nobody");
+    assert.equal(tell(1, REPLACED), null, "one peer is not enough");
     assert.equal(tell(2, REPLACED), null, "node 2 may be wrong for a moment");
     former.accepted(1);
     after(PATIENCE_MS);
@@ -151,7 +151,7 @@ describe("SupersededCluster", () => {
     );
   });
 
-  it("does not add up what different refusals say", () => {
+  it("does not add up rejections of different kinds", () => {
     const { clock, tell } = told(() => false);
     for (let round = 0; round < 3; round += 1) {
       assert.equal(tell(1, REPLACED), null);
@@ -160,7 +160,7 @@ describe("SupersededCluster", () => {
     }
   });
 
-  it("leaves it to the leader to say so while its log names no voters", () => {
+  it("ignores wrongInstance rejections while its log lists no voters", () => {
     const { clock, former } = told(() => false);
     for (let round = 0; round < 3; round += 1) {
       assert.equal(former.rejected(1, REPLACED, { ...VOTERS, voters: [] }), null);
@@ -168,7 +168,7 @@ describe("SupersededCluster", () => {
     }
   });
 
-  it("forgets what it was told long ago", () => {
+  it("discards old reports", () => {
     const { clock, tell } = told(() => false);
     tell(1, FOREIGN);
     clock.atMs += 60_000;

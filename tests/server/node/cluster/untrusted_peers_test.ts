@@ -6,7 +6,7 @@ import type { ReasonCode } from "../../../../src/base/reason_codes.ts";
 import { NetworkError } from "../../../../src/base/runtime/runtime.ts";
 
 describe("UntrustedPeers", () => {
-  it("ends a node for a foreign authority, and none for dates, also where it forms", () => {
+  it("stops a node for an untrusted CA, but never for a validity date error", () => {
     for (const isForming of [true, false]) {
       const ends = (reasonCode?: ReasonCode): boolean => {
         const error = new NetworkError("ETLSCERTIFICATE", "refused", { reasonCode });

@@ -4,13 +4,13 @@ import { withListen } from "../../../../src/server/node/options/check_options.ts
 import { heartbeatsPerAnswerOf } from "../../../../src/server/node/options/derived_options.ts";
 import type { StartOptions } from "../../../../src/server/node/options/node_options.ts";
 
-it("followers answer by turns where a leader still hears them three times in a timeout", () => {
+it("followers skip every other ack only if three acks still fit in a timeout", () => {
   const perAnswer = (heartbeatMs: number, electionTimeoutMs: number): number =>
     heartbeatsPerAnswerOf({ heartbeatMs, electionTimeoutMs, leaseReads: false });
   assert.deepEqual([perAnswer(100, 600), perAnswer(100, 599)], [2, 1]);
 });
 
-it("a node listens where it is told, or where its peers look for it", () => {
+it("a node listens on the given address, or else on its address in the peer list", () => {
   const listenAt = (options: Partial<StartOptions>): unknown =>
     withListen({ nodeId: 2, dataPath: "2", formation: { kind: "bootstrap" }, ...options }).listen;
   const peers = [{ id: 1, address: "a:1" }, { id: 2, address: "[::1]:2" }];

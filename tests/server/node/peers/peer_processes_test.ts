@@ -145,7 +145,7 @@ describe("OwnProcess", () => {
 });
 
 describe("repairItself", () => {
-  it("does not take the vote of the original for a damaged clone", async () => {
+  it("does not take over the original's vote when it repairs a damaged clone", async () => {
     const world = await CloneWorld.form(3);
     for (let count = 0; count < 8; count += 1) await world.write();
     const { configurationIndex } = world.leader.node!.status();

@@ -124,7 +124,7 @@ async function inWorld(seed: string, body: (world: PortWorld) => Promise<void>):
 }
 
 describe("a port with many connections", () => {
-  it("has no place left for clients, but for peers, and says so once", async () => {
+  it("rejects clients but still accepts peers, and logs the limit once", async () => {
     const world = new PortWorld("crowd");
     // Of 48 file descriptors, 32 are reserved for files. Of the other 16, 4 are for peers.
     world.world.network.openFilesMax = 48;
@@ -148,8 +148,8 @@ describe("a port with many connections", () => {
   });
 });
 
-describe("a port whose peer refuses it", () => {
-  it("warns of it, but not while the peer is joining", () =>
+describe("a port that a peer rejects", () => {
+  it("logs a warning, unless the peer is still joining", () =>
     inWorld("joining", (world) => {
       const reply = { reason: "it is joining", refusal: "notReady" } as HelloReply;
       world.fail(new HelloRefusedError(reply));
@@ -159,10 +159,10 @@ describe("a port whose peer refuses it", () => {
     }));
 });
 
-describe("a port that refuses a peer", () => {
+describe("a port that rejects a peer", () => {
   const replaced = { instanceId: instanceOf(7) };
 
-  it("says so once, however often the peer dials", () =>
+  it("logs the rejection once, however often the peer dials", () =>
     inWorld("once", async (world) => {
       for (let times = 0; times < 20; times += 1) await world.greet(replaced);
       assert.equal(world.refusals.length, 1);
@@ -170,7 +170,7 @@ describe("a port that refuses a peer", () => {
       assert.match(String(world.refusals[0]?.["reason"]), /another data directory/);
     }));
 
-  it("says so again for another reason, another id, and after it was accepted", () =>
+  it("logs again for a new reason or id, or after accepting the peer", () =>
     inWorld("again", async (world) => {
       await world.greet(replaced);
       await world.greet({ targetNodeId: 9 });
@@ -182,7 +182,7 @@ describe("a port that refuses a peer", () => {
       assert.equal(world.refusals.length, 5);
     }));
 
-  it("keeps a bounded number of ids in mind", () =>
+  it("remembers a bounded number of ids", () =>
     inWorld("bounded", async (world) => {
       for (let nodeId = 2; nodeId < 2 + MEMBERS_MAX + 1; nodeId += 1) {
         await world.greet({ nodeId, targetNodeId: 9 });

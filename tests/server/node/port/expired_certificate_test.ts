@@ -197,7 +197,7 @@ const ending = [
 const LET_IN = RegExp(WELCOME);
 
 describe("every port of a node", () => {
-  it("judges the dates of a chain, and its issuer, on new and on resumed connections", async () => {
+  it("checks the dates and issuer of a chain on new and resumed connections", async () => {
     const former = await TestAuthority.create({ name: "former" });
     const removed: Visitor = { texts: await former.issue({ name: "dave" }) };
     const unfit: Visitor = { texts: await (await TestAuthority.create()).issue({ name: "eve" }) };
@@ -223,7 +223,7 @@ describe("every port of a node", () => {
     await later(31, () => visit(world.doors, [[visitors[2]!, LET_IN]]));
   });
 
-  it("ends a connection with the first certificate of its chain", async () => {
+  it("closes a connection as soon as any certificate in its chain expires", async () => {
     await using world = await openDoors([brief.ca]);
     let release = (): void => {};
     const released = new Promise<void>((resolve) => release = resolve);

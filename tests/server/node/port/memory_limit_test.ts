@@ -10,7 +10,7 @@ import { DriverClock } from "../../../core/driver/driver_world.ts";
 const TENTH = CLIENTS_HELD_BYTES_MAX / 10;
 
 describe("MemoryLimit", () => {
-  it("takes the largest connections from the client that holds most, and no more", async () => {
+  it("closes the biggest client's largest connections until memory fits", async () => {
     const clock = new DriverClock();
     const reports = new LimitReports(clock, silentLogger);
     const names: string[] = [];
@@ -30,7 +30,7 @@ describe("MemoryLimit", () => {
     connect("careful", 4);
     for (const tenths of [1, 2, 3]) connect("greedy", tenths);
     await clock.pass(1_000);
-    assert.deepEqual([names, limit.isReached], [[], false], "all of it is allowed");
+    assert.deepEqual([names, limit.isReached], [[], false], "exactly at the limit");
     connect("greedy", 1);
     assert.equal(limit.isReached, true);
     await clock.pass(1_000);

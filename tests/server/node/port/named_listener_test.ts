@@ -40,7 +40,7 @@ class NameWorld extends TransportWorld {
 }
 
 describe("NamedListener", () => {
-  it("takes both loopbacks for localhost, on one port, as far as there are two", async () => {
+  it("binds both loopback addresses for localhost on one port, if both exist", async () => {
     const world = new NameWorld();
     const listener = await world.listen("localhost", { port: 0, nodes: ["n2:7"] });
     assert.deepEqual(world.listening, ["127.0.0.1:40000", "[::1]:40000"]);
@@ -51,14 +51,14 @@ describe("NamedListener", () => {
     assert.deepEqual([world.listening, world.exposed, world.said], [["127.0.0.1:7"], [], []]);
   });
 
-  it("takes neither where another program has one", async () => {
+  it("binds neither loopback address if one is in use", async () => {
     const world = new NameWorld();
     world.machine.listening.add("[::1]:7");
     await assert.rejects(world.listen("localhost", {}), { code: "EADDRINUSE" });
     assert.deepEqual(world.listening, ["[::1]:7"]);
   });
 
-  it("listens toward the others, and on no other interface", async () => {
+  it("listens only on the interfaces that route to its peers", async () => {
     const world = new NameWorld();
     const listener = await world.listen("n1", { nodes: ["n2:7", "n3:7", "10.0.0.4:7"] });
     assert.deepEqual(world.listening, ["127.0.1.1:7", "10.0.0.1:7", "[fd00::1]:7"]);
@@ -68,7 +68,7 @@ describe("NamedListener", () => {
     assert.deepEqual(world.listening, []);
   });
 
-  it("stays on loopback where that was meant, or all nodes are there", async () => {
+  it("stays on loopback if that is intended or all peers are local", async () => {
     const far = { nodes: ["n2:7"] };
     for (
       const [host, options] of [
@@ -84,7 +84,7 @@ describe("NamedListener", () => {
     }
   });
 
-  it("takes no other address of its name than that toward the others", async () => {
+  it("binds no other address of its name than the one that routes to peers", async () => {
     for (const nodes of [[], ["n2:7"]]) {
       const world = new NameWorld();
       world.machine.names["n1"] = ["127.0.1.1", "10.9.0.1"];
@@ -93,7 +93,7 @@ describe("NamedListener", () => {
     }
   });
 
-  it("takes no public address for a node that has a private one", async () => {
+  it("binds no public address for a peer that has a private one", async () => {
     const exposed = async (addresses: string[]): Promise<string[]> => {
       const world = new NameWorld();
       world.machine.addresses = [...world.machine.addresses, "203.0.113.5"];
@@ -108,7 +108,7 @@ describe("NamedListener", () => {
     assert.deepEqual(await exposed(["172.32.0.2"]), ["203.0.113.5:7"]);
   });
 
-  it("does not move to another interface where the way to a node is down", async () => {
+  it("does not move to another interface if the route to a peer is down", async () => {
     const world = new NameWorld();
     await world.listen("n1", { nodes: ["n2:7"] });
     world.machine.routes.sourceFor = () => Promise.resolve("10.9.0.1");
@@ -116,14 +116,14 @@ describe("NamedListener", () => {
     assert.deepEqual(world.exposed, ["10.0.0.1:7"]);
   });
 
-  it("takes no address that only the resolver for dials gives the name", async () => {
+  it("ignores an address that only the resolver for dialing returns", async () => {
     const world = new NameWorld();
     world.machine.routes.lookUp = () => Promise.resolve(["::1", "10.0.0.1"]);
     await world.listen("ip6-localhost", {});
     assert.deepEqual(world.listening, ["[::1]:7"]);
   });
 
-  it("waits for names, outlasts their failure, and follows the way to them", async () => {
+  it("waits for peer names, survives DNS failures and follows route changes", async () => {
     const world = new NameWorld();
     const { names } = world.machine;
     await world.listen("n1", { nodes: ["late:7"] });
@@ -139,7 +139,7 @@ describe("NamedListener", () => {
     assert.deepEqual(world.listening, ["127.0.1.1:7", "10.9.0.1:7"]);
   });
 
-  it("is not held up by a name that hangs", async () => {
+  it("is not blocked by a DNS lookup that hangs", async () => {
     const world = new NameWorld();
     const { routes } = world.machine;
     const { lookUp } = routes;
@@ -148,7 +148,7 @@ describe("NamedListener", () => {
     assert.deepEqual(world.exposed, ["10.0.0.1:7"]);
   });
 
-  it("says once that an address is taken, and takes it when it is free", async () => {
+  it("logs an address in use once, and binds it when it becomes free", async () => {
     const world = new NameWorld();
     world.machine.listening.add("10.0.0.1:7");
     await world.listen("n1", { nodes: ["n2:7"] });

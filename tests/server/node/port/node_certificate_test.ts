@@ -78,7 +78,7 @@ async function opened(
 }
 
 describe("NodeCertificate", () => {
-  it("says weeks before when it ends, and months before when its authority does", async () => {
+  it("warns weeks before it expires, and months before its CA expires", async () => {
     const cases: readonly [Span, Span | undefined, RegExp | null][] = [
       [[-60 * DAY_MS, 30 * DAY_MS], undefined, null],
       [[-75 * DAY_MS, 15 * DAY_MS], undefined, /certificate expires in 15 days, on 2030-01-16/],
@@ -98,7 +98,7 @@ describe("NodeCertificate", () => {
     }
   });
 
-  it("refuses one that nobody who dials the node could take", async () => {
+  it("rejects a certificate that no dialing peer could accept", async () => {
     const certificate = await opened([0, DAY_MS]);
     certificate.reachedAt("10.0.0.3:7238");
     assert.throws(() => certificate.reachedAt("10.0.0.4:7238"), /valid for 10\.0\.0\.3, not for/);
@@ -106,12 +106,12 @@ describe("NodeCertificate", () => {
     await assert.rejects(opened([DAY_MS, 2 * DAY_MS]), /not valid before 2030-01-02/);
   });
 
-  it("lets a program start whose authority is out of its time", async () => {
+  it("allows a start while its CA is outside its validity period", async () => {
     (await opened([0, DAY_MS], [DAY_MS, 2 * DAY_MS])).close();
     (await opened([0, DAY_MS], [-2 * DAY_MS, -DAY_MS])).close();
   });
 
-  it("stays with the former authorities where its own is not among the new ones", async () => {
+  it("keeps the previous CAs if its own CA is not among the new ones", async () => {
     const directory = mkdtempSync(join(tmpdir(), "raft-certificate-"));
     const write = (name: string, text: string): void => {
       const label = name.endsWith(".key") ? "PRIVATE KEY" : "CERTIFICATE";

@@ -153,7 +153,7 @@ const foreign: readonly { name: string; bytes: Uint8Array; reason: RegExp }[] = 
 ];
 
 describe("Port", () => {
-  it("hands a connection over with its hello and what came behind it", async () => {
+  it("hands over a connection with its handshake and the bytes after it", async () => {
     const world = await start("hello");
     const end = await world.dial();
     end.write(HELLO);
@@ -167,7 +167,7 @@ describe("Port", () => {
     assert.deepEqual(world.rejected, []);
   });
 
-  it("takes a hello in single bytes", async () => {
+  it("accepts a handshake that arrives byte by byte", async () => {
     const world = await start("bytes");
     world.world.network.faults.joinChance = 0;
     const end = await world.dial();
@@ -177,7 +177,7 @@ describe("Port", () => {
   });
 
   for (const { name, bytes, reason } of foreign) {
-    it(`trap 55: rejects ${name}, and nothing else suffers`, async () => {
+    it(`trap 55: rejects ${name} and keeps other connections`, async () => {
       const world = await start(name);
       const good = await world.dial();
       good.write(HELLO);
@@ -194,7 +194,7 @@ describe("Port", () => {
     });
   }
 
-  it("rejects a connection that says nothing, or not all, in time", async () => {
+  it("rejects a connection that does not complete its handshake in time", async () => {
     const world = await start("silence");
     const silent = await world.dial();
     const cut = await world.dial();
@@ -206,7 +206,7 @@ describe("Port", () => {
     assert.deepEqual(world.rejected.map((line) => line["reason"]), [reason, reason]);
   });
 
-  it("says once why it ends those that dial again and again from one host", async () => {
+  it("logs each reason once if one host keeps dialing", async () => {
     const world = await start("again");
     const refuse = async (reason: string): Promise<void> => {
       const end = await world.dial();
@@ -223,7 +223,7 @@ describe("Port", () => {
     ]);
   });
 
-  it("leaves nothing behind where a dialer gives up before its hello is whole", async () => {
+  it("cleans up if the dialer disconnects during the handshake", async () => {
     const world = await start("gone");
     const end = await world.dial();
     end.write(HELLO.subarray(0, 20));
@@ -234,7 +234,7 @@ describe("Port", () => {
     assert.equal(world.world.network.connectionCount, 0);
   });
 
-  it("keeps a greeted connection that is silent for ever", async () => {
+  it("keeps an idle connection open after its handshake", async () => {
     const world = await start("idle");
     const end = await world.dial();
     end.write(HELLO);
@@ -243,7 +243,7 @@ describe("Port", () => {
     assert.deepEqual(world.rejected, []);
   });
 
-  it("rejects one connection too many, and takes one again when another has gone", async () => {
+  it("rejects a connection over the limit, and accepts one after another closes", async () => {
     const world = await start("many");
     const ends: HandEnd[] = [];
     // Dial from two machines, because one address cannot take all slots.
@@ -266,7 +266,7 @@ describe("Port", () => {
     await world.until(() => world.greeted.length === 1);
   });
 
-  it("refuses a client too many of one address, and nobody of another one", async () => {
+  it("applies the per-address limit only to clients from that address", async () => {
     const world = await new PortWorld("neighbour", { connectionsPerAddress: 2 }).start();
     const ends = [await world.dial(), await world.dial(), await world.dial(), await world.dial()];
     for (const end of ends) end.write(CLIENT_HELLO);
@@ -294,7 +294,7 @@ describe("Port", () => {
     await world.until(() => world.greeted.length === 5);
   });
 
-  it("leaves no address so many connections that say nothing that others find none", async () => {
+  it("limits the connections per address that have sent no handshake", async () => {
     const world = await new PortWorld("silent", { connectionsPerAddress: 2 }).start();
     const ends: HandEnd[] = [];
     for (let i = 0; i < MEMBERS_MAX + 3; i += 1) ends.push(await world.dial());
@@ -302,7 +302,7 @@ describe("Port", () => {
     assert.equal(ends.filter(({ isClosed }) => isClosed).length, 1);
   });
 
-  it("takes fewer where few files may be open, and says so once", async () => {
+  it("lowers its limit if the open file limit is low, and logs that once", async () => {
     const world = new PortWorld("files");
     world.world.network.openFilesMax = 48;
     await world.start();
@@ -321,14 +321,14 @@ describe("Port", () => {
     await world.pass(100);
     open[0]!.write(CLIENT_HELLO);
     await world.until(() => world.greeted.length === 1);
-    assert.equal(world.crowds.length, 1, "it is as good as full");
+    assert.equal(world.crowds.length, 1, "it is still almost full");
     for (const end of open.splice(0, 3)) end.stream.destroy();
     await world.pass(100);
     assert.deepEqual(world.crowds[1], { refusedCount: 5 });
     assert.deepEqual(world.rejected, []);
   });
 
-  it("ends every connection when it closes", async () => {
+  it("closes every connection when it closes", async () => {
     const world = await start("close");
     const ends = [await world.dial(), await world.dial()];
     ends[0]!.write(HELLO);

@@ -23,8 +23,8 @@ const gateway: Service = {
   },
 };
 
-describe("a further service on the port", () => {
-  it("is talked to beside peers and clients", async () => {
+describe("an additional service on the port", () => {
+  it("is served alongside peers and clients", async () => {
     const world = new TransportWorld("gateway");
     const [first, second, machine] = [world.boot(1), world.boot(2), world.boot(3)];
     const options = { dataPath: "/data", segmentBytes: 64 * 1024 };
@@ -72,7 +72,7 @@ describe("a further service on the port", () => {
 });
 
 describe("a port without TLS", () => {
-  it("warns where other machines reach it, unless that is meant", async () => {
+  it("warns if other machines can reach it, unless insecure is set", async () => {
     const world = new TransportWorld("plain");
     const warningsOf = async (id: number, host: string, insecure: boolean): Promise<number> => {
       let count = 0;

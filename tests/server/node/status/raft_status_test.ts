@@ -9,7 +9,7 @@ import { nodeAddress } from "../../../tools/cli/node_lines.ts";
 import { ClusterWorld } from "../cluster_world.ts";
 
 describe("RaftNode.status", () => {
-  it("predicts a replacement from the disconnection on, then lists the old voters", async () => {
+  it("predicts a replacement after a disconnect, then lists the outgoing voters", async () => {
     const world = await FleetWorld.found(4);
     const node = world.leader.node!;
     const [dead] = world.followers;

@@ -17,7 +17,7 @@ function createWaiters() {
 }
 
 describe("ReadinessWaiters", () => {
-  it("resolve at once, or when the node has come so far", async () => {
+  it("resolve when the node reaches the stage, or at once if it already has", async () => {
     const { reached, waiters, told, wait } = createWaiters();
     reached.add("listening");
     const waiting = [wait("leader"), wait("joined"), wait("listening")];
@@ -33,7 +33,7 @@ describe("ReadinessWaiters", () => {
     assert.deepEqual(told, ["listening", "joined", "leader"]);
   });
 
-  it("reject when the node stops, and from then on", async () => {
+  it("reject pending and later waits after the node stops", async () => {
     const { reached, waiters, told, wait } = createWaiters();
     const waiting = wait("leader");
     waiters.fail(new ShutdownError("The node was stopped"));
@@ -43,7 +43,7 @@ describe("ReadinessWaiters", () => {
     assert.deepEqual(told, Array(2).fill("leader: The node was stopped"));
   });
 
-  it("cost no more each where many wait, as a service has them while nobody leads", async () => {
+  it("check readiness only once per waiter if many are waiting", async () => {
     let looks = 0;
     const waiters = new ReadinessWaiters(() => {
       looks += 1;

@@ -38,7 +38,7 @@ describe("StoreRoom", () => {
     assert.deepEqual([0.1, 0.95, 2].map(codesAt), [[], ["store_nearly_full"], ["store_full"]]);
   });
 
-  it("looks at entries from when a quota is set until it is gone", () => {
+  it("checks applied entries only while a quota is set", () => {
     const { said, afterApplied, apply } = leader();
     assert.equal(afterApplied.size, 0);
     apply({ type: "setQuota", quotaBytes: 1_000 });
@@ -47,7 +47,7 @@ describe("StoreRoom", () => {
     assert.equal(afterApplied.size, 0);
   });
 
-  it("heeds a quota that comes in a snapshot", async () => {
+  it("detects a quota that is restored from a snapshot", async () => {
     const [from, to] = [leader(), leader()];
     from.apply({ type: "setQuota", quotaBytes: 1_000 });
     await to.store.restoreSnapshot((async function* () {

@@ -36,7 +36,7 @@ function watching(): (seen: { promotions: NodeId[]; standsInFor: NodeId[] }) => 
 }
 
 describe("WitnessWatch", () => {
-  it("takes a vote in the old half of a joint configuration for none that is back", () => {
+  it("does not report a demoted server as caught up during joint consensus", () => {
     const look = watching();
     look({ promotions: [], standsInFor: [2] });
     assert.deepEqual(look({ promotions: [2], standsInFor: [] }), [

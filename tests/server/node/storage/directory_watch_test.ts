@@ -136,8 +136,8 @@ async function copyFile(files: FileSystem, from: string, to: string): Promise<vo
   await copy.close();
 }
 
-describe("A node whose data directory goes while it runs", () => {
-  it("takes no more writes where it was removed, and still has what was written", async () => {
+describe("A node whose data directory disappears at runtime", () => {
+  it("rejects writes but still serves reads", async () => {
     const lone = await LoneNode.start();
     await lone.move("/data", "/gone");
     await lone.until(() => lone.notes !== "");
@@ -149,10 +149,10 @@ describe("A node whose data directory goes while it runs", () => {
     assert.match(lone.notes, /put it back, or back up/);
     assert.deepEqual(lone.alarms, ["directory_gone"]);
     await lone.stop();
-    assert.ok(!lone.machine.disk.list("/").includes("data"), "nothing is made anew");
+    assert.ok(!lone.machine.disk.list("/").includes("data"), "it was recreated");
   });
 
-  it("writes nothing into another one that is in its place", async () => {
+  it("writes nothing to another node's directory at the same path", async () => {
     const lone = await LoneNode.start();
     const { disk } = lone.machine;
     const before = contentsOf(disk, "/other");
@@ -174,7 +174,7 @@ describe("A node whose data directory goes while it runs", () => {
     assert.deepEqual(contentsOf(disk, "/data"), before);
   });
 
-  it("is told from a copy of it", async () => {
+  it("detects that the directory was replaced by a copy", async () => {
     const lone = await LoneNode.start();
     await lone.settle(copyDirectory(lone.files, "/data", "/copy"));
     const before = contentsOf(lone.machine.disk, "/copy");
@@ -186,7 +186,7 @@ describe("A node whose data directory goes while it runs", () => {
     assert.deepEqual(contentsOf(lone.machine.disk, "/data"), before);
   });
 
-  it("goes on where it comes back, with all that was acknowledged", async () => {
+  it("resumes with all acknowledged writes if the directory is restored", async () => {
     const lone = await LoneNode.start();
     await lone.move("/data", "/gone");
     // This write precedes the next check. It must commit once the directory is back.
@@ -208,7 +208,7 @@ describe("A node whose data directory goes while it runs", () => {
     await lone.stop();
   });
 
-  it("goes on at once, however long that took, with what waits for a new segment", async () => {
+  it("promptly completes a write that needs a new segment after a long outage", async () => {
     const lone = await LoneNode.start();
     await lone.move("/data", "/gone");
     const value = "x".repeat(SEGMENT_BYTES);
@@ -222,7 +222,7 @@ describe("A node whose data directory goes while it runs", () => {
     await lone.stop();
   });
 
-  it("is saved by whoever asks for it, from memory", async () => {
+  it("serves a backup from memory", async () => {
     const lone = await LoneNode.start();
     // The newest snapshot is up to date, but the move makes its file inaccessible.
     await lone.settle(lone.node.triggerSnapshot());
@@ -241,7 +241,7 @@ describe("A node whose data directory goes while it runs", () => {
     await lone.stop();
   });
 
-  it("gets its missing folder of snapshots anew where it is in its place", async () => {
+  it("recreates the snapshots folder if only that folder is missing", async () => {
     const lone = await LoneNode.start();
     await lone.move("/data/snapshots", "/gone");
     await lone.settle(lone.node.triggerSnapshot());

@@ -39,7 +39,7 @@ function rolesOf({ members }: LiveView): Record<string, number> {
 }
 
 describe("ClusterWatcher", () => {
-  it("shows at once all members, through a follower as well", async () => {
+  it("shows all members in the first view, even on a follower", async () => {
     const world = await WatchedWorld.open(1);
     const follower = world.cluster.nodes.find((node) => node !== world.cluster.leader)!;
     const view = await world.look(world.watcherAt(follower));
@@ -51,7 +51,7 @@ describe("ClusterWatcher", () => {
     }
   });
 
-  it("shows who leads next within a second of the leader's death", async () => {
+  it("shows the new leader within a second after the leader crashes", async () => {
     const world = await WatchedWorld.open(2);
     const { cluster } = world;
     const first = cluster.leader!;
@@ -65,7 +65,7 @@ describe("ClusterWatcher", () => {
     assert.deepEqual(rolesOf(view), { silent: 1, leader: 1, follower: 1 });
   });
 
-  it("tells whoever waits for the next look of another leader at once", async () => {
+  it("notifies a waiting viewer of a new leader immediately", async () => {
     const world = await WatchedWorld.open(2);
     const { cluster, world: { scheduler } } = world;
     const first = cluster.leader!;
@@ -80,10 +80,10 @@ describe("ClusterWatcher", () => {
     };
     const goneMs = await lookUntil(() => view.members[first.id - 1]!.status === null);
     const electedMs = await lookUntil(() => rolesOf(view)["leader"] === 1);
-    assert.ok(goneMs < 50 && electedMs < 200, `gone in ${goneMs}, another in ${electedMs} ms`);
+    assert.ok(goneMs < 50 && electedMs < 200, `down in ${goneMs}, elected in ${electedMs} ms`);
   });
 
-  it("shows the minority of a split from within, and all again when it has healed", async () => {
+  it("shows only the minority side during a partition, and all members after it", async () => {
     const world = await WatchedWorld.open(3);
     const { cluster, world: { network } } = world;
     const alone = cluster.leader!;
@@ -103,7 +103,7 @@ describe("ClusterWatcher", () => {
     assert.deepEqual(rolesOf(await world.look(watcher)), { leader: 1, follower: 2 });
   });
 
-  it("asks nothing before somebody looks, and nothing once nobody does", async () => {
+  it("polls the members only while there is a viewer", async () => {
     const world = await WatchedWorld.open(4);
     const { running, machine } = world.cluster.nodes[0]!;
     const { client } = running!.raft;
@@ -120,13 +120,13 @@ describe("ClusterWatcher", () => {
     await world.settle(Promise.all([watcher.view(false), watcher.view(false)]));
     await world.pass(10_000);
     // Three members are polled four times a second for five seconds, for any number of viewers.
-    assert.ok(asked > 50 && asked <= 66, `${asked} questions`);
+    assert.ok(asked > 50 && asked <= 66, `${asked} requests`);
     const before = asked;
     await world.pass(10_000);
     assert.equal(asked, before);
   });
 
-  it("asks half as often while much is written, and finds nobody silent", async () => {
+  it("polls half as often under heavy writes, and reports no member as unreachable", async () => {
     const world = await WatchedWorld.open(4);
     const { running, machine } = world.cluster.nodes[0]!;
     const { client } = running!.raft;
@@ -144,10 +144,10 @@ describe("ClusterWatcher", () => {
       return view.look - firstLook;
     };
     const [before, busy, after] = [await looksIn(0), await looksIn(300), await looksIn(0)];
-    assert.ok(busy <= 8 && Math.min(before, after) >= 10, `${[before, busy, after]} looks`);
+    assert.ok(busy <= 8 && Math.min(before, after) >= 10, `${[before, busy, after]} polls`);
   });
 
-  it("tells events and changed keys to those who may see them, and the end of many", async () => {
+  it("reports events and the most recent key changes to trusted viewers", async () => {
     const world = await WatchedWorld.open(5);
     const store = new KeyValueClient(world.cluster.nodes[0]!.running!.raft);
     const watcher = world.watcherAt(world.cluster.nodes[0]!);
@@ -171,7 +171,7 @@ describe("ClusterWatcher", () => {
     assert.deepEqual([last.length, last.at(-1)!.key], [20, "key/299"]);
   });
 
-  it("tells each change of a transaction, and what came behind a large value", async () => {
+  it("reports each change of a transaction, and changes after a large value", async () => {
     const world = await WatchedWorld.open(6);
     const store = new KeyValueClient(world.cluster.nodes[0]!.running!.raft);
     const watcher = world.watcherAt(world.cluster.nodes[0]!);

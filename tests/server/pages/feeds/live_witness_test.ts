@@ -48,7 +48,7 @@ async function openCluster(serverVersion: string) {
 }
 
 describe("ClusterWatcher at a witness", () => {
-  it("tells the keys of the servers, and of itself from rest to one copy", async () => {
+  it("reports key changes, and the witness as idle, then active, then full", async () => {
     const { lookUntil, put, stop } = await openCluster("1.2.3");
     await put("color");
     const atRest = await lookUntil(({ changes }) => changes?.[0]?.key === "color");
@@ -72,14 +72,14 @@ describe("ClusterWatcher at a witness", () => {
     assert.deepEqual([alone.alarms, alone.notes], [[alone.witness!.risk], []]);
   });
 
-  it("asks no keys of servers that run another state machine than its program has", async () => {
+  it("requests no keys if the servers run a different state machine", async () => {
     const { lookUntil } = await openCluster("1.2.3+counter");
     assert.equal((await lookUntil(() => true)).changes, null);
   });
 });
 
 describe("liveWitnessOf", () => {
-  it("goes by the witness's own word where nobody leads", () => {
+  it("uses the witness's own status if there is no leader", () => {
     const leaderless = { role: "follower", members: [1, 2, 3].map((id) => memberOf(id)) } as const;
     const witness = { ...UNKNOWN_WITNESS, id: 3 };
     const own = { ...witness, isCalled: true, storedBytes: 96, storeBytesMax: 4_096 };

@@ -18,20 +18,20 @@ function read(name: string, columnsMax = 40): string[] {
 }
 
 describe("gridOf()", () => {
-  it("tells what the log of the leader has more than others", () => {
+  it("marks the leader's entries that followers are missing", () => {
     assert.deepEqual(read("healthy"), ["CCCCCCum", "CCCCCCum", "CCCCCCCu", "CCCCCCmm", "CCCCCmmm"]);
   });
 
-  it("tells where the log of an old leader differs from that of the new one", () => {
+  it("marks entries of an old leader that conflict with the new leader's log", () => {
     assert.deepEqual(read("split"), ["CCCCDDm", "CCCCDDm", "CCCCCCu", "CCCCCCC", "CCCCCCu"]);
   });
 
-  it("ends with the last entries of long logs", () => {
+  it("shows only the last entries of long logs", () => {
     const { indexes, commitIndex } = gridOf(pictures["nine with long logs"]!.nodes, 6);
     assert.deepEqual([indexes[0], indexes.at(-1), commitIndex], [1_234_579, 1_234_584, 1_234_580]);
   });
 
-  it("has no column where no node has an entry", () => {
+  it("has no columns if there are no entries", () => {
     assert.deepEqual(gridOf([], 40), { indexes: [], commitIndex: 0, rows: [] });
   });
 });

@@ -18,7 +18,7 @@ function gap({ centers, radius }: RingLayout, ones: number[], others: number[]):
 
 describe("layOutRing()", () => {
   for (const [name, { nodes }] of Object.entries(pictures)) {
-    it(`draws all nodes apart and whole: ${name}`, () => {
+    it(`draws all nodes without overlap or clipping: ${name}`, () => {
       for (const width of widths) {
         const layout = layOutRing(nodes, width);
         const ids = nodes.map(({ id }) => id);
@@ -31,7 +31,7 @@ describe("layOutRing()", () => {
     });
   }
 
-  it("moves the sides of a split apart, and says how many votes each has", () => {
+  it("separates the sides of a partition, and counts the votes of each", () => {
     const layout = layOutRing(pictures.split!.nodes, 328);
     assert.deepEqual(layout.sides, [
       { nodes: [1, 2], votes: 2, allVotes: 5 },
@@ -40,7 +40,7 @@ describe("layOutRing()", () => {
     assert(gap(layout, [1, 2], [3, 4, 5]) > 2 * gap(layout, [3, 4, 5], [3, 4, 5]));
   });
 
-  it("leaves the ring as it is where a node is silent", () => {
+  it("keeps the layout if a node is unreachable", () => {
     const [healthy, election] = [pictures.healthy!, pictures.election!];
     assert.deepEqual(layOutRing(election.nodes, 328), layOutRing(healthy.nodes, 328));
   });

@@ -36,7 +36,7 @@ describe("startChild", () => {
     assert.deepEqual([ran.stdout, ran.stderr, ran.status], ["in\na\n", "no\n", 7]);
   });
 
-  it("says as a shell does why a command did not run, or what ended it", () => {
+  it("uses shell exit codes if the command cannot run or is killed", () => {
     const file = join(directory, "file");
     writeFileSync(file, "exit 9\n");
     const missing = run([join(directory, "none")]);
@@ -49,7 +49,7 @@ describe("startChild", () => {
   });
 
   const isDeaf = "deno" in process.versions ? "Deno hears signals only after a while" : false;
-  it("sends signals to all that the command starts", { skip: isDeaf }, async () => {
+  it("forwards signals to the command's descendants", { skip: isDeaf }, async () => {
     const story = 'trap "wait; exit 5" TERM; (trap "echo gone; exit" TERM; echo up; ' +
       "while :; do sleep 0.01; done) 2>&- & wait";
     const child = spawn(runtime, [...firstWords, "sh", "-c", story], {
@@ -64,7 +64,7 @@ describe("startChild", () => {
   });
 
   const skip = needsTool("script");
-  it("leaves the terminal to the command, with all that it sends", { skip }, async () => {
+  it("gives the command the terminal, including Ctrl-C", { skip }, async () => {
     const story = 'trap "exit 3" INT; echo ready; read -r word < /dev/tty; echo "read $word"; ' +
       "while :; do sleep 0.01; done";
     const line = [runtime, ...firstWords, "sh", "-c", story].map((word) => `'${word}'`).join(" ");

@@ -16,14 +16,14 @@ describe("raft health", () => {
     assert.deepEqual(Object.keys(JSON.parse(output)).slice(0, 2), ["status", "reasons"]);
   });
 
-  it("confirms a leader that it cannot reach with a read through a follower", async () => {
+  it("confirms an unreachable leader with a read through a follower", async () => {
     const cluster = clusterOf(survey({ hidden: [1, 3] }));
     assert.equal((await runLine("health", { cluster })).exit, 4);
     cluster.query = () => Promise.reject(new NoQuorumError("No quorum"));
     assert.equal((await runLine("health", { cluster })).exit, 6);
   });
 
-  it("names a node that runs another state machine than the leader", async () => {
+  it("reports a node whose state machine differs from the leader's", async () => {
     const members = [memberOf(1), memberOf(2)];
     const cluster = new FakeCluster();
     cluster.statuses = [
@@ -67,7 +67,7 @@ describe("raft wait safe-to-stop", () => {
     assert.equal(await exitOf(statuses, [], address), 0);
     assert.equal(await exitOf(statuses, ["2"], address), 4);
     assert.equal(await exitOf(statuses, []), 4);
-    assert.equal(await exitOf(statuses, ["33"]), 4, "a mistyped id proves nothing");
+    assert.equal(await exitOf(statuses, ["33"]), 4, "an unknown id must not pass");
   });
 
   it("does not rely on members that it cannot reach", async () => {

@@ -8,7 +8,7 @@ import { runLine } from "../run_line.ts";
 import { clusterOf, follower, leader, members, whole } from "../sample_cluster.ts";
 
 describe("viewCluster", () => {
-  it("joins what members say of themselves with what the leader knows", () => {
+  it("merges each member's own status with the leader's view", () => {
     const view = viewCluster([leader, follower, silentNode(3)]);
     assert.deepEqual(view.leader, { id: 1, address: "127.0.0.1:7238" });
     assert.deepEqual(
@@ -24,26 +24,26 @@ describe("viewCluster", () => {
     assert.equal(view.voterCount, 3);
   });
 
-  it("believes the leader of the highest term", () => {
+  it("picks the leader with the highest term", () => {
     const old = statusOf({ nodeId: 1, role: "leader", members, term: 3 });
     const fresh = statusOf({ nodeId: 2, role: "leader", members, term: 4 });
     assert.equal(viewCluster([old, fresh]).leader?.id, 2);
     assert.equal(viewCluster([old, fresh]).term, 4);
   });
 
-  it("does not believe a leader that somebody has a higher term than", () => {
+  it("ignores a leader if another node has a higher term", () => {
     const old = statusOf({ nodeId: 1, role: "leader", members, term: 3 });
     const candidate = statusOf({ nodeId: 2, role: "candidate", members, term: 4 });
     assert.equal(viewCluster([old, candidate]).leader, null);
   });
 
-  it("names the leader that a node follows and this client does not reach", () => {
+  it("reports a leader that a follower knows but the client cannot reach", () => {
     const view = viewCluster([silentNode(1), follower, silentNode(3)]);
     assert.deepEqual(view.leader, { id: 1, address: "127.0.0.1:7238" });
     assert.deepEqual(view.members.map(({ role }) => role), ["leader", "follower", "unknown"]);
   });
 
-  it("shows a node that is in nobody's configuration", () => {
+  it("shows a node that is not in any configuration", () => {
     const stranger = statusOf({ nodeId: 9, role: "learner", members: [], term: 0 });
     const view = viewCluster([...whole, stranger]);
     assert.deepEqual(view.members.map(({ id }) => id), [1, 2, 3, 9]);
@@ -61,7 +61,7 @@ describe("viewCluster", () => {
     assert.deepEqual(viewCluster([leader, waiting]).members.map(voteOf), ["yes", "soon", "yes"]);
   });
 
-  it("fails where nobody answers, and says so for each", () => {
+  it("fails with the reason for each endpoint if none responds", () => {
     const silence = {
       message: "no endpoint responded",
       why: ["127.0.0.1:7238  connection refused"],
@@ -73,7 +73,7 @@ describe("viewCluster", () => {
 });
 
 describe("raft status", () => {
-  it("has the fields of the contract", async () => {
+  it("has the documented JSON fields", async () => {
     const { output } = await runLine("status -o json", { cluster: clusterOf(whole) });
     const document = JSON.parse(output);
     assert.deepEqual(
@@ -92,7 +92,7 @@ describe("raft status", () => {
     ]);
   });
 
-  it("shows who does not answer, and ends with 5 where nobody does", async () => {
+  it("marks unreachable members, and exits with code 5 if none responds", async () => {
     const { output } = await runLine("status", { cluster: clusterOf(survey({ down: [3] })) });
     assert.match(output, /3 +127\.0\.0\.1:7258 +unknown +yes +NO/);
     assert.equal((await runLine("status", { cluster: clusterOf([silentNode(1)]) })).exit, 5);

@@ -158,11 +158,11 @@ async function seriesOf(probe: MemberStatus): Promise<Series[]> {
   ];
 }
 
-describe("every surface of the health verdict", () => {
+describe("the health verdict", () => {
   for (const [title, { state, verdict, exits, tone, alerts, atNodes }] of Object.entries(rows)) {
     const probes = survey(state);
 
-    it(`agrees in the commands about ${title}`, async () => {
+    it(`is the same in all commands for ${title}`, async () => {
       const run = async (...words: string[]) => {
         const { exit, output } = await runLine([...words, "--json"], {
           cluster: clusterOf(probes),
@@ -188,13 +188,13 @@ describe("every surface of the health verdict", () => {
       assert.deepEqual([health, doctor, ...waits].map(({ exit }) => exit), exits);
     });
 
-    it(`agrees on the live page about ${title}`, async () => {
+    it(`is the same on the live page for ${title}`, async () => {
       const view = await liveViewOf(probes);
       assert.deepEqual([summaryOf(view.health), situationOf(view).tone], [verdict, tone]);
     });
 
     // A node probes no other node, so its codes are less specific, and it may miss a fault.
-    it(`agrees in the worst /health of all nodes about ${title}`, async () => {
+    it(`is the same in the worst /health of all nodes for ${title}`, async () => {
       const pages = probes.filter(({ status }) => status !== null).map(pagesOf);
       const reports: HealthVerdict[] = await Promise.all(
         pages.map(async (page) => JSON.parse((await page.respond("/health")).body)),
@@ -204,7 +204,7 @@ describe("every surface of the health verdict", () => {
       assert.deepEqual(answers(summaryOf(worst)), answers(atNodes ?? verdict));
     });
 
-    it(`agrees in the alerts about ${title}`, { skip: needsTool("promtool") }, async () => {
+    it(`matches the alerts for ${title}`, { skip: needsTool("promtool") }, async () => {
       assertAlerts((await Promise.all(probes.map(seriesOf))).flat(), alerts);
     });
   }

@@ -25,7 +25,7 @@ const status = async (statuses: MemberStatus[], ...flags: string[]): Promise<str
 describe("the versions of a state machine", () => {
   const machine = { version: 2, oldest: 1, newest: 3, needed: 2, waits: [] };
 
-  it("are shown with whom the next one waits for, and who needs an older one", async () => {
+  it("are shown with the nodes that block an upgrade or need an older version", async () => {
     const statuses = [
       node(1, {
         machine: { ...machine, waits: [{ id: 3, reason: UNREACHABLE, code: "unreachable" }] },
@@ -48,13 +48,13 @@ describe("the versions of a state machine", () => {
     assert.deepEqual([needed, neededBy, unknown], [null, [2], [3]]);
   });
 
-  it("are not spoken of where it says none", async () => {
+  it("are not shown if the state machine declares none", async () => {
     assert.doesNotMatch(await status(whole) + await status(whole, "--json"), /machine/i);
   });
 });
 
-describe("other code", () => {
-  it("is told with one way out, and leaves the cluster healthy", async () => {
+describe("differing state machine code", () => {
+  it("is reported with a single fix, and leaves the cluster healthy", async () => {
     const statuses = [1, 2, 3].map((id) =>
       node(id, {
         version: `1.2.3+bank.0000000${id}`,
@@ -76,7 +76,7 @@ describe("stuck nodes", () => {
     stuck: [{ nodeId, index: 7, reason, passed }],
   });
 
-  it("are told once, with the most that anybody knows", () => {
+  it("are reported in one alarm, with the most detailed reason", () => {
     const fields = { 1: stuckFields(1, "Why"), 2: stuckFields(2, "Why, from ann", [3]) };
     const health = verdictOf(survey({ down: [3], fields }));
     assert.equal(health.status, "no_quorum");
@@ -84,13 +84,13 @@ describe("stuck nodes", () => {
     assert.match(alarms.join("\n"), /^Nodes 1, 2 are stuck. Why, from ann. Node 3 has got past.*$/);
   });
 
-  it("leave a cluster degraded in which another one serves", () => {
+  it("leave the cluster degraded if another node can serve", () => {
     const { status, reasons } = verdictOf([...whole.slice(0, 2), stuck(3, "Why")]);
     assert.equal(status, "degraded");
     assert.match(reasons[0]!, /^Node 3 is stuck. Why. Nodes 1, 2 have got past/);
   });
 
-  it("fail a request as nodes do that are down", () => {
+  it("fail a request with the exit code for a lost quorum", () => {
     for (const [passed, unknown] of [[[], []], [[], [2, 3]], [[2], []]]) {
       const message = stuckMessage([1], {
         reason: "No. Never",

@@ -4,7 +4,7 @@ import { FakeCluster } from "../fake_cluster.ts";
 import { runLine } from "../run_line.ts";
 
 describe("raft access", () => {
-  it("allows, lists and forbids, and keeps the last rule", async () => {
+  it("adds, lists and removes rules; removing the last one needs --force", async () => {
     const cluster = new FakeCluster();
     const run = async (...words: string[]): Promise<string> => {
       const { exit, output, errors } = await runLine(["access", ...words], { cluster });

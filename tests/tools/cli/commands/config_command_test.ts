@@ -10,7 +10,7 @@ describe("config show", () => {
     return runLine(["config", "show", ...words], { host });
   };
 
-  it("prints a document that is a configuration file", async () => {
+  it("prints JSON that is a valid configuration file", async () => {
     const { output } = await show({ RAFT_ID: "3", RAFT_LEASE_READS: "true" }, "-o", "json");
     const host = new FakeHost();
     host.files.set("raft.json", output);
@@ -19,14 +19,14 @@ describe("config show", () => {
     assert.ok(JSON.parse(checked.output).settings.includes("leaseReads"));
   });
 
-  it("has each setting once, also where a command has a flag of the same name", async () => {
+  it("lists each setting once, even if a command has a flag of the same name", async () => {
     const { output } = await show({ RAFT_CLUSTER: "prod" });
     const names = output.trimEnd().split("\n").map((line) => line.split(" ")[0]);
     assert.deepEqual(names, [...new Set(names)]);
     assert.match(output, /^cluster +prod$/m);
   });
 
-  it("names each value that a start would refuse", async () => {
+  it("reports each value that raft start would reject", async () => {
     const { exit, errors } = await show({ RAFT_HEARTBEAT: "1", RAFT_READY: "soon" });
     assert.equal(exit, 0);
     assert.match(
@@ -39,14 +39,14 @@ describe("config show", () => {
     );
   });
 
-  it("shows a value of the wrong kind as it was written", async () => {
+  it("shows a value of the wrong type as it was written", async () => {
     const host = new FakeHost();
     host.files.set("raft.json", '{"peers":{"1":"a:1"}}');
     const { output } = await runLine("config show --config raft.json", { host });
     assert.match(output, /^peers +\{"1":"a:1"\}$/m);
   });
 
-  it("says what does not fit together, once it is known which node is meant", async () => {
+  it("reports conflicting settings only if a node id is set", async () => {
     const timers = { RAFT_HEARTBEAT: "1s", RAFT_DATA: "no/such/directory" };
     assert.equal((await show(timers)).errors, "");
     const { errors } = await show({ ...timers, RAFT_ID: "1" });
@@ -55,7 +55,7 @@ describe("config show", () => {
 });
 
 describe("config check", () => {
-  it("reads standard input, and names what does not go together", async () => {
+  it("reads standard input, and reports conflicting settings", async () => {
     const host = new FakeHost();
     const text = '{"id":1,"bootstrap":true,"peers":"1=a:1","data":"no/such/directory"}';
     host.standardInput.bytes = new TextEncoder().encode(text);
@@ -68,7 +68,7 @@ describe("config check", () => {
     );
   });
 
-  it("says what it wants in place of another kind of value", async () => {
+  it("reports the expected format for a value of the wrong type", async () => {
     const host = new FakeHost();
     host.files.set("raft.json", '{"peers":{"1":"a:1"}}');
     const { exit, errors } = await runLine("config check raft.json", { host });

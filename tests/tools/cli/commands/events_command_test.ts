@@ -36,7 +36,7 @@ function storyteller(): FakeCluster {
 }
 
 describe("raft events", () => {
-  it("prints a line for each, or a document, or one field", async () => {
+  it("prints each event as a line of text, as JSON or as one field", async () => {
     const cluster = storyteller();
     const { output } = await runLine("events", { cluster });
     assert.match(output, /^\S+Z {2}node 1 started\n\S+Z {2}node 1 became leader, term 3\n$/);
@@ -50,7 +50,7 @@ describe("raft events", () => {
     assert.equal(names.output, "started\nleader\n");
   });
 
-  it("asks for what comes next before it prints the past", async () => {
+  it("requests new events before it prints past events with --follow", async () => {
     const cluster = storyteller();
     const host = new FakeHost();
     const stop = new AbortController();
@@ -65,7 +65,7 @@ describe("raft events", () => {
     assert.deepEqual(askedBefore.slice(-1), [{ name: "events", options: { after: 2 } }]);
   });
 
-  it("ends where its client is let in no more", async () => {
+  it("exits with code 8 if the certificate expires during --follow", async () => {
     const cluster = storyteller();
     const host = new FakeHost();
     const write = host.standardOutput.write.bind(host.standardOutput);
@@ -81,7 +81,7 @@ describe("raft events", () => {
     assert.match(errors, /expired at noon[^]*--renew/);
   });
 
-  it("fails where nobody answers", async () => {
+  it("fails if no node responds", async () => {
     const cluster = storyteller();
     cluster.statuses = [silentNode(1)];
     assert.equal((await runLine("events", { cluster })).exit, 5);

@@ -54,7 +54,7 @@ function simulate(file: Uint8Array, flags: readonly string[] = []): Promise<Ran>
 }
 
 describe("raft incident save", () => {
-  it("asks a witness, a node without a quorum, and one without a black box", async () => {
+  it("handles a witness, a node without a quorum and a disabled flight recorder", async () => {
     const world = await Recorded.formed("--black-box-bytes 0");
     assert.equal(world.boxOf(2), null);
     const all = await world.save();
@@ -78,7 +78,7 @@ describe("raft incident save", () => {
     assert.doesNotMatch(added.errors, /nothing from node 3/);
   });
 
-  it("needs no node where it has a file, and says what is wrong with one", async () => {
+  it("works from files if all nodes are down, and reports invalid files", async () => {
     const world = await Recorded.formed();
     for (const id of [1, 2, 3]) world.machineOf(id).crash("kill");
     const files = { box: world.boxOf(1)!, junk: new Uint8Array(9_000).fill(1) };
@@ -100,7 +100,7 @@ describe("raft incident save", () => {
 
   // This test takes seconds, so only one test slice in twenty runs it.
   if (numbersOf({ oneIn: 20 }).next().value === 1) {
-    it("takes a black box that needs several answers", async () => {
+    it("fetches a flight recorder file that spans several responses", async () => {
       const world = await Recorded.formed();
       world.endpoints = [nodeAddress(1)];
       // Each start of the node begins a new page in the flight recorder file.
@@ -123,7 +123,7 @@ describe("raft incident save", () => {
 });
 
 describe("raft simulate --incident", () => {
-  it("tells a difference, a mended failure and damage, each with its exit code", async () => {
+  it("reports divergence, a fixed failure and damage with the right exit codes", async () => {
     const { file } = await (await Recorded.formed()).save();
     const text = `${gunzipSync(file)}`;
     const other = encoder.encode(text.replace('"role":"leader"', '"role":"follower"'));
@@ -143,7 +143,7 @@ describe("raft simulate --incident", () => {
     assert.equal((await simulate(file.subarray(0, file.length >> 1))).exit, 9);
   });
 
-  it("refuses the flags of seeds", async () => {
+  it("rejects flags that apply only to seeded simulations", async () => {
     for (const flags of ["--seed 0", "--seeds 2", "--for 1s", "--witness", "--trace t"]) {
       const { exit, errors } = await simulate(new Uint8Array(0), flags.split(" "));
       assert.equal(exit, 2);

@@ -12,7 +12,7 @@ function show(flags: string, { bytes = file, host = new FakeHost() } = {}): Prom
 }
 
 describe("raft incident show", () => {
-  it("prints the summary, and serves the page on loopback until a signal comes", async () => {
+  it("prints the summary and serves the page on loopback until interrupted", async () => {
     const host = new FakeHost();
     const { standardOutput } = host;
     const write = standardOutput.write.bind(standardOutput);
@@ -35,7 +35,7 @@ describe("raft incident show", () => {
     assert.equal((await running).exit, 0);
   });
 
-  it("writes the page as a file, and ends", async () => {
+  it("writes the page to a file with --html", async () => {
     const { exit, output, host } = await show("--html night.html");
     assert.equal(exit, 0);
     assert.match(output, /ended without a clean[^]*Wrote \S*night\.html/);
@@ -44,7 +44,7 @@ describe("raft incident show", () => {
     assert.match(page, /^<!doctype html>[^]*id="story">.*ended without a clean/);
   });
 
-  it("prints the moments with --json, and ends", async () => {
+  it("prints the timeline and the outages with --json", async () => {
     const { moments, outages } = JSON.parse((await show("--json")).output);
     const faults = moments.filter(({ weight }: { weight: string }) => weight === "fault");
     assert.deepEqual([faults.length, faults[0].kind, faults[0].nodes], [1, "ended", [1]]);
@@ -52,7 +52,7 @@ describe("raft incident show", () => {
     assert.deepEqual([cause, nodes, certainty, isOngoing], ["leader_lost", [1], "exact", false]);
   });
 
-  it("says that a file is damaged, and refuses to write and serve at once", async () => {
+  it("reports a damaged file, and rejects --html together with --port", async () => {
     const { exit, errors } = await show("", { bytes: file.subarray(0, file.length - 100) });
     assert.deepEqual([exit, /file is damaged/.test(errors)], [9, true]);
     assert.equal((await show("--html a.html --port 1")).exit, 2);

@@ -24,7 +24,7 @@ function person(answer: string): FakeHost {
 }
 
 describe("raft del --prefix ''", () => {
-  it("deletes every key for a script, and says what is gone", async () => {
+  it("deletes all keys without a prompt in a script, and prints how to undo it", async () => {
     const { output, errors, exit, cluster } = await runLine(ALL, {
       cluster: await clusterOfThree(),
     });
@@ -36,14 +36,14 @@ describe("raft del --prefix ''", () => {
     );
   });
 
-  it("speaks of one key as one", async () => {
+  it("uses the singular if it deletes one key", async () => {
     const cluster = new FakeCluster();
     await runLine("put a 1", { cluster });
     const { errors } = await runLine(ALL, { cluster });
     assert.match(errors, /deleted the only key\nto restore it before/);
   });
 
-  it("asks a person first, and deletes nothing without a yes", async () => {
+  it("prompts at a terminal and deletes nothing unless the user confirms", async () => {
     for (const answer of ["\n", "no\n", "", "yesterday\n"]) {
       const ran = await runLine(ALL, { cluster: await clusterOfThree(), host: person(answer) });
       assert.deepEqual([ran.exit, ran.cluster.items.size], [10, 3], answer);
@@ -55,7 +55,7 @@ describe("raft del --prefix ''", () => {
     }
   });
 
-  it("asks nothing with --yes, of a prefix that is none, or where nothing would go", async () => {
+  it("does not prompt with --yes, --dry-run, a non-empty prefix or no keys", async () => {
     const cluster = await clusterOfThree();
     const one = await runLine("del --prefix a", { cluster, host: person("") });
     assert.deepEqual([one.exit, cluster.items.size], [0, 2]);
@@ -72,20 +72,20 @@ describe("raft del --prefix ''", () => {
 });
 
 describe("VALUE", () => {
-  it("is taken as it stands with --literal, whatever a variable held", async () => {
+  it("is stored verbatim with --literal", async () => {
     for (const value of ["-", "@", "@no-such-file", "--previous", ""]) {
       const { cluster } = await runLine(["put", "--literal", "--", "k", value]);
       assert.equal((await runLine("get k", { cluster })).output, value);
     }
   });
 
-  it("says so where a file is not there that may be none", async () => {
+  it("fails with a hint about --literal if @FILE does not exist", async () => {
     const { exit, errors } = await runLine("put k @home");
     assert.equal(exit, 3);
     assert.match(errors, /as the value and not as a file name, add --literal/);
   });
 
-  it("is no empty one where standard input is closed, as for all who read it", async () => {
+  it("fails if standard input is closed, as do other commands that read it", async () => {
     for (const words of [["put", "k", "-"], ["import"], ["shell"], ["snapshot", "verify", "-"]]) {
       const host = new FakeHost();
       host.standardInput.isClosed = true;

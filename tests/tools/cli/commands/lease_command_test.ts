@@ -4,7 +4,7 @@ import { FakeCluster } from "../fake_cluster.ts";
 import { runLine } from "../run_line.ts";
 
 describe("raft lease", () => {
-  it("grants, keeps, shows, lists and revokes", async () => {
+  it("grants, renews, shows, lists and revokes a lease", async () => {
     const cluster = new FakeCluster();
     const run = async (line: string): Promise<unknown> => {
       const { exit, output, errors } = await runLine([...line.split(" "), "-o", "json"], {
@@ -35,7 +35,7 @@ describe("raft lease", () => {
     assert.deepEqual(await run("lease ls"), { leases: [] });
   });
 
-  it("prints the id for scripts, and texts for people", async () => {
+  it("prints only the id for grant, and readable text for show and ls", async () => {
     const cluster = new FakeCluster();
     const text = async (line: string): Promise<string> => (await runLine(line, { cluster })).output;
     assert.match(await text("lease grant 30s"), /^41\n?$/);
@@ -47,7 +47,7 @@ describe("raft lease", () => {
     assert.equal(await text("lease ls"), "41  30s of 30s left  1 key\n");
   });
 
-  it("ends with 3 for a lease that does not exist", async () => {
+  it("exits with code 3 if the lease does not exist", async () => {
     for (const line of ["lease keep 7", "lease show 7", "lease revoke 7", "put a b --lease 7"]) {
       const { exit, errors } = await runLine(line);
       assert.equal(exit, 3, line);
@@ -55,7 +55,7 @@ describe("raft lease", () => {
     }
   });
 
-  it("put takes a time to live or a lease, not both", async () => {
+  it("put accepts --ttl or --lease, but not both", async () => {
     const cluster = new FakeCluster();
     assert.equal((await runLine("put a b --ttl 90s", { cluster })).exit, 0);
     const [put] = cluster.asked;

@@ -16,14 +16,14 @@ async function clusterOf(keys: readonly string[]): Promise<FakeCluster> {
 }
 
 describe("raft ls", () => {
-  it("prints all there is, as text and as a document", async () => {
+  it("prints all keys as text or as JSON", async () => {
     const cluster = await clusterOf(KEYS);
     assert.equal((await runLine("ls", { cluster })).output, "a\nb b\nc\nd\ne\n");
     const { items, more } = JSON.parse((await runLine("ls --json", { cluster })).output);
     assert.deepEqual([items.length, more], [5, false]);
   });
 
-  it("stops at --limit, and says how to go on in words that can be typed", async () => {
+  it("stops at --limit and prints a shell-quoted command for the next page", async () => {
     const cluster = await clusterOf(KEYS);
     const some = await runLine("ls --limit 2", { cluster });
     assert.equal(some.output, "a\nb b\n");
@@ -31,7 +31,7 @@ describe("raft ls", () => {
     assert.equal((await runLine("ls --after d", { cluster })).output, "e\n");
   });
 
-  it("says which writes it has where others write between its pages", async () => {
+  it("reports the revision range if writes happen between pages", async () => {
     const cluster = await clusterOf(KEYS);
     cluster.onAsk = (count) => cluster.revision = 20 + count;
     const text = await runLine("ls", { cluster });
@@ -46,7 +46,7 @@ describe("raft ls", () => {
     assert.deepEqual([revision, revisionEnd], [20, 22]);
   });
 
-  it("asks for no more pages when nobody reads them, and claims nothing", async () => {
+  it("stops fetching pages silently if standard output is closed", async () => {
     const cluster = await clusterOf(KEYS);
     const host = new FakeHost();
     cluster.onAsk = (count) => host.standardOutput.readerIsGone = count === 1;
@@ -54,7 +54,7 @@ describe("raft ls", () => {
     assert.deepEqual([cluster.asked.length, errors, exit], [2, "", 0]);
   });
 
-  it("has a deadline for each page, unless somebody has set one for all", async () => {
+  it("applies the default timeout per page, but --timeout to the whole list", async () => {
     const cluster = await clusterOf(KEYS);
     const host = new FakeHost();
     cluster.onAsk = () => host.aheadMs += 4_000;

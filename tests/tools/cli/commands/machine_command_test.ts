@@ -10,7 +10,7 @@ const NO_TEXT = new Uint8Array([0, 255, 10, 128]);
 
 /** The fake cluster echoes each command as its result. */
 describe("raft propose and raft query", () => {
-  it("print exactly the bytes of the answer, however the command came", async () => {
+  it("print the exact result bytes for input from an argument, file or stdin", async () => {
     const host = new FakeHost();
     host.files.contents.set("order", NO_TEXT);
     host.standardInput.bytes = NO_TEXT;
@@ -24,7 +24,7 @@ describe("raft propose and raft query", () => {
     }
   });
 
-  it("have an answer that is no text as base64 in their document", async () => {
+  it("encode a binary result as base64 in JSON output", async () => {
     const host = new FakeHost();
     host.files.contents.set("order", NO_TEXT);
     const { output } = await runLine("propose @order -o json", { host });
@@ -37,7 +37,7 @@ describe("raft propose and raft query", () => {
     assert.deepEqual(JSON.parse(stale.output), { result: "n", servedBy: 1, index: 10, ageMs: 7 });
   });
 
-  it("say that the key-value store does not understand: its answer is for programs", async () => {
+  it("explain that the cluster runs the key-value store if it cannot decode input", async () => {
     const host = new FakeHost();
     const answer = encodeKvResult({ type: "invalid", message: "The command cannot be decoded" });
     host.files.contents.set("answer", answer);
@@ -48,7 +48,7 @@ describe("raft propose and raft query", () => {
     }
   });
 
-  it("say what the machine has against a command", async () => {
+  it("print the state machine's reason for rejecting a command", async () => {
     const cluster = new FakeCluster({ error: new InvalidRequestError("want: FROM TO AMOUNT") });
     const { exit, errors } = await runLine("propose x", { cluster });
     assert.deepEqual([exit, errors.split("  ")[0]], [2, "error: want: FROM TO AMOUNT"]);

@@ -46,7 +46,7 @@ describe("raft member ls", () => {
   const members = [memberOf(1), memberOf(2, { voter: false })];
   const status = { members, promotions: [2], configurationIndex: 9 };
 
-  it("has the fields of the contract", async () => {
+  it("prints the documented JSON fields", async () => {
     const cluster = new FakeCluster();
     cluster.statuses = [statusOf({ nodeId: 1, role: "leader", ...status })];
     const { document } = await json(["member", "ls"], cluster);
@@ -60,7 +60,7 @@ describe("raft member ls", () => {
     });
   });
 
-  it("tells people who becomes a voter, what is under way, and that it may be old", async () => {
+  it("notes pending promotions, a joint configuration and a possibly stale list", async () => {
     const cluster = new FakeCluster();
     cluster.statuses = [statusOf({ nodeId: 1, role: "follower", ...status, joint: true })];
     const { output, errors } = await runVirtualLine("member ls", { cluster });
@@ -69,7 +69,7 @@ describe("raft member ls", () => {
     assert.match(errors, /a change of the voters is in progress/);
   });
 
-  it("leaves out a node that only waits to be taken in", async () => {
+  it("omits a node that is still waiting to join", async () => {
     const cluster = new FakeCluster();
     cluster.statuses = [
       statusOf({ nodeId: 1, role: "leader", ...status }),
@@ -81,7 +81,7 @@ describe("raft member ls", () => {
 });
 
 describe("raft member add", () => {
-  it("adds a learner that is promoted, and prints the command for its machine", async () => {
+  it("adds a learner to be promoted and prints the command that starts it", async () => {
     const { ran, document } = await json(["member", "add", "4", "127.0.0.1:7268"]);
     assert.deepEqual(changesOf(ran), ["add 4 127.0.0.1:7268"]);
     const next = "raft start --id 4 --listen 127.0.0.1:7268 " +
@@ -91,7 +91,7 @@ describe("raft member add", () => {
     assert.ok(ran.errors.includes(next));
   });
 
-  it("keeps a learner one, and names a cluster that has a name", async () => {
+  it("includes --learner and the cluster name in the start command", async () => {
     const cluster = new FakeCluster();
     cluster.membership = { ...cluster.membership, clusterName: "blue" };
     const { ran, document } = await json(
@@ -102,13 +102,13 @@ describe("raft member add", () => {
     assert.match(document.next, /--learner --cluster blue$/);
   });
 
-  it("may be repeated", async () => {
+  it("is idempotent", async () => {
     const ran = await runVirtualLine("member add 2 127.0.0.1:7248");
     assert.equal(ran.exit, 0);
     assert.match(ran.output, /is already a member/);
   });
 
-  it("sends nothing that cannot be meant", async () => {
+  it("rejects an invalid or conflicting id or address without sending a change", async () => {
     const cases: readonly (readonly [string, string, RegExp, number?])[] = [
       [
         "2",
@@ -131,7 +131,7 @@ describe("raft member add", () => {
     }
   });
 
-  it("refuses an address of one machine where the others are elsewhere", async () => {
+  it("rejects a loopback address if the members are on other hosts", async () => {
     const cluster = new FakeCluster();
     const members = cluster.membership.members.map((member) => ({
       ...member,
@@ -145,7 +145,7 @@ describe("raft member add", () => {
 });
 
 describe("raft member promote, demote, remove, replace and set", () => {
-  it("ask for what they say, several changes at once", async () => {
+  it("send the matching membership changes in one request", async () => {
     const cases: readonly (readonly [string, string[]])[] = [
       ["member promote 2", ["promote 2"]],
       ["member demote 2", ["demote 2"]],
@@ -163,7 +163,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     }
   });
 
-  it("promote and undrain say of a voter that it is one", async () => {
+  it("promote and undrain report if the node is already a voter", async () => {
     for (const line of ["member promote 2", "undrain 2"]) {
       const voter = await runVirtualLine(line);
       assert.match(voter.output, /^node 2 is already a voter/, line);
@@ -177,7 +177,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     }
   });
 
-  it("replace prints the command for the new machine, without the old one in it", async () => {
+  it("replace prints a start command that does not join through the old node", async () => {
     const { document } = await json("member replace 2 4 127.0.0.1:7268".split(" "));
     const expected = "raft start --id 4 --listen 127.0.0.1:7268 --join " +
       "127.0.0.1:7238,127.0.0.1:7258";
@@ -185,7 +185,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     assert.deepEqual([document.removed, document.id], [2, 4]);
   });
 
-  it("end with 3 for a node that is no member, before anything is sent", async () => {
+  it("exit with code 3 for a non-member, without sending a change", async () => {
     const lines = ["promote 9", "demote 9", "remove 9", "replace 9 4 a:1", "set 9 --address a:1"];
     for (const line of [...lines.map((words) => `member ${words}`), "drain 9", "transfer 9"]) {
       const ran = await runVirtualLine(line);
@@ -195,12 +195,12 @@ describe("raft member promote, demote, remove, replace and set", () => {
     }
   });
 
-  it("replace refuses an id that is used", async () => {
+  it("replace rejects an id that is in use", async () => {
     assert.equal((await runVirtualLine("member replace 2 2 127.0.0.1:7268")).exit, 2);
     assert.equal((await runVirtualLine("member replace 2 3 127.0.0.1:7268")).exit, 10);
   });
 
-  it("advises no command that ends a node which is up", async () => {
+  it("do not suggest removing a running node", async () => {
     for (
       const line of ["add 4 127.0.0.1:7258", "add 3 127.0.0.1:7268", "replace 2 3 127.0.0.1:7268"]
     ) {
@@ -211,7 +211,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     }
   });
 
-  it("advises --force for the cluster that was meant, and no other", async () => {
+  it("keep the endpoint and cluster flags when they suggest --force", async () => {
     const cluster = withoutNode2();
     cluster.adminError = new RefusedError("Cannot change the voters", []);
     const words = ["member", "remove", "3", "-e", "prod:7238", "--cluster", "my prod"];
@@ -219,7 +219,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     assert.match(errors, /remove 3 --force -e prod:7238 --cluster 'my prod'\n/);
   });
 
-  it("remove that loses the quorum ends with 10, the numbers and the flag", async () => {
+  it("remove exits with code 10 and suggests --force if it would lose the quorum", async () => {
     const cluster = withoutNode2();
     const why = "of the 2 voters afterwards 1 would be up, and 2 are needed; down: node 2";
     cluster.adminError = new RefusedError(`Cannot change the voters: ${why}`, ["start it"]);
@@ -236,7 +236,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     assert.equal((asked(forced) as { force: boolean }).force, true);
   });
 
-  it("set that is refused ends with 10, the reason and the flag", async () => {
+  it("set exits with code 10, the reason and a --force hint if it is refused", async () => {
     const cluster = new FakeCluster();
     cluster.adminError = new RefusedError("Node 2 does not answer at a:1", ["connection refused"]);
     const { exit, errors } = await runVirtualLine("member set 2 --address 127.0.0.1:1", {
@@ -249,7 +249,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     assert.equal((asked(forced) as { force: boolean }).force, true);
   });
 
-  it("do not offer a flag that is none", async () => {
+  it("do not suggest --force for a command that has no such flag", async () => {
     const cluster = withoutNode2();
     cluster.adminError = new RefusedError("Cannot change the voters", []);
     const { exit, errors } = await runVirtualLine("member demote 3", { cluster });
@@ -257,7 +257,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     assert.doesNotMatch(errors, /--force/);
   });
 
-  it("tell each other outcome by its exit code", async () => {
+  it("map the other errors to distinct exit codes", async () => {
     const cases: readonly (readonly [Error, number, string, RegExp])[] = [
       [new ChangeInProgressError("x"), 4, "no", /another membership change is in progress/],
       [new NotFoundError("Node 2 is no member"), 3, "no", /Node 2 is no member/],
@@ -276,7 +276,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
 });
 
 describe("raft transfer, drain and snapshot trigger", () => {
-  it("transfer names who leads now", async () => {
+  it("transfer reports the new leader", async () => {
     const { ran, document } = await json(["transfer", "2"]);
     assert.equal((asked(ran, "transferLeadership") as { target: number }).target, 2);
     const leader = { id: 2, address: "127.0.0.1:7248" };
@@ -286,7 +286,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.notEqual(anybody.document.leader.id, 1);
   });
 
-  it("transfer refuses a learner, and explains what the leader refuses", async () => {
+  it("transfer rejects a learner and explains a refusal by the leader", async () => {
     const cluster = new FakeCluster();
     const [first, second] = membershipOf(1, 2).members;
     const members = [first!, { ...second!, voter: false }];
@@ -309,7 +309,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.equal((await runVirtualLine("transfer 2", { cluster: silent })).exit, 7);
   });
 
-  it("drain moves leadership away before it takes the vote", async () => {
+  it("drain transfers leadership before it demotes the leader", async () => {
     const { ran } = await json(["drain", "1"]);
     const names = ran.cluster.asked.map(({ name }) => name);
     assert.ok(names.indexOf("transferLeadership") < names.indexOf("changeMembership"));
@@ -318,7 +318,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.equal(asked(other.ran, "transferLeadership"), undefined);
   });
 
-  it("drain leaves leadership where it is if the quorum would be lost", async () => {
+  it("drain does not transfer leadership if the quorum would be lost", async () => {
     const cluster = withoutNode2();
     const ran = await runVirtualLine("drain 1", { cluster });
     assert.equal(ran.exit, 10);
@@ -328,7 +328,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.deepEqual([asked(ran, "transferLeadership"), asked(ran)], [undefined, undefined]);
   });
 
-  it("snapshot trigger asks the leader, or the member that is named", async () => {
+  it("snapshot trigger targets the given member, or the leader by default", async () => {
     const { ran, document } = await json(["snapshot", "trigger"]);
     const endpointOf = (one: Ran) =>
       (asked(one, "triggerSnapshot") as { endpoint: string }).endpoint;
@@ -361,7 +361,7 @@ describe("raft wait member", () => {
     return cluster;
   }
 
-  it("waits until the member has caught up, or votes", async () => {
+  it("waits until the member has caught up or is a voter", async () => {
     for (
       const [state, fields] of [["caught-up", { matchIndex: 100 }], ["voter", { voter: true }]]
     ) {
@@ -377,7 +377,7 @@ describe("raft wait member", () => {
     }
   });
 
-  it("asks the member for its applied index, which an older node does not report", async () => {
+  it("waits until the member itself reports that it has applied the log", async () => {
     const cluster = clusterWith({ matchIndex: 100, voter: true });
     const { address } = cluster.membership.members.find(({ id }) => id === 3)!;
     for (const [appliedIndex, exit] of [[99, 4], [100, 0]] as const) {
@@ -387,7 +387,7 @@ describe("raft wait member", () => {
     }
   });
 
-  it("waits until the member is gone, and a change of the voters is whole", async () => {
+  it("waits until the member is removed and joint consensus has ended", async () => {
     const cluster = new FakeCluster();
     const gone = membershipOf(1, 2);
     cluster.onAsk = (count) => {
@@ -399,7 +399,7 @@ describe("raft wait member", () => {
     assert.equal(cluster.asked.length, 4);
   });
 
-  it("ends with 4 and says how far it is", async () => {
+  it("exits with code 4 and reports the progress after a timeout", async () => {
     const words = ["wait", "member", "3", "caught-up", "-t", "100ms"];
     const { exit, errors } = await runVirtualLine(words, { cluster: clusterWith({}) });
     assert.equal(exit, 4);
@@ -410,8 +410,8 @@ describe("raft wait member", () => {
   });
 });
 
-describe("what is under way", () => {
-  it("is shown by leader and status", async () => {
+describe("a membership change or leadership transfer in progress", () => {
+  it("is shown by raft leader and raft status", async () => {
     const cluster = new FakeCluster();
     cluster.membership = { ...cluster.membership, successor: 2 };
     const members = [memberOf(1), memberOf(4, { voter: false })];
@@ -434,7 +434,7 @@ describe("what is under way", () => {
 });
 
 describe("raft error", () => {
-  it("takes a code or its name", async () => {
+  it("accepts an exit code or its name", async () => {
     assert.match((await runVirtualLine("error refused")).output, /^10 refused[^]*--force/);
     assert.match(
       (await runVirtualLine("error 4")).output,

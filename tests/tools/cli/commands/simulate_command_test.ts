@@ -11,7 +11,7 @@ import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 const SMALL = ["--nodes", "3", "--clients", "1"];
 
 describe("raft simulate", () => {
-  it("runs seeds and adds them up", async () => {
+  it("runs several seeds and summarizes the results", async () => {
     const words = ["simulate", "--seed", "1", "--seeds", "2", "--for", "1s", "-o", "json"];
     const { exit, output, errors } = await runLine([...words, ...SMALL]);
     assert.equal(exit, 0);
@@ -20,10 +20,10 @@ describe("raft simulate", () => {
     assert.equal(document.seeds, 2);
     assert.deepEqual(document.violations, []);
     assert.deepEqual(document.results.map(({ seed }: { seed: number }) => seed), [1, 2]);
-    assert.equal(errors, "", "there is no progress where nobody watches");
+    assert.equal(errors, "", "progress is shown only on a terminal");
   });
 
-  it("repeats a run exactly, with the faults that are named", async () => {
+  it("repeats a run exactly, and runs differently with --faults", async () => {
     const words = ["simulate", "--seed", "5", "--for", "3s", "--nodes", "3", "-o", "json"];
     const restricted = [...words, "--clients", "1", "--faults", "1-2"];
     const hashes = [];
@@ -34,7 +34,7 @@ describe("raft simulate", () => {
     assert.notEqual(hashes[0], hashes[2]);
   });
 
-  it("traces one seed to a file, anew each time", async () => {
+  it("traces a single seed to a file, which it overwrites", async () => {
     using folder = temporaryFolder();
     const path = join(folder.path, "trace.ndjson");
     const line = ["simulate", "--seed", "1", "--for", "1s", ...SMALL, "--trace", path];
@@ -52,7 +52,7 @@ describe("raft simulate", () => {
   });
 
   for (const seed of seedsOf({ whole: 1, slice: 0 })) {
-    it("runs a deployment, and says what its seed decided", async () => {
+    it("runs a deployment and prints the scenario that the seed chose", async () => {
       const line = ["simulate", "--deployments", "--hasty", "--seed", String(seed)];
       const { exit, output } = await runLine(line);
       assert.equal(exit, 0);
@@ -60,7 +60,7 @@ describe("raft simulate", () => {
     });
   }
 
-  it("refuses flags that a deployment would not heed", async () => {
+  it("rejects --hasty without --deployments, and --for with it", async () => {
     for (const flags of [["--hasty"], ["--deployments", "--for", "1s"]]) {
       const { exit, errors } = await runLine(["simulate", ...flags]);
       assert.equal(exit, 2);
@@ -77,7 +77,7 @@ describe("raft simulate", () => {
     assert.match(errors, /seed 1: ok/);
   });
 
-  it("refuses what it cannot read", async () => {
+  it("rejects invalid values for --faults and --kinds", async () => {
     const { exit, errors } = await runLine("simulate --faults 3-1");
     assert.equal(exit, 2);
     assert.match(errors, /Cannot use "3-1" as a list of fault numbers/);

@@ -22,7 +22,7 @@ function busyCluster(): FakeCluster {
 const TWICE = ["--count", "2", "--interval", "100ms"];
 
 describe("raft top", () => {
-  it("says how much each member applies, a picture each time", async () => {
+  it("prints the apply rate of each member at every refresh", async () => {
     const { output } = await runVirtualLine(["top", "-o", "json", ...TWICE], {
       cluster: busyCluster(),
     });
@@ -35,7 +35,7 @@ describe("raft top", () => {
     assert.equal(text.output.match(/^2 {3}127\.0\.0\.1:7248 {2}follower/gm)?.length, 2);
   });
 
-  it("fails where nobody answers at first, and goes on where that comes later", async () => {
+  it("fails if no node responds at first, but survives a later outage", async () => {
     const cluster = new FakeCluster();
     cluster.onAsk = (count) => {
       if (count > 0) cluster.statuses = [silentNode(1)];
@@ -47,15 +47,15 @@ describe("raft top", () => {
   });
 });
 
-describe("a command without an end", () => {
-  it("ends once the time is over that somebody has set", async () => {
+describe("a command that runs until interrupted", () => {
+  it("exits after an explicit --timeout", async () => {
     for (const words of ["top", "status --watch", "events --follow"]) {
       const { exit, errors } = await runVirtualLine([...words.split(" "), "--timeout", "50ms"]);
       assert.equal(exit, 0, `${words}: ${errors}`);
     }
   });
 
-  it("goes on where the environment has a time for all commands", async () => {
+  it("keeps running after RAFT_TIMEOUT has elapsed", async () => {
     const host = new FakeHost();
     host.environment["RAFT_TIMEOUT"] = "20ms";
     const words = ["status", "--watch", "--count", "3", "--interval", "100ms", "-o", "json"];
@@ -65,12 +65,12 @@ describe("a command without an end", () => {
 });
 
 describe("raft status --watch", () => {
-  it("is meant by whoever says how often", async () => {
+  it("is implied by --count and --interval", async () => {
     const { output } = await runVirtualLine(["status", "-o", "json", ...TWICE]);
     assert.equal(output.trimEnd().split("\n").length, 2);
   });
 
-  it("draws one picture in the place of the other on a terminal", async () => {
+  it("clears the terminal before each refresh, unless TERM is dumb", async () => {
     const host = new FakeHost();
     host.standardOutput.isTerminal = true;
     const { output } = await runVirtualLine(["status", "--watch", ...TWICE], { host });

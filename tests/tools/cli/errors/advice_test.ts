@@ -19,14 +19,14 @@ function texts(isMeant = (_name: string): boolean => true): string[] {
 }
 
 describe("advice", () => {
-  it("names no command that does not exist", () => {
+  it("mentions only commands that exist", () => {
     const names = new Set(["help", "itself", ...catalogue.map(({ name }) => name.split(" ")[0])]);
     const named = texts().flatMap((text) => [...text.matchAll(/: raft ([a-z]+)\b/g)]);
     assert.ok(named.length > 10, `found ${named.length} commands`);
     assert.deepEqual(named.filter(([, name]) => !names.has(name ?? "")).map(([text]) => text), []);
   });
 
-  it("names commands and flags in one place below the command line", () => {
+  it("mentions no commands or flags in library code outside the allowed modules", () => {
     // These modules, including the web pages, may show command lines to users.
     const speaksInCommands =
       /^\w+.(?:advice|backup|browser|cli|config|runtime|pages.generated)|^client.health|_catalogue|_advice/;

@@ -47,7 +47,7 @@ const report = new RequestReport({
 });
 
 describe("reportError", () => {
-  it("counts no voter that waits to be taken in, but where all of them found a cluster", () => {
+  it("does not count voters that await admission, unless all are bootstrapping", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
     const [first, ...others] = report.observations;
     const waiting = others.map((other) => ({ ...other, reached: true, waits: true }));
@@ -68,7 +68,7 @@ describe("reportError", () => {
     assert.equal(started.why[0], notes[0]);
   });
 
-  it("calls no leader missing that answered, but not in time", () => {
+  it("reports a slow leader as a timeout, not as a missing leader", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
     const leader = { ...report.observations[0]!, isLeader: true, text: "leader, term 42" };
     const cause = new RequestReport({ ...fields, observations: [leader] });
@@ -84,7 +84,7 @@ describe("reportError", () => {
     assert.deepEqual(applying.why, ["entry 9 was not applied here"]);
   });
 
-  it("asks whether they reach each other where enough voters answer and none leads", () => {
+  it("suggests checking connectivity if a quorum responds but has no leader", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
     const [first, second, third] = report.observations;
     const observations = [first!, { ...second!, reached: true, text: "candidate" }, third!];
@@ -100,7 +100,7 @@ describe("reportError", () => {
     ]);
   });
 
-  it("blames no address where a node answers that has other clusters, or is not ready", () => {
+  it("distinguishes a wrong cluster, an unready node and a wrong protocol", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
     const told = (code: ProbeFailureCode) => {
       const observations = [{ ...report.observations[1]!, failure: { code, detail: "x" } }];
@@ -124,7 +124,7 @@ describe("reportError", () => {
     );
   });
 
-  it("says what to do about a refusal by its reason", () => {
+  it("suggests a fix that matches the reason for a denial", () => {
     const cases = [
       ["tls_required", /^connect with a client certificate: --tls-dir DIR/],
       ["tls_unsupported", /^omit --tls-dir/],
@@ -151,7 +151,7 @@ describe("reportError", () => {
     );
   });
 
-  it("says what the clock shows where a refusal is for dates", () => {
+  it("shows the local time if a certificate is expired or not yet valid", () => {
     const fixOf = (reasonCode: ReasonCode): string =>
       reportError(new DeniedError("x", { reasonCode })).fix.join();
     const clock = /the clock of this machine may be wrong: it shows \d{4}-.*Z/;
@@ -179,7 +179,7 @@ describe("reportError", () => {
     assert.deepEqual(whyOf(report).slice(1), report.why);
   });
 
-  it("gives every error its exit code", () => {
+  it("maps every error to its exit code", () => {
     const cases: readonly (readonly [Error, number, string])[] = [
       [new UsageError("x"), 2, "no"],
       [new CommandFailure("x", { exit: 3 }), 3, "no"],
@@ -226,7 +226,7 @@ describe("reportError", () => {
     }
   });
 
-  it("says which nodes to start where there is no quorum", () => {
+  it("lists the nodes to start if there is no quorum", () => {
     const made = reportError(new NoQuorumError("x", { cause: report }), { isWrite: true });
     assert.equal(made.message, "no leader: your write was not applied");
     const read = reportError(new NoQuorumError("x", { cause: report }));
@@ -247,10 +247,10 @@ describe("reportError", () => {
       observations: [...report.observations, learner],
     });
     const known = reportError(new NoQuorumError("x", { cause }));
-    assert.match(known.fix[0] ?? "", /start node 2 or 3,/, "a learner is no quorum");
+    assert.match(known.fix[0] ?? "", /start node 2 or 3,/, "a learner does not count");
   });
 
-  it("has nobody start nodes where only the way to the leader is closed", () => {
+  it("does not suggest starting nodes if only the client cannot reach the leader", () => {
     const [follower, ...others] = report.observations;
     const observations = [{ ...follower!, leaderId: 2 }, ...others];
     const cause = new RequestReport({ ...report, observations });
@@ -264,7 +264,7 @@ describe("reportError", () => {
     assert.doesNotMatch(made.fix.join("\n"), /start/);
   });
 
-  it("says what the one who refuses advises", () => {
+  it("uses the fix that the server sent with a denial", () => {
     const fix = ["start it with an empty data directory"];
     assert.deepEqual(reportError(new DeniedError("Node 2 was removed", { fix })).fix, fix);
     assert.match(
@@ -275,14 +275,14 @@ describe("reportError", () => {
     assert.deepEqual(reportError(new InvalidRequestError("x", { cause: report })).why, []);
   });
 
-  it("prints the request id where the outcome is unknown", () => {
+  it("prints the request id if the outcome is unknown", () => {
     const made = reportError(new UnknownOutcomeError("x", { cause: report }));
     assert.equal(made.requestId, `raft-${"ab".repeat(16)}`);
     assert.match(made.fix.join("\n"), /--request-id raft-(ab){16}:/);
     assert.deepEqual(errorDocument(made).error["requestId"], made.requestId);
   });
 
-  it("says that a write was applied where only its answer is gone", () => {
+  it("reports a write as applied if only its result is lost", () => {
     const made = reportError(new AnswerForgottenError("too large", { cause: report }), {
       isWrite: true,
     });
@@ -293,20 +293,20 @@ describe("reportError", () => {
     assert.deepEqual([error["applied"], error["retryable"]], ["yes", false]);
   });
 
-  it("asks for a report of what should not happen, with the place", () => {
+  it("asks for a bug report and shows the stack of an unexpected error", () => {
     const made = reportError(new TypeError("x is not a function"));
     assert.equal(made.message, "TypeError: x is not a function");
     assert.match(made.fix.join("\n"), /please report it/);
     assert.ok(made.why.length > 0);
   });
 
-  it("takes what is not an Error", () => {
+  it("accepts a thrown value that is not an Error", () => {
     assert.match(reportError("text").message, /text/);
   });
 });
 
 describe("errorDocument", () => {
-  it("has the fields of the contract", () => {
+  it("has the documented fields", () => {
     const { error } = errorDocument(reportError(new NoQuorumError("x", { cause: report })));
     assert.deepEqual(Object.keys(error), [
       "code",
@@ -321,22 +321,22 @@ describe("errorDocument", () => {
   });
 });
 
-describe("reportError for a command that returns the code of a program", () => {
+describe("reportError for a command that returns a program's exit code", () => {
   const command = { isWrite: false, returnsProgramCode: true };
 
-  it("has a code of its own, and says the reason by its name", () => {
+  it("exits with code 125 and keeps the name of the original error", () => {
     const { exit, code } = reportError(new NoQuorumError("nobody leads"), command);
     assert.deepEqual([exit, code], [125, "no_quorum"]);
   });
 
-  it("leaves the codes that are made for that", () => {
+  it("preserves exit codes reserved for such commands", () => {
     const { exit, code } = reportError(new CommandFailure("held", { exit: 124 }), command);
     assert.deepEqual([exit, code], [124, "not_acquired"]);
   });
 });
 
 describe("formatErrorText", () => {
-  it("shows what, why and fix in columns", () => {
+  it("shows error, why and fix in columns", () => {
     const text = formatErrorText({
       exit: 6,
       code: "no_quorum",

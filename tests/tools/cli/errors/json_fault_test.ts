@@ -24,14 +24,14 @@ const FAULTS = {
 };
 
 describe("describeJsonFault", () => {
-  it("says in which line a text ends to be JSON, and why", () => {
+  it("reports the line and the cause of a syntax error", () => {
     for (const [text, fault] of Object.entries(FAULTS)) {
       assert.throws(() => JSON.parse(text));
       assert.equal(describeJsonFault(text, new Error("of the runtime")), fault, text);
     }
   });
 
-  it("reads values as large as the store takes them, and repeats none of them", () => {
+  it("handles very large values and truncates them in the message", () => {
     const value = `"${"x".repeat(30_000_000)}\\n"`;
     const error = new Error("of the runtime");
     const fault = describeJsonFault(`{\n"put": ${value},\n}`, error);
@@ -42,7 +42,7 @@ describe("describeJsonFault", () => {
     assert.match(bare, /^line 1: expected \{ at the start, found x{10,50}…$/);
   });
 
-  it("finds nothing in what is JSON, and leaves the word to the runtime then", () => {
+  it("falls back to the runtime's message if the text is valid JSON", () => {
     const good = ["{}", "[]", '{"a": [1, -2.5e3, true, null, {"b": "\\" }"}], "c": []}', "7"];
     for (const text of good) {
       assert.notEqual(JSON.parse(text), undefined);

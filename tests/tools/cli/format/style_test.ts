@@ -13,28 +13,28 @@ import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
 
 describe("wrapText", () => {
-  it("breaks between words, and counts what stands before the line", () => {
+  it("breaks between words and accounts for columns already used", () => {
     const text = "one two three four";
     assert.equal(wrapText(text, { width: 18, indent: 2 }), text);
     assert.equal(wrapText(text, { width: 17, indent: 2 }), "one two three\n  four");
     assert.equal(wrapText(text, { width: 17, used: 5, indent: 5 }), "one two\n     three four");
   });
 
-  it("takes an apostrophe for a letter", () => {
+  it("does not treat an apostrophe as a quote", () => {
     assert.equal(
       wrapText("a node's or a peer's", { width: 10, indent: 0 }),
       "a node's\nor a\npeer's",
     );
   });
 
-  it("keeps a word whole that is longer than a line", () => {
+  it("does not split a word that is longer than a line", () => {
     const address = "a".repeat(30);
     assert.equal(wrapText(`see ${address} now`, { width: 20, indent: 0 }), `see\n${address}\nnow`);
   });
 });
 
 describe("wrapCommand", () => {
-  it("goes on behind a backslash, and breaks no quoted word", () => {
+  it("continues lines with a backslash and does not split quoted words", () => {
     assert.equal(
       wrapCommand("raft put 'a key' 'a value' --if-absent", { width: 22, indent: 2 }),
       "raft put 'a key' \\\n    'a value' \\\n    --if-absent",
@@ -43,7 +43,7 @@ describe("wrapCommand", () => {
 });
 
 describe("wrapMessage", () => {
-  it("takes what follows a colon for a command, and a sentence with one for prose", () => {
+  it("wraps a command after a colon as a command, and other text as prose", () => {
     assert.equal(
       wrapMessage("create it: raft put 'job2' VALUE", { width: 24, indent: 0 }),
       "create it: raft put \\\n  'job2' VALUE",
@@ -60,7 +60,7 @@ describe("wrapMessage", () => {
 });
 
 describe("a command on a narrow terminal", () => {
-  it("breaks its help and its notes", async () => {
+  it("wraps its help and its notes", async () => {
     const host = new FakeHost();
     for (const output of [host.standardOutput, host.standardError]) {
       output.isTerminal = true;
@@ -81,7 +81,7 @@ describe("a command on a narrow terminal", () => {
     assert.deepEqual(wide, []);
   });
 
-  it("breaks the sentences of its result, and no table", async () => {
+  it("wraps the sentences of its result, but not tables", async () => {
     const host = new FakeHost();
     Object.assign(host.standardOutput, { isTerminal: true, columns: 50 });
     await runLine("member replace 3 4 127.0.0.1:7268", { host });
@@ -96,7 +96,7 @@ describe("a command on a narrow terminal", () => {
 });
 
 describe("labeledLines", () => {
-  it("keeps the texts in their column", () => {
+  it("aligns wrapped text with its column", () => {
     const text = labeledLines([["node", "a bb ccc dddd eeeee"]], createStyle(false, 20));
     assert.equal(text, "node      a bb ccc\n          dddd eeeee");
   });
@@ -113,14 +113,14 @@ describe("formatErrorText", () => {
     retryable: false,
   };
 
-  it("fits every terminal, between words", () => {
+  it("wraps to the width of the terminal", () => {
     for (const width of [40, 66, 80, 100]) {
       const lines = formatErrorText(report, createStyle(false, width)).split("\n");
       assert.deepEqual(lines.filter((line) => line.length > width), [], `${width} columns`);
     }
   });
 
-  it("breaks nothing where no terminal is, and never in the document", () => {
+  it("does not wrap without a terminal or in JSON", () => {
     const text = formatErrorText(report, createStyle(false));
     assert.equal(text.split("\n").length, 4);
     assert.deepEqual(errorDocument(report).error["fix"], report.fix);

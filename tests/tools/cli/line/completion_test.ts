@@ -30,12 +30,12 @@ describe("completeLine", () => {
     assert.deepEqual(await complete("wai"), ["wait"]);
   });
 
-  it("offers commands and topics behind help", async () => {
+  it("offers commands and topics after help", async () => {
     assert.deepEqual(await complete("help ex"), ["export", "exit-codes"]);
     assert.deepEqual(await complete("help wait he"), ["healthy"]);
   });
 
-  it("offers flags of the command and of all commands", async () => {
+  it("offers the command's flags and global flags", async () => {
     assert.deepEqual(await complete("put k v --if-a"), ["--if-absent"]);
     assert.deepEqual(await complete("put k v --time"), ["--timeout"]);
   });
@@ -45,7 +45,7 @@ describe("completeLine", () => {
     assert.deepEqual(await complete("bench m"), ["mixed"]);
   });
 
-  it("offers keys where a key belongs", async () => {
+  it("offers keys only for a key argument", async () => {
     assert.deepEqual(await complete("get users/"), ["users/1", "users/2"]);
     assert.deepEqual(await complete("put k "), []);
   });

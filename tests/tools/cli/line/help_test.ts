@@ -31,7 +31,7 @@ describe("help", () => {
     assert.match(page, /^GETTING STARTED$/m);
   });
 
-  it("shows defaults and variables of flags", async () => {
+  it("shows the defaults and environment variables of flags", async () => {
     const page = await helpPage(["flags"], { catalogue, style });
     assert.match(
       page,
@@ -39,18 +39,18 @@ describe("help", () => {
     );
   });
 
-  it("does not show what is hidden", async () => {
+  it("omits hidden flags", async () => {
     const page = await helpPage(["start"], { catalogue, style });
     assert.equal(page.includes("stop-with-input"), false);
   });
 
-  it("is the same by command and by flag", async () => {
+  it("prints the same page for help COMMAND and COMMAND --help", async () => {
     const byCommand = (await runLine("help put")).output;
     assert.equal((await runLine("put --help")).output, byCommand);
     assert.match(byCommand, /usage: raft put KEY VALUE \[FLAG…\]/);
   });
 
-  it("names the nearest topic", async () => {
+  it("suggests the closest topic for an unknown one", async () => {
     const { exit, errors } = await runLine("help exit-code");
     assert.equal(exit, 2);
     assert.match(errors, /did you mean raft help exit-codes/);
@@ -95,7 +95,7 @@ _raft raft "${words.at(-1)}" "${words.at(-2)}"; printf '%s\\n' "\${COMPREPLY[@]}
     assert.deepEqual(complete("raft lock x -- package.j"), ["package.json"]);
   });
 
-  it("completes values, and tells what flags do, in zsh", { skip: needsTool("zsh") }, async () => {
+  it("completes values and describes flags in zsh", { skip: needsTool("zsh") }, async () => {
     const { output } = await runLine("completion zsh");
     const complete = (word: string): string => {
       // Stubs for the completion system of an interactive zsh.

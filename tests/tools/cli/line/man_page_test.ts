@@ -7,7 +7,7 @@ import { runLine } from "../run_line.ts";
 const skip = needsTool("groff");
 
 describe("raft man", () => {
-  it("is a page that troff sets without a warning", { skip }, async () => {
+  it("renders with groff without warnings", { skip }, async () => {
     const { output } = await runLine("man");
     const set = spawnSync("groff", ["-ww", "-man", "-Tascii", "-P-c"], {
       input: output,

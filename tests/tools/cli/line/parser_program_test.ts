@@ -32,17 +32,17 @@ function parse(line: string): Promise<ParsedLine> {
 }
 
 describe("parser of a command that runs a program", () => {
-  it("leaves all behind -- to the program, its flags too", async () => {
+  it("passes everything after -- to the program, including flags", async () => {
     const { argumentValues, optionFlags } = await parse("hold a --try -- rm --try -- b");
     assert.deepEqual(argumentValues, { name: "a", command: ["rm", "--try", "--", "b"] });
     assert.deepEqual(optionFlags, { try: true });
   });
 
-  it("knows that there is none", async () => {
+  it("allows the program to be omitted", async () => {
     assert.deepEqual((await parse("hold a")).argumentValues, { name: "a" });
   });
 
-  it("refuses one without --, or nothing behind it", async () => {
+  it("rejects a program without --, and -- without a program", async () => {
     const error = await rejectionOf(parse("hold a rm b"), UsageError);
     assert.match(error.message, /Unexpected argument "rm"/);
     assert.match(error.fix.join(), /raft hold … -- rm/);
@@ -51,7 +51,7 @@ describe("parser of a command that runs a program", () => {
     await assert.rejects(parseCommandLine(["hold", "a", "--", ""], catalogue), /Missing command/);
   });
 
-  it("tells a command from the longer name of another one", async () => {
+  it("distinguishes a subcommand from an argument", async () => {
     assert.equal((await parse("hold ls")).command?.name, "hold ls");
     assert.equal((await parse("hold -o json ls")).command?.name, "hold ls");
     assert.equal((await parse("hold a -- ls")).command?.name, "hold");

@@ -14,18 +14,18 @@ function refusal(line: string): Promise<UsageError> {
 }
 
 describe("parser", () => {
-  it("finds the command and its arguments", async () => {
+  it("parses the command and its arguments", async () => {
     const { command, argumentValues } = await parse("put greeting hello");
     assert.equal(command?.name, "put");
     assert.deepEqual(argumentValues, { key: "greeting", value: "hello" });
   });
 
-  it("takes global flags before and behind the command", async () => {
+  it("accepts global flags before and after the command", async () => {
     const { globalFlags } = await parse("-o json get k -e 10.0.0.1:7 --timeout 1s");
     assert.deepEqual(globalFlags, { output: "json", endpoints: "10.0.0.1:7", timeoutMs: "1s" });
   });
 
-  it("lets a command mean its own by a global flag, wherever that stands", async () => {
+  it("prefers a command's own flag to a global flag of the same name", async () => {
     assert.deepEqual((await parse("get k --cluster blue")).globalFlags, { cluster: "blue" });
     for (const line of ["start --cluster blue", "--cluster blue start"]) {
       const { globalFlags, optionFlags } = await parse(line);
@@ -33,44 +33,44 @@ describe("parser", () => {
     }
   });
 
-  it("adds up a list flag that is given twice and replaces any other", async () => {
+  it("merges a repeated list flag, and keeps the last value of other flags", async () => {
     const { globalFlags } = await parse("get k -e a:1 -t 1s -e b:2 -t 2s");
     assert.deepEqual(globalFlags, { endpoints: "a:1,b:2", timeoutMs: "2s" });
   });
 
-  it("finds a command of two words, with flags between", async () => {
+  it("parses a two-word command with flags between the words", async () => {
     const { command, globalFlags, optionFlags } = await parse("wait -o json healthy --voters 3");
     assert.equal(command?.name, "wait healthy");
     assert.deepEqual(globalFlags, { output: "json" });
     assert.deepEqual(optionFlags, { voters: "3" });
   });
 
-  it("takes a negative number as an argument", async () => {
+  it("treats a negative number as an argument", async () => {
     assert.deepEqual((await parse("incr k -5")).argumentValues, { key: "k", by: "-5" });
   });
 
-  it("takes everything behind -- as arguments", async () => {
+  it("treats everything after -- as arguments", async () => {
     const { argumentValues } = await parse("put -- --key --value");
     assert.deepEqual(argumentValues, { key: "--key", value: "--value" });
   });
 
-  it("takes a single dash as an argument", async () => {
+  it("treats a single dash as an argument", async () => {
     assert.deepEqual((await parse("put k -")).argumentValues, { key: "k", value: "-" });
   });
 
-  it("names the nearest command", async () => {
+  it("suggests the closest command for a typo", async () => {
     const error = await refusal("stauts");
     assert.match(error.message, /Unknown command "stauts"/);
     assert.match(error.fix.join("\n"), /did you mean raft status\?/);
   });
 
-  it("names the nearest flag", async () => {
+  it("suggests the closest flag for a typo", async () => {
     const error = await refusal("put k v --if-absnt");
     assert.match(error.message, /Unknown flag "--if-absnt" for raft put/);
     assert.match(error.fix.join("\n"), /did you mean --if-absent\?/);
   });
 
-  it("names the flag that other programs call otherwise", async () => {
+  it("suggests the equivalent of a flag from another tool", async () => {
     const cases = {
       "start --id 1 --port 7238": "--listen HOST:PORT",
       "start --id 1 --data-dir d": "--data DIR",
@@ -84,7 +84,7 @@ describe("parser", () => {
     }
   });
 
-  it("says how a command is written whose argument was given as a flag", async () => {
+  it("shows the correct usage if an argument was passed as a flag", async () => {
     const cases = {
       "log info --dir d": "raft log info DIR",
       "log verify --data-dir=d": "raft log verify DIR",
@@ -101,23 +101,23 @@ describe("parser", () => {
     }
   });
 
-  it("refuses an unknown flag in front of the command", async () => {
+  it("rejects an unknown flag before the command", async () => {
     assert.match((await refusal("--ouput json get k")).fix.join("\n"), /did you mean --output\?/);
   });
 
-  it("refuses a value for a switch", async () => {
+  it("rejects a value for a boolean flag", async () => {
     assert.match((await refusal("put k v --if-absent=yes")).message, /takes no value/);
   });
 
-  it("refuses a flag without its value", async () => {
+  it("rejects a flag whose value is missing", async () => {
     assert.match((await refusal("get k --timeout")).message, /--timeout needs a value/);
   });
 
-  it("refuses an argument too many", async () => {
+  it("rejects an extra argument", async () => {
     assert.match((await refusal("get a b")).message, /Unexpected argument "b"/);
   });
 
-  it("refuses half a command and says what may follow", async () => {
+  it("lists the subcommands if the subcommand is missing", async () => {
     assert.match(
       (await refusal("wait")).fix.join("\n"),
       /leader, healthy, safe-to-stop, key, absent, index/,
@@ -125,22 +125,22 @@ describe("parser", () => {
     assert.match((await refusal("wait leder")).fix.join("\n"), /did you mean raft wait leader/);
   });
 
-  it("turns --help into a topic wherever it stands", async () => {
+  it("turns --help into a help topic at any position", async () => {
     assert.deepEqual((await parse("--help")).helpTopic, []);
     assert.deepEqual((await parse("put --help")).helpTopic, ["put"]);
     assert.deepEqual((await parse("wait --help")).helpTopic, ["wait"]);
     assert.deepEqual((await parse("wait leader -h")).helpTopic, ["wait", "leader"]);
   });
 
-  it("shows help where there are no words, and the version for --version", async () => {
+  it("shows help for an empty line, and the version for --version", async () => {
     assert.equal((await parse("")).command, null);
     for (const line of ["--version", "--version --timeout x", "-o json --config none --version"]) {
       const { command, globalFlags } = await parse(line);
-      assert.deepEqual([command?.name, globalFlags], ["version", {}], "whatever else is there");
+      assert.deepEqual([command?.name, globalFlags], ["version", {}], "other flags are ignored");
     }
   });
 
-  it("takes -v alone for a question for the version, and keeps the other flags", async () => {
+  it("treats -v without a command as --version, and keeps the other flags", async () => {
     const { command, globalFlags } = await parse("-v -o json");
     assert.equal(command?.name, "version");
     assert.deepEqual(globalFlags, { output: "json" });
@@ -148,7 +148,7 @@ describe("parser", () => {
     assert.deepEqual((await parse("-v get k")).globalFlags, { verbose: true });
   });
 
-  it("says how it is done for which there is no command", async () => {
+  it("explains how to stop or restart a node, for which no command exists", async () => {
     for (const word of ["stop", "kill", "shutdown", "quit"]) {
       const fix = (await refusal(word)).fix.join("\n");
       assert.match(fix, /to stop a node, stop its process with Ctrl-C/);
@@ -157,7 +157,7 @@ describe("parser", () => {
     assert.match((await refusal("restart")).fix.join("\n"), /raft help restart/);
   });
 
-  it("knows dashes and quotes that nobody has typed", async () => {
+  it("detects typographic dashes and quotes", async () => {
     const cases = {
       "—version": "--version",
       "get k –-json": "--json",
@@ -172,14 +172,14 @@ describe("parser", () => {
     }
   });
 
-  it("knows a list of addresses that has a space in it", async () => {
+  it("detects a space in a list of addresses", async () => {
     const { fix } = await refusal("get k -e 10.0.0.1:7238, 10.0.0.2:7238");
     assert.match(fix[0] ?? "", /with commas and no spaces/);
   });
 });
 
 describe("catalogue", () => {
-  it("has commands whose declarations carry their names", async () => {
+  it("has a matching name, a summary and an example for each command", async () => {
     for (const { name, load } of catalogue) {
       const command = await load();
       assert.equal(command.name, name);
@@ -188,7 +188,7 @@ describe("catalogue", () => {
     }
   });
 
-  it("has examples that can be parsed", async () => {
+  it("has only examples that parse", async () => {
     for (const { load } of catalogue) {
       for (const line of Object.keys((await load()).examples)) {
         const own = /raft ([^|>;&)"]*)/.exec(line)?.[1] ?? "";

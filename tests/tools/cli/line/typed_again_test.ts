@@ -63,7 +63,7 @@ describe("a suggested command", () => {
     assert.equal((await follow(world, refused.errors, "lock break")).exit, 0);
   });
 
-  it("has a path as one word that is not a flag", () => {
+  it("writes each path as one shell word that does not look like a flag", () => {
     const paths = ["/data/1", "/my data", "-d"];
     assert.deepEqual(wordsOf(paths.map(shellPath).join(" ")), ["/data/1", "/my data", "./-d"]);
   });

@@ -26,7 +26,7 @@ function watched(timeoutMs = 5_000) {
 }
 
 describe("WaitingNotice", () => {
-  it("says after a second what is waited for and how long yet, once", () => {
+  it("prints the reason and the remaining time once, after one second", () => {
     const { clock, cluster, lines } = watched();
     cluster.requestCounts = { open: 1, settled: 0 };
     cluster.observations = [seen(1, "connection refused", false)];
@@ -40,7 +40,7 @@ describe("WaitingNotice", () => {
     assert.equal(clock.waiting, 0);
   });
 
-  it("names a leader where nodes answer and none leads, and those that are not there", () => {
+  it("reports a missing leader and lists the unreachable nodes", () => {
     const { clock, cluster, lines } = watched(60_000);
     cluster.requestCounts = { open: 1, settled: 0 };
     cluster.observations = [
@@ -54,7 +54,7 @@ describe("WaitingNotice", () => {
     ]);
   });
 
-  it("says nothing while answers come, and nothing where nobody asks", () => {
+  it("prints nothing while responses arrive or no request is pending", () => {
     const { clock, cluster, lines, notice } = watched();
     for (let settled = 0; settled < 20; settled += 1) {
       cluster.requestCounts = { open: 3, settled };
@@ -67,7 +67,7 @@ describe("WaitingNotice", () => {
     assert.equal(clock.waiting, 0);
   });
 
-  it("says what the command itself waits for, although the cluster answers", () => {
+  it("prints the condition that the command waits for", () => {
     const { clock, lines, notice } = watched();
     notice.waitsFor("key k", "the key does not exist");
     clock.advance(clock.atMs + 1_200);
@@ -76,7 +76,7 @@ describe("WaitingNotice", () => {
     ]);
   });
 
-  it("is for a person at a terminal: scripts hear nothing, nor who wants it quiet", async () => {
+  it("prints only on a terminal, and not with --quiet", async () => {
     const told = async (isTerminal: boolean, ...words: string[]): Promise<string> => {
       const host = new FakeHost();
       host.standardError.isTerminal = isTerminal;

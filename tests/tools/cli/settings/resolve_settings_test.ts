@@ -29,7 +29,7 @@ function sources(fields: Partial<SettingSources> = {}): SettingSources {
 const file = parseConfigurationFile("raft.json", '{"timeout":"3s","endpoints":["c:3","d:4"]}');
 
 describe("resolveSettings", () => {
-  it("uses defaults where nobody says anything", () => {
+  it("uses the defaults if nothing is set", () => {
     const values = resolveSettings(globalSettings, sources());
     assert.deepEqual(values.endpoints, ["127.0.0.1:7238"]);
     assert.equal(values.timeoutMs, 5000);
@@ -39,7 +39,7 @@ describe("resolveSettings", () => {
     assert.equal(values.quiet, false);
   });
 
-  it("takes flag before environment before file before default", () => {
+  it("prefers a flag, then the environment, then the file, then the default", () => {
     const environment = { RAFT_TIMEOUT: "2s", RAFT_ENDPOINTS: "b:2" };
     const flags = { timeoutMs: "1s" };
     const timeout = (fields: Partial<SettingSources>): number =>
@@ -50,7 +50,7 @@ describe("resolveSettings", () => {
     assert.equal(timeout({}), 5000);
   });
 
-  it("takes a list from a file as an array", () => {
+  it("reads an array in the file as a list", () => {
     assert.deepEqual(resolveSettings(globalSettings, sources({ file })).endpoints, ["c:3", "d:4"]);
   });
 
@@ -59,7 +59,7 @@ describe("resolveSettings", () => {
     assert.equal(resolveSettings(globalSettings, sources({ environment })).timeoutMs, 5000);
   });
 
-  it("takes values from a file that Windows has saved, and names as they are", () => {
+  it("strips a trailing carriage return from values, but not from names", () => {
     const environment = {
       RAFT_OUTPUT: "json\r",
       RAFT_TIMEOUT: "2s\r",
@@ -75,10 +75,10 @@ describe("resolveSettings", () => {
     assert.deepEqual(warnings.map((line) => /(\w+) ends with/.exec(line)?.[1]), [
       "RAFT_CLUSTER",
     ]);
-    assert.equal(values.tlsDir, undefined, "an empty one is not set");
+    assert.equal(values.tlsDir, undefined, "an empty value is unset");
   });
 
-  it("knows quotes that are part of a value", () => {
+  it("suggests removing quotes that are part of a value", () => {
     const environment = { RAFT_TIMEOUT: '"3s"' };
     assert.throws(
       () => resolveSettings(globalSettings, sources({ environment })),
@@ -86,7 +86,7 @@ describe("resolveSettings", () => {
     );
   });
 
-  it("names the place of a wrong value", () => {
+  it("names the source of an invalid value", () => {
     const resolve = (fields: Partial<SettingSources>) => () =>
       resolveSettings(globalSettings, sources(fields));
     assert.throws(resolve({ flags: { timeoutMs: "5" } }), /--timeout: .*the unit is missing/);
@@ -95,7 +95,7 @@ describe("resolveSettings", () => {
     assert.throws(resolve({ file: wrong }), /f.json: timeout: .*the unit is missing/);
   });
 
-  it("reads every form of a consistency", () => {
+  it("parses every form of --consistency", () => {
     const read = (consistency: string) =>
       resolveSettings(globalSettings, sources({ flags: { consistency } })).consistency;
     assert.deepEqual(read("stale"), { level: "stale", maxAgeMs: 0 });
@@ -108,7 +108,7 @@ describe("resolveSettings", () => {
     }
   });
 
-  it("asks for a setting that is missing", () => {
+  it("rejects a missing required setting", () => {
     const needing = settings({ id: integer({ summary: "An id", min: 1 }) });
     assert.throws(() => resolveSettings(needing, sources()), /--id is missing/);
   });
@@ -122,8 +122,8 @@ describe("resolveSettings", () => {
   });
 });
 
-describe("the settings of snapshots", () => {
-  it("have the defaults of the library, and a smallest value", () => {
+describe("snapshot settings", () => {
+  it("use the library's defaults and enforce a minimum", () => {
     const values = resolveSettings(startSettings, sources({ flags: { id: "1" } }));
     assert.equal(values.snapshotEvery, SNAPSHOT_EVERY_DEFAULT);
     assert.equal(values.snapshotBytes, SNAPSHOT_BYTES_DEFAULT);
@@ -139,7 +139,7 @@ describe("the settings of snapshots", () => {
 });
 
 describe("resolveFields", () => {
-  it("says where each value comes from", () => {
+  it("reports the source of each value", () => {
     const all = resolveFields(
       globalSettings,
       sources({ flags: { output: "json" }, environment: { RAFT_CONSISTENCY: "lease" }, file }),
@@ -154,13 +154,13 @@ describe("resolveFields", () => {
 });
 
 describe("unknownVariables", () => {
-  it("names the nearest variable", () => {
+  it("suggests the closest known variable", () => {
     const [line, ...rest] = unknownVariables({ RAFT_ENDPOINT: "x", RAFT_TIMEOUT: "5s", HOME: "/" });
     assert.match(line ?? "", /RAFT_ENDPOINT is not a known setting.*did you mean RAFT_ENDPOINTS\?/);
     assert.deepEqual(rest, []);
   });
 
-  it("passes over what Kubernetes makes of services, and over no typo beside them", () => {
+  it("ignores Kubernetes service variables, but still reports typos", () => {
     const environment: Record<string, string> = { RAFT_ENDPOINT: "x", RAFT_ETCD_PORT: "2379" };
     for (const service of ["RAFT", "RAFT_CLIENT", "RAFT_HTTP", "RAFT_TLS"]) {
       environment[`${service}_SERVICE_HOST`] = "10.96.0.7";
@@ -176,19 +176,19 @@ describe("unknownVariables", () => {
     assert.equal(unknownVariables({ RAFT_PORT: "7238", RAFT_NAME: "a" }).length, 2);
   });
 
-  it("has no setting that a service of any name would set", () => {
+  it("has no setting that collides with a Kubernetes service variable", () => {
     const everyService = new Proxy({}, { get: () => "10.96.0.7" });
     const names = configurableFields().flatMap(({ environment }) => environment ?? []);
     assert.deepEqual(names.filter((name) => isServiceVariable(name, everyService)), []);
   });
 
-  it("knows the variables that raft gives to its children", () => {
+  it("accepts the variables that raft passes to child processes", () => {
     assert.deepEqual(unknownVariables({ RAFT_LOCK_TOKEN: "1", RAFT_CONFIG: "f" }), []);
   });
 });
 
 describe("parseConfigurationFile", () => {
-  it("refuses what is not a JSON object of known settings", () => {
+  it("rejects anything but a JSON object of known settings", () => {
     assert.throws(() => parseConfigurationFile("f", "{"), /as JSON/);
     assert.throws(() => parseConfigurationFile("f", "[]"), /expected a JSON object/);
     assert.throws(() => parseConfigurationFile("f", '{"timout":"5s"}'), /unknown setting "timout"/);

@@ -238,7 +238,7 @@ describe("the report of an incident", () => {
     });
   }
 
-  it("dates a failure by the last sign of life if the observer restarted", async () => {
+  it("dates a failure by the last contact if the observer restarted", async () => {
     const world = await StoryWorld.open();
     await downFor5s(world, [2, 1, 3]);
     const { moments } = await storyOf(await world.save());

@@ -150,7 +150,7 @@ describe("tellStory", () => {
       oneIn: 5,
     })
   ) {
-    it(`names ${name}`, async () => {
+    it(`reports ${name}`, async () => {
       const world = await StoryWorld.open();
       assert.equal(world.first.id, 1);
       await harm(world);
@@ -170,7 +170,7 @@ describe("tellStory", () => {
     });
   }
 
-  it("keeps a handover apart from what happens some seconds later", async () => {
+  it("reports two leadership transfers seconds apart as separate episodes", async () => {
     const world = await StoryWorld.open();
     await world.result(world.first.running!.raft.transferLeadership(world.other.id));
     await world.write(2_000);
@@ -179,7 +179,7 @@ describe("tellStory", () => {
     assert.equal((await storyOf(await world.save())).episodes.length, 2);
   });
 
-  it("says that a calm cluster was calm, from its first start to its end", async () => {
+  it("reports no episode for a cluster without faults", async () => {
     const story = await storyOf(await (await StoryWorld.open()).save());
     assert.match(
       story.verdict,
@@ -189,7 +189,7 @@ describe("tellStory", () => {
     assert.deepEqual(story.messages.filter(([, , , , fate]) => fate === "lost"), []);
   });
 
-  it("takes a gap of hours for no fault", async () => {
+  it("does not report a recording gap of hours as a fault", async () => {
     const [header, ...lines] = gunzipSync(await (await StoryWorld.open()).save()).toString()
       .trim().split("\n").map((line) => JSON.parse(line));
     // Repeat the recording hours later, from a checkpoint after the election.
@@ -206,7 +206,7 @@ describe("tellStory", () => {
     assert.deepEqual(story.limits, ["No node recorded events for 2.8 h in total, in 1 gap."]);
   });
 
-  it("tells a story or says what is damaged, whichever field is wrong", async () => {
+  it("returns a clean report or a BadDataError if any field is corrupt", async () => {
     const firsts = new Map(
       [...killed.matchAll(/"(\w+)":/g)].toReversed().map((one) => [one[1], one]),
     );
@@ -224,14 +224,14 @@ describe("tellStory", () => {
     }
   });
 
-  it("lets no name hold what a terminal would obey", async () => {
+  it("replaces terminal control characters in node names", async () => {
     const story = await storyOfText(killed.replace("{", '{"names":{"1":"a\\u001b[2J:1","2":7},'));
     assert.deepEqual(story.nodes.map(({ name }) => name), ["a?[2J:1", "", ""]);
   });
 });
 
 describe("Thinned", () => {
-  it("keeps all around a mark and all without a sort, and of the rest some everywhere", () => {
+  it("keeps items near a mark or without a category, and samples the rest", () => {
     const thinned = new Downsampler<number>(1_000);
     for (let atMs = 0; atMs < 30_000; atMs += 1) {
       if (atMs === 7_000) thinned.mark();

@@ -54,7 +54,7 @@ const { chronicle, store } = worldOf([
 ]);
 
 describe("KeyValueChronicle", () => {
-  it("has the changes of the store, in their order", () => {
+  it("lists the same changes as the store, in the same order", () => {
     const { history } = store;
     const kept: object[] = [];
     for (let number = history.start; number < history.end; number += 1) {
@@ -80,13 +80,13 @@ describe("WatchRule", () => {
     for (; count > 0; count -= 1) rule.received(rule.next!);
   };
 
-  it("takes every change once and in order, behind what there was", () => {
+  it("accepts the initial keys, then every change once and in order", () => {
     const rule = watch();
     told(rule, 2 + 5);
     assert.equal(rule.next, null);
   });
 
-  it("finds one that is missing, told again, or not as it was", () => {
+  it("detects a missing, repeated or altered change", () => {
     const [first, second] = chronicle.changes.filter(({ revision }) => revision >= 4);
     const find = (change: KvChange, pattern: RegExp): void => {
       const rule = watch();
@@ -106,13 +106,13 @@ describe("checkFencing", () => {
   const grant: KvCommand = { type: "leaseGrant", ttlMs: 60_000 };
   const places = [grant, put("l/1", ""), put("l/2", "")];
 
-  it("takes what holders write, one after the other", () => {
+  it("accepts writes by successive lock holders", () => {
     const gone: KvCommand = { type: "delete", key: encoder.encode("l/1"), condition: NO_CONDITION };
     const writes = [...places, put("k", "2 ann"), put("k", "2 ann"), gone, put("k", "3 bob")];
     checkFencing(worldOf(writes).chronicle, "l", "k");
   });
 
-  it("finds who writes without the lock, or with fencing token of another", () => {
+  it("detects a write without the lock or with another holder's token", () => {
     const early = worldOf([...places, put("k", "3 bob")]).chronicle;
     assert.throws(
       () => checkFencing(early, "l", "k"),
@@ -124,7 +124,7 @@ describe("checkFencing", () => {
 });
 
 describe("isSameMessage", () => {
-  it("tells every difference, and none of order or of what is left out", () => {
+  it("detects every difference except field order and undefined fields", () => {
     const entry = { key: Uint8Array.of(1, 2), revision: 3, previous: null };
     const message = { type: "range", entries: [entry] };
     assert.ok(isSameMessage(message, { entries: [{ ...entry }], type: "range", more: undefined }));

@@ -46,7 +46,7 @@ const found = (value: string, revision?: number): KeyValueOutput =>
   revision === undefined ? { kind: "found", value } : { kind: "found", value, revision };
 const written = (revision: number) => ({ kind: "written", revision }) as const;
 
-test("linearizability lets operations that overlap take effect in either order", () => {
+test("linearizability accepts overlapping operations in either order", () => {
   const writes = [[0, 10, put("a"), written(1)], [1, 9, put("b"), written(2)]] as const;
   assert.ok(isLinearizable(historyOf([...writes, [11, 12, get, found("b")]])));
   assert.ok(!isLinearizable(historyOf([...writes, [11, 12, get, found("a")]])));
@@ -58,7 +58,7 @@ test("linearizability rejects a stale read", () => {
   assert.ok(isLinearizable(historyOf([...writes, [2.5, 5, get, found("a")]])));
 });
 
-test("linearizability rejects a read that goes back", () => {
+test("linearizability rejects a read that is older than an earlier read", () => {
   const operations = historyOf([
     [0, 100, put("a"), written(1)],
     [1, 2, get, found("a")],
@@ -67,7 +67,7 @@ test("linearizability rejects a read that goes back", () => {
   assert.ok(!isLinearizable(operations));
 });
 
-test("linearizability lets an unknown write happen late, never, but once", () => {
+test("linearizability lets an unknown write apply late or never, but not twice", () => {
   const unknown = [0, null, put("a"), null] as const;
   const overwritten = [1, 2, put("b"), written(5)] as const;
   assert.ok(isLinearizable(historyOf([unknown, overwritten, [3, 4, get, found("b")]])));
@@ -114,7 +114,7 @@ test("linearizability checks increments and conditions", () => {
   assert.ok(isLinearizable(historyOf([...known, [3, 4, remove, { kind: "deleted" }]])));
 });
 
-test("linearizability checks what an answer shows of the state before", () => {
+test("linearizability checks the previous state that a response reports", () => {
   const first = [0, 1, put("a"), { ...written(3), created: true, previous: null }] as const;
   const second = (shown: Partial<KeyValueOutput>) =>
     historyOf([first, [2, 3, put("b"), { ...written(5), ...shown } as KeyValueOutput]]);
@@ -130,7 +130,7 @@ test("linearizability checks what an answer shows of the state before", () => {
   assert.ok(!isLinearizable(refused(null)));
 });
 
-test("linearizability lets a write of the present value wait for its turn", () => {
+test("linearizability can delay a write of the value that is already stored", () => {
   assert.ok(isLinearizable(historyOf([
     [0, 1.5, put("2"), { kind: "written" }],
     [0.1, 2.5, put("2"), { kind: "written" }],
@@ -139,7 +139,7 @@ test("linearizability lets a write of the present value wait for its turn", () =
   ])));
 });
 
-test("linearizability prints the shortest beginning without what it does not need", () => {
+test("linearizability prints a minimal failing history", () => {
   const operations = historyOf([
     [0, 1, put("a"), written(1)],
     [2, 3, get, found("a")],
@@ -165,7 +165,7 @@ test("linearizability prints the shortest beginning without what it does not nee
   });
 });
 
-test("linearizability gives up in bounded steps and says so", () => {
+test("linearizability reports a key as undecided at the step limit", () => {
   const unknown = Array.from(
     { length: 40 },
     (_, place) => [place, null, { kind: "increment", by: 2 ** place }, null] as const,
@@ -177,7 +177,7 @@ test("linearizability gives up in bounded steps and says so", () => {
   assert.ok(report.steps <= 10_000);
 });
 
-test("history leaves out what was not applied and keeps what is unknown", () => {
+test("history omits unapplied operations and keeps unknown ones", () => {
   let nowMs = 0;
   const history = new History<KeyValueInput, KeyValueOutput>(() => nowMs++);
   const call = { client: "c", key: "k" };
@@ -281,14 +281,14 @@ function execute(all: readonly Plan[]): KeyValueOperation[] {
   });
 }
 
-test("linearizability passes every history of a real execution", () => {
+test("linearizability accepts every history of a correct execution", () => {
   fc.assert(
     fc.property(plans, (all) => isLinearizable(execute(all))),
     valuesOf({ whole: 1_000, slice: 100 }),
   );
 });
 
-test("linearizability fails every real execution that is broken by one read", () => {
+test("linearizability rejects every history with one wrong read", () => {
   fc.assert(
     fc.property(plans, fc.nat(), fc.integer({ min: 0, max: 2 }), (all, at, kind) => {
       const good = execute(all.map((plan) => ({ ...plan, loss: "none" })));
@@ -314,7 +314,7 @@ test("linearizability fails every real execution that is broken by one read", ()
   );
 });
 
-test("linearizability fails when a write is told a revision of before", () => {
+test("linearizability rejects a write that returns an earlier revision", () => {
   fc.assert(
     fc.property(plans, (all) => {
       const good = execute(all.map((plan) => ({ ...plan, loss: "none" })));
@@ -357,7 +357,7 @@ const smallOperations = fc.array(
   { minLength: 1, maxLength: 7 },
 );
 
-test("linearizability agrees with trying every order on small histories", () => {
+test("linearizability agrees with brute force on small histories", () => {
   let good = 0;
   let bad = 0;
   const check = fc.property(smallOperations, (specs) => {

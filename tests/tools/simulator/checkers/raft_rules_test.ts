@@ -38,14 +38,14 @@ function heartbeat(term: number, leaderCommit: number): AppendEntriesRequest {
 }
 
 describe("Persistence", () => {
-  it("accepts a node that finds what it said, or a later term", () => {
+  it("accepts a restart with the same vote or with a later term", () => {
     const check = new Persistence(1);
     check.onSaid(vote(3), logOf(1), 2);
     check.onRestored({ currentTerm: 3, votedFor: 2 }, logOf(1));
     check.onRestored({ currentTerm: 4, votedFor: 0 }, logOf(1));
   });
 
-  it("finds a vote or a term that was forgotten", () => {
+  it("detects a forgotten vote or term", () => {
     const check = new Persistence(1);
     check.onSaid(vote(3), logOf(1), 2);
     assert.throws(() => check.onRestored({ currentTerm: 3, votedFor: 0 }, logOf(1)), /vote for 2/);
@@ -53,7 +53,7 @@ describe("Persistence", () => {
     assert.throws(() => check.onSaid(vote(3), logOf(1), 3), /votes for 3 in term 3/);
   });
 
-  it("finds an acknowledged entry that is gone, unless a leader had it removed", () => {
+  it("detects a lost acknowledged entry, unless a leader truncated it", () => {
     const check = new Persistence(1);
     const hardState = { currentTerm: 2, votedFor: 0 };
     check.onSaid(acknowledgement(2, 2), logOf(1, 2, 2), 2);
@@ -66,13 +66,13 @@ describe("Persistence", () => {
 });
 
 describe("CommitRule", () => {
-  it("accepts what was known at the election, and what ends with the own term", () => {
+  it("accepts the inherited commit index, or one in the leader's own term", () => {
     const check = new CommitRule(1);
     check.onSaid(heartbeat(3, 1), logOf(1, 2, 3));
     check.onSaid(heartbeat(3, 3), logOf(1, 2, 3));
   });
 
-  it("finds an entry of an older term that was committed by counting", () => {
+  it("detects an entry of an older term committed by counting replicas", () => {
     const check = new CommitRule(1);
     check.onSaid(heartbeat(3, 1), logOf(1, 2, 3));
     assert.throws(() => check.onSaid(heartbeat(3, 2), logOf(1, 2, 3)), /which is of term 2/);
@@ -89,7 +89,7 @@ describe("VoteRule", () => {
     assert.throws(() => rule.onVote(2, 1, 4, logOf(3)), /votes in term 4 for 1/);
   });
 
-  it("goes by the snapshot where nothing is behind it", () => {
+  it("uses the snapshot's index and term if no entry follows it", () => {
     const rule = new VoteRule();
     rule.onCandidate(1, 4, { lastIncludedIndex: 7, lastIncludedTerm: 3, entries: [] });
     rule.onVote(2, 1, 4, logOf(1, 3));
@@ -124,14 +124,14 @@ describe("PromiseRule", () => {
     return rule;
   }
 
-  it("trap 42: finds a vote while a promise lasts, counted from when its round was sent", () => {
+  it("trap 42: detects a vote during a promise, timed from the leader's send", () => {
     const said = { nodeId: 2, instanceId: "b", message: vote, to: 3 };
     assert.throws(() => promised().onSaid({ ...said, nowMs: 1_140 }), /for another 10 ms/);
     promised().onSaid({ ...said, nowMs: 1_200 });
     promised().onSaid({ ...said, nowMs: 1_140, instanceId: "its successor" });
   });
 
-  it("finds a node that stands for election itself, unless the leader asked for it", () => {
+  it("detects a campaign during a promise, except in a leadership transfer", () => {
     const said = { nodeId: 2, instanceId: "b", to: 3, nowMs: 1_140 };
     assert.throws(
       () => promised().onSaid({ ...said, message: candidacy }),
@@ -140,7 +140,7 @@ describe("PromiseRule", () => {
     promised().onSaid({ ...said, message: { ...candidacy, leadershipTransfer: true } });
   });
 
-  it("accepts a vote for whom the leader asked to stand", () => {
+  it("accepts a vote for the target of a leadership transfer", () => {
     const rule = promised();
     const message = { ...candidacy, leadershipTransfer: true };
     rule.onSaid({ nodeId: 3, instanceId: "c", message, to: 2, nowMs: 1_130 });
@@ -149,7 +149,7 @@ describe("PromiseRule", () => {
 });
 
 describe("AcknowledgementRule", () => {
-  it("trap 16: finds what the leader does not have, or has with another term", () => {
+  it("trap 16: detects an acknowledged entry that the leader's log lacks", () => {
     const terms = [0, 1, 2, 4];
     const rule = new AcknowledgementRule();
     rule.onRole(1, 4, { lastIndex: 3, termAt: (index) => terms[index] ?? null });
@@ -196,7 +196,7 @@ function commitOf(index: number, term: number, ...all: ConfigurationAt[]): Leade
 }
 
 describe("DurableCopy", () => {
-  it("holds what was in the log when a sync began, once it is done", () => {
+  it("holds the entries present at the start of a sync after it completes", () => {
     const copy = new DurableCopy();
     copy.syncBegins(0, entriesOf(1, 1, 1, 2));
     copy.syncBegins(0, entriesOf(1, 1, 1, 2, 2));
@@ -207,7 +207,7 @@ describe("DurableCopy", () => {
     assert.equal(copy.holds(4, 2), true);
   });
 
-  it("trap 25: does not hold what replaces entries whose sync is under way", () => {
+  it("trap 25: does not hold entries that replace others during a sync", () => {
     const copy = new DurableCopy();
     copy.syncBegins(0, entriesOf(1, 1, 2, 2));
     copy.truncated(1);
@@ -218,7 +218,7 @@ describe("DurableCopy", () => {
     assert.equal(copy.holds(3, 3), true);
   });
 
-  it("holds what a snapshot covers, and after a start what is found", () => {
+  it("holds what a snapshot covers, and only what is on disk after a restart", () => {
     const copy = new DurableCopy();
     copy.syncBegins(0, entriesOf(1, 1, 1));
     copy.installed(7);
@@ -234,7 +234,7 @@ describe("DurableCopy", () => {
 describe("QuorumRule", () => {
   const three = configurationAt(1, members(1, 2, 3));
 
-  it("accepts a leader with the votes of a majority, of both halves while joint", () => {
+  it("requires a majority of votes, from both halves of a joint configuration", () => {
     const rule = new QuorumRule();
     for (const id of [1, 2]) rule.onVote(`instance ${id}`, { term: 2, candidateId: 1 });
     rule.onLeader(1, 2, three);
@@ -250,7 +250,7 @@ describe("QuorumRule", () => {
     assert.throws(() => rule.onLeader(1, 2, three), /without votes/);
   });
 
-  it("trap 24: finds what a leader commits that is not durable at a majority", () => {
+  it("trap 24: detects a commit that is not durable on a majority", () => {
     const rule = ruleOf({ 1: [1, 2], 2: [1, 2], 3: [1] });
     rule.onCommit(commitOf(2, 2, three));
     assert.equal(rule.committedIndex, 2);
@@ -258,7 +258,7 @@ describe("QuorumRule", () => {
     assert.throws(() => rule.onCommit(commitOf(3, 2, three)), /entry 3, which is not durable/);
   });
 
-  it("finds a quorum whose server does not reach the base of its witness", () => {
+  it("detects a quorum whose server's log ends before the witness's base", () => {
     const pair = { ...three, configuration: { ...three.configuration, witness: 3 } };
     const rule = ruleOf({ 1: [1, 2, 2, 2], 2: [1, 2] });
     const witness = rule.copyOf(3, "instance 3");
@@ -279,7 +279,7 @@ describe("QuorumRule", () => {
     assert.throws(() => rule.checkNothingLost(), /Nothing lost: nodes 2, 3 .* entry 4 of term 2/);
   });
 
-  it("wants both majorities for a joint configuration, and for it itself", () => {
+  it("requires both majorities to commit a joint configuration", () => {
     const rule = ruleOf({ 1: [1, 2, 2], 2: [1, 2, 2], 3: [1], 4: [1] });
     const joint = configurationAt(2, members(1, 2), members(1, 2, 3, 4));
     assert.throws(
@@ -292,7 +292,7 @@ describe("QuorumRule", () => {
     assert.throws(() => rule.onCommit({ ...commit, configurations }), /not durable/);
   });
 
-  it("accepts what was counted before a change that began in the same event", () => {
+  it("accepts a commit counted just before a change in the same event", () => {
     const rule = ruleOf({ 1: [1, 2], 2: [1, 2], 3: [1] });
     const next = configurationAt(3, members(1, 2, 3, 4), members(1, 2, 3));
     const commit = commitOf(2, 2, three, next);
@@ -300,7 +300,7 @@ describe("QuorumRule", () => {
     assert.equal(rule.committedIndex, 2);
   });
 
-  it("trap 17: finds a follower that commits what no leader has", () => {
+  it("trap 17: detects a follower that commits beyond every leader", () => {
     const rule = ruleOf({ 1: [1, 2], 2: [1, 2], 3: [1] });
     rule.onCommit(commitOf(2, 2, three));
     rule.onFollowerCommit(3, 2);
@@ -311,19 +311,19 @@ describe("QuorumRule", () => {
 describe("Configuration rule", () => {
   const before = configurationAt(1, members(1, 2, 3, 4, 5));
 
-  it("accepts what shares a voter, and a joint configuration in between", () => {
+  it("accepts a change with overlapping quorums or a joint configuration", () => {
     const joint = configurationAt(2, members(1, 2), members(1, 2, 3, 4, 5));
     checkChange(before, joint);
     checkChange(joint, configurationAt(3, members(1, 2)));
     checkChange(before, configurationAt(2, members(1, 2, 3, 4)));
   });
 
-  it("trap 34: finds voters that change at once so that two leaders could be elected", () => {
+  it("trap 34: detects a voter change that could elect two leaders", () => {
     const after = configurationAt(2, members(1, 2, 3));
     assert.throws(() => checkChange(before, after), /nodes 1, 2, 3 \(index 2\) need not share/);
   });
 
-  it("trap 14: finds another data directory that votes under an id, or none that does", () => {
+  it("trap 14: detects a voter whose data directory is different or unknown", () => {
     const [one, two, three] = members(1, 2, 3) as [Member, Member, Member];
     const of123 = configurationAt(1, [one, two, three]);
     const to = (instanceId: string) => configurationAt(2, [one, two, { ...three, instanceId }]);

@@ -6,7 +6,7 @@ import {
   StaleAge,
 } from "../../../../src/tools/simulator/checkers/read_rules.ts";
 
-test("stale age takes a state that holds what its age covers, and no other", () => {
+test("stale age rejects a read that is older than its reported age", () => {
   const checker = new StaleAge();
   checker.onCommitted(5, 1_000);
   checker.onCommitted(4, 1_100);
@@ -25,7 +25,7 @@ test("stale age takes a state that holds what its age covers, and no other", () 
 });
 
 describe("Read recency", () => {
-  it("trap 40: finds a read that lacks what was committed when it was asked for", () => {
+  it("trap 40: detects a read that misses an entry committed before it began", () => {
     checkRead({ committedIndex: 7, index: 7, servedBy: 1, label: "read of a" });
     assert.throws(
       () => checkRead({ committedIndex: 8, index: 7, servedBy: 1, label: "read of a" }),
@@ -35,7 +35,7 @@ describe("Read recency", () => {
 });
 
 describe("RevisionAgreement", () => {
-  it("finds a revision that has two values", () => {
+  it("detects two values for one revision of a key", () => {
     const check = new RevisionAgreement();
     check.onSeen({ key: "a", revision: 5, value: "1" });
     check.onSeen({ key: "a", revision: 5, value: "1" });

@@ -34,7 +34,7 @@ function violates(property: string, run: () => void, message: RegExp): void {
   });
 }
 
-test("election safety takes one leader a term, also twice, and rejects another", () => {
+test("election safety rejects a second leader in the same term", () => {
   const checker = new ElectionSafety();
   checker.onLeader({ nodeId: 1, term: 1 });
   checker.onLeader({ nodeId: 1, term: 1 });
@@ -47,7 +47,7 @@ test("election safety takes one leader a term, also twice, and rejects another",
   );
 });
 
-test("log matching rejects two payloads of one index and term", () => {
+test("log matching rejects two payloads with the same index and term", () => {
   const checker = new LogMatching();
   const entry = { index: 1, term: 1, previousTerm: 0, payloadHash: "a" };
   checker.onAppended({ nodeId: 1, ...entry });
@@ -60,7 +60,7 @@ test("log matching rejects two payloads of one index and term", () => {
   );
 });
 
-test("log matching rejects equal entries behind different ones, and falling terms", () => {
+test("log matching rejects different predecessors and decreasing terms", () => {
   const checker = new LogMatching();
   checker.onAppended({ nodeId: 1, index: 2, term: 3, previousTerm: 1, payloadHash: "a" });
   violates(
@@ -75,7 +75,7 @@ test("log matching rejects equal entries behind different ones, and falling term
   );
 });
 
-test("log matching compares whole logs from the last entry that agrees", () => {
+test("log matching compares whole logs up to the last matching entry", () => {
   const checker = new LogMatching();
   const good = new Map([[1, logOf([1, 1, 2, 3])], [2, logOf([1, 1, 2, 2, 2])], [3, logOf([1])]]);
   checker.checkLogs(good);
@@ -86,7 +86,7 @@ test("log matching compares whole logs from the last entry that agrees", () => {
   violates("Log Matching", () => checker.checkLogs(bad), /node 1 has entry 2 of term 1/);
 });
 
-test("leader completeness looks at later leaders when an entry is committed", () => {
+test("leader completeness checks leaders elected after a commit", () => {
   const checker = new LeaderCompleteness();
   const entry = { index: 2, term: 1, payloadHash: "x", nodeId: 1 };
   checker.onCommitted({ ...entry, commitTerm: 2 });
@@ -101,7 +101,7 @@ test("leader completeness looks at later leaders when an entry is committed", ()
   );
 });
 
-test("leader completeness looks back when a commit is heard of late", () => {
+test("leader completeness checks past leaders if a commit is reported late", () => {
   const checker = new LeaderCompleteness();
   checker.onLeader({ nodeId: 3, term: 5, log: logOf([1, 4]) });
   checker.onCommitted({ index: 2, term: 4, payloadHash: "x", nodeId: 1, commitTerm: 4 });
@@ -142,7 +142,7 @@ test("state machine safety rejects a different entry, a gap and a repetition", (
   );
 });
 
-test("acknowledged durability rejects what is lost, replaced or never was", () => {
+test("acknowledged durability rejects a lost, replaced or unapplied write", () => {
   const checker = new AcknowledgedDurability();
   checker.onApplied({ nodeId: 1, index: 1, term: 1, payloadHash: "a" });
   checker.onAcknowledged({ index: 1, payloadHash: "a", label: "put a" });
@@ -161,7 +161,7 @@ test("acknowledged durability rejects what is lost, replaced or never was", () =
   );
 });
 
-test("safety checkers pass a good run on to all of them", () => {
+test("safety checkers forward events to each checker and accept a correct run", () => {
   const checkers = new SafetyCheckers();
   checkers.onLeader({ nodeId: 1, term: 1, log: logOf([]) });
   for (const nodeId of [1, 2]) {

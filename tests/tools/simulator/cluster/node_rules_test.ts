@@ -52,7 +52,7 @@ class Node {
 }
 
 describe("NodeRules", () => {
-  it("takes what a leader committed as it stepped down for committed by a leader", () => {
+  it("counts a commit made while stepping down as a leader's commit", () => {
     const node = new Node(formation(), createBatch({ firstIndex: 2, count: 1, term: 2 }));
     node.turns("leader", 2);
     node.commitIndex = 2;
@@ -61,7 +61,7 @@ describe("NodeRules", () => {
     assert.throws(() => node.rules.committed(3), /considers entry 3 committed/);
   });
 
-  it("lets nobody send entries under a term that it leads no longer", () => {
+  it("rejects entries sent for a term in which the node no longer leads", () => {
     const node = new Node(formation());
     const message = appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1 });
     // A leader sends its first entries before it reports its new role.
@@ -74,7 +74,7 @@ describe("NodeRules", () => {
     node.rules.sentEntries({ ...message, term: 4 });
   });
 
-  it("holds an answer against the log of a leader that lives, not of one that starts again", () => {
+  it("checks an acknowledgement against the leader's log only while it runs", () => {
     const leader = new Node(formation());
     leader.turns("leader", 2);
     const answer = { nodeId: 2, leaderId: 1, term: 2, index: 7, entryTerm: 2 };
@@ -86,7 +86,7 @@ describe("NodeRules", () => {
 });
 
 describe("NodeWatch", () => {
-  it("tells in which term an entry is known to be committed, before the role is told of", () => {
+  it("uses the term given with a commit, even before the role change", () => {
     const node = new Node(createBatch({ firstIndex: 1, count: 1, term: 1 }));
     node.turns("follower", 1);
     // The leader of term 2 may lack an entry that was committed in term 3.

@@ -6,14 +6,14 @@ import { till } from "../release_trials.ts";
 
 const WAIT_MS_MAX = 30_000;
 
-it("takes a removed node back although a bit of its old data has rotted", async () => {
+it("readmits a removed node even if its old data has a flipped bit", async () => {
   const world = new SimulatedWorld({ seed: 1 });
   const cluster = new SimulatedCluster({ world, nodeCount: 3 });
   const waitUntil = async (until: () => boolean, what: string): Promise<void> => {
     const { scheduler } = world;
     await scheduler.run({ untilMs: scheduler.nowMs + WAIT_MS_MAX, until });
     assert.deepEqual(cluster.defects, []);
-    assert.ok(until(), `in ${WAIT_MS_MAX} ms not: ${what}`);
+    assert.ok(until(), `waited ${WAIT_MS_MAX} ms for: ${what}`);
   };
   const node = cluster.nodes.find(({ id }) => id === 3)!;
   cluster.startAll();
@@ -33,7 +33,7 @@ it("takes a removed node back although a bit of its old data has rotted", async 
   assert.equal(cluster.spareCount, 1);
 });
 
-it("takes a stuck node for a defect, and tells what its machine threw", async () => {
+it("reports a stuck node as a defect, with the state machine's error", async () => {
   const world = new SimulatedWorld({ seed: 1 });
   const upgrade = () => assert.fail("no such field");
   const createMachine = () => ({ ...till(1, 2), upgrade });

@@ -17,13 +17,13 @@ function settled(): CoreCluster {
 }
 
 describe("cores/checker", () => {
-  it("notices a message in a term that is not durable", () => {
+  it("detects a message in a term that is not durable", () => {
     const { checker, nodes } = settled();
     const send = () => checker.sent(nodes.get(2)!, 1, accepted({ term: 2 }));
     assert.throws(send, /speaks in term 2, durable is 1/);
   });
 
-  it("notices a vote that is not durable, and a second vote", () => {
+  it("detects a vote that is not durable, and a second vote", () => {
     const cluster = settled();
     const node = cluster.node(2);
     assert.throws(() => cluster.checker.sent(node, 3, vote()), /is not durable: 1@1/);
@@ -33,7 +33,7 @@ describe("cores/checker", () => {
     assert.throws(() => cluster.checker.sent(node, 3, request), /is not durable: 1@2/);
   });
 
-  it("notices an acknowledgement of what is not durable, or not the leader's", () => {
+  it("detects an acknowledged entry that is not durable or not the leader's", () => {
     const cluster = settled();
     const acknowledge = (id: number, matchIndex: number) =>
       cluster.checker.sent(cluster.node(id), 1, accepted({ matchIndex }));
@@ -45,13 +45,13 @@ describe("cores/checker", () => {
     assert.throws(() => acknowledge(3, 2), /acknowledges 2@1, leader 1 has 1/);
   });
 
-  it("notices logs that do not match", () => {
+  it("detects logs that do not match", () => {
     const cluster = settled();
     cluster.node(3).log.push({ term: 1, payload: "another" });
     assert.throws(() => cluster.checker.appended(cluster.node(3), 2), /log matching/);
   });
 
-  it("notices an entry that is applied before it is committed or durable, or another one", () => {
+  it("detects applying an uncommitted, non-durable or different entry", () => {
     const cluster = settled();
     const node = cluster.node(2);
     const entry = node.storage.entries.pop()!;
@@ -64,7 +64,7 @@ describe("cores/checker", () => {
     assert.throws(() => cluster.checker.applied(node, 3), /state machine safety/);
   });
 
-  it("notices a commitment that no quorum holds", () => {
+  it("detects a commit that no quorum has stored", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.elect(1);
     cluster.propose(1, "a");
@@ -73,7 +73,7 @@ describe("cores/checker", () => {
     assert.throws(() => cluster.deliver(), /commits 2, which no quorum holds durably/);
   });
 
-  it("notices a leader that lacks a committed entry", () => {
+  it("detects a leader that lacks a committed entry", () => {
     const cluster = settled();
     cluster.crash(1);
     for (const id of [2, 3]) cluster.node(id).fire("leaderContact");
@@ -84,7 +84,7 @@ describe("cores/checker", () => {
     }, /leader completeness: 3 lacks 2@1 in term 2/);
   });
 
-  it("notices two leaders of one term", () => {
+  it("detects two leaders in one term", () => {
     const cluster = new CoreCluster({ nodes: 3 });
     cluster.isolate(3);
     cluster.elect(1);
@@ -94,7 +94,7 @@ describe("cores/checker", () => {
     assert.throws(() => node.receive(2, vote()), /term 1 has the leaders 1 and 3/);
   });
 
-  it("notices a stale read, and a read that ends twice", () => {
+  it("detects a stale read, and a read that completes twice", () => {
     const cluster = settled();
     const node = cluster.node(2);
     cluster.checker.readIssued(node, 7);
@@ -103,7 +103,7 @@ describe("cores/checker", () => {
     assert.throws(() => end(3), /ended twice/);
   });
 
-  it("notices a timer that nobody armed", () => {
+  it("detects a timer that is not armed", () => {
     const cluster = settled();
     cluster.node(1).timers.delete("heartbeat");
     assert.throws(() => cluster.propose(1, "c"), /heartbeat is not armed/);

@@ -20,7 +20,7 @@ describe("runDisasters", () => {
     });
   }
 
-  it("ends early if it is asked to", async () => {
+  it("stops early on request", async () => {
     assert.equal(await runDisasters(1, { drain, breathe: () => Promise.resolve(true) }), null);
   });
 });

@@ -22,17 +22,17 @@ describe("runDeployment", () => {
   }
 
   for (const seed of seedsOf(HASTY_SEEDS)) {
-    it(`stops, and founds nothing, without waiting in seed ${seed}`, () => passes(seed, true));
+    it(`halts safely if replaced too fast in seed ${seed}`, () => passes(seed, true));
   }
 
   for (const seed of seedsOf({ whole: 2, slice: 0 })) {
-    it(`replays seed ${seed} exactly, also where the engine cannot drain`, async () => {
+    it(`replays seed ${seed} exactly, with or without microtask draining`, async () => {
       const options = { seed, isHasty: seed === 2 };
       assert.deepEqual(await runDeployment(options), await runDeployment(options, { drain }));
     });
   }
 
-  it("ends early where it is asked to", async () => {
+  it("stops early on request", async () => {
     const breathe = () => Promise.resolve(true);
     assert.equal(await runDeployment({ seed: 1, isHasty: false }, { drain, breathe }), null);
   });

@@ -69,7 +69,7 @@ async function writeFile(files: FileSystem, path: string, text: string): Promise
 
 const codeOf = (error: unknown): unknown => (error as { code?: string } | null)?.code;
 
-test("what was synced, with its name, survives a loss of power", async () => {
+test("a synced file in a synced directory survives a power loss", async () => {
   for (let seed = 0; seed < 50; seed++) {
     const rig = new Rig(seed);
     await rig.do(async (files) => {
@@ -81,7 +81,7 @@ test("what was synced, with its name, survives a loss of power", async () => {
   }
 });
 
-test("content without its name, and a name without content, may be lost", async () => {
+test("a power loss may lose a file unless it and its directory are synced", async () => {
   const seen = new Set<string | null>();
   for (let seed = 0; seed < 60; seed++) {
     const rig = new Rig(seed);
@@ -99,7 +99,7 @@ test("content without its name, and a name without content, may be lost", async 
   assert.deepEqual(seen, new Set([null, "kept", "lost", "\0\0\0\0", ""]));
 });
 
-test("loss of power tears unsynced writes at sectors only", async () => {
+test("a power loss tears unsynced writes only at sector boundaries", async () => {
   let torn = 0;
   for (let seed = 0; seed < 100; seed++) {
     const inode = new SimulatedInode(new Prng(seed));
@@ -114,7 +114,7 @@ test("loss of power tears unsynced writes at sectors only", async () => {
       const start = Math.max(100, sector * 512);
       const end = Math.min(5100, sector * 512 + 512);
       const inWrite = new Set(after.subarray(start, end));
-      if (start < end) assert.equal(inWrite.size, 1, `sector ${sector} is whole`);
+      if (start < end) assert.equal(inWrite.size, 1, `sector ${sector} is torn`);
       for (const kind of inWrite) kinds.add(kind);
     }
     assert.deepEqual(new Set(after.subarray(0, 100)), new Set([1]));
@@ -162,7 +162,7 @@ test("inode agrees with a plain array under writes, truncates and syncs", () => 
   }
 });
 
-test("write during a sync is not covered by it", async () => {
+test("a sync does not cover a write made while it runs", async () => {
   const seen = new Set<number>();
   for (let seed = 0; seed < 60; seed++) {
     const inode = new SimulatedInode(new Prng(seed));
@@ -178,7 +178,7 @@ test("write during a sync is not covered by it", async () => {
   assert.deepEqual(seen, new Set([1, 2]));
 });
 
-test("rename is whole or not at all, and durable with the directory", async () => {
+test("a rename is atomic, and durable after a directory sync", async () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 60; seed++) {
     const rig = new Rig(seed);
@@ -201,7 +201,7 @@ test("rename is whole or not at all, and durable with the directory", async () =
   assert.deepEqual(seen, new Set(["new a", "old a", "old a,a.new"]));
 });
 
-test("removed file that was not synced may come back", async () => {
+test("a removed file may reappear if its directory was not synced", async () => {
   const seen = new Set<string | null>();
   for (let seed = 0; seed < 40; seed++) {
     const rig = new Rig(seed);
@@ -216,7 +216,7 @@ test("removed file that was not synced may come back", async () => {
   assert.deepEqual(seen, new Set(["x", null]));
 });
 
-test("removed file is read by who has it open, and shows in no other file", async () => {
+test("a removed file stays readable while open, and leaks into no new file", async () => {
   const rig = new Rig(1);
   await rig.do(async (files) => {
     const open = await writeFile(files, "open", "still there");
@@ -231,7 +231,7 @@ test("removed file is read by who has it open, and shows in no other file", asyn
   assert.deepEqual([rig.text("a"), rig.text("b")], ["\0\0new", "\0\0new"]);
 });
 
-test("kill of the process loses nothing that was written", async () => {
+test("killing the process loses no written data", async () => {
   const rig = new Rig(1);
   await rig.do(async (files) => void await writeFile(files, "a", "unsynced"));
   rig.machine.crash("kill");
@@ -239,7 +239,7 @@ test("kill of the process loses nothing that was written", async () => {
   assert.equal(rig.text("a"), "unsynced");
 });
 
-test("failed sync drops the data, and the next one succeeds without it", async () => {
+test("a failed sync drops the data, and the next sync succeeds without it", async () => {
   const seen = new Set<string | null>();
   for (let seed = 0; seed < 40; seed++) {
     const rig = new Rig(seed, { writeBackChance: 0 });
@@ -261,7 +261,7 @@ test("failed sync drops the data, and the next one succeeds without it", async (
   assert.deepEqual(seen, new Set(["old", "new"]));
 });
 
-test("full disk refuses what would grow, after writing some of it", async () => {
+test("a full disk rejects growth, possibly after a partial write", async () => {
   const rig = new Rig(3, { capacityBytes: 1000 });
   const outcome = await rig.run(async (files) => {
     const file = await files.open("a", "create");
@@ -277,7 +277,7 @@ test("full disk refuses what would grow, after writing some of it", async () => 
   assert.equal(codeOf(truncated), "ENOSPC");
 });
 
-test("reads and writes fail as told, and rot is found where it was put", async () => {
+test("injected bit flips, read errors and write errors take effect", async () => {
   const rig = new Rig(4);
   await rig.do(async (files) => void await writeFile(files, "a", "abc"));
   rig.machine.disk.corrupt({ path: "a", offset: 1, mask: 1 });
@@ -292,14 +292,14 @@ test("reads and writes fail as told, and rot is found where it was put", async (
   assert.equal(codeOf(write), "EIO");
 });
 
-test("stalled disk answers late", async () => {
+test("a stalled disk delays its responses", async () => {
   const rig = new Rig(5);
   rig.machine.disk.stall(5_000);
   await rig.do(async (files) => await sync(await writeFile(files, "a", "x")));
   assert.ok(rig.world.scheduler.nowMs >= 5_000);
 });
 
-test("calls that do not wait for one another overtake one another", async () => {
+test("concurrent calls may complete in any order", async () => {
   const seen = new Set<string>();
   for (let seed = 0; seed < 40; seed++) {
     const rig = new Rig(seed);
@@ -316,7 +316,7 @@ test("calls that do not wait for one another overtake one another", async () => 
   assert.deepEqual(seen, new Set(["a,b", "b,a"]));
 });
 
-test("lock is released by a crash", async () => {
+test("a crash releases a file lock", async () => {
   const rig = new Rig(6);
   await rig.do(async (files) => void await files.lock("/lock"));
   const again = await rig.run(async (files) => void await files.lock("/lock"));
@@ -336,7 +336,7 @@ async function replaceFile(files: FileSystem): Promise<void> {
   await files.syncDirectory("/");
 }
 
-test("every crash point can be tried, and a safe replacement survives them all", async () => {
+test("an atomic file replacement survives a crash at every disk call", async () => {
   const reached = new Map<string, number>();
   for (let point = 1; point <= 9; point++) {
     for (const verdict of ["crash-before", "crash-after"] as const) {
@@ -373,7 +373,7 @@ test("every crash point can be tried, and a safe replacement survives them all",
   assert.deepEqual(new Set(reached.keys()), new Set(kinds));
 });
 
-test("zeros take neither memory nor time", () => {
+test("writing zeros allocates no pages", () => {
   const inode = new SimulatedInode(new Prng(1));
   const zeros = new Uint8Array(1024 * 1024);
   for (let at = 0; at < 16; at++) inode.write(zeros, at * zeros.length);

@@ -20,12 +20,12 @@ class Side {
     this.stream = stream;
     stream.start({
       data: (chunk) => {
-        assert.equal(this.end, null, "nothing follows the end");
+        assert.equal(this.end, null, "no data after close");
         this.chunkCount++;
         for (const byte of chunk) this.received.push(byte);
       },
       closed: (error) => {
-        assert.equal(this.end, null, "the end comes once");
+        assert.equal(this.end, null, "closed only once");
         this.end = error === null ? "closed" : (error as Error & { code: string }).code;
       },
     });
@@ -75,7 +75,7 @@ function isPrefix(received: readonly number[]): boolean {
   return received.every((byte, index) => byte === index % 251);
 }
 
-test("stream delivers all bytes in order or breaks, whatever the network does", async () => {
+test("a stream delivers all bytes in order or breaks, under any network fault", async () => {
   let whole = 0;
   let broken = 0;
   for (let seed = 0; seed < 150; seed++) {
@@ -104,17 +104,17 @@ test("stream delivers all bytes in order or breaks, whatever the network does", 
     world.scheduler.schedule(() => dialed.stream.close(), 6000);
     await world.scheduler.run();
     assert.ok(isPrefix(accepted.received), `seed ${seed}: bytes in order`);
-    assert.notEqual(dialed.end, null, `seed ${seed}: an end`);
+    assert.notEqual(dialed.end, null, `seed ${seed}: closed`);
     if (accepted.end === "closed") {
       whole++;
       assert.equal(accepted.received.length, sent, `seed ${seed}: all bytes before a clean end`);
     } else broken++;
-    assert.equal(world.network.connectionCount, 0, `seed ${seed}: nothing is left`);
+    assert.equal(world.network.connectionCount, 0, `seed ${seed}: no leak`);
   }
-  assert.ok(whole > 50 && broken > 10, `${whole} whole, ${broken} broken`);
+  assert.ok(whole > 50 && broken > 10, `${whole} clean, ${broken} broken`);
 });
 
-test("stream chunks have nothing to do with writes", async () => {
+test("received chunks do not follow write boundaries", async () => {
   const { world, dialed, accepted } = await connectPair(1, { splitChance: 0.5 });
   for (let write = 0; write < 50; write++) dialed.stream.write(pattern(100, write * 100));
   await world.scheduler.run();
@@ -136,7 +136,7 @@ test("writeBufferedBytes grows while the reader is slow, and falls again", async
   assert.equal(accepted.received.length, 5000);
 });
 
-test("one-way cut lets bytes through and holds the acknowledgements", async () => {
+test("a one-way partition delivers bytes but blocks the acknowledgements", async () => {
   const { world, dialed, accepted } = await connectPair(3, { socketBufferBytes: 1000 });
   world.network.cut({ from: ["server"], to: ["client"], bothWays: false });
   dialed.stream.write(pattern(3000));
@@ -148,7 +148,7 @@ test("one-way cut lets bytes through and holds the acknowledgements", async () =
   assert.equal(accepted.received.length, 3000);
 });
 
-test("cut that lasts ends the sender with ETIMEDOUT, and the receiver learns nothing", async () => {
+test("a long partition gives the sender ETIMEDOUT and the receiver no error", async () => {
   const { world, dialed, accepted } = await connectPair(4, { retransmitTimeoutMs: 30_000 });
   world.network.cut({ from: ["client"], to: ["server"] });
   dialed.stream.write(pattern(10));
@@ -157,7 +157,7 @@ test("cut that lasts ends the sender with ETIMEDOUT, and the receiver learns not
   assert.equal(accepted.end, null);
 });
 
-test("connect is refused, times out, or finds no host", async () => {
+test("connect fails with ENOTFOUND, ETIMEDOUT or ECONNREFUSED as appropriate", async () => {
   const { world, runtime } = await connectPair(5);
   assert.equal(await dial(world, runtime), "connected");
   assert.equal(await dial(world, runtime, "nowhere"), "ENOTFOUND");
@@ -172,29 +172,29 @@ test("connect is refused, times out, or finds no host", async () => {
   assert.equal(await dial(world, runtime), "ETIMEDOUT");
 });
 
-test("kill of a process is told to the other side at once", async () => {
+test("killing a process closes its peer's connection immediately", async () => {
   const { world, accepted } = await connectPair(6);
   world.machines[1]?.crash("kill");
   await world.scheduler.run({ untilMs: 100 });
   assert.notEqual(accepted.end, null);
 });
 
-test("loss of power leaves the other side half-open until it writes to the rebooted", async () => {
+test("a power loss leaves the peer half-open until a write reaches the new boot", async () => {
   const { world, accepted, dialed } = await connectPair(7);
   const client = world.machines[1];
   client?.crash("power_loss");
   await world.scheduler.run({ untilMs: 60_000 });
-  assert.equal(accepted.end, null, "silence says nothing");
+  assert.equal(accepted.end, null, "idle: still open");
   accepted.stream.write(pattern(10));
   await world.scheduler.run({ untilMs: 70_000 });
-  assert.equal(accepted.end, null, "a machine without power refuses nothing");
+  assert.equal(accepted.end, null, "a machine without power sends no reset");
   client?.boot();
   await world.scheduler.run({ untilMs: 110_000 });
   assert.equal(accepted.end, "ECONNRESET");
-  assert.equal(dialed.end, null, "the dead never learn");
+  assert.equal(dialed.end, null, "crashed: no event");
 });
 
-test("half-open reset is learned by writing", async () => {
+test("a half-open reset is detected by the next write", async () => {
   const { world, accepted, dialed } = await connectPair(8);
   assert.equal(world.network.reset({ hosts: ["client"], halfOpen: true }), 1);
   await world.scheduler.run({ untilMs: 60_000 });
@@ -206,7 +206,7 @@ test("half-open reset is learned by writing", async () => {
   assert.equal(deaf.end, "ECONNRESET");
 });
 
-test("paused process leaves bytes in the kernel and reads them later", async () => {
+test("a paused process receives buffered bytes after it resumes", async () => {
   const { world, accepted, dialed } = await connectPair(9);
   world.machines[0]?.runtime?.process.pause();
   dialed.stream.write(pattern(1000));
@@ -237,7 +237,7 @@ async function sendFrames(verdicts: Record<number, FrameVerdict>): Promise<numbe
   return accepted.received.filter((_, index) => index % 24 === 8);
 }
 
-test("frame faults drop, duplicate and delay whole frames, but the first", async () => {
+test("frame faults drop, duplicate and delay any frame except the first", async () => {
   assert.deepEqual(await sendFrames({}), [1, 2, 3, 4, 5]);
   const verdicts: Record<number, FrameVerdict> = {
     1: { kind: "drop" },
@@ -248,7 +248,7 @@ test("frame faults drop, duplicate and delay whole frames, but the first", async
   assert.deepEqual(await sendFrames(verdicts), [1, 3, 3, 5, 4]);
 });
 
-test("frame faults leave a stream alone that does not consist of frames", async () => {
+test("frame faults do not affect a stream without frames", async () => {
   const frameFault: NetworkFaults["frameFault"] = () => ({ kind: "drop" });
   const { world, dialed, accepted } = await connectPair(11, { frameFault });
   dialed.stream.write(new TextEncoder().encode("GET / HTTP/1.1\r\n\r\n"));

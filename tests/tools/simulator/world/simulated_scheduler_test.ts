@@ -7,7 +7,7 @@ import {
 } from "../../../../src/tools/simulator/world/simulated_clock.ts";
 import { SimulatedScheduler } from "../../../../src/tools/simulator/world/simulated_scheduler.ts";
 
-test("scheduler runs events by time, and in order within an instant", async () => {
+test("scheduler runs events by time, and simultaneous ones in insertion order", async () => {
   const scheduler = new SimulatedScheduler();
   const prng = new Prng(1);
   const ran: { timeMs: number; number: number }[] = [];
@@ -37,7 +37,7 @@ test("scheduler runs microtasks before the next event", async () => {
   assert.deepEqual(order, ["event 1", "depth 20", "event 2"]);
 });
 
-test("scheduler stops by time, count and wish", async () => {
+test("scheduler stops at a time, an event count or a condition", async () => {
   const scheduler = new SimulatedScheduler();
   let count = 0;
   const again = () => {
@@ -53,14 +53,14 @@ test("scheduler stops by time, count and wish", async () => {
   assert.equal(count, 20);
 });
 
-test("scheduler takes an instant that never ends for a defect", async () => {
+test("scheduler fails if events run forever without time advancing", async () => {
   const scheduler = new SimulatedScheduler({ quietHops: 0 });
   const again = () => void scheduler.schedule(again, 0);
   again();
   await assert.rejects(scheduler.run(), /time stands still/);
 });
 
-test("scheduler hands errors to onError and goes on", async () => {
+test("scheduler passes errors to onError and continues", async () => {
   const errors: unknown[] = [];
   const scheduler = new SimulatedScheduler({
     onError: (error, process) => errors.push([String(error), process?.name]),
@@ -76,7 +76,7 @@ test("scheduler hands errors to onError and goes on", async () => {
   assert.equal(later, true);
 });
 
-test("process that crashed runs nothing again", async () => {
+test("a crashed process runs no further events", async () => {
   const scheduler = new SimulatedScheduler();
   const process = scheduler.createProcess("node 1");
   const ran: string[] = [];
@@ -92,7 +92,7 @@ test("process that crashed runs nothing again", async () => {
   assert.deepEqual(kinds, ["power_loss"]);
 });
 
-test("process that is paused runs later, in order, completions behind", async () => {
+test("a paused process runs its events in order after resume, completions last", async () => {
   const scheduler = new SimulatedScheduler();
   const process = scheduler.createProcess("node 1");
   const ran: string[] = [];
@@ -121,7 +121,7 @@ function createClock(scheduler: SimulatedScheduler) {
   return { process, settings, clock };
 }
 
-test("clock of a fast machine fires timers early by virtual time, never by its own", async () => {
+test("a fast clock fires timers early in virtual time, but not in its own time", async () => {
   const scheduler = new SimulatedScheduler();
   const { settings, clock } = createClock(scheduler);
   settings.setRate(1.25);
@@ -133,7 +133,7 @@ test("clock of a fast machine fires timers early by virtual time, never by its o
   assert.ok(firedMs - startMs >= 100);
 });
 
-test("clock that is slowed down keeps its timers from firing early", async () => {
+test("a clock that slows down does not fire its pending timers early", async () => {
   const scheduler = new SimulatedScheduler();
   const { settings, clock } = createClock(scheduler);
   let firedMs = 0;
@@ -145,7 +145,7 @@ test("clock that is slowed down keeps its timers from firing early", async () =>
   assert.ok(scheduler.nowMs >= 150 && scheduler.nowMs < 151, `at ${scheduler.nowMs} ms`);
 });
 
-test("clock of the day steps back, the monotonic one does not", async () => {
+test("stepping the wall clock back does not affect the monotonic clock", async () => {
   const scheduler = new SimulatedScheduler();
   const { settings, clock } = createClock(scheduler);
   const wallMs = clock.wallMs();

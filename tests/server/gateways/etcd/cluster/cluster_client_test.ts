@@ -68,7 +68,7 @@ function clientWorld({ maxRequestBytes = 1024 } = {}) {
 }
 
 describe("ClusterClient", () => {
-  it("tries a command again under its id until a leader has it", async () => {
+  it("retries a command with the same id until a leader accepts it", async () => {
     const { client, ask, run, refuse, answer } = clientWorld();
     ask(client.command(PUT));
     await run(1);
@@ -81,7 +81,7 @@ describe("ClusterClient", () => {
     assert.deepEqual(await run(1), [RESULT]);
   });
 
-  it("says after 7 seconds that there is no leader, or that it does not know", async () => {
+  it('fails after 7 s with "no leader", or a timeout if the outcome is unknown', async () => {
     const { client, requests, ask, run, refuse } = clientWorld();
     ask(client.command(PUT));
     const noLeader = setLeaderless(requests);
@@ -96,7 +96,7 @@ describe("ClusterClient", () => {
     assert.deepEqual(await run(8_000), ["etcdserver: request timed out"]);
   });
 
-  it("takes another id where the log time has left the first one behind", async () => {
+  it("retries with a new request id if the first id has expired", async () => {
     const { client, ask, run, refuse, answer } = clientWorld();
     ask(client.command(PUT));
     await run(1);
@@ -109,7 +109,7 @@ describe("ClusterClient", () => {
     assert.deepEqual(await run(1), [RESULT]);
   });
 
-  it("refuses a command that is larger than the node wants", async () => {
+  it("rejects a command that exceeds maxRequestBytes", async () => {
     const { length } = encodeKvCommand(PUT);
     const fits = clientWorld({ maxRequestBytes: length });
     fits.ask(fits.client.command(PUT));
@@ -122,7 +122,7 @@ describe("ClusterClient", () => {
     assert.equal(requests.taken.length, 0);
   });
 
-  it("has serializable reads find what the client has written", async () => {
+  it("lets serializable reads see the client's own writes", async () => {
     const { client, node, requests, ask, run, answer } = clientWorld();
     const read = { type: "get", key: PUT.key } as const;
     ask(client.command(PUT));
@@ -136,7 +136,7 @@ describe("ClusterClient", () => {
     assert.deepEqual(asked, ["linearizable", "stale"]);
   });
 
-  it("has nobody wait for the next page of a long answer", async () => {
+  it("reads a page locally if its revision is already applied", async () => {
     const { client, requests, ask, run, answer } = clientWorld();
     const keys = { key: PUT.key, end: new Uint8Array(0) };
     const page = { ...PLAIN_RANGE, keys } as const;
@@ -151,7 +151,7 @@ describe("ClusterClient", () => {
     assert.deepEqual(asked, ["linearizable", "stale", "linearizable"]);
   });
 
-  it("asks the cluster where a watch begins only where its client does not say so", async () => {
+  it("starts a watch with a linearizable read only if it has no start revision", async () => {
     const { client, node, requests, ask, run, answer } = clientWorld();
     const keys = { key: PUT.key, end: new Uint8Array(0) };
     const begin = (from: number) => {
@@ -170,7 +170,7 @@ describe("ClusterClient", () => {
     assert.deepEqual([0, 5].map(begin), ["stale", "stale"]);
   });
 
-  it("tells at once what trying again cannot mend", async () => {
+  it("reports non-retryable errors immediately", async () => {
     const { client, ask, run, refuse } = clientWorld();
     const errors = [
       new DeniedError("Not you"),

@@ -4,7 +4,7 @@ import { it } from "node:test";
 import type { EtcdClient } from "../../../../../src/server/gateways/etcd/cluster/etcd_client.ts";
 import { storeLeaseId } from "../../../../../src/server/gateways/etcd/cluster/etcd_leases.ts";
 
-it("knows the lease that a chosen number names now, not the one before", async () => {
+it("resolves a client-chosen lease id to its current lease, not an earlier one", async () => {
   let named = 5;
   let reads = 0;
   const client = {
@@ -16,6 +16,6 @@ it("knows the lease that a chosen number names now, not the one before", async (
     },
   } as unknown as EtcdClient;
   assert.equal(await storeLeaseId(client, 5n), 5);
-  assert.equal(reads, 0, "an index needs no look");
+  assert.equal(reads, 0, "an index needs no read");
   assert.equal(await storeLeaseId(client, 77n), 9);
 });

@@ -74,7 +74,7 @@ class Readers {
 }
 
 describe("large ranges", () => {
-  it("are put together a few at a time, and all are answered", async () => {
+  it("are assembled a few at a time, and all complete", async () => {
     const readers = await Readers.filled();
     // Each client requests a different range.
     const all = Promise.all(Array.from({ length: CLIENTS }, (_, i) => readers.read("0".repeat(i))));
@@ -82,10 +82,10 @@ describe("large ranges", () => {
     await all;
     // Each client holds a first page of about 1 MiB.
     const mostWanted = CLIENTS * 11 + (RANGES_PARALLEL_MAX + 1) * KEYS;
-    assert.ok(readers.mostHeld <= mostWanted, `${readers.mostHeld} values, want ${mostWanted}`);
+    assert.ok(readers.mostHeld <= mostWanted, `${readers.mostHeld} values, max ${mostWanted}`);
   });
 
-  it("are read once for all who ask for the same", async () => {
+  it("are read only once for identical requests", async () => {
     const readers = await Readers.filled();
     const all = Promise.all(Array.from({ length: CLIENTS }, () => readers.read()));
     while (readers.answered < CLIENTS) await readers.store.clock.settle();
@@ -94,7 +94,7 @@ describe("large ranges", () => {
     assert.ok(readers.mostHeld <= CLIENTS * 11 + KEYS, `${readers.mostHeld} values`);
   });
 
-  it("are not taken for those that are sorted otherwise", async () => {
+  it("are not shared between different sort orders", async () => {
     const readers = await Readers.filled();
     const requests: readonly Partial<RangeRequest>[] = [
       {},
@@ -110,7 +110,7 @@ describe("large ranges", () => {
     }
   });
 
-  it("leave everybody else their turn behind each page", async () => {
+  it("yield to the event loop after each page", async () => {
     const readers = await Readers.filled();
     const { store } = readers;
     const seen: string[] = [];
@@ -123,7 +123,7 @@ describe("large ranges", () => {
     assert.equal(seen.join(" "), "page turn page turn page turn page turn page");
   });
 
-  it("are complete where each change has the one before it forgotten", async () => {
+  it("complete even if every write discards the previous revision", async () => {
     const readers = await Readers.filled();
     const { store } = readers;
     await store.command({ type: "keepHistory", changesMax: 0, bytesMax: 0 });
@@ -132,10 +132,10 @@ describe("large ranges", () => {
       changes += 1;
       void store.command(put("b", `${changes}`));
     });
-    assert.ok(changes > 1, "nothing was forgotten");
+    assert.ok(changes > 1, "no history was discarded");
   });
 
-  it("are not searched from the start for each page where the last key comes first", async () => {
+  it("are not rescanned for each page in descending order", async () => {
     const readers = await Readers.filled();
     const { store } = readers;
     let backwards = 0;
@@ -151,7 +151,7 @@ describe("large ranges", () => {
     assert.equal(backwards, 1);
   });
 
-  it("are kept no longer than until the next one is read", async () => {
+  it("are cached only until the next range is read", async () => {
     const { store: { node, clock } } = new Readers();
     const turns = RangeLimiter.at(node);
     const range = { ...PLAIN_RANGE, keys: { key: bytes("a"), end: bytes("b") } };
@@ -170,7 +170,7 @@ describe("large ranges", () => {
     assert.equal(clock.waiting, 1);
   });
 
-  it("wait until clients have read, but not for those who do not", async () => {
+  it("wait for slow clients, but not for clients that have stopped reading", async () => {
     const readers = await Readers.filled();
     const { clock } = readers.store;
     const node = readers.store.node as { heldBytes: number };

@@ -55,7 +55,7 @@ function begin(
 }
 
 describe("answerGrpc", () => {
-  it("answers one request, or says what is wrong with it", async () => {
+  it("responds to a unary request, or reports why it is invalid", async () => {
     const put = begin("/etcdserverpb.KV/Put");
     put.answer();
     put.call.listener!.message(PUT);
@@ -72,7 +72,7 @@ describe("answerGrpc", () => {
     assert.equal(empty.call.end, "3 etcdserver: key is not provided");
   });
 
-  it("says which calls there are not", () => {
+  it("rejects unknown methods and services", () => {
     const ends = ["/etcdserverpb.KV/Nothing", "/nobody.Here/Put", "/constructor"].map((path) => {
       const { call, answer } = begin(path);
       answer();
@@ -85,7 +85,7 @@ describe("answerGrpc", () => {
     ]);
   });
 
-  it("counts calls by method, and by how they end", async () => {
+  it("counts calls by method and final status", async () => {
     const calls = new ServedCalls(CALLS);
     const paths = ["/etcdserverpb.KV/Put", "/etcdserverpb.KV/Put", "/test.Echo/Echo", "/no/thing"];
     const begun = paths.map((path) => begin(path, {}, calls));
@@ -102,13 +102,13 @@ describe("answerGrpc", () => {
     );
   });
 
-  it("refuses who requires a leader while there is none", () => {
+  it("rejects a call that requires a leader if there is none", () => {
     const { call, answer } = begin("/etcdserverpb.KV/Put", { hasleader: "true" });
     answer();
     assert.equal(call.end, "14 etcdserver: no leader");
   });
 
-  it("ends a stream that requires a leader when there is none for long", async () => {
+  it("ends a stream that requires a leader after a long time without one", async () => {
     const { call, answer, client } = begin("/test.Echo/Echo", { hasleader: "true" });
     answer();
     // A client can fail over to this node before the election ends, and it does not retry.
@@ -122,7 +122,7 @@ describe("answerGrpc", () => {
     assert.equal(call.end, "14 etcdserver: no leader");
   });
 
-  it("knows who takes more than libraries of gRPC do unless they are told to", () => {
+  it("limits responses to gRPC's default of 4 MiB unless client-api-version is set", () => {
     const ends = [{}, { "client-api-version": "3.4" }].map((headers) => {
       const { call, answer } = begin("/test.Echo/Most", headers);
       answer();
@@ -131,7 +131,7 @@ describe("answerGrpc", () => {
     assert.deepEqual(ends, [`2 ${4 * 1024 * 1024}`, "2 Infinity"]);
   });
 
-  it("carries streams until they end, or the node stops", () => {
+  it("serves a stream until it ends or the node stops", () => {
     const [ended, stopped] = [begin("/test.Echo/Echo"), begin("/test.Echo/Echo")];
     for (const { call, answer } of [ended, stopped]) {
       answer();

@@ -106,7 +106,7 @@ class Gateway {
 }
 
 describe("answerHttp", () => {
-  it("answers a call with JSON, and its errors with a status of HTTP", async () => {
+  it("responds with JSON, and maps errors to HTTP statuses", async () => {
     const gateway = new Gateway();
     assert.equal(
       await gateway.ask("/v3/kv/put", '{"key":"YQ==","value":"MQ=="}'),
@@ -126,13 +126,13 @@ describe("answerHttp", () => {
     assert.deepEqual(gateway.ends(), ["Put 0: 1", "Put 3: 3", "Range 3: 1"]);
   });
 
-  it("answers below /v3beta/ too, and a failed precondition with 400", async () => {
+  it("also serves /v3beta/, and maps a failed precondition to 400", async () => {
     const gateway = new Gateway();
     assert.match(await gateway.ask("/v3beta/kv/put", '{"key":"YQ=="}'), /^200 /);
     assert.match(await gateway.ask("/v3/kv/range", '{"limit":1}'), /^400 .*"code":9}$/);
   });
 
-  it("sends a line for each message of a stream, and hears when its client goes", async () => {
+  it("sends one line per stream message, and cancels if the client disconnects", async () => {
     const gateway = new Gateway();
     assert.equal(await gateway.ask("/v3/watch", '{"create_request":{"key":"YQ=="}}'), "");
     gateway.responses!.send({ created: true });
@@ -159,7 +159,7 @@ describe("answerHttp", () => {
     assert.deepEqual(gateway.ends(), ["Watch 14: 2"]);
   });
 
-  it("has the pages that clients of etcd look at", async () => {
+  it("serves /version, /metrics and /health", async () => {
     const gateway = new Gateway();
     const version = '200 {"etcdserver":"3.5.30","etcdcluster":"3.5.0"}';
     assert.equal(await gateway.ask("/version"), version);
@@ -173,7 +173,7 @@ describe("answerHttp", () => {
     assert.equal(await gateway.ask("/health"), '503 {"health":"false","reason":"RAFT NO LEADER"}');
   });
 
-  it("is not to be started anew for want of a leader, nor for a full disk", async () => {
+  it("passes liveness probes without a leader and with a full disk", async () => {
     const gateway = new Gateway();
     assert.equal(await gateway.ask("/readyz"), "200 ok\n");
     gateway.node.leader = null;
@@ -185,7 +185,7 @@ describe("answerHttp", () => {
     assert.equal(await gateway.ask(probe), '200 {"health":"true","reason":""}');
   });
 
-  it("names the checks of a probe, runs one alone, and leaves some out", async () => {
+  it("can list the checks of a probe, run a single one, or exclude some", async () => {
     const gateway = new Gateway();
     assert.equal(await gateway.ask("/livez?verbose"), "200 [+]serializable_read ok\nok\n");
     gateway.node.leader = null;
@@ -204,14 +204,14 @@ describe("answerHttp", () => {
     assert.match(await gateway.ask("/livez/serializable_read"), /^503 .*corrupt cluster/);
   });
 
-  it("is ready as a learner, which answers all calls", async () => {
+  it("reports a learner as ready, because it serves all calls", async () => {
     const gateway = new Gateway();
     gateway.status.role = "learner";
     assert.equal(await gateway.ask("/readyz"), "200 ok\n");
     assert.match(await gateway.ask("/readyz/non_learner"), /^503 /);
   });
 
-  it("refuses other paths, other methods and pages in a browser", async () => {
+  it("rejects unknown paths, wrong methods and browser requests", async () => {
     const gateway = new Gateway();
     assert.match(await gateway.ask("/v3/kv/put"), /^405 /);
     assert.match(await gateway.ask("/version", ""), /^405 /);

@@ -4,7 +4,7 @@ import { HEALTH_CALLS } from "../../../../../src/server/gateways/etcd/services/h
 import { StoreClient, TestResponses } from "../store_client.ts";
 
 describe("Health/Watch", () => {
-  it("tells the status at once and then its changes, of which an election is none", async () => {
+  it("sends the current status and later changes, ignoring brief elections", async () => {
     const client = new StoreClient();
     const responses = new TestResponses<{ status: number }>();
     const stream = HEALTH_CALLS.streams!["grpc.health.v1.Health/Watch"]!.open(client, responses);

@@ -48,7 +48,7 @@ async function serviceWithRule(): Promise<EtcdCalls> {
 }
 
 describe("KV", () => {
-  it("answers word for word what an etcd does", async () => {
+  it("returns exactly the responses recorded from etcd", async () => {
     const client = new JsonClient();
     for (const { call, request, answer } of readStory(readFileSync(STORY, "utf8"))) {
       const found = await client.call(KEY_VALUE_CALLS, `kv/${call}`, toGateway(request));
@@ -56,7 +56,7 @@ describe("KV", () => {
     }
   });
 
-  it("holds a plain Put and a Range of one key to a rule that is added to it", async () => {
+  it("applies an added check to a plain Put and to a single-key Range", async () => {
     const service = await serviceWithRule();
     const client = new JsonClient();
     const denied = { code: 7, message: "etcdserver: permission denied" };
@@ -68,7 +68,7 @@ describe("KV", () => {
     assert.equal(client.replica.store.keyCount, 1);
   });
 
-  it("answers a Range of one key on its fast path as on the other", async () => {
+  it("returns the same single-key Range on the fast and the general path", async () => {
     const client = new JsonClient();
     const call = (name: string, request: object) =>
       client.call(KEY_VALUE_CALLS, `kv/${name}`, request);
@@ -82,7 +82,7 @@ describe("KV", () => {
     }
   });
 
-  it("makes a conditional put of the usual transaction, and of no other", () => {
+  it("converts only the common compare-and-put transaction to a conditional put", () => {
     const [key, other] = [Uint8Array.of(1), Uint8Array.of(2)];
     const putOf = (request: Sendable<TxnRequest>) =>
       conditionalPutOf(decodeMessage(TxnRequest, encodeMessage(TxnRequest, request)));
@@ -111,7 +111,7 @@ describe("KV", () => {
     for (const [at, request] of others.entries()) assert.equal(putOf(request), null, `${at}`);
   });
 
-  it("does not ask again for a client that has gone, where its compare has failed", async () => {
+  it("sends no follow-up to a failed compare if the client has disconnected", async () => {
     const client = new JsonClient();
     const key = Uint8Array.of(1);
     await client.command({ ...PUT, key, value: key });
@@ -133,14 +133,14 @@ describe("KV", () => {
     await ended;
   });
 
-  it("reads all from a key on where an end without a byte was sent", () => {
+  it("reads all keys from the start key if the range end is present but empty", () => {
     // Node client libraries send an empty range end, and etcd accepts it.
     const endOf = (...end: number[]) =>
       rangeOf(decodeMessage(RangeRequest, Uint8Array.of(0x0a, 1, 97, ...end))).keys.end;
     assert.deepEqual([endOf(), endOf(0x12, 0)], [new Uint8Array(0), new Uint8Array(1)]);
   });
 
-  it("takes no lease for missing where nobody can look", async () => {
+  it("does not treat a lease as missing if the lookup fails", async () => {
     const client = new JsonClient();
     client.beforeQuery = () => {
       throw etcdError("noLeader");
@@ -151,7 +151,7 @@ describe("KV", () => {
     assert.deepEqual(answer, { code: 14, message: "etcdserver: no leader" });
   });
 
-  it("reads at a revision of which this node has not heard with the cluster", async () => {
+  it("reads linearizably if the node has not applied the requested revision", async () => {
     const client = new JsonClient();
     const key = btoa("a");
     await client.call(KEY_VALUE_CALLS, "kv/put", { key });
@@ -169,7 +169,7 @@ describe("KV", () => {
     assert.deepEqual(asked, [true, true, true, true, false, false]);
   });
 
-  it("reads nothing before the compacted revision, also in a transaction that writes", async () => {
+  it("rejects reads below the compacted revision, even in a write transaction", async () => {
     const client = new JsonClient();
     const key = btoa("a");
     const call = (name: string, request: object) =>
@@ -192,7 +192,7 @@ describe("KV", () => {
     assert.deepEqual(codes, [[11, 11, 0], [0, 0, 0]]);
   });
 
-  it("answers all of a long range as it was at one revision, in any order", async () => {
+  it("returns a large range from a single revision, in every sort order", async () => {
     const orders = [
       [{ sort_order: "ASCEND" }, "k0000", "k2399"],
       [{ sort_order: "DESCEND" }, "k2399", "k0000"],
@@ -215,7 +215,7 @@ describe("KV", () => {
       const { limit, more } = { limit: 2400, more: false, ...order, ...answer };
       assert.deepEqual([keys[0], keys.at(-1), keys.length], [first, last, limit]);
       assert.deepEqual([new Set(keys).size, answer.count, more], [limit, "2400", limit < 2400]);
-      assert.equal(client.replica.store.keyCount, 0, "somebody deletes them meanwhile");
+      assert.equal(client.replica.store.keyCount, 0, "the keys are deleted during the read");
     }
   });
 });

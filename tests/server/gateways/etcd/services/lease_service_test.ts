@@ -38,8 +38,8 @@ class LeaseWorld {
   }
 }
 
-describe("etcd's service Lease", () => {
-  it("raises short times, refuses long ones, and ids that are in use", async () => {
+describe("etcd Lease service", () => {
+  it("rounds up short TTLs, and rejects excessive TTLs and duplicate ids", async () => {
     const world = new LeaseWorld();
     const grant = (ttl: number, id = 0n) => world.call("Grant", { ttl, id });
     assert.deepEqual(await grant(-5), { id: 11n, ttl: 2 });
@@ -51,10 +51,10 @@ describe("etcd's service Lease", () => {
     assert.deepEqual(await grant(9), { id: 15n, ttl: 9 });
     assert.deepEqual(await grant(9), { id: 17n, ttl: 9 });
     const ids = [11n, 15n, 17n, -7n, 16n].map((id) => ({ id }));
-    assert.deepEqual(await world.call("Leases", {}), { leases: ids }, "soonest end first");
+    assert.deepEqual(await world.call("Leases", {}), { leases: ids }, "sorted by expiry");
   });
 
-  it("tells of a lease and its keys, and of one that is gone without an error", async () => {
+  it("reports the TTL and keys of a lease, and a TTL of -1 after it is revoked", async () => {
     const world = new LeaseWorld();
     await world.call("Grant", { ttl: 30, id: 99n });
     for (const key of ["b", "a"]) {
@@ -75,7 +75,7 @@ describe("etcd's service Lease", () => {
     assert.deepEqual(await world.call("TimeToLive", { id: 99n, keys: true }), { id: 99n, ttl: -1 });
   });
 
-  it("keeps thousands alive by one stream, and says in order which are gone", async () => {
+  it("renews thousands of leases in order on one stream, and reports missing ones", async () => {
     const world = new LeaseWorld();
     const ids = Array.from({ length: 2_000 }, (_, at) => -BigInt(at + 1));
     for (const id of ids) await world.call("Grant", { ttl: 10, id });

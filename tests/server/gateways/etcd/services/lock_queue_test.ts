@@ -58,7 +58,7 @@ class TurnsWorld {
 }
 
 describe("Lock", () => {
-  it("gives one turn after the other, also to those who keep the queue themselves", async () => {
+  it("grants the lock in order, including to clients that enqueue with a plain put", async () => {
     const world = new TurnsWorld();
     const leases = [await world.grant(), await world.grant(), await world.grant()] as const;
     const keys = leases.map((lease) => `l/${lease.toString(16)}`);
@@ -76,7 +76,7 @@ describe("Lock", () => {
     assert.equal(world.client.watchCount, 0);
   });
 
-  it("gives up the place of who waits no more, and says that a place was lost", async () => {
+  it("dequeues a cancelled waiter, and fails a waiter whose lease was revoked", async () => {
     const world = new TurnsWorld();
     const leases = new Map<string, Index>();
     const stops = new Map<string, Wait>();
@@ -95,7 +95,7 @@ describe("Lock", () => {
     ]);
   });
 
-  it("grants a lease to those who have none, and refuses one that is not there", async () => {
+  it("grants a lease if the request has none, and rejects an unknown lease", async () => {
     const world = new TurnsWorld();
     world.lock("one", 0);
     world.lock("other", 77);
@@ -106,7 +106,7 @@ describe("Lock", () => {
     world.lock("gone", 0).abort();
     assert.deepEqual(await world.happened(), ["gone: I go"]);
     const left = await world.client.query({ type: "leases", afterId: 0, limit: 0 });
-    assert.equal(left.type === "leases" && left.leases.length, 1, "nobody keeps one in vain");
+    assert.equal(left.type === "leases" && left.leases.length, 1, "no lease is leaked");
     await world.client.clock.pass(61_000);
     await world.client.command(deletePrefix("nothing"));
     world.lock("other", await world.grant());
@@ -115,7 +115,7 @@ describe("Lock", () => {
 });
 
 describe("Election", () => {
-  it("has one leader, who says something that others hear in order", async () => {
+  it("elects one leader at a time, and observers receive its values in order", async () => {
     const world = new TurnsWorld();
     const name = bytes("e");
     const [a, b] = [await world.grant(), await world.grant()];
@@ -175,7 +175,7 @@ describe("Election", () => {
     assert.deepEqual(await world.happened(), ["ended: election: not leader"]);
   });
 
-  it("says that a place has a key, as for all keys", async () => {
+  it("rejects an empty key in Unlock, Proclaim and Resign", async () => {
     const world = new TurnsWorld();
     const leader = { name: bytes("l"), key: bytes(""), rev: 1, lease: 0n };
     world.call("unlock", "v3lockpb.Lock/Unlock", { key: bytes("") });

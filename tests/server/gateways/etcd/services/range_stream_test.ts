@@ -53,7 +53,7 @@ class Reader extends TestResponses<RangeStreamResponse> {
 }
 
 describe("RangeStream", () => {
-  it("sends the keys of one revision as they are read, and the header last", async () => {
+  it("sends keys from one revision at the client's pace, and the header last", async () => {
     const reader = new Reader();
     await reader.client.clock.settle();
     assert.equal(reader.sent.length, 1);
@@ -67,7 +67,7 @@ describe("RangeStream", () => {
     assert.equal(reader.finished, null);
   });
 
-  it("counts what a limit leaves out, and answers where there is nothing to send", async () => {
+  it("reports the total count with a limit or with countOnly", async () => {
     const limited = new Reader({ limit: 1_001 });
     const all = { at: limited.revision, count: KEYS.length };
     assert.deepEqual(await limited.readAll(), [{ keys: 1_000 }, { keys: 1, ...all, more: true }]);
@@ -75,7 +75,7 @@ describe("RangeStream", () => {
     assert.deepEqual(counted, [{ keys: 0, ...all, more: false }]);
   });
 
-  it("ends with an error where its revision is forgotten meanwhile", async () => {
+  it("fails if its revision is compacted during the stream", async () => {
     const reader = new Reader();
     await reader.client.clock.settle();
     const { replica } = reader.client;
@@ -84,7 +84,7 @@ describe("RangeStream", () => {
     assert.match(`${reader.finished}`, /has been compacted/);
   });
 
-  it("reads no more for a client that is gone", async () => {
+  it("stops reading if the client cancels", async () => {
     const reader = new Reader();
     await reader.client.clock.settle();
     reader.takesMore = true;
@@ -93,7 +93,7 @@ describe("RangeStream", () => {
     assert.equal(reader.sent.length, 1);
   });
 
-  it("refuses what Range does, other orders, and bounds of revisions", async () => {
+  it("rejects invalid ranges, other sort orders and revision filters", async () => {
     const cases: [object, number][] = [
       [{ key: "" }, 3],
       [{ revision: 1_000_000 }, 11],

@@ -118,7 +118,7 @@ class WatchStreamWorld {
 }
 
 describe("Watch", () => {
-  it("says from where on it watches, and then tells what changes", async () => {
+  it("reports the revision at creation, and then sends changes", async () => {
     const world = new WatchStreamWorld();
     await world.write(put("a", "1"), put("x"));
     assert.deepEqual(await world.create(A_TO_C), ["0 12 created"]);
@@ -129,7 +129,7 @@ describe("Watch", () => {
     );
   });
 
-  it("begins in the past or in the future", async () => {
+  it("starts at a past or future revision", async () => {
     const world = new WatchStreamWorld();
     await world.write(put("a", "1"), put("a", "2"));
     assert.deepEqual(await world.create({ ...EVERYTHING, startRevision: 11 }), [
@@ -141,7 +141,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.write(put("a", "4")), ["0 14 +a=4@14", "1 14 +a=4@14"]);
   });
 
-  it("says where what was asked for is no longer kept, also later", async () => {
+  it("cancels a watch whose revision is compacted, at creation or later", async () => {
     const world = new WatchStreamWorld();
     await world.write(put("a"), put("a"), put("a"), { type: "compact", revision: 13 });
     assert.deepEqual(await world.create({ ...EVERYTHING, startRevision: 12 }), [
@@ -156,7 +156,7 @@ describe("Watch", () => {
     assert.equal(world.client.watchCount, 0);
   });
 
-  it("knows watches by ids, which clients may choose", async () => {
+  it("identifies watches by id, and accepts client-chosen ids", async () => {
     const world = new WatchStreamWorld();
     await world.write(put("x"));
     assert.deepEqual(await world.create({ ...A_TO_C, watchId: 1n }), ["1 11 created"]);
@@ -182,7 +182,7 @@ describe("Watch", () => {
     assert.equal(world.client.clock.waiting, 0);
   });
 
-  it("leaves out what is not wanted", async () => {
+  it("applies the NOPUT and NODELETE filters", async () => {
     const world = new WatchStreamWorld();
     await world.create({ ...EVERYTHING, filters: ["NOPUT"] });
     await world.create({ ...EVERYTHING, filters: ["NODELETE"] });
@@ -192,7 +192,7 @@ describe("Watch", () => {
     ]);
   });
 
-  it("tells a revision whole, or in parts to those who can join them", async () => {
+  it("sends a revision in one message, or in fragments if requested", async () => {
     const world = new WatchStreamWorld();
     const names = Array.from({ length: 20 }, (_, i) => `a${10 + i}`);
     await world.write(...names.map((name) => put(name, "x".repeat(100_000))));
@@ -211,7 +211,7 @@ describe("Watch", () => {
     ]);
   });
 
-  it("tells in one message what was missed, or in parts to those who can join them", async () => {
+  it("sends past events in one message, or in fragments if requested", async () => {
     const world = new WatchStreamWorld();
     await world.write(...Array.from({ length: 20 }, (_, i) => put(`a${i}`, "x".repeat(100_000))));
     await world.write(put("x"));
@@ -222,7 +222,7 @@ describe("Watch", () => {
     assert.deepEqual(parts.map((text) => text.includes("part")), [false, true, false]);
   });
 
-  it("tells no more at once than its client takes", async () => {
+  it("splits events to fit the client's message size limit", async () => {
     const world = new WatchStreamWorld();
     world.responses.messageBytesMax = 200_000;
     const sizes = [60_000, 60_000, 60_000, 30_000, 180_000, 60_000, 300_000, 60_000];
@@ -240,7 +240,7 @@ describe("Watch", () => {
     assert.deepEqual(told.map((text) => text.split(":")[1]), ["3", "1", "1", "1", "1", "1"]);
   });
 
-  it("tells no more than some revisions at once", async () => {
+  it("limits the number of revisions per message", async () => {
     const world = new WatchStreamWorld();
     const count = 2 * WATCH_MISSED_REVISIONS_MAX;
     await world.write(...Array.from({ length: count }, () => put("a")));
@@ -253,7 +253,7 @@ describe("Watch", () => {
     );
   });
 
-  it("tells what is new without waiting for another change", async () => {
+  it("sends an event without waiting for another change", async () => {
     const world = new WatchStreamWorld();
     await world.create(A_TO_C);
     // The node delivers this batch in slices, and only the first slice matches the watch.
@@ -261,7 +261,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.sent(), ["0 11 +a=1@11"]);
   });
 
-  it("keeps a bounded part of what was missed, until it is read", async () => {
+  it("limits the memory for past events, and frees it after they are read", async () => {
     const world = new WatchStreamWorld();
     const { node } = world.client;
     const others = new CatchUpBudget(node);
@@ -296,7 +296,7 @@ describe("Watch", () => {
     assert.ok(isFree());
   });
 
-  it("has in memory once what many are told at the same time", async () => {
+  it("shares the encoded events between concurrent watchers", async () => {
     const client = new StoreClient();
     for (let i = 0; i < 1_000; i += 1) await client.command(put(`a${i}`, "x".repeat(1_024)));
     /** Returns the bytes buffered for `count` watchers that each receive all events. */
@@ -330,7 +330,7 @@ describe("Watch", () => {
     assert.equal(await heldBytes(100), one);
   });
 
-  it("goes on where the node's own watch has ended, without a gap or a double", async () => {
+  it("resumes without gaps or duplicates after the internal watch fails", async () => {
     const world = new WatchStreamWorld();
     await world.write(put("a", "1"));
     await world.create({ ...EVERYTHING, startRevision: 11 });
@@ -347,7 +347,7 @@ describe("Watch", () => {
     ]);
   });
 
-  it("ends where its node serves nobody any more, so that clients leave it", async () => {
+  it("ends the stream as unavailable if the node has failed", async () => {
     const world = new WatchStreamWorld();
     await world.create(EVERYTHING);
     world.client.fail(new Error("The state of this node is wrong"));
@@ -356,7 +356,7 @@ describe("Watch", () => {
     assert.equal((finished as EtcdError).status, GRPC_STATUS.unavailable);
   });
 
-  it("answers in the order of the requests, while a watch cannot begin", async () => {
+  it("responds in request order while a watch cannot start", async () => {
     const world = new WatchStreamWorld();
     await world.write(put("x"));
     world.client.refusal = etcdError("noLeader");
@@ -374,7 +374,7 @@ describe("Watch", () => {
     assert.match(`${world.responses.finished}`, /too many requests/);
   });
 
-  it("says up to where everything was told, once that is so for all", async () => {
+  it("responds to a progress request after all watches have caught up", async () => {
     const world = new WatchStreamWorld();
     await world.write(put("x"));
     assert.deepEqual(await world.askProgress(), ["-1 11"]);
@@ -406,7 +406,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.pass(200), ["-1 12"]);
   });
 
-  it("says so behind what the client has written, which a follower has yet to apply", async () => {
+  it("delays progress until the node has applied the client's own writes", async () => {
     const world = new WatchStreamWorld();
     await world.create(A_TO_C);
     world.client.knownIndex = world.client.replica.index + 2;
@@ -418,7 +418,7 @@ describe("Watch", () => {
     assert.equal(world.client.clock.waiting, 0);
   });
 
-  it("tells no watch of progress before its start, from where its client would go on", async () => {
+  it("reports no progress to a watch below its start revision", async () => {
     const world = new WatchStreamWorld();
     await world.write(put("x"));
     await world.create(A_TO_C);
@@ -434,7 +434,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.askProgress(), ["-1 13"]);
   });
 
-  it("tells no event before its start, also where the node's own watch has ended", async () => {
+  it("sends no event below the start revision after the internal watch fails", async () => {
     const world = new WatchStreamWorld();
     await world.write(put("a"));
     await world.create({ ...A_TO_C, startRevision: 14 });
@@ -444,7 +444,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.write(put("a"), put("a"), put("a")), ["0 14 +a=v@14"]);
   });
 
-  it("refuses a start below 0, and goes on with the stream", async () => {
+  it("rejects a negative start revision and keeps the stream open", async () => {
     const world = new WatchStreamWorld();
     await world.write(put("a"));
     assert.deepEqual(await world.create({ ...A_TO_C, startRevision: -1 }), [
@@ -453,7 +453,7 @@ describe("Watch", () => {
     assert.deepEqual(await world.create(A_TO_C), ["0 11 created"]);
   });
 
-  it("tells silent watches from time to time how far they are", async () => {
+  it("sends periodic progress notifications to idle watches", async () => {
     const world = new WatchStreamWorld();
     await world.create({ ...A_TO_C, progressNotify: true });
     await world.create(A_TO_C);

@@ -13,7 +13,7 @@ async function serving(seed: number): Promise<BackupWorld> {
 }
 
 describe("raft backup", () => {
-  it("writes a file that raft snapshot takes, and lists it as verified", async () => {
+  it("writes a file that raft snapshot accepts, and lists it as verified", async () => {
     const world = await serving(1);
     assert.equal((await world.run(`backup ls ${PLACE}`)).output, "no backups at /backups\n");
     const { file, index } = await world.document(`backup run ${PLACE}/`);
@@ -24,7 +24,7 @@ describe("raft backup", () => {
     assert.deepEqual((await world.document(`backup ls ${PLACE} --cluster sho`)).backups, []);
   });
 
-  it("makes no folder", async () => {
+  it("does not create a missing destination folder", async () => {
     const world = await serving(2);
     for (const line of ["ls", "run", "run --every 1m"]) {
       const { exit, errors } = await world.run(`backup ${line} ${PLACE}/disk`);
@@ -33,7 +33,7 @@ describe("raft backup", () => {
     assert.deepEqual(world.names, []);
   });
 
-  it("counts none that reads back damaged, and removes no other for it", async () => {
+  it("discards a backup that fails verification, and keeps the older ones", async () => {
     const world = await serving(3);
     await world.document(`backup run ${PLACE}`);
     const before = world.names;
@@ -47,7 +47,7 @@ describe("raft backup", () => {
     assert.deepEqual(world.names, before);
   });
 
-  it("leaves no snapshot without a mark, where the place refuses marks", async () => {
+  it("removes the snapshot if its .verified marker cannot be written", async () => {
     const world = await serving(3);
     const { file } = await world.document(`backup run ${PLACE}`);
     world.store.disk.faults.onCall = ({ kind, path }) =>
@@ -60,7 +60,7 @@ describe("raft backup", () => {
     assert.deepEqual([world.backups.map(({ file }) => file), world.names.length], [[file], 2]);
   });
 
-  it("removes only its own: old backups, and what dead runners have left", async () => {
+  it("removes only its own old backups and the leftovers of crashed runs", async () => {
     const world = await serving(4);
     const { file, clusterId } = await world.document(`backup run ${PLACE}`);
     const foreign = file.replace(clusterId, "0".repeat(32));
@@ -77,7 +77,7 @@ describe("raft backup", () => {
     assert.deepEqual([own.length, world.names.length], [4, 8], own.join("\n"));
   });
 
-  it("has a verified backup at every moment, with two runners whose clocks jump", async () => {
+  it("always keeps a verified backup, even with two runners whose clocks jump", async () => {
     const world = await serving(5);
     const runners = [1, 2].map(() => world.start(`backup run ${PLACE} --every 2s --keep 2s`));
     await world.nextBackup();
@@ -118,7 +118,7 @@ describe("raft backup", () => {
     });
   }
 
-  it("has no credentials among the settings that are shown", async () => {
+  it("hides credentials in raft config show", async () => {
     const host = hostWithKey();
     host.environment["RAFT_BACKUP"] = "s3://id:hush/hush@bucket";
     host.environment["RAFT_S3_ENDPOINT"] = "http://id:hush@127.0.0.1:1";

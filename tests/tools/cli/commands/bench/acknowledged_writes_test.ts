@@ -6,18 +6,18 @@ import { FakeHost } from "../../fake_host.ts";
 import { runLine } from "../../run_line.ts";
 
 describe("parseAcknowledged", () => {
-  it("keeps the highest index of each key and leaves out a line that was cut off", () => {
+  it("keeps the highest index of each key and ignores a truncated line", () => {
     const indexes = parseAcknowledged("f", "a 3\nb 4\na 7\na 5\nc 1");
     assert.deepEqual([...indexes], [["a", 7], ["b", 4]]);
   });
 
-  it("refuses other files", () => {
+  it("rejects a file in another format", () => {
     assert.throws(() => parseAcknowledged("f", "a\n"), /f: invalid line 1: expected KEY INDEX/);
   });
 });
 
 describe("raft bench --verify", () => {
-  it("is content where every key has its revision or a later one", async () => {
+  it("succeeds if every key has the acknowledged revision or a later one", async () => {
     const cluster = new FakeCluster();
     await runLine("put a 1", { cluster });
     const host = new FakeHost();
@@ -26,7 +26,7 @@ describe("raft bench --verify", () => {
     assert.deepEqual(JSON.parse(ran.output), { operation: "verify", keys: 1, lost: 0 });
   });
 
-  it("names what is lost", async () => {
+  it("reports lost writes", async () => {
     const cluster = new FakeCluster();
     await runLine("put a 1", { cluster });
     const host = new FakeHost();

@@ -19,7 +19,7 @@ describe("benchKey", () => {
 });
 
 describe("putBenchKey", () => {
-  it("leaves nothing of the key that was there, and all around it", () => {
+  it("overwrites the whole previous key and no adjacent bytes", () => {
     const target = new TextEncoder().encode("<k123456789012345>");
     putBenchKey(target, 1, 42);
     assert.equal(text(target), "<k000000000000042>");
@@ -27,7 +27,7 @@ describe("putBenchKey", () => {
 });
 
 describe("OwnKeys", () => {
-  it("takes away what it wrote, but not what was there before", async () => {
+  it("removes the keys that it wrote, but not existing keys", async () => {
     const { items, keyValue } = new FakeCluster();
     await keyValue.put("k000000000000007", "old");
     await keyValue.put("other", "old");
@@ -39,7 +39,7 @@ describe("OwnKeys", () => {
     assert.deepEqual([...items.keys()], ["k000000000000007", "other"]);
   });
 
-  it("ends early where it is stopped, and knows what it has written by then", async () => {
+  it("stops early on abort, and still removes what it has written", async () => {
     const cluster = new FakeCluster();
     const stop = new AbortController();
     cluster.onAsk = (count) => count >= 10 && stop.abort();
@@ -53,7 +53,7 @@ describe("OwnKeys", () => {
 });
 
 describe("commonPrefix", () => {
-  it("stands before the keys of the benchmark and no others", () => {
+  it("is the longest prefix that all benchmark keys share", () => {
     assert.equal(commonPrefix(1), "k000000000000000");
     assert.equal(commonPrefix(10), "k00000000000000");
     assert.equal(commonPrefix(10_000), "k00000000000");

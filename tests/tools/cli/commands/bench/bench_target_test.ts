@@ -16,7 +16,7 @@ const put = (keyNumber: number, value: Uint8Array): Uint8Array =>
   encodePut(benchKey(keyNumber), value);
 
 describe("keyedPuts", () => {
-  it("gives the commands that the codec encodes", () => {
+  it("produces the same commands as the codec", () => {
     const value = new Uint8Array(13).fill(7);
     const puts = keyedPuts(value);
     for (const keyNumber of [123_456, 5]) {
@@ -26,7 +26,7 @@ describe("keyedPuts", () => {
 });
 
 describe("keyedGets", () => {
-  it("gives the queries that the codec encodes", () => {
+  it("produces the same queries as the codec", () => {
     const gets = keyedGets();
     for (const keyNumber of [123_456, 5]) {
       const query = encodeKvQuery({ type: "get", key: benchKey(keyNumber) });
@@ -36,7 +36,7 @@ describe("keyedGets", () => {
 });
 
 describe("KeyedRequests", () => {
-  it("leaves the request of one slot alone while another writes its own", () => {
+  it("does not overwrite the request of another slot", () => {
     const requests = new KeyedRequests(new Uint8Array(BENCH_KEY_BYTES), 0);
     const first = requests.forSlot(0, 1);
     requests.forSlot(1, 2);

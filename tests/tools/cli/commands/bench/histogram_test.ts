@@ -20,7 +20,7 @@ describe("Histogram", () => {
     ]);
   });
 
-  it("is right to one in a hundred at every size, and never too low", () => {
+  it("is accurate to 1% at every magnitude, and never too low", () => {
     for (let micros = 1; micros < 2 ** 31; micros = Math.ceil(micros * 1.013)) {
       const histogram = new Histogram();
       histogram.record(micros);
@@ -30,7 +30,7 @@ describe("Histogram", () => {
     }
   });
 
-  it("agrees with sorting", () => {
+  it("matches the percentiles of the sorted values", () => {
     const histogram = new Histogram();
     const values: number[] = [];
     let state = 7;
@@ -50,7 +50,7 @@ describe("Histogram", () => {
     assert.equal(histogram.percentile(100), values.at(-1));
   });
 
-  it("counts a fraction as a whole, and what is off the scale as its end", () => {
+  it("rounds fractions up, and clamps values that are out of range", () => {
     const histogram = new Histogram();
     histogram.record(0.2);
     assert.equal(histogram.maxMicros, 1);

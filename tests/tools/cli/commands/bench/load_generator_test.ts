@@ -50,7 +50,7 @@ async function measure({ respond, ...load }: Load): Promise<LoadReport & { peak:
 }
 
 describe("generateLoad", () => {
-  it("keeps exactly so many operations under way in a closed loop", async () => {
+  it("keeps exactly inFlight operations pending in a closed loop", async () => {
     const report = await measure({ inFlight: 5, rate: null, respond: after(10) });
     assert.equal(report.peak, 5);
     assert.equal(report.seconds, 1);
@@ -77,7 +77,7 @@ describe("generateLoad", () => {
     assert.ok(report.histogram.percentile(20) < 5_000);
   });
 
-  it("counts errors apart, keeps the first, and rests after each", async () => {
+  it("counts errors separately, keeps the first, and backs off after each", async () => {
     let count = 0;
     const report = await measure({
       inFlight: 1,
@@ -91,12 +91,12 @@ describe("generateLoad", () => {
     assert.ok(Math.abs(report.errors - 33) <= 1, `${report.errors}`);
   });
 
-  it("waits for what is under way at the end and does not count it in a closed loop", async () => {
+  it("awaits but does not count operations that finish late in a closed loop", async () => {
     const report = await measure({ inFlight: 3, rate: null, respond: after(5000) });
     assert.deepEqual([report.operations, report.errors], [0, 0]);
   });
 
-  it("counts what an open loop was to start in its time, also what was never started", async () => {
+  it("records every scheduled operation of an open loop, even if unstarted", async () => {
     const report = await measure({ inFlight: 10, rate: 100, respond: after(5000) });
     assert.equal(report.operations, 10);
     assert.equal(report.unstarted, 90);
@@ -106,7 +106,7 @@ describe("generateLoad", () => {
     assert.ok(report.histogram.percentile(95) >= 5_000_000);
   });
 
-  it("measures nothing while it warms up, and says when that is over", async () => {
+  it("measures nothing during the warm-up, and reports when it ends", async () => {
     let count = 0;
     let countAtStart = 0;
     const report = await measure({
@@ -123,7 +123,7 @@ describe("generateLoad", () => {
     assert.ok(report.operations >= 99 && report.operations <= 101, `${report.operations}`);
   });
 
-  it("ends when so many operations were answered", async () => {
+  it("stops after operationsMax responses", async () => {
     const report = await measure({
       inFlight: 4,
       rate: null,
@@ -136,7 +136,7 @@ describe("generateLoad", () => {
 });
 
 describe("KeyPicker", () => {
-  it("reaches every number below the bound and no other", () => {
+  it("picks every number below the bound and no other", () => {
     const picker = new KeyPicker(10, 42);
     const seen = new Set(Array.from({ length: 1000 }, () => picker.next()));
     assert.deepEqual([...seen].sort((a, b) => a - b), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);

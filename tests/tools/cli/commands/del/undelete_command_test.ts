@@ -59,7 +59,7 @@ class UndoWorld extends LineWorld {
 
 for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as const) {
   describe(`raft undelete, from ${source}`, () => {
-    it("puts back what an empty prefix has deleted; what was written since stays", async () => {
+    it("restores a deletion of all keys, and keeps later writes", async () => {
       const world = await new UndoWorld(1).fill({ keys: 30, changesMax });
       const { store } = world;
       const { k1: _1, k2: _2, ...before } = await world.content();
@@ -76,7 +76,7 @@ for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as c
       assert.deepEqual(await world.content(), { ...before, ...since });
     });
 
-    it("keeps leases and lifetimes, and leaves out what has ended, and locks", async () => {
+    it("restores leases and TTLs, but skips expired keys and locks", async () => {
       const world = await new UndoWorld(2).fill({ keys: 30, changesMax });
       const { store, runtime } = world;
       const [kept, revoked] = [
@@ -111,8 +111,8 @@ for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as c
   });
 }
 
-describe("raft del --prefix, of more than the history holds", () => {
-  it("loses nothing that is written while it saves, up to the last moment", async () => {
+describe("raft del --prefix, with more keys than the history holds", () => {
+  it("loses no key that is written while it saves the undo file", async () => {
     const world = await new UndoWorld(3).fill({ keys: 30, changesMax: 20 });
     const { store } = world;
     world.desk.disk.faults.syncLatency = { minMs: 30, typicalMs: 30, tailChance: 0, tailMs: 30 };
@@ -129,7 +129,7 @@ describe("raft del --prefix, of more than the history holds", () => {
     isOver = true;
     await world.result(writing);
     const file = decoder.decode(world.desk.disk.content(world.files[0]!)!);
-    assert.match(file, /isComplete[^]*"w\d+"[^]*deletedAt/, "some were written meanwhile");
+    assert.match(file, /isComplete[^]*"w\d+"[^]*deletedAt/, "no concurrent write was saved");
     assert.doesNotMatch((await world.undo(deleted)).errors, /may miss/);
     const content = await world.content();
     assert.deepEqual([written.filter((key) => !(key in content)), "k0" in content], [[], false]);
@@ -137,7 +137,7 @@ describe("raft del --prefix, of more than the history holds", () => {
     assert.equal(Object.keys(await world.content()).length, 29);
   });
 
-  it("names the file also with -q, and saves none with --force", async () => {
+  it("prints the file name even with -q, and saves no file with --force", async () => {
     const world = await new UndoWorld(4).fill({ keys: 30, changesMax: 20 });
     const quiet = await world.type("del --prefix k1 -q --json");
     assert.ok(quiet.errors.includes(`saved them to ${world.files[0]}, `));
@@ -147,7 +147,7 @@ describe("raft del --prefix, of more than the history holds", () => {
     assert.equal(world.files.length, 1);
   });
 
-  it("deletes all keys only where they can be saved, or that is meant", async () => {
+  it("refuses an empty prefix, but no other, if the keys cannot be saved", async () => {
     const world = await new UndoWorld(5).fill({ keys: 30, changesMax: 20 });
     world.desk.disk.faults.capacityBytes = 100;
     const refused = await world.type(ALL);
@@ -159,7 +159,7 @@ describe("raft del --prefix, of more than the history holds", () => {
     assert.match(named.errors, /saving them to a file failed/);
   });
 
-  it("removes the files of earlier weeks, and no others", async () => {
+  it("removes expired undo files and no other files", async () => {
     const world = await new UndoWorld(6).fill({ keys: 30, changesMax: 20 });
     const { files } = world.desk.boot();
     await world.result(files.makeDirectory(FOLDER));
@@ -174,7 +174,7 @@ describe("raft del --prefix, of more than the history holds", () => {
 });
 
 describe("raft undelete", () => {
-  it("lists deletions, each with a command that takes back no other", async () => {
+  it("lists deletions, each with a command that undoes only that deletion", async () => {
     const world = await new UndoWorld(7).fill({ keys: 30 });
     const { k5: _, ...rest } = await world.content();
     await world.result(world.store.deletePrefix("k1"));
@@ -188,7 +188,7 @@ describe("raft undelete", () => {
     assert.equal((await world.undo({ errors: one! })).output, "restored 1 key\n");
   });
 
-  it("lists on standard output, also with -q, and an empty list is no error", async () => {
+  it("lists on standard output even with -q, and succeeds if the list is empty", async () => {
     const world = await new UndoWorld(12).fill({ keys: 2 });
     const empty = await world.type("undelete --json");
     assert.equal(empty.exit, 0);
@@ -275,7 +275,7 @@ describe("raft undelete", () => {
     assert.equal((await world.undo({ errors: file!.undo })).output, "restored 11 keys\n");
   });
 
-  it("takes no key for a place that has others of its lease beside it, or is meant", async () => {
+  it("skips a key that looks like a lock queue entry, unless --with-places is set", async () => {
     const world = await new UndoWorld(10).fill({ keys: 0 });
     const { id } = await world.result(world.store.grantLease(1e6));
     const lifetime = { type: "lease", leaseId: id } as const;
@@ -293,7 +293,7 @@ describe("raft undelete", () => {
     assert.equal((await world.type([...ALL, "-q", "--yes"])).errors, "");
   });
 
-  it("asks for no more than the file has, and says where the history cannot tell", async () => {
+  it("reads history only for the file's keys, and warns if it is incomplete", async () => {
     const world = await new UndoWorld(11).fill({ keys: 30, changesMax: 20 });
     const deleted = await world.type("del --prefix k");
     assert.match(decoder.decode(world.desk.disk.content(world.files[0]!)!), /^.*"key":"k"\}\n/);
@@ -304,7 +304,7 @@ describe("raft undelete", () => {
     );
   });
 
-  it("saves first what the history would forget while it is put back", async () => {
+  it("first saves keys to a file if the restore would compact their history", async () => {
     const world = await new UndoWorld(8).fill({ keys: 30, changesMax: 20 });
     const before = await world.content();
     const { revision } = await world.result(world.store.deletePrefix("k"));
@@ -319,7 +319,7 @@ describe("raft undelete", () => {
     assert.deepEqual(await world.content(), { ...before, other: "x" });
   });
 
-  it("puts back nothing of a file that is damaged, or of another cluster", async () => {
+  it("restores nothing from a damaged file or a file of another cluster", async () => {
     const world = await new UndoWorld(9).fill({ keys: 30, changesMax: 20 });
     await world.type(ALL);
     const text = decoder.decode(world.desk.disk.content(world.files[0]!)!);

@@ -6,7 +6,7 @@ import type { LocalCluster } from "../../../../../src/tools/cli/commands/demo/lo
 import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";
 
 describe("DemoStory", () => {
-  it("leaves nothing on the signal that ends it, however often it waits", async () => {
+  it("leaks no listeners on its abort signal", async () => {
     const { signal } = new AbortController();
     let listeners = 0;
     const add = signal.addEventListener.bind(signal);

@@ -14,7 +14,7 @@ function clusterOf(count: number): LocalCluster {
 }
 
 describe("a demo with a witness", () => {
-  it("has the servers found the cluster, and the witness join them", () => {
+  it("bootstraps the servers and joins the witness to them", () => {
     const { nodes, witness } = clusterOf(3);
     const founds = "--peers 1=host:1,2=host:2";
     const formations = nodes.map(({ formation }) => formation.join(" "));
@@ -33,7 +33,7 @@ describe("a demo with a witness", () => {
     [4, [1, 4], /^no quorum \(1 of 3 voters connected\)/],
   ];
   for (const [count, side, note] of faults) {
-    it(`says what follows where of ${count} nodes ${side.join(", ")} work together`, () => {
+    it(`explains the impact if nodes ${side.join(", ")} of ${count} are connected`, () => {
       const { nodes, witness } = clusterOf(count);
       assert.match(quorumNotes({ nodes, witness, largestSide: () => side }).join(), note);
     });

@@ -5,7 +5,7 @@ import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";
 import { NetworkError } from "../../../../../src/base/runtime/runtime.ts";
 
 describe("findFreeAddresses", () => {
-  it("replaces a port that is taken only where none was asked for", async () => {
+  it("skips a port that is in use only if no port was requested", async () => {
     const runtime = await detectRuntime();
     const onConnection = (): void => {};
     const taken = await runtime.network.listen({ host: "127.0.0.1", port: 0, onConnection });

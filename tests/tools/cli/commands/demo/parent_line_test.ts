@@ -9,7 +9,7 @@ import type { ByteStream, NetworkError } from "../../../../../src/base/runtime/r
 import { FakeInput } from "../../fake_host.ts";
 
 describe("heedParent", () => {
-  it("cuts a node off from whom its parent names, until that is taken back", async () => {
+  it("blocks the addresses that the parent sends, until it clears the list", async () => {
     const input = new FakeInput();
     let hear: (words: string) => void = () => {};
     let end: () => void = () => {};

@@ -38,13 +38,13 @@ function clusterOf(...statuses: FakeCluster["statuses"]): FakeCluster {
 }
 
 describe("raft doctor", () => {
-  it("finds nothing wrong where all is well", async () => {
+  it("passes every check on a healthy cluster", async () => {
     const { exit, statuses } = await examine([]);
     assert.equal(exit, 0);
     assert.deepEqual(new Set(Object.values(statuses)), new Set(["ok"]));
   });
 
-  it("says two clusters with the way out, which leave this one healthy", async () => {
+  it("reports two clusters as a problem with a fix, but passes the quorum check", async () => {
     const notes = ["two clusters: a and b", "two clusters, fix: leave it out"];
     const cluster = clusterOf(
       statusOf({ nodeId: 1, role: "leader", notes, members: [memberOf(1)] }),
@@ -54,7 +54,7 @@ describe("raft doctor", () => {
     assert.match(text, /"a and b",\s*"fix":\s*\[\s*"leave it out"/);
   });
 
-  it("says of a stopped directory which versions it needs, from its first one on", async () => {
+  it("reports which state machine versions a stopped node's directory needs", async () => {
     const raise = (firstMachineVersion: number) => ({
       ...configurationEntry(CLUSTER_ID),
       payload: encodeConfiguration({
@@ -76,7 +76,7 @@ describe("raft doctor", () => {
     }
   });
 
-  it("names a stuck node once, as a problem", async () => {
+  it("reports a stuck node once, as a problem", async () => {
     const stuck = [{ nodeId: 1, index: 101, reason: "Rust", passed: [] }];
     const cluster = clusterOf(statusOf({ nodeId: 1, role: "leader", stuck }));
     const { exit, statuses, text } = await examine([], { cluster });
@@ -84,7 +84,7 @@ describe("raft doctor", () => {
     assert.deepEqual([exit, statuses["stuck"], checks.split("Rust").length - 1], [6, "problem", 1]);
   });
 
-  it("looks at a data directory and leaves nothing in it", async () => {
+  it("checks a data directory without leaving files in it", async () => {
     const world = await DataWorld.create([[putEntry("key", "value")]]);
     const names = await readdir(world.path);
     const cluster = clusterOf(statusOf({ nodeId: 1, role: "leader", clusterId: CLUSTER_ID }));
@@ -104,7 +104,7 @@ describe("raft doctor", () => {
     assert.equal((await examine(["--data", world.path])).exit, 3);
   });
 
-  it("reads the snapshots of a data directory from end to end", async () => {
+  it("verifies the full contents of the snapshots in a data directory", async () => {
     await using world = await DataWorld.create([[putEntry("key", "value")]]);
     const snapshot = await world.writeSnapshot(2, [new Uint8Array(700_000)]);
     const cluster = clusterOf(statusOf({ nodeId: 1, role: "leader", clusterId: CLUSTER_ID }));
@@ -114,7 +114,7 @@ describe("raft doctor", () => {
     assert.deepEqual([exit, statuses["stored data"]], [9, "problem"]);
   });
 
-  it("warns of a machine that gives too little", async () => {
+  it("reports low host resources and loose permissions", async () => {
     const hostWith = (freeBytes: number, free = 1e6): FakeHost => {
       const host = new FakeHost();
       Object.assign(host.machine, {
@@ -129,7 +129,7 @@ describe("raft doctor", () => {
     const { exit, statuses } = await examine(["--data", world.path], { host: hostWith(2e9) });
     const named = ["open files", "owner", "disk space"].map((name) => statuses[name]);
     assert.deepEqual(named, ["warning", "warning", "warning"]);
-    assert.equal(exit, 8, "the directory is of another cluster than the endpoints");
+    assert.equal(exit, 8, "the directory belongs to a different cluster");
     const full = await examine(["--data", world.path], { host: hostWith(1e6) });
     assert.equal(full.statuses["disk space"], "problem");
     const noInodes = await examine(["--data", world.path], { host: hostWith(50e9, 0) });
@@ -137,7 +137,7 @@ describe("raft doctor", () => {
     assert.match(noInodes.text, /0 of 1000000 inodes are free/);
   });
 
-  it("tells clusters, versions, clocks and silence apart", async () => {
+  it("reports unreachable nodes and mismatched clusters, versions and log times", async () => {
     const members = [memberOf(1), memberOf(2), memberOf(3)];
     const one = statusOf({ nodeId: 1, role: "leader", members });
     const late = { logTimeMs: 60_000, version: "1.1.0" };
@@ -155,7 +155,7 @@ describe("raft doctor", () => {
     assert.deepEqual([mixed.exit, mixed.statuses["cluster"]], [8, "problem"]);
   });
 
-  it("minds no clock that stands while nobody writes, nor that of a node behind", async () => {
+  it("accepts a different log time on an idle leader or a lagging node", async () => {
     const members = [memberOf(1), memberOf(2), memberOf(3)];
     const one = statusOf({ nodeId: 1, role: "leader", members, logTimeMs: 60_000 });
     const two = statusOf({ nodeId: 2, role: "follower", members });
@@ -168,7 +168,7 @@ describe("raft doctor", () => {
     assert.equal(apart.statuses["log time"], "warning");
   });
 
-  it("tells of a node that is not where the others are told", async () => {
+  it("warns if a node is not at its advertised address", async () => {
     const one = statusOf({ nodeId: 1, role: "leader" });
     const { statuses, text } = await examine([], {
       cluster: clusterOf({ ...one, address: "127.0.0.1:9" }),
@@ -177,7 +177,7 @@ describe("raft doctor", () => {
     assert.match(text, /not respond at its advertised address\s+127.0.0.1:7238/);
   });
 
-  it("tells how far the clock of a node's machine is off", async () => {
+  it("reports the clock offset of a node's host", async () => {
     const members = [memberOf(1), memberOf(2), memberOf(3)];
     const one = { ...statusOf({ nodeId: 1, role: "leader", members }), clockAheadMs: -900 };
     const two = statusOf({ nodeId: 2, role: "follower", members });
@@ -195,7 +195,7 @@ describe("raft doctor", () => {
     assert.deepEqual(await ofClocks(-5_000), ["warning", "node 2 is 5s behind"]);
   });
 
-  it("minds that nobody answers only where somebody was named", async () => {
+  it("fails on unreachable endpoints only if they were given explicitly", async () => {
     const cluster = clusterOf(silentNode(1));
     assert.equal((await examine([], { cluster })).exit, 0);
     const named = await examine(["-e", "127.0.0.1:9"], { cluster });

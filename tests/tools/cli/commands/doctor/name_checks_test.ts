@@ -28,7 +28,7 @@ async function examine(nodes: readonly string[], open: readonly string[]): Promi
 }
 
 describe("checkNames", () => {
-  it("says whether the others reach a node whose name leads to loopback", async () => {
+  it("checks that peers can reach a node whose name resolves to loopback", async () => {
     const nodes = ["n1:7", "n2:7"];
     assert.match(
       await examine(nodes, ["127.0.1.1:7"]),
@@ -40,7 +40,7 @@ describe("checkNames", () => {
     assert.equal(await examine(["n2:7", "n3:7"], []), "");
   });
 
-  it("finds a node on the other loopback", async () => {
+  it("warns if a node listens on ::1 but not on 127.0.0.1", async () => {
     assert.match(await examine(["127.0.0.1:7"], ["[::1]:7"]), /^warning localhost: .*\[::1\]:7$/);
     assert.match(await examine(["localhost:7"], ["[::1]:7"]), /^warning localhost: .*::1 only/);
     assert.match(await examine(["localhost:7"], ["[::1]:7", "127.0.0.1:7"]), /^ok localhost/);

@@ -62,7 +62,7 @@ function leased(key: string, lease: string): string {
 describe("raft import of leases", () => {
   const chosen = '{"id":7,"etcdId":"694d91c6ea7e0a07","ttlMs":60000}';
 
-  it("grants those anew that clients of etcd's API know, and no others", async () => {
+  it("recreates only the leases that have an etcd id", async () => {
     const cluster = new FakeCluster();
     cluster.propose = cluster.leases.propose as FakeCluster["propose"];
     const lines = leased("a", chosen) + leased("b", chosen) + leased("c", "8");
@@ -80,7 +80,7 @@ describe("raft import of leases", () => {
     assert.match(output, /^\d+ {2}30s of 1m left {2}2 keys {2}etcd: 694d91c6ea7e0a07\n$/);
   });
 
-  it("gives their keys the time that is left where the cluster is older", async () => {
+  it("falls back to the remaining TTL if the cluster is too old", async () => {
     const cluster = new FakeCluster();
     cluster.propose = () => Promise.reject(new InvalidRequestError(NEWER_COMMAND));
     const host = new FakeHost();
@@ -90,7 +90,7 @@ describe("raft import of leases", () => {
     assert.match(errors, /^1 of the keys belonged to leases/);
   });
 
-  it("names the line whose lease cannot be granted", async () => {
+  it("reports the line whose lease cannot be granted", async () => {
     const cluster = new FakeCluster();
     cluster.propose = () => Promise.reject(new NoQuorumError("Nobody answers"));
     const host = new FakeHost();
@@ -100,7 +100,7 @@ describe("raft import of leases", () => {
     assert.match(errors, /line 2 was not imported.*Nobody answers.*1 key was imported/s);
   });
 
-  it("says what to do where another lease has such a number", async () => {
+  it("suggests a fix if the lease id is already taken", async () => {
     const cluster = new FakeCluster();
     const result = encodeKvResult({ type: "leaseIdTaken", revision: 8, etcdId: 7n }).slice();
     const outcome = { index: 8, term: 1, duplicate: false, result, commandId: new Uint8Array(16) };
@@ -115,7 +115,7 @@ describe("raft import of leases", () => {
     );
   });
 
-  it("says what is wrong with one", async () => {
+  it("reports which field of a lease is invalid", async () => {
     for (
       const [lease, wanted] of [
         ["{}", /the etcdId of its lease is missing, expected 16 hexadecimal digits/],
@@ -130,29 +130,29 @@ describe("raft import of leases", () => {
   });
 });
 
-describe("raft import of others' exports", () => {
-  it("takes what etcdctl get prints, and says that leases are lost", async () => {
+describe("raft import of other systems' exports", () => {
+  it("imports etcdctl get output and warns that leases are lost", async () => {
     const ran = await importText(ETCD);
     assert.equal(ran.output, "imported 3 keys\n");
     assert.match(ran.errors, /^1 of the keys belonged to leases, whose TTL is not in the file/);
     assert.deepEqual(await keysOf(ran), ["binary  base64:/wAB", "empty", "leased  x"]);
   });
 
-  it("takes what consul kv export prints, and says that flags are lost", async () => {
+  it("imports consul kv export output and warns that flags are lost", async () => {
     const ran = await importText(CONSUL);
     assert.equal(ran.output, "imported 2 keys\n");
     assert.equal(ran.errors, "1 of the keys had Consul flags, which were not imported\n");
     assert.deepEqual(await keysOf(ran), ["web/", 'web/a "{[ä  hello']);
   });
 
-  it("takes consul's HTTP API as well, and several documents in a row", async () => {
+  it("imports Consul HTTP API output and concatenated documents", async () => {
     const lock = '{"LockIndex":1,"Key":"lock","Flags":0,"Value":null,"Session":"adf4238a"}';
     const ran = await importText(`[${lock}]\n[]\n${CONSUL}`);
     assert.equal(ran.output, "imported 3 keys\n");
     assert.match(ran.errors, /^1 of the keys belonged to leases/);
   });
 
-  it("takes each as Windows saves it", async () => {
+  it("accepts each format with a byte order mark or in UTF-16", async () => {
     for (const text of [ETCD, CONSUL, '{"key":"a","value":"ä😀"}\r\n{"key":"b","value":""}\r\n']) {
       const wanted = await keysOf(await importText(text));
       assert.deepEqual(await keysOf(await importText(`\ufeff${text}`)), wanted);
@@ -160,14 +160,14 @@ describe("raft import of others' exports", () => {
     }
   });
 
-  it("takes UTF-16 without a mark, in both orders", async () => {
+  it("accepts UTF-16 of either endianness without a byte order mark", async () => {
     const little = utf16(ETCD).subarray(2);
     for (const bytes of [little, little.map((_, at) => little[at ^ 1]!)]) {
       assert.equal((await importText(bytes)).output, "imported 3 keys\n");
     }
   });
 
-  it("takes one object of keys and texts, however it is laid out", async () => {
+  it("imports a JSON object of string values, on one line or several", async () => {
     const map = { count: "1", "app/url": "http://ü", key: "k", ["__proto__"]: "" };
     const pretty = `\n${JSON.stringify(map, null, 2).replaceAll("\n", "\r\n")}`;
     const { key: _, ...inOneLine } = map;
@@ -178,7 +178,7 @@ describe("raft import of others' exports", () => {
     assert.deepEqual(await keysOf(await importText(JSON.stringify(inOneLine))), keys.slice(0, 3));
   });
 
-  it("imports nothing of an object that holds more than texts, and says what to do", async () => {
+  it("rejects an object that is not a valid map of strings and suggests a fix", async () => {
     const refused: readonly (readonly [string, RegExp])[] = [
       ['{"a":"1","b":{"c":"2"}}', /"b": its value is an object[^]*jq -c 'paths/],
       ['{"a":"1","n":1.0}', /"n": its value is a number[^]*map_values/],
@@ -196,13 +196,13 @@ describe("raft import of others' exports", () => {
     }
   });
 
-  it("takes an empty one", async () => {
+  it("accepts an empty export", async () => {
     for (const text of ["", "[]", '{"header":{"revision":1}}']) {
       assert.equal((await importText(text)).output, "imported 0 keys\n", text);
     }
   });
 
-  it("says at which key a document is cut off or wrong", async () => {
+  it("reports the key at which a document is truncated or invalid", async () => {
     const cases: [string | Uint8Array, RegExp][] = [
       [ETCD.slice(0, 240), /key 2 cannot be imported.*truncated.*1 key was imported/s],
       [ETCD.slice(0, -13), /key 4 cannot be imported.*truncated.*3 keys were imported/s],
@@ -229,7 +229,7 @@ describe("raft import of others' exports", () => {
     }
   });
 
-  it("refuses keys without their values, unless it is told that they are empty", async () => {
+  it("rejects an export without values unless --yes is given", async () => {
     // The format of `etcdctl get --keys-only -w json`.
     const keys = ETCD.replace(/,"value":"[^"]*"/g, "");
     const { exit, errors } = await importText(keys);
@@ -242,7 +242,7 @@ describe("raft import of others' exports", () => {
     assert.deepEqual(await keysOf(ran), ["binary", "empty", "leased"]);
   });
 
-  it("says of files that are no export how to get one", async () => {
+  it("explains how to create an export if the file has another format", async () => {
     const page = new Uint8Array(64);
     page.set([0xed, 0xda, 0x0c, 0xed], 16);
     const cases: [string | Uint8Array, RegExp][] = [

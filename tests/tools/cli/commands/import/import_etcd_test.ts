@@ -77,7 +77,7 @@ function importAt(revision: number, cluster: FakeCluster, ...flags: string[]): P
 }
 
 describe("raft import --from-etcd", () => {
-  it("copies keys page by page, and leases with their ids and what is left of them", async () => {
+  it("copies keys page by page, and leases with their ids and remaining TTL", async () => {
     const cluster = new FakeCluster();
     cluster.propose = cluster.leases.propose as FakeCluster["propose"];
     const raised =
@@ -93,7 +93,7 @@ describe("raft import --from-etcd", () => {
     assert.match(output, /^\d+ {2}20s of 1m left {2}20 keys {2}etcd: 694d91c6ea7e0a07\n$/);
   });
 
-  it("reads keys with leases once, and twice only those that it cannot hold", async () => {
+  it("reads leased keys a second time only if they exceed the memory limit", async () => {
     for (const padding of [0, IMPORT_HELD_BYTES_MAX / 16]) {
       const [etcd, cluster] = [new FakeEtcd(), new FakeCluster()];
       cluster.propose = cluster.leases.propose as FakeCluster["propose"];
@@ -105,7 +105,7 @@ describe("raft import --from-etcd", () => {
     }
   });
 
-  it("leaves the revisions of a store with keys, and names the flag that raises them", async () => {
+  it("raises the revision of a non-empty store only with --above", async () => {
     const cluster = new FakeCluster();
     const { history } = cluster.leases.store;
     await cluster.keyValue.put("mine", "1", { lifetime: { type: "ttl", ttlMs: 9_000 } });
@@ -121,7 +121,7 @@ describe("raft import --from-etcd", () => {
     assert.equal(output, "committed 1000000077\n");
   });
 
-  it("raises beyond the reach of earlier backups only with --above and --yes", async () => {
+  it("needs --above and --yes for a revision too high for earlier backups", async () => {
     const cluster = new FakeCluster();
     const { history } = cluster.leases.store;
     const far = 3 * INDEX_LEAP;
@@ -136,14 +136,14 @@ describe("raft import --from-etcd", () => {
     assert.equal(history.lastRevision, far + REVISION_LEAP);
   });
 
-  it("advises no --above that the flag does not take", async () => {
+  it("does not suggest --above if the revision exceeds the flag's maximum", async () => {
     const { exit, errors } = await importAt(2 * REVISION_ABOVE_MAX, new FakeCluster());
     assert.equal(exit, 0);
     assert.match(errors, /was not raised.*restart the etcd clients/s);
     assert.doesNotMatch(errors, /--above/);
   });
 
-  it("does not warn a restored cluster of what is far below it, or a little above", async () => {
+  it("does not warn if etcd is far below or just above a restored revision", async () => {
     const cluster = new FakeCluster();
     cluster.leases.index = INDEX_LEAP;
     cluster.query = cluster.leases.query as FakeCluster["query"];
@@ -157,7 +157,7 @@ describe("raft import --from-etcd", () => {
     );
   });
 
-  it("imports where it may not raise revisions, unless it was told to raise them", async () => {
+  it("imports without permission to raise the revision, except with --above", async () => {
     const cluster = new FakeCluster();
     cluster.propose = () => Promise.reject(new DeniedError("Cannot operate"));
     const run = (...flags: string[]) =>
@@ -168,7 +168,7 @@ describe("raft import --from-etcd", () => {
     assert.equal(cluster.items.size, 10);
   });
 
-  it("goes on above the revision in a file of etcd's, unless that is wrong", async () => {
+  it("raises the revision above that of an etcd export only if it is valid", async () => {
     const lastAfter = async (kvs: string): Promise<number> => {
       const [host, cluster] = [new FakeHost(), new FakeCluster()];
       host.files.set("all", `{"header":{"cluster_id":1,"revision":77},"kvs":[${kvs}]}`);
@@ -179,13 +179,13 @@ describe("raft import --from-etcd", () => {
     assert.equal(await lastAfter('{"key":7}'), 0);
   });
 
-  it("copies what begins with a prefix", async () => {
+  it("copies only the keys that match --prefix", async () => {
     const { host } = new FakeEtcd();
     const { output } = await runLine([...FROM, "--prefix", "k2"], { host });
     assert.equal(output, "imported 10 keys and 0 leases, as of revision 77\n");
   });
 
-  it("says why it cannot, and the way out", async () => {
+  it("reports the cause and the fix if it cannot read from etcd", async () => {
     const said = async (change: (etcd: FakeEtcd) => void): Promise<string> => {
       const etcd = new FakeEtcd();
       change(etcd);
@@ -209,7 +209,7 @@ describe("raft import --from-etcd", () => {
     assert.match(await said((etcd) => etcd.fault = { text: compacted }), /^1 .*import again/);
   });
 
-  it("is a user of an etcd that has some, with a new token where one has ended", async () => {
+  it("logs in to etcd and requests a new token after the old one expires", async () => {
     const { host } = new FakeEtcd();
     const { requestHttp } = host;
     const tokens: string[] = [];
@@ -240,7 +240,7 @@ describe("raft import --from-etcd", () => {
     assert.equal((await runLine([...FROM, "--etcd-user", "root"], { host })).exit, 2);
   });
 
-  it("says how much it has copied where the etcd ends on the way", async () => {
+  it("reports how many keys were copied if etcd fails during the import", async () => {
     const { host } = new FakeEtcd();
     const { requestHttp } = host;
     host.requestHttp = (options) =>

@@ -23,7 +23,7 @@ function cut(bytes: Uint8Array, size: number): Uint8Array[] {
 const encode = (text: string) => new TextEncoder().encode(text);
 
 describe("numberLines", () => {
-  it("finds the same lines however the bytes come", async () => {
+  it("yields the same lines for every chunk size", async () => {
     const bytes = encode("first\n\nzweite Zeile: ä€😀\r\n\r\nlast");
     const wanted = [
       { number: 1, text: "first", fault: null, endBytes: 6 },
@@ -31,18 +31,18 @@ describe("numberLines", () => {
       { number: 5, text: "last", fault: null, endBytes: bytes.length },
     ];
     for (let size = 1; size <= bytes.length; size += 1) {
-      assert.deepEqual(await linesOf(cut(bytes, size)), wanted, `pieces of ${size}`);
+      assert.deepEqual(await linesOf(cut(bytes, size)), wanted, `chunks of ${size}`);
     }
   });
 
-  it("counts no empty line, and none behind the last end", async () => {
+  it("skips blank lines and yields no line after the final newline", async () => {
     assert.deepEqual(await linesOf([]), []);
     assert.deepEqual(await linesOf([encode(" \t\r\n")]), []);
     assert.deepEqual(await linesOf([encode("\n\n\n")]), []);
     assert.deepEqual((await linesOf([encode("a\n")])).map(({ text }) => text), ["a"]);
   });
 
-  it("names a line that is no UTF-8, and goes on", async () => {
+  it("reports a line that is not UTF-8 and continues", async () => {
     const bytes = Uint8Array.of(...encode("good\n"), 0xc3, 0x28, 10, ...encode("again"));
     const lines = await linesOf(cut(bytes, 3));
     assert.deepEqual(lines.map(({ number, text, fault }) => [number, text, fault]), [
@@ -52,7 +52,7 @@ describe("numberLines", () => {
     ]);
   });
 
-  it("gives up a line that is too long, and draws nothing behind it", async () => {
+  it("reports a line that is too long and stops reading", async () => {
     const piece = new Uint8Array(1024 * 1024).fill(97);
     let drawn = 0;
     const endless = function* () {
@@ -65,7 +65,7 @@ describe("numberLines", () => {
     assert.equal(drawn, IMPORT_LINE_BYTES_MAX / piece.length);
   });
 
-  it("minds the length of a line and not of all lines before it", async () => {
+  it("applies the length limit to each line, not to the total", async () => {
     const piece = new Uint8Array(IMPORT_LINE_BYTES_MAX / 8).fill(97);
     piece[0] = 10;
     const lines = await linesOf(Array.from({ length: 10 }, () => piece));

@@ -39,7 +39,7 @@ class HeldPuts {
 }
 
 describe("PutWindow", () => {
-  it("has so many puts under way and no more", async () => {
+  it("limits the number of puts in flight", async () => {
     const puts = new HeldPuts();
     for (let line = 1; line <= IMPORT_INFLIGHT_PUTS_MAX; line += 1) {
       assert.equal(await puts.add(line), true);
@@ -53,7 +53,7 @@ describe("PutWindow", () => {
     assert.equal(puts.window.applied, 1);
   });
 
-  it("has so many bytes under way and no more, but never waits for nobody", async () => {
+  it("limits the bytes in flight, but sends an oversized put on its own", async () => {
     const puts = new HeldPuts();
     assert.equal(await puts.add(1, { bytes: IMPORT_INFLIGHT_BYTES_MAX + 1 }), true);
     const next = puts.add(2);
@@ -69,7 +69,7 @@ describe("PutWindow", () => {
     assert.equal(await last, true);
   });
 
-  it("never has two puts of one key under way, and keeps their order", async () => {
+  it("sends puts of the same key one at a time and in order", async () => {
     const puts = new HeldPuts();
     await puts.add(1, { key: "a" });
     const second = puts.add(2, { key: "a" });
@@ -80,7 +80,7 @@ describe("PutWindow", () => {
     assert.deepEqual(puts.sent, [1, 2]);
   });
 
-  it("sends nothing after a failure, and names the first line that failed", async () => {
+  it("sends nothing after a failure and reports the lowest failed line", async () => {
     const puts = new HeldPuts();
     for (const line of [1, 2, 3]) await puts.add(line);
     await puts.end(3, "fail");
@@ -95,7 +95,7 @@ describe("PutWindow", () => {
     assert.equal(puts.window.applied, 0);
   });
 
-  it("gives up waiting for room where a put fails", async () => {
+  it("stops waiting for capacity if a put fails", async () => {
     const puts = new HeldPuts();
     await puts.add(1, { bytes: IMPORT_INFLIGHT_BYTES_MAX });
     const next = puts.add(2);
@@ -104,7 +104,7 @@ describe("PutWindow", () => {
     assert.deepEqual(puts.sent, [1]);
   });
 
-  it("is settled when nothing is under way", async () => {
+  it("resolves settled() when no put is in flight", async () => {
     const puts = new HeldPuts();
     await puts.window.settled();
     await puts.add(1);

@@ -21,7 +21,7 @@ async function working(seed: number, isDeaf = false) {
   await world.until(() => world.programs.length === 1, "somebody at work");
   const next = world.start(line);
   await world.pass(1_000);
-  assert.equal(world.programs.length, 1, "the other one waits");
+  assert.equal(world.programs.length, 1, "the second waits");
   return { world, holder, next, work: world.programs[0]! };
 }
 
@@ -38,7 +38,7 @@ const fates: Readonly<Record<string, (world: LineWorld, holder: RunningLine) => 
 
 describe("raft lock -- CMD", () => {
   for (const [fate, befall] of Object.entries(fates)) {
-    it(`has one at work at a time where the holder is ${fate}, and CMD hears nothing`, async () => {
+    it(`never runs two CMDs if the holder is ${fate} and CMD ignores SIGTERM`, async () => {
       const { world, holder, next, work } = await working(1, true);
       const befellMs = world.nowMs;
       befall(world, holder);
@@ -54,7 +54,7 @@ describe("raft lock -- CMD", () => {
       assert.ok(askedAfterMs >= earliestMs && askedAfterMs <= latestMs, `after ${askedAfterMs} ms`);
       assert.equal(work.endedAtMs, killedMs);
       const spareMs = successor.startedAtMs - killedMs;
-      assert.ok(spareMs >= TTL_MS / 10 - LOOK_MS, `killed ${spareMs} ms before the next began`);
+      assert.ok(spareMs >= TTL_MS / 10 - LOOK_MS, `killed ${spareMs} ms before the next start`);
       assert.ok(successor.startedAtMs - befellMs <= TTL_MS * 1.1);
       const tokens = [work, successor].map(({ environment }) =>
         Number(environment["RAFT_LOCK_TOKEN"])
@@ -71,7 +71,7 @@ describe("raft lock -- CMD", () => {
   }
 
   for (const [fate, befall] of Object.entries(fates)) {
-    it(`says so where the holder is ${fate}, and CMD runs as another user`, async () => {
+    it(`reports that it cannot stop another user's CMD if the holder is ${fate}`, async () => {
       const { world, holder, work } = await working(1);
       const said = holder.host.standardError;
       work.isOfOtherUser = true;
@@ -86,13 +86,13 @@ describe("raft lock -- CMD", () => {
         said.text,
         /cannot stop process 77 [^]*lock "a" was lost, so the process may run at/,
       );
-      assert.equal(world.programs.length, 1, "before the next one begins");
+      assert.equal(world.programs.length, 1, "before the next CMD starts");
       await world.pass(TTL_MS);
       assert.equal(said.text.match(/error:/g)!.length, 1);
     });
   }
 
-  it("begins CMD as soon as there is a quorum again, however long there was none", async () => {
+  it("starts CMD as soon as the quorum returns, however long the outage was", async () => {
     for (const outageMs of [TTL_MS * 0.6, TTL_MS * 0.8, TTL_MS * 2]) {
       const world = new LineWorld(5);
       await world.formed();
@@ -110,7 +110,7 @@ describe("raft lock -- CMD", () => {
     }
   });
 
-  it("says how to wait for a leader that does not come in time", async () => {
+  it("suggests --wait if no leader is elected in time", async () => {
     const world = new LineWorld(6);
     await world.formed();
     for (const node of world.cluster.nodes.slice(1)) world.cluster.crash(node, "kill");
@@ -122,7 +122,7 @@ describe("raft lock -- CMD", () => {
     }
   });
 
-  it("kills CMD at once where the lock is broken, and the next one gets it", async () => {
+  it("kills CMD at once after lock break, and the next waiter gets the lock", async () => {
     const { world, holder, next, work } = await working(2, true);
     const brokenMs = world.nowMs;
     const answer = await world.run("lock break a --confirm a -o json");
@@ -130,13 +130,13 @@ describe("raft lock -- CMD", () => {
     await world.until(() => world.programs.length === 2, "the next one at work");
     const [, successor] = world.programs as [Program, Program];
     assert.ok(work.endedAtMs <= successor.startedAtMs);
-    assert.ok(successor.startedAtMs - brokenMs < 100, "nobody waits for a lease to end");
+    assert.ok(successor.startedAtMs - brokenMs < 100, "handover precedes lease expiry");
     assert.equal((await world.outcome(holder)).exit, 123);
     successor.end(0);
     assert.equal((await world.outcome(next)).exit, 0);
   });
 
-  it("keeps the lock as long as it works, and gives it to the next one at its end", async () => {
+  it("holds the lock while CMD runs, then passes it to the next waiter", async () => {
     const { world, holder, next, work } = await working(3);
     await world.pass(10 * TTL_MS);
     assert.deepEqual([world.programs.length, work.heard], [1, []]);
@@ -144,12 +144,12 @@ describe("raft lock -- CMD", () => {
     work.end(3);
     assert.equal((await world.outcome(holder)).exit, 3);
     await world.until(() => world.programs.length === 2, "the next one at work");
-    assert.ok(world.nowMs - endedMs < 100, "nobody waits for a lease to end");
+    assert.ok(world.nowMs - endedMs < 100, "handover precedes lease expiry");
     world.programs[1]!.end(0);
     assert.equal((await world.outcome(next)).exit, 0);
   });
 
-  it("goes on where the process that watches CMD stood still while the lock was kept", async () => {
+  it("keeps CMD running if its watchdog process pauses while the lock is held", async () => {
     const { world, holder, work } = await working(4);
     const partner = world.world.machines.find(({ name }) => name.endsWith("partner"))!;
     partner.runtime!.process.pause();
@@ -164,7 +164,7 @@ describe("raft lock -- CMD", () => {
 });
 
 describe("raft lock", () => {
-  it("goes to those who wait, in order, as soon as it is free", async () => {
+  it("grants a released lock to the waiters in order and without delay", async () => {
     const world = new LineWorld(5);
     await world.formed();
     const holder = world.start("lock queue --ttl 1h");
@@ -184,7 +184,7 @@ describe("raft lock", () => {
     }
   });
 
-  it("says who has it, and is refused with a code of its own", async () => {
+  it("reports the holder of a taken lock and fails with a distinct exit code", async () => {
     const world = new LineWorld(6);
     await world.formed();
     const holder = world.start("lock taken -o json");
@@ -217,7 +217,7 @@ describe("raft lock", () => {
 });
 
 describe("raft elect", () => {
-  it("elects one after another, and tells who leads", async () => {
+  it("elects candidates in turn, and observe prints each leader", async () => {
     const world = new LineWorld(7);
     await world.formed();
     const observer = world.start("elect observe primary");
@@ -233,12 +233,12 @@ describe("raft elect", () => {
     observer.host.signal("SIGINT");
     assert.equal((await world.outcome(observer)).exit, 0);
     const { exit, tookMs } = await world.run("elect observe primary --timeout 1s");
-    assert.deepEqual([exit, tookMs], [0, 1_000], "it looks for as long as it is told");
+    assert.deepEqual([exit, tookMs], [0, 1_000], "observe runs until --timeout");
   });
 });
 
 describe("raft lease keep ID -- CMD", () => {
-  it("keeps a lease that is there as long as CMD works, and leaves it to its time", async () => {
+  it("renews an existing lease while CMD runs, then lets it expire", async () => {
     const world = new LineWorld(8);
     await world.formed();
     const id = (await world.run("lease grant 3s")).output.trim();
@@ -256,7 +256,7 @@ describe("raft lease keep ID -- CMD", () => {
 
 describe("a holder whose cluster was replaced", () => {
   for (const line of ["lock a", "elect a", "once a --within 1h"]) {
-    it(`stops the command of raft ${line} long before the lease ends`, async () => {
+    it(`stops the command of raft ${line} long before the lease expires`, async () => {
       const world = new LineWorld(9, { heartbeatMs: 400 });
       world.isDeaf = true;
       await world.formed();

@@ -5,7 +5,7 @@ import { FakeCluster } from "../../fake_cluster.ts";
 import { runLine } from "../../run_line.ts";
 
 describe("raft lock and raft elect", () => {
-  it("advise nobody to lock by what one node knows", async () => {
+  it("do not suggest stale reads if there is no quorum", async () => {
     const cluster = new FakeCluster();
     cluster.leases.query = () => Promise.reject(new NoQuorumError("x"));
     for (const name of ["lock", "elect"]) {
@@ -15,7 +15,7 @@ describe("raft lock and raft elect", () => {
     }
   });
 
-  it("elect observe finds a node within --timeout, and may ask for what is old", async () => {
+  it("elect observe passes --timeout and --consistency to the watch", async () => {
     const cluster = new FakeCluster();
     const flags = ["--timeout", "1s", "--consistency", "stale"];
     await runLine(["elect", "observe", "primary", ...flags], { cluster });

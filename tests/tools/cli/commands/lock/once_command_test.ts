@@ -17,7 +17,7 @@ async function working(seed: number) {
 
 describe("raft once", () => {
   for (const [code, said] of [[0, "was already done"], [3, "already failed"]] as const) {
-    it(`ends with ${code} where CMD does, and the others with 0`, async () => {
+    it(`exits with CMD's code ${code}, and other callers skip the job and exit 0`, async () => {
       const { world, first, second, work } = await working(1);
       work.end(code);
       assert.deepEqual((await world.outcome(first)).exit, code);
@@ -45,7 +45,7 @@ describe("raft once", () => {
     },
   };
   for (const [fate, befall] of Object.entries(ends)) {
-    it(`has the next one begin anew where ${fate}`, async () => {
+    it(`reruns the job on the next machine if ${fate}`, async () => {
       const scene = await working(2);
       const { world, second, work } = scene;
       befall(scene);
@@ -59,7 +59,7 @@ describe("raft once", () => {
     });
   }
 
-  it("gives up a job that is cut short three times, and says how to try again", async () => {
+  it("gives up after three interrupted runs and prints how to retry", async () => {
     const world = new LineWorld(3);
     await world.formed();
     for (const count of [1, 2, 3]) {
@@ -75,7 +75,7 @@ describe("raft once", () => {
     await world.until(() => world.programs.length === 4, "another try");
   });
 
-  it("does not run again where its keys were deleted and put back", async () => {
+  it("does not run again after its keys are deleted and restored", async () => {
     const { world, second, work } = await working(5);
     work.end(0);
     await world.outcome(second);
@@ -84,7 +84,7 @@ describe("raft once", () => {
     assert.deepEqual([(await world.run(LINE)).exit, world.programs.length], [0, 1]);
   });
 
-  it("ends soon after a signal, though the cluster has not heard that CMD is done", async () => {
+  it("exits soon after a signal even if it cannot record that CMD finished", async () => {
     const { world, first, work } = await working(6);
     world.cutOff(first);
     work.end(0);
@@ -97,7 +97,7 @@ describe("raft once", () => {
     ]);
   });
 
-  it("waits no longer than it is told, and needs a span and a command", async () => {
+  it("times out after --wait, and requires --within and a command", async () => {
     const { world } = await working(4);
     const impatient = await world.run("once job --within 1m --wait 3s -- work");
     assert.deepEqual([impatient.exit, Math.round(impatient.tookMs / 1000)], [124, 3]);

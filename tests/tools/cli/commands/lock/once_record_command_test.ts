@@ -50,14 +50,14 @@ describe("raft once ls, show and reset", () => {
     assert.equal((await world.document("once reset job")).reset, true);
   });
 
-  it("do not fill the list of raft undelete with the ends of runs", async () => {
+  it("do not list finished runs in raft undelete", async () => {
     const world = await JobWorld.started(5);
     await world.runJob("good", 0);
     await world.runJob("bad", 3);
     assert.deepEqual((await world.document("undelete")).deletions, []);
   });
 
-  it("do not hide jobs with the same names", async () => {
+  it("do not conflict with jobs named ls, show or reset", async () => {
     const world = await JobWorld.started(3);
     const names = ["ls", "reset", "show"];
     for (const name of names) await world.runJob(name, 0);

@@ -21,7 +21,7 @@ function decode(command: KvCommand) {
 }
 
 describe("decodeEntry", () => {
-  it("shows a transaction as it can be repeated", () => {
+  it("shows a transaction in the format that raft txn accepts", () => {
     const transaction: Transaction = {
       compare: [
         { key: "a", value: "1" },
@@ -47,7 +47,7 @@ describe("decodeEntry", () => {
     );
   });
 
-  it("shows what is done to the history", () => {
+  it("shows history retention and compaction commands", () => {
     const kept = decode({ type: "keepHistory", changesMax: 7, bytesMax: 1024 });
     assert.deepEqual(kept.command, { type: "keepHistory", changesMax: 7, bytesMax: 1024 });
     assert.equal(kept.text, "limit the history to 7 changes and 1KiB");

@@ -28,12 +28,12 @@ async function contents(path: string): Promise<Map<string, string>> {
   return found;
 }
 
-describe("raft log, of a sound directory", () => {
+describe("raft log on an intact directory", () => {
   let world: DataWorld;
   before(async () => void (world = await DataWorld.create(UNITS)));
   after(() => world.dispose());
 
-  it("verifies it, and changes nothing", async () => {
+  it("verifies the directory without changing it", async () => {
     const files = await contents(world.path);
     const { exit, output } = await runLine(["log", "verify", world.path, "-o", "json"]);
     const { ok, firstIndex, lastIndex, segments, tornTail, problems } = JSON.parse(output);
@@ -52,7 +52,7 @@ describe("raft log, of a sound directory", () => {
     assert.deepEqual(await contents(world.path), files);
   });
 
-  it("says whose it is, and what it holds", async () => {
+  it("prints the node's identity and a summary of its log", async () => {
     const { exit, output } = await runLine(["log", "info", world.path, "-o", "json"]);
     const info = JSON.parse(output);
     assert.equal(exit, 0);
@@ -71,7 +71,7 @@ describe("raft log, of a sound directory", () => {
     assert.match(text, /log +6 entries, indexes 1 to 6, term 1/);
   });
 
-  it("knows when somebody uses it", async () => {
+  it("detects a locked directory and refuses to repair it", async () => {
     const lock = await world.runtime.files.lock(`${world.path}/lock`);
     const { exit, output } = await runLine(["log", "info", world.path, "--field", "inUse"]);
     assert.deepEqual([exit, output], [0, "true\n"]);
@@ -81,7 +81,7 @@ describe("raft log, of a sound directory", () => {
     await lock.release();
   });
 
-  it("lists entries one a line, in a range, decoded", async () => {
+  it("lists one entry per line, with an optional range and decoding", async () => {
     const list = async (...words: string[]) => {
       const { exit, output } = await runLine(["log", "ls", world.path, ...words]);
       assert.equal(exit, 0);
@@ -121,7 +121,7 @@ describe("raft log, of a sound directory", () => {
     assert.match(missing.errors, /the log ends before that index/);
   });
 
-  it("dumps everything as lines of JSON", async () => {
+  it("dumps all records as JSON lines", async () => {
     const { output } = await runLine(["log", "dump", world.path]);
     const lines = output.trimEnd().split("\n").map((line) => JSON.parse(line));
     const types = lines.map(({ type }) => type);
@@ -136,15 +136,15 @@ describe("raft log, of a sound directory", () => {
     assert.equal(long.command.value, LONG);
   });
 
-  it("has nothing to repair", async () => {
+  it("finds nothing to repair", async () => {
     const { exit, output } = await runLine(["log", "repair", world.path, "--truncate-tail"]);
     assert.deepEqual([exit, output], [0, "nothing to truncate: the log ends cleanly at index 6\n"]);
     assert.equal((await runLine(["log", "repair", world.path])).exit, 2);
   });
 });
 
-describe("raft log, of a path that is no data directory", () => {
-  it("says that there is none", async () => {
+describe("raft log on a path that is not a data directory", () => {
+  it("fails without creating files", async () => {
     const path = await mkdtemp(join(tmpdir(), "raft-offline-"));
     for (const command of [["info"], ["ls"], ["cat", "1"], ["verify"], ["dump"]]) {
       const empty = await runLine(["log", ...command, path]);
@@ -157,7 +157,7 @@ describe("raft log, of a path that is no data directory", () => {
   });
 });
 
-describe("raft log, of a damaged directory", () => {
+describe("raft log on a damaged directory", () => {
   let template: DataWorld;
   const segment = segmentName(1);
   /** The offset of each unit: a 64-byte header and the records, padded to a multiple of 64. */
@@ -176,7 +176,7 @@ describe("raft log, of a damaged directory", () => {
   before(async () => void (template = await DataWorld.create(UNITS, 3)));
   after(() => template.dispose());
 
-  it("names segment, offset and index of a flipped byte, and what is good behind it", async () => {
+  it("reports the location of a corrupt byte and lists intact entries after it", async () => {
     await using world = await template.copy();
     const record = starts[2]! + 64;
     await world.flip(world.segment(), record + 45);
@@ -198,7 +198,7 @@ describe("raft log, of a damaged directory", () => {
     assert.match(repair.errors, /not at the tail/);
   });
 
-  it("calls no torn tail damage, and cuts it where that is asked for", async () => {
+  it("does not report a torn tail as damage, and truncates it with --yes", async () => {
     await using world = await template.copy();
     const start = starts[3]!;
     // Simulate a torn write that lost the header of the last unit.
@@ -224,7 +224,7 @@ describe("raft log, of a damaged directory", () => {
     assert.deepEqual([again.exit, again.output], [0, "false\n"]);
   });
 
-  it("cuts a damaged tail only where the first index that is lost is confirmed", async () => {
+  it("truncates a damaged tail only if --confirm names the first lost index", async () => {
     await using world = await template.copy();
     const start = starts[3]!;
     await world.flip(world.segment(), start + 64 + 50);
@@ -247,7 +247,7 @@ describe("raft log, of a damaged directory", () => {
     assert.deepEqual([verify.exit, verify.output], [0, "5\n"]);
   });
 
-  it("gives a segment that was cut short its size back, and keeps what was behind", async () => {
+  it("restores the size of a truncated segment and keeps its intact entries", async () => {
     await using world = await template.copy();
     const whole = await readFile(world.segment());
     const words = ["log", "repair", world.path, "--truncate-tail", "-o", "json"];
@@ -274,7 +274,7 @@ describe("raft log, of a damaged directory", () => {
     }
   });
 
-  it("cuts nothing off a log whose segment is missing or without a header", async () => {
+  it("refuses to truncate if a segment is missing or has a corrupt header", async () => {
     for (const harm of ["missing", "headless"] as const) {
       await using world = await template.copy();
       if (harm === "missing") await rm(world.segment());
@@ -291,7 +291,7 @@ describe("raft log, of a damaged directory", () => {
     }
   });
 
-  it("finds a flipped byte in identity, hard state and snapshot", async () => {
+  it("detects a corrupt byte in the identity, the hard state or a snapshot", async () => {
     await using world = await template.copy();
     const snapshot = await world.writeSnapshot(4, [Uint8Array.of(1, 2, 3), new Uint8Array(700)]);
     assert.equal((await runLine(["log", "verify", world.path])).exit, 0);
@@ -318,7 +318,7 @@ describe("raft log, of a damaged directory", () => {
         [9, name, kind],
         `${name} ${offset}`,
       );
-      assert.ok(problem.offset <= offset, `${problem.offset} is behind ${offset}`);
+      assert.ok(problem.offset <= offset, `${problem.offset} is after ${offset}`);
       const dumped = await runLine(["log", "dump", world.path]);
       // `log dump` reads only the start and the end of a snapshot.
       const isSeen = dumped.output.includes('"fault":') && dumped.exit === 9;
@@ -333,7 +333,7 @@ describe("raft log, of a damaged directory", () => {
     assert.equal((await runLine(["snapshot", "verify", `${snapshot}x`])).exit, 3);
   });
 
-  it("says which files and entries are missing, and that a term was forgotten", async () => {
+  it("reports missing files and a corrupt or stale hard state", async () => {
     const kinds = async (world: DataWorld): Promise<string[]> => {
       const { output } = await runLine(["log", "verify", world.path, "-o", "json"]);
       return JSON.parse(output).problems.map(({ kind }: { kind: string }) => kind);

@@ -56,7 +56,7 @@ describe("raft recover rejoin", () => {
   });
   const fresh = (voters: number) => templates.get(voters)!.copy();
 
-  it("is refused to the only voter of a cluster, always, with a way out", async () => {
+  it("refuses the only voter even with --force, and suggests alternatives", async () => {
     await using world = await fresh(1);
     await damage(world);
     for (const flags of [[], ["--force"]]) {
@@ -73,7 +73,7 @@ describe("raft recover rejoin", () => {
     assert.match(verified.errors, /raft snapshot restore/);
   });
 
-  it("is refused where the others are no majority, unless it is forced", async () => {
+  it("requires --force if the other voters are not a majority", async () => {
     await using world = await fresh(2);
     await damage(world);
     const errors = await assertRefused(world, 10);
@@ -83,7 +83,7 @@ describe("raft recover rejoin", () => {
     assert.equal((await rejoin(world, "--force")).exit, 0);
   });
 
-  it("is refused where nothing tells of other members, unless it is forced", async () => {
+  it("requires --force if no membership configuration is readable", async () => {
     await using world = await fresh(3);
     await world.flip(world.segment(), CONFIGURATION);
     assert.match(await assertRefused(world, 10), /no readable membership configuration/);
@@ -92,7 +92,7 @@ describe("raft recover rejoin", () => {
     assert.deepEqual([again.exit, /nothing was changed/.test(again.output)], [0, true]);
   });
 
-  it("is refused where a node starts with what is wrong", async () => {
+  it("refuses if the node can start despite the corruption", async () => {
     await using world = await fresh(3);
     await world.flip(`${world.path}/hard_state`, 1_000);
     const verified = await runLine(["log", "verify", world.path]);
@@ -102,7 +102,7 @@ describe("raft recover rejoin", () => {
     assert.match(await assertRefused(world, 10), /the directory is not damaged/);
   });
 
-  it("keeps what it replaces as a data directory that can be read", async () => {
+  it("keeps the replaced files as a readable data directory", async () => {
     await using world = await fresh(3);
     const instanceId = await instanceOf(world.path);
     assert.equal((await rejoin(world, "--force")).exit, 0);
@@ -115,7 +115,7 @@ describe("raft recover rejoin", () => {
     assert.equal((await runLine(["log", "verify", aside])).exit, 0);
   });
 
-  it("takes nothing of a newer format for damage, whatever follows from it", async () => {
+  it("refuses a newer file format even if the directory is also damaged", async () => {
     await using world = await fresh(3);
     const snapshot = await world.writeSnapshot(2, [Uint8Array.of(1, 2, 3)]);
     await world.change(snapshot, (bytes) => {
@@ -135,7 +135,7 @@ describe("raft recover rejoin", () => {
     assert.doesNotMatch(verified.errors, /recover rejoin/);
   });
 
-  it("takes nothing for damage that the system does not let it read", async () => {
+  it("does not treat a read error as damage", async () => {
     await using world = await fresh(3);
     const files = await filesIn(world.path);
     for (const [code, exit] of [["EACCES", 8], ["EIO", 9], ["EMFILE", 1]] as const) {
@@ -155,7 +155,7 @@ describe("raft recover rejoin", () => {
     assert.equal(await filesIn(world.path), files);
   });
 
-  it("is not recommended for a damaged or missing identity, which it cannot mend", async () => {
+  it("is not suggested for a damaged or missing identity, which it cannot repair", async () => {
     for (const harm of ["damaged", "missing"] as const) {
       await using world = await fresh(3);
       if (harm === "damaged") await world.flip(`${world.path}/identity`, 40);
@@ -171,7 +171,7 @@ describe("raft recover rejoin", () => {
     }
   });
 
-  it("mends a member whose log has lost all that it held, zeros to the end", async () => {
+  it("repairs a member whose entire log was overwritten with zeros", async () => {
     await using world = await fresh(3);
     await makeFounder(world);
     await world.change(world.segment(), (bytes) => void bytes.fill(0, 512));
@@ -186,7 +186,7 @@ describe("raft recover rejoin", () => {
     assert.match(output, /reused from the old files: nothing/);
   });
 
-  it("keeps nothing of a log of another directory, and verify tells of it", async () => {
+  it("discards a log from another data directory, which log verify detects", async () => {
     await using world = await fresh(3);
     await makeFounder(world);
     await using other = await DataWorld.create(UNITS, 3);
@@ -204,7 +204,7 @@ describe("raft recover rejoin", () => {
     );
   });
 
-  it("names the way out of a refusal as a fix", async () => {
+  it("prints its suggestion under fix, not under why", async () => {
     await using world = await fresh(3);
     const errors = await assertRefused(world, 10);
     assert.match(lines(errors, "fix"), /start the node without a repair/);

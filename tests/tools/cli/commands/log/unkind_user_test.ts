@@ -22,7 +22,7 @@ async function assertMistakes(mistakes: readonly Mistake[]): Promise<void> {
   }
 }
 
-describe("an unkind user", () => {
+describe("offline commands with bad input", () => {
   let world: DataWorld;
   let file: string;
   let missing: string;
@@ -33,7 +33,7 @@ describe("an unkind user", () => {
   });
   after(() => world.dispose());
 
-  it("names what is not there, or no directory", async () => {
+  it("report a data directory that is missing or is a file", async () => {
     const apply = ["recover", "apply", "--id", "1", "--confirm", "x", "--data"];
     await assertMistakes(
       [missing, file].flatMap((path): Mistake[] => [
@@ -46,7 +46,7 @@ describe("an unkind user", () => {
     );
   });
 
-  it("names a snapshot that is none, or restores over a file", async () => {
+  it("report an invalid snapshot path, and refuse to restore over a file", async () => {
     const snapshot = await world.writeSnapshot(1, []);
     const restore = ["snapshot", "restore", "--id", "1", "--data"];
     await assertMistakes([
@@ -57,7 +57,7 @@ describe("an unkind user", () => {
     await rm(snapshot);
   });
 
-  it("takes a backup of etcd for one of raft", async () => {
+  it("recognize an etcd backup and explain how to import it", async () => {
     const backup = join(world.path, "etcd.db");
     const page = new Uint8Array(4096);
     page.set([0xed, 0xda, 0x0c, 0xed], 16);
@@ -76,7 +76,7 @@ describe("an unkind user", () => {
     await rm(backup);
   });
 
-  it("takes the data directory of etcd for a backup, or for one of raft", async () => {
+  it("recognize an etcd data directory and explain how to import it", async () => {
     const data = join(world.path, "etcd");
     const member = join(data, "member");
     await mkdir(join(member, "snap"), { recursive: true });
@@ -91,7 +91,7 @@ describe("an unkind user", () => {
     await rm(data, { recursive: true });
   });
 
-  it("gives numbers that are none", async () => {
+  it("reject invalid indexes and ranges", async () => {
     await assertMistakes([
       [["log", "cat", "0", world.path], 2, /expected an integer ≥ 1[^]*raft help log cat/],
       [["log", "cat", "9007199254740993", world.path], 2, /1 to 9007199254740991/],
@@ -100,7 +100,7 @@ describe("an unkind user", () => {
     ]);
   });
 
-  it("puts a directory where a file must be, or a file where a directory must be", async () => {
+  it("report a directory in place of a file, and a file in place of a directory", async () => {
     await using locked = await world.copy();
     await using cut = await world.copy();
     await mkdir(join(locked.path, "lock.7"));
@@ -117,7 +117,7 @@ describe("an unkind user", () => {
     ]);
   });
 
-  it("interrupts a backup while a node is looked for: nothing is left", async () => {
+  it("leave no partial file if snapshot save is interrupted while connecting", async () => {
     const before = await readdir(world.path);
     const host = new FakeHost();
     const cluster = new FakeCluster();
@@ -132,7 +132,7 @@ describe("an unkind user", () => {
     assert.deepEqual(await readdir(world.path), before);
   });
 
-  it("asks for a field of what has none", async () => {
+  it("reject --field if the output has no such field", async () => {
     await assertMistakes([
       [["start", "--id", "1", "--field", "x"], 2, /has no fields/],
       [["snapshot", "save", "-", "--field", "x"], 2, /snapshot is written to standard output/],
@@ -141,8 +141,8 @@ describe("an unkind user", () => {
   });
 });
 
-describe("--field, of results that come line by line", () => {
-  it("prints it of every item that has it", async () => {
+describe("--field with streamed results", () => {
+  it("prints the field of every item that has it", async () => {
     await using world = await DataWorld.create([[putEntry("key", "value")]]);
     const dump = await runLine(["log", "dump", world.path, "--field", "index"]);
     assert.equal(dump.output, "1\n2\n");

@@ -37,7 +37,7 @@ async function run(line: string, noted = "old.ts"): Promise<Ran> {
 }
 
 describe("raft rehearse", () => {
-  it("shows the command and both answers of a fault, and ends with 4", async () => {
+  it("shows the command and both results of a mismatch, and exits with code 4", async () => {
     const { exit, output } = await run("rehearse changed.ts --data /data");
     assert.equal(exit, 4);
     assert.match(output, /^code +changed.ts against old.ts$/m);
@@ -45,13 +45,13 @@ describe("raft rehearse", () => {
     assert.match(output, /1 fault: do not deploy changed.ts\n$/);
   });
 
-  it("passes the same change as a new version, in a document too", async () => {
+  it("accepts the same change if it is declared as a new version", async () => {
     const { exit, output } = await run("rehearse next.ts --data /data --query a --query b -o json");
     const { ok, commands, oldFile, next } = JSON.parse(output);
     assert.deepEqual([exit, ok, commands, oldFile, next.version], [0, true, 20, "old.ts", 2]);
   });
 
-  it("never compares a file with itself, nor is silent about one that is gone", async () => {
+  it("never compares a file with itself, and reports a missing old file", async () => {
     const same = await run("rehearse changed.ts --data /data", "changed.ts");
     assert.match(same.output, /now contains the new code.*not compared with the old code/s);
     assert.match(

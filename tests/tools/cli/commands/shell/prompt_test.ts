@@ -20,7 +20,7 @@ const DIALOGUE = [
 ] as const;
 
 describe("the prompt of raft shell", () => {
-  it("knows earlier lines, outlives Ctrl-C, says how to leave, and does", { skip }, async () => {
+  it("recalls history, survives Ctrl-C and exits on Ctrl-D", { skip }, async () => {
     const home = mkdtempSync(join(tmpdir(), "raft-home-"));
     writeFileSync(join(home, ".raft_history"), "error 7\n");
     const command = [...runtimeCommand("cli.ts"), "shell"].map((word) => `'${word}'`).join(" ");

@@ -12,13 +12,13 @@ function shell(lines: string, flags: readonly string[] = []): Promise<Ran> {
 }
 
 describe("raft shell with piped input", () => {
-  it("runs one command a line", async () => {
+  it("runs one command per line", async () => {
     const { output, exit } = await shell("put a 'x y'\n\n# comment\nraft get a\nget a");
     assert.equal(output, "created a, revision 11\nx y\nx y\n");
     assert.equal(exit, 0);
   });
 
-  it("stops at the first error and ends with its code", async () => {
+  it("stops at the first error and exits with its code", async () => {
     const { output, errors, exit } = await shell("get nope\nput a 1\n");
     assert.equal(output, "");
     assert.match(errors, /key "nope" does not exist/);
@@ -26,13 +26,13 @@ describe("raft shell with piped input", () => {
     assert.equal(exit, 3);
   });
 
-  it("goes on with --keep-going and ends with the code of the last error", async () => {
+  it("continues with --keep-going and exits with the code of the last error", async () => {
     const { output, exit } = await shell("get nope\nput a 1\n", ["--keep-going"]);
     assert.equal(output, "created a, revision 11\n");
     assert.equal(exit, 3);
   });
 
-  it("prints exactly one JSON document a line, in order, each with its exit code", async () => {
+  it("prints one JSON document per line, in order, each with its exit code", async () => {
     const lines = "put a 1\nget a\nget nope\nput 'a\nput\nhelp\nls -o table\n";
     const { host, errors } = await shell(lines, ["--keep-going", "-o", "json"]);
     const documents = host.standardOutput.lines.map((line) => JSON.parse(line));
@@ -44,18 +44,18 @@ describe("raft shell with piped input", () => {
     assert.equal(errors, "");
   });
 
-  it("has what a command prints one by one in its document", async () => {
+  it("collects the streamed results of a command in one JSON document", async () => {
     const { host } = await shell("top --count 2 --interval 100ms\nget a", ["-o", "json"]);
     const [top, get] = host.standardOutput.lines.map((line) => JSON.parse(line));
     assert.deepEqual([top.results.length, top.results[1].leader.id, top.exit], [2, 1, 0]);
     assert.equal(get.exit, 3);
   });
 
-  it("leaves at exit", async () => {
+  it("stops at the exit command", async () => {
     assert.equal((await shell("exit\nput a 1\n")).output, "");
   });
 
-  it("hands its own flags to each line, which may replace them", async () => {
+  it("passes its own flags to each line, which may override them", async () => {
     const cluster = new FakeCluster();
     const host = new FakeHost();
     host.standardInput.bytes = new TextEncoder().encode(
@@ -66,7 +66,7 @@ describe("raft shell with piped input", () => {
     assert.deepEqual(asked.map(({ consistency }) => consistency), ["stale", "lease"]);
   });
 
-  it("does not start what belongs outside, and reads no value from its own input", async () => {
+  it("rejects raft demo and values read from standard input", async () => {
     const { errors, exit } = await shell("demo\nput a -\n", ["--keep-going"]);
     assert.match(errors, /raft demo cannot run inside the shell/);
     assert.match(errors, /Cannot read a value from standard input inside the shell/);
@@ -75,7 +75,7 @@ describe("raft shell with piped input", () => {
 });
 
 describe("splitWords", () => {
-  it("splits at spaces and keeps what quotes hold", () => {
+  it("splits at spaces outside quotes", () => {
     assert.deepEqual(splitWords("put  a/b:c 'two words' \"x y\""), [
       "put",
       "a/b:c",
@@ -88,7 +88,7 @@ describe("splitWords", () => {
     assert.deepEqual(splitWords(`a'b c'"d e"f ''`), ["ab cd ef", ""]);
   });
 
-  it("takes what a backslash escapes", () => {
+  it("handles backslash escapes", () => {
     assert.deepEqual(splitWords('a\\ b "x\\n\\"y" \'\\n\''), ["a b", 'x\n"y', "\\n"]);
   });
 
@@ -97,11 +97,11 @@ describe("splitWords", () => {
     assert.deepEqual(splitWords("# nothing"), []);
   });
 
-  it("keeps every character that is no ASCII", () => {
+  it("preserves non-ASCII characters", () => {
     assert.deepEqual(splitWords("put clé 日本"), ["put", "clé", "日本"]);
   });
 
-  it("refuses a line that is not complete", () => {
+  it("rejects an unclosed quote or a trailing backslash", () => {
     assert.throws(() => splitWords("put 'a"), /closing ' is missing/);
     assert.throws(() => splitWords('put "a'), /closing " is missing/);
     assert.throws(() => splitWords("put a\\"), /ends with a backslash/);

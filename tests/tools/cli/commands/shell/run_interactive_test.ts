@@ -10,7 +10,7 @@ import { openSystemLinePipe } from "../../../../../src/base/runtime/shared/line_
 import { FakeHost } from "../../fake_host.ts";
 
 describe("openCommandLoop", () => {
-  it("carries any words through the library unchanged, one line after the other", async () => {
+  it("passes the arguments of each line through unchanged and in order", async () => {
     const seen: (readonly string[])[] = [];
     const loop = openCommandLoop(openSystemLinePipe(), (words) => {
       seen.push(words);
@@ -32,7 +32,7 @@ describe("openCommandLoop", () => {
 });
 
 describe("runInteractive", () => {
-  it("ends where the terminal is gone", async () => {
+  it("exits if the terminal is closed", async () => {
     const host = new FakeHost();
     let isClosed = false;
     const terminal = {

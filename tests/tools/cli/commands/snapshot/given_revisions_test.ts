@@ -16,9 +16,9 @@ function chunksOf({ store }: Replica): Uint8Array[] {
   return Array.from({ [Symbol.iterator]: () => snapshot }, (chunk) => chunk.slice());
 }
 
-describe("the newest revision that is told after a far raise", () => {
+describe("the reported revision after an import raised revisions by a large amount", () => {
   for (const way of ["restore", "recovery from a snapshot", "recovery from the log"]) {
-    it(`is that of the new cluster: ${way}`, async () => {
+    it(`matches the new cluster after a ${way}`, async () => {
       const id = putEntry("k", "v").payload.subarray(0, COMMAND_ID_BYTES);
       const payload = Uint8Array.of(...id, ...encodeKvCommand(RAISE));
       await using world = await DataWorld.create([[{ kind: EntryKind.command, payload }]], 3);

@@ -40,7 +40,7 @@ describe("planNode", () => {
     assert.equal(formation.kind, "peers");
   });
 
-  it("joins the cluster of some endpoints, as a learner that stays one if told", () => {
+  it("joins through the given endpoints, as a permanent learner with --learner", () => {
     const join = "10.0.0.1:7238,10.0.0.2:7238";
     const endpoints = ["10.0.0.1:7238", "10.0.0.2:7238"];
     const listen = "10.0.0.4:7238";
@@ -66,7 +66,7 @@ describe("planNode", () => {
     plan({ listen: "127.0.0.1:0", etcd: "127.0.0.1:0", http: "127.0.0.1:7239" });
   });
 
-  it("refuses to join where it cannot be meant", () => {
+  it("rejects invalid uses of --join and --learner", () => {
     const cases: readonly (readonly [Record<string, unknown>, RegExp])[] = [
       [{ join: "a:1", bootstrap: true }, /Cannot use --bootstrap together with --join/],
       [{ join: "a:1", peers }, /Cannot use --peers together with --join/],
@@ -80,12 +80,12 @@ describe("planNode", () => {
     assert.equal(advertised.advertise, "10.0.0.4:7238");
   });
 
-  it("listens on a wildcard and advertises its entry", () => {
+  it("listens on a wildcard and advertises its address from --peers", () => {
     const { listen, advertise } = plan({ peers, listen: "0.0.0.0:7238" });
     assert.deepEqual([listen, advertise], ["0.0.0.0:7238", "10.0.0.1:7238"]);
   });
 
-  it("takes addresses and cluster from the data directory where no flag names one", () => {
+  it("defaults to the addresses and cluster name in the data directory", () => {
     for (const flags of [{}, { bootstrap: true }]) {
       const { listen, advertise, clusterName } = plan({ id: "2", ...flags }, known);
       assert.deepEqual([listen, advertise], ["10.0.0.2:7248", "10.0.0.2:7248"]);
@@ -93,7 +93,7 @@ describe("planNode", () => {
     }
   });
 
-  it("listens where it is told, and is known by the stored address", () => {
+  it("advertises the stored address unless --advertise or new --peers change it", () => {
     const wildcard = plan({ listen: "0.0.0.0:7248" }, known);
     assert.deepEqual([wildcard.listen, wildcard.advertise], ["0.0.0.0:7248", known.address]);
     const told = plan({ listen: "10.0.0.9:1", advertise: "a:1", cluster: "red" }, known);
@@ -114,7 +114,7 @@ describe("planNode", () => {
     assert.equal(listed.formation.kind, "existing");
   });
 
-  it("asks for an address that others can reach where it listens on a wildcard", () => {
+  it("requires --advertise if it listens on a wildcard", () => {
     assert.throws(
       () => plan({ bootstrap: true, listen: "[::]:7238" }),
       /Cannot advertise \[::\]:7238/,
@@ -122,7 +122,7 @@ describe("planNode", () => {
     assert.equal(plan({ listen: "0.0.0.0:1", advertise: "a:1" }).advertise, "a:1");
   });
 
-  it("refuses flags that do not agree", () => {
+  it("rejects conflicting flags", () => {
     assert.throws(() => plan({ bootstrap: true, peers }), /--bootstrap together with --peers/);
     assert.throws(
       () => plan({ id: "3", peers }),
@@ -137,7 +137,7 @@ describe("planNode", () => {
 });
 
 describe("listenOf", () => {
-  it("is what a node that joins advertises, if that is on this machine", async () => {
+  it("defaults to the advertised address of a joining node if it is local", async () => {
     const listen = (more: Record<string, string>): Promise<string> => {
       const flags = { id: "1", join: "n2:7", ...more };
       const values = resolveSettings(startSettings, { flags, environment: {}, file: null });

@@ -38,7 +38,7 @@ async function eventsIn(world: BackupWorld): Promise<string> {
 }
 
 describe("raft start --backup", () => {
-  long("takes one backup in each period, whoever leads and whenever that one dies", async () => {
+  long("takes one backup per interval regardless of when the leader fails", async () => {
     const world = await BackupWorld.create(1);
     await world.startAll(OFTEN);
     for (const afterMs of [0, 4_000, 9_000, 9_900]) {
@@ -71,7 +71,7 @@ describe("raft start --backup", () => {
     }],
   ];
   for (const [name, reason, begin] of troubles) {
-    long(`costs no write where the place ${name}, and says so until that is over`, async () => {
+    long(`keeps serving writes and alerts while the destination ${name}`, async () => {
       const world = await BackupWorld.create(2);
       await world.startAll(`${OFTEN} --backup-keep 10s`);
       await world.nextBackup();
@@ -96,7 +96,7 @@ describe("raft start --backup", () => {
     });
   }
 
-  long("raises the alarm where the leader takes none, but not at a witness", async () => {
+  long("reports a late backup if the leader takes none, except on a witness", async () => {
     const world = await BackupWorld.create(3);
     const join = `${OFTEN} --join ${nodeAddress(1)}`;
     world.startNode(1, `--bootstrap ${CALM}`);
@@ -111,7 +111,7 @@ describe("raft start --backup", () => {
 });
 
 describe("raft start --restore", () => {
-  it("is wanted, or --new, where a new cluster has backups of its name", async () => {
+  it("is required, or --new, if backups exist for the new cluster's name", async () => {
     const world = await bereft(4);
     for (const forms of ["--bootstrap", PEERS]) {
       const { exit, errors } = await world.outcome(world.startNode(1, `${forms} ${BACKUP}`));
@@ -127,7 +127,7 @@ describe("raft start --restore", () => {
     assert.equal(await valueIn(world), "none");
   });
 
-  it("founds nothing anew by --peers that would take the backups there for its own", async () => {
+  it("refuses --new with --peers if the cluster id would match existing backups", async () => {
     const world = await BackupWorld.create(13);
     await world.startAll(`${OFTEN} --new`);
     await world.nextBackup();
@@ -137,7 +137,7 @@ describe("raft start --restore", () => {
     assert.deepEqual([exit, /same\s+id/.test(errors)], [10, true], errors);
   });
 
-  it("refuses where there is no backup, unless --new is given too", async () => {
+  it("fails if there is no backup, unless --new is also given", async () => {
     const world = await BackupWorld.create(5);
     const flags = `${BACKUP} --restore latest`;
     for (const forms of ["--bootstrap", PEERS]) {
@@ -146,7 +146,7 @@ describe("raft start --restore", () => {
     await world.startAll(`${flags} --new`);
   });
 
-  it("restores although an earlier start has begun to form an empty cluster", async () => {
+  it("restores even if an earlier start began to bootstrap an empty cluster", async () => {
     const world = await bereft(11);
     world.startNode(1, `${PEERS} ${CALM}`);
     await world.pass(1_000);
@@ -176,13 +176,13 @@ describe("raft start --restore", () => {
     assert.equal(ids.size, 3);
   });
 
-  it("decides nothing on a directory with a cluster, also without the place", async () => {
+  it("is ignored by an initialized node, even if the destination is missing", async () => {
     const world = await bereft(6);
     world.startNode(1, `--bootstrap ${BACKUP}/gone --restore latest --data old`);
     assert.equal(await valueIn(world), "lost");
   });
 
-  it("gives no revision twice, though a restored cluster has died without a backup", async () => {
+  it("never reuses a revision if the same backup is restored twice", async () => {
     const world = await bereft(7);
     const revisions: number[] = [];
     for (const data of ["first", "second"]) {
@@ -196,7 +196,7 @@ describe("raft start --restore", () => {
     assert.deepEqual(revisions.map((revision) => Math.floor(revision / INDEX_LEAP)), [1, 2]);
   });
 
-  it("refuses a backup that has rotted, and says how to get the one before", async () => {
+  it("rejects a corrupt backup and explains how to use the previous one", async () => {
     const world = await bereft(8);
     world.store.disk.corrupt({ path: `${PLACE}/${world.backups[0]!.file}`, offset: 300, mask: 1 });
     const started = world.startNode(1, `--bootstrap ${BACKUP} --restore latest --new`);
@@ -204,7 +204,7 @@ describe("raft start --restore", () => {
     assert.deepEqual([exit, /delete\s+\S+\.verified/.test(errors)], [9, true], errors);
   });
 
-  it("restores nothing while a node of --peers is silent, which may have newer data", async () => {
+  it("waits for an unreachable node of --peers, which may have newer data", async () => {
     const world = await bereft(12);
     const restored = (): number => world.names.filter((name) => name.endsWith(".restored")).length;
     for (const id of [1, 2]) world.startNode(id, `${PEERS} ${BACKUP} --restore latest`);
@@ -215,7 +215,7 @@ describe("raft start --restore", () => {
     assert.equal(restored(), 1);
   });
 
-  long("has the lowest id of --peers restore, but not beside its cluster", async () => {
+  long("restores on the lowest id of --peers, unless the cluster is running", async () => {
     const world = await bereft(9);
     const flags = `${BACKUP} --restore latest`;
     await world.startAll(flags);
@@ -230,7 +230,7 @@ describe("raft start --restore", () => {
     assert.equal(await valueIn(world), "later");
   });
 
-  long("waits with --find until it is told, then one restores and the others join", async () => {
+  long("is required with --find, where one node restores and the others join", async () => {
     const world = await bereft(10);
     const addresses = IDS.map((id) => `found-${id}:7238`);
     const machines = IDS.map((id) => world.world.addMachine(`found-${id}`));

@@ -27,7 +27,7 @@ const fates: Readonly<Record<string, (line: RunningLine) => void>> = {
 describe("raft start", () => {
   for (const [fate, befall] of Object.entries(fates)) {
     for (const role of ["leader", "follower"] as const) {
-      it(`stops in good order and in time as a ${role} whose peers are ${fate}`, async () => {
+      it(`stops cleanly and in time as a ${role} whose peers are ${fate}`, async () => {
         // With this timeout, a leadership transfer that no peer accepts does not expire first.
         const { world, nodes } = await serving(1, " --election-timeout 10s");
         const [stopped, ...others] = role === "leader" ? nodes : nodes.toReversed();
@@ -47,7 +47,7 @@ describe("raft start", () => {
     20_000,
   ]];
   for (const [flags, code, afterMs] of hangs as [string, number, number][]) {
-    it(`ends with ${code} after ${afterMs} ms where its disk hangs for 20 s${flags}`, async () => {
+    it(`exits ${code} after ${afterMs} ms if its disk hangs for 20 s${flags}`, async () => {
       const world = new NodeLines(1);
       const node = world.startNode(1, `--bootstrap${flags}`);
       await world.document(`put key value -e ${nodeAddress(1)}`);
@@ -62,7 +62,7 @@ describe("raft start", () => {
     });
   }
 
-  it("has another node lead once a leader stops, without an election timeout", async () => {
+  it("transfers leadership on shutdown without waiting for an election timeout", async () => {
     const { world, nodes: [leader] } = await serving(2, " --election-timeout 10m");
     const { term } = await world.document("leader");
     leader!.host.signal("SIGTERM");
@@ -71,7 +71,7 @@ describe("raft start", () => {
     assert.equal(
       (await world.document("put after it")).term,
       term + 1,
-      "one election, which was won",
+      "exactly one election",
     );
     assert.ok(world.nowMs - handedOverMs < 1_000, `${world.nowMs - handedOverMs} ms`);
   });

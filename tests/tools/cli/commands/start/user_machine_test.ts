@@ -39,8 +39,8 @@ function loadBy(
   return loadUserMachine({ host, program } as unknown as CommandContext, path);
 }
 
-describe("a state machine of the user's own", () => {
-  it("is a class, a function that makes one, or an object", async () => {
+describe("a user-defined state machine", () => {
+  it("can be a class, a factory function or an object", async () => {
     const made = new Echo();
     for (const exported of [Echo, () => new Echo(), () => Promise.resolve(new Echo()), made]) {
       const { stateMachine, version } = await load(exported);
@@ -50,7 +50,7 @@ describe("a state machine of the user's own", () => {
     }
   });
 
-  it("is told what is wrong with all else", async () => {
+  it("fails to load with an explanation if its export is invalid or throws", async () => {
     const wrong: readonly (readonly [exported: unknown, says: RegExp])[] = [
       [undefined, /^Cannot use lib\/my\.echo\.ts as the state machine: it has no default export$/],
       [5, /default export of .* as a state machine: it evaluates to 5$/],
@@ -68,7 +68,7 @@ describe("a state machine of the user's own", () => {
     await assert.rejects(loadBy(async () => thrower()), { name: "UsageError", message });
   });
 
-  it("is told the version in force when it judges a command", async () => {
+  it("receives the active version when it validates a command", async () => {
     const refusal = (_: Uint8Array, context: unknown): string => JSON.stringify(context);
     const { stateMachine } = await load(Object.assign(new Echo(), { refusal }));
     const told = (stateMachine as VersionedStateMachine).refusal!(new Uint8Array(1), {
@@ -77,7 +77,7 @@ describe("a state machine of the user's own", () => {
     assert.equal(told, '{"version":2}');
   });
 
-  it("is spared the commands of the key-value store, as one may throw on each node", async () => {
+  it("never receives key-value commands, which could make every node throw", async () => {
     const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
     const command = encodePut("a", "1");
     const { stateMachine } = await load(

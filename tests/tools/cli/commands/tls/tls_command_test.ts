@@ -74,7 +74,7 @@ function itAtDesk(name: string, body: (desk: Desk) => Promise<void>, options = {
 }
 
 describe("raft tls", () => {
-  itAtDesk("makes what openssl verifies by the letter", async (desk) => {
+  itAtDesk("issues certificates that pass strict openssl verification", async (desk) => {
     await desk.make("issue 1 --san 10.0.0.1,db1.example:7238,[::2] --ca @tls");
     await desk.make("client alice --role writer --ca @tls");
     const files = [desk.path("tls/node-1/node.crt"), desk.path("tls/alice/client.crt")];
@@ -89,7 +89,7 @@ describe("raft tls", () => {
     assert.match(client!, /O = prod, OU = writer, CN = alice/);
   }, skip);
 
-  itAtDesk("lets only the owner read keys, and replaces nothing", async (desk) => {
+  itAtDesk("makes keys readable only by the owner and overwrites no file", async (desk) => {
     await desk.make("issue 1 --ca @tls");
     const files = ["tls/ca.crt", "tls/ca.key", "tls/node-1/node.crt", "tls/node-1/node.key"];
     const before = files.map((file) => desk.read(file));
@@ -121,7 +121,7 @@ describe("raft tls", () => {
     assert.deepEqual(await desk.check("@tls/node-1"), { exit: 0, problems: "" });
   });
 
-  itAtDesk("goes on trusting the authority that another one replaces", async (desk) => {
+  itAtDesk("keeps trusting the old CA after renewal with a new one", async (desk) => {
     await desk.make("issue 1 --ca @tls");
     await desk.make("ca --cluster prod --out @new");
     await desk.make("issue 1 --renew --ca @new --out @tls/node-1");
@@ -130,7 +130,7 @@ describe("raft tls", () => {
     assert.deepEqual(await desk.check("@tls/node-1"), { exit: 0, problems: "" });
   });
 
-  itAtDesk("refuses what nobody can mean, and says the way out", async (desk) => {
+  itAtDesk("rejects invalid arguments and suggests a fix", async (desk) => {
     const refused: readonly (readonly [string, number, RegExp])[] = [
       ["client node-2 --ca @tls", 2, /raft tls issue 2/],
       ["client a/b --ca @tls", 2, /--out DIR/],
@@ -149,7 +149,7 @@ describe("raft tls", () => {
 });
 
 describe("raft tls check", () => {
-  itAtDesk("takes certificates as others make them", async (desk) => {
+  itAtDesk("accepts certificates from third-party issuers", async (desk) => {
     for (const { maker, root, certificate, key } of foreignCertificates(desk.folder, [1, 2, 3])) {
       const folder = desk.path(maker);
       mkdirSync(folder.replaceAll(" ", "-"));
@@ -163,7 +163,7 @@ describe("raft tls check", () => {
     }
   }, skip);
 
-  itAtDesk("finds what the other side would refuse", async (desk) => {
+  itAtDesk("detects certificates that a peer would reject", async (desk) => {
     const authority = ForeignAuthority.create(desk.path("own"), "root");
     const between = authority.intermediate("between");
     const usual = "subjectAltName = DNS:localhost\n";
@@ -218,7 +218,7 @@ describe("raft tls check", () => {
     }
   }, skip);
 
-  itAtDesk("takes an intermediate authority without its root, and none beside it", async (desk) => {
+  itAtDesk("trusts an intermediate CA, but not its root or siblings", async (desk) => {
     const root = await TestAuthority.create({ name: "root" });
     const servers = await root.intermediate(300, { name: "servers" });
     const check = async (signer: TestAuthority, more = "") => {
@@ -234,7 +234,7 @@ describe("raft tls check", () => {
     }
   });
 
-  itAtDesk("says what the clock shows where a certificate is not valid", async (desk) => {
+  itAtDesk("prints the local time if a certificate is expired or not yet valid", async (desk) => {
     const authority = await TestAuthority.create();
     for (const [fromDays, toDays] of [[1, 9], [-9, -1]] as const) {
       await authority.node(desk.path("node"), 1, { fromDays, toDays });
@@ -244,7 +244,7 @@ describe("raft tls check", () => {
     }
   });
 
-  itAtDesk("finds that a node is reached by a name that it has not proved", async (desk) => {
+  itAtDesk("detects an address that the certificate does not cover", async (desk) => {
     await desk.make("issue 1 --san db1.example,*.db.example --ca @tls");
     const shown = parseCertificates(desk.read("tls/node-1/node.crt"));
     const judge = async (address: string): Promise<string> => {
@@ -257,7 +257,7 @@ describe("raft tls check", () => {
   });
 
   itAtDesk(
-    "finds files that are missing, open to others, or in each other's place",
+    "detects files that are missing, world-readable or mixed up",
     async (desk) => {
       await desk.make("issue 1 --ca @tls");
       await desk.make("issue 2 --ca @tls");
@@ -274,7 +274,7 @@ describe("raft tls check", () => {
 });
 
 describe("raft tls host", () => {
-  itAtDesk("names no id, also for a host that is called like a node", async (desk) => {
+  itAtDesk("issues a certificate without a node id, even for a host named node-1", async (desk) => {
     await desk.make("host node-1,10.0.0.1 --ca @tls --valid 1h");
     const { output } = await desk.run("check @tls/host-node-1");
     assert.match(output, /any node of "prod" for node-1, 10\.0\.0\.1, localhost/);

@@ -19,7 +19,7 @@ function compareOf(line: string): unknown {
   return parseTransactionText(line).compare![0];
 }
 
-describe("a transaction in the form of etcdctl", () => {
+describe("a transaction in etcdctl syntax", () => {
   it("stores the bytes that etcdctl stores", () => {
     const values: readonly (readonly [string, string | readonly number[]])[] = [
       ['{"a":1}', '{"a":1}'],

@@ -14,7 +14,7 @@ function txn(cluster: FakeCluster, lines: readonly string[], ...flags: string[])
 }
 
 describe("raft txn", () => {
-  it("does one thing where all holds, and another where not", async () => {
+  it("runs the then branch if all comparisons hold, otherwise the else branch", async () => {
     const cluster = new FakeCluster();
     const lines = [
       "# moves three",
@@ -37,7 +37,7 @@ describe("raft txn", () => {
     assert.equal(exit, 4);
   });
 
-  it("takes JSON, with any bytes", async () => {
+  it("accepts JSON with binary values, and rejects invalid JSON", async () => {
     const cluster = new FakeCluster();
     const json = JSON.stringify({
       compare: [{ key: "a", exists: false }],
@@ -66,7 +66,7 @@ describe("raft txn", () => {
     }
   });
 
-  it("does not take silence for a transaction", async () => {
+  it("rejects empty input", async () => {
     for (const lines of [[], ["", "  "]]) {
       const { exit, errors } = await txn(new FakeCluster(), lines);
       assert.equal(exit, 2);
@@ -74,7 +74,7 @@ describe("raft txn", () => {
     }
   });
 
-  it("reads what etcdctl reads", () => {
+  it("accepts etcdctl syntax", () => {
     const etcdctl = parseTransactionText(
       'mod("a") > "0"\nvalue("b c") = "x"\nver(d) = 2\n\nput a "1 2"\nget b --prefix\n\ndel c\n',
     );
@@ -87,7 +87,7 @@ describe("raft txn", () => {
     assert.deepEqual([plain.compares.length, plain.then.length, plain.else.length], [0, 1, 0]);
   });
 
-  it("names the line that it cannot read, and what it could be", async () => {
+  it("reports the number of an invalid line and what was expected", async () => {
     const wrong = [
       ["then get a\nthen putt a 1", /Line 2: Unknown step "putt"/],
       ["if a == 1", /Line 1: Invalid comparison/],
@@ -107,7 +107,7 @@ describe("raft txn", () => {
 });
 
 describe("raft history", () => {
-  it("says what is kept, and what there was at a revision", async () => {
+  it("shows and limits the history from which old revisions are read", async () => {
     const cluster = new FakeCluster();
     await txn(cluster, ["then put a 1", "then put b 1"]);
     await txn(cluster, ["then put a 2", "then del b"]);

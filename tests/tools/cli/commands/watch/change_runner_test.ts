@@ -56,7 +56,7 @@ async function run(mode: ExecMode) {
 }
 
 describe("ChangeRunner", () => {
-  it("tells the program of the change", async () => {
+  it("passes the change to the program in variables and on standard input", async () => {
     const { host } = await run("latest");
     const { environment, input } = host.runs[1]!.options;
     const told = { KEY: "c", VALUE: "", OP: "del", REVISION: "3" };
@@ -66,7 +66,7 @@ describe("ChangeRunner", () => {
     assert.equal(line, '{"op":"del","key":"c","revision":3}\n');
   });
 
-  it("runs it for each change, one after the other", async () => {
+  it("runs the program once per change, in order, in queue mode", async () => {
     const { host, runner, given, said } = await run("queue");
     assert.deepEqual(host.keys, ["a", "b"]);
     host.runs[1]!.end(0);
@@ -78,7 +78,7 @@ describe("ChangeRunner", () => {
     assert.deepEqual(said, [1, 0, 7]);
   });
 
-  it("skips changes that others have followed", async () => {
+  it("skips superseded changes in latest mode", async () => {
     const { host, runner, given } = await run("latest");
     await given;
     assert.deepEqual([host.keys, host.signals], [["a", "c"], []]);
@@ -87,12 +87,12 @@ describe("ChangeRunner", () => {
     assert.equal((await end).exit, 0);
   });
 
-  it("ends it for the next change, and says nothing of that", async () => {
+  it("stops the program on a change without reporting its exit in restart mode", async () => {
     const { host, said } = await run("restart");
     assert.deepEqual([host.keys, host.signals, said], [["a", "c"], ["SIGTERM"], []]);
   });
 
-  it("leaves no program behind that only the next change would have ended", async () => {
+  it("stops the running program when it is aborted in restart mode", async () => {
     const { host, runner } = await run("restart");
     runner.abort();
     assert.deepEqual(host.signals, ["SIGTERM", "SIGTERM"]);
@@ -102,7 +102,7 @@ describe("ChangeRunner", () => {
     assert.equal(host.runs.length, 2);
   });
 
-  it("gives up where it cannot be run", async () => {
+  it("gives up if the program cannot be run", async () => {
     const { host, runner } = await run("queue");
     host.runs[1]!.end(127);
     await settle();

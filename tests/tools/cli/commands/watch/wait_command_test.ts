@@ -6,7 +6,7 @@ import { FakeHost } from "../../fake_host.ts";
 import { runVirtualLine } from "../../virtual_line.ts";
 
 describe("raft wait", () => {
-  it("leader goes on although nobody can be reached at first", async () => {
+  it("leader retries if no node is reachable at first", async () => {
     const cluster = new FakeCluster({ error: new UnreachableError("Nobody is there") });
     cluster.onAsk = (count) => cluster.error = count < 2 ? cluster.error : null;
     const { exit, output } = await runVirtualLine("wait leader --json", { cluster });
@@ -15,7 +15,7 @@ describe("raft wait", () => {
     assert.equal(cluster.asked.length, 3);
   });
 
-  it("ends with 4 at the deadline and says what was missing", async () => {
+  it("exits with code 4 at the deadline and reports the reason", async () => {
     const cluster = new FakeCluster({ error: new UnreachableError("Nobody is there") });
     const { exit, errors } = await runVirtualLine("wait leader -t 150ms", { cluster });
     assert.equal(exit, 4);
@@ -23,7 +23,7 @@ describe("raft wait", () => {
     assert.match(errors, /Nobody is there/);
   });
 
-  it("does not blame what failed in the last moment alone", async () => {
+  it("ignores the error of an attempt that starts at the deadline", async () => {
     const cluster = new FakeCluster();
     const host = new FakeHost();
     cluster.onAsk = (count) => {
@@ -49,13 +49,13 @@ describe("raft wait", () => {
     assert.match(errors, /the commit index is 100/);
   });
 
-  it("does not go on where it is refused", async () => {
+  it("does not retry if access is denied", async () => {
     const cluster = new FakeCluster();
     cluster.error = new DeniedError("Wrong cluster");
     assert.equal((await runVirtualLine("wait leader", { cluster })).exit, 8);
   });
 
-  it("key waits for the key, and for the value behind the first =", async () => {
+  it("key waits for the key, and for the value after the first =", async () => {
     const cluster = new FakeCluster();
     cluster.onAsk = (count) => count === 1 && void cluster.keyValue.put("k", "a=b");
     const found = await runVirtualLine("wait key k=a=b --json", { cluster });
@@ -79,7 +79,7 @@ describe("raft wait", () => {
     assert.match(late.errors, /the commit index is 100/);
   });
 
-  it("healthy waits for exactly so many voters", async () => {
+  it("healthy waits for the exact number of voters in --voters", async () => {
     assert.equal((await runVirtualLine("wait healthy --voters 1")).exit, 0);
     const { exit, errors } = await runVirtualLine("wait healthy --voters 3 -t 100ms");
     assert.equal(exit, 4);

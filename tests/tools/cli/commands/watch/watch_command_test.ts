@@ -19,13 +19,13 @@ async function watch(words: readonly string[], ...lines: readonly string[]): Pro
 const CHANGES = ["41 put color blue", "42 delete color", "43 expire color", "44 put color green"];
 
 describe("raft watch", () => {
-  it("prints changes until there were enough", async () => {
+  it("prints changes until --count is reached", async () => {
     const { exit, output } = await watch(["color", "--count", "3"], ...CHANGES);
     assert.equal(exit, 0);
     assert.equal(output, "41  put     color  blue\n42  del     color\n43  expire  color\n");
   });
 
-  it("prints documents that scripts rely on, a line each", async () => {
+  it("prints one JSON document per change", async () => {
     const { output } = await watch(["--count", "2", "-o", "json", "--previous"], ...CHANGES);
     const [put, del] = output.split("\n").slice(0, 2).map((line) => JSON.parse(line));
     const value = { value: "blue", createRevision: 1, version: 1 };
@@ -33,7 +33,7 @@ describe("raft watch", () => {
     assert.deepEqual(del, { op: "del", key: "color", revision: 42, previous: null });
   });
 
-  it("prints one field, which not every change has", async () => {
+  it("prints --field only for the changes that have it", async () => {
     const words = ["color", "--count", "4", "--field", "value"];
     assert.equal(
       (await watch(words, ...CHANGES.slice(1), "45 put color red")).output,
@@ -44,7 +44,7 @@ describe("raft watch", () => {
     assert.match(errors, /did you mean "value"/);
   });
 
-  it("ends once a key holds a value, also where it does already", async () => {
+  it("exits once the key has the --until value, even if it has it already", async () => {
     const found = await watch(["--until", "color=green"], ...CHANGES, "45 put color red");
     assert.deepEqual([found.exit, found.output.split("\n").length - 1], [0, 4]);
     const there = await watch(["--until", "color=red"]);
@@ -53,14 +53,14 @@ describe("raft watch", () => {
     assert.deepEqual(initial.output.match(/\w+ +\w+$/gm), ["color  red", "size  7"]);
   });
 
-  it("ends at a deadline that was set, with 4 if something was waited for", async () => {
+  it("exits at --timeout, with code 4 if --until was not met", async () => {
     assert.equal((await watch(["color", "-t", "50ms"], ...CHANGES)).exit, 0);
     const { exit, errors } = await watch(["--until", "size=9", "-t", "50ms"], ...CHANGES);
     assert.equal(exit, 4);
     assert.match(errors, /gave up waiting for size=9 after 50ms/);
   });
 
-  it("says from where on changes are kept", async () => {
+  it("reports the oldest available revision if --from is compacted", async () => {
     const cluster = new FakeCluster();
     cluster.watches.onWatch = (reader) => reader.failed(new RevisionCompactedError(40));
     for (const program of [[], ["--", "true"]]) {
@@ -71,7 +71,7 @@ describe("raft watch", () => {
     }
   });
 
-  it("is stopped by Ctrl-C in a shell, and by a signal elsewhere", async () => {
+  it("stops on Ctrl-C inside raft shell and on a signal outside it", async () => {
     for (const isInShell of [true, false]) {
       const cluster = new FakeCluster();
       const host = new FakeHost();
@@ -84,7 +84,7 @@ describe("raft watch", () => {
     }
   });
 
-  it("refuses what cannot be meant together", async () => {
+  it("rejects invalid flag combinations", async () => {
     const lines = [
       "k --prefix p",
       "--prefix p --end q",
