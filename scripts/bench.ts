@@ -29,16 +29,16 @@ import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { raftSystem } from "./bench/against/raft_system.ts";
 import type { System } from "./bench/cluster.ts";
-import { endOnSignal } from "./bench/end_on_signal.ts";
+import { exitOnSignal } from "./bench/end_on_signal.ts";
 import { WARM_UP_MS_DEFAULT } from "./bench/load_plan.ts";
 import { describeMachine } from "./bench/machine.ts";
 import { Results, tablesOf } from "./bench/results.ts";
 import type { BenchSettings, CountScenario, Scenario } from "./bench/scenario.ts";
-import { isUsual, scenarios } from "./bench/scenarios.ts";
+import { isDefault, scenarios } from "./bench/scenarios.ts";
 import { systems } from "./bench/systems.ts";
 import { readOptions, readPositive, readWholeNumber, refuse } from "./command_line.ts";
 
-const usual = scenarios.filter(isUsual).map(({ name }) => name).join(",");
+const usual = scenarios.filter(isDefault).map(({ name }) => name).join(",");
 
 const values = readOptions(import.meta.url, {
   "against": { type: "string", default: "" },
@@ -171,7 +171,7 @@ async function main(): Promise<void> {
   console.log(tablesOf(results.list()));
 }
 
-endOnSignal();
+exitOnSignal();
 if (values.list) {
   for (const { name, summary } of scenarios) console.log(`${name.padEnd(12)} ${summary}`);
   for (const system of systems) {

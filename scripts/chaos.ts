@@ -34,6 +34,6 @@ const report = await runChaos({
   writes: 16,
   pauseMs: 5,
   ...(values.logs === undefined ? {} : { logsPath: values.logs }),
-  say: (line) => console.log(line),
+  log: (line) => console.log(line),
 });
 console.log(JSON.stringify(report, null, 2));

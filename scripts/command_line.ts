@@ -27,7 +27,7 @@ function leadingComment(source: string): string {
 }
 
 /** Prints the help text and exits if `--help` was given. */
-function explain(scriptUrl: string): void {
+function handleHelp(scriptUrl: string): void {
   if (!process.argv.includes("--help")) return;
   console.log(leadingComment(readFileSync(fileURLToPath(scriptUrl), "utf8")));
   process.exit(0);
@@ -45,13 +45,13 @@ function readOrRefuse<T>(read: () => T): T {
 
 /** Parses the options. Pass the script's `import.meta.url` as `scriptUrl`. */
 export function readOptions<const T extends Options>(scriptUrl: string, options: T): Values<T> {
-  explain(scriptUrl);
+  handleHelp(scriptUrl);
   return readOrRefuse(() => parseArgs({ options }).values);
 }
 
 /** Returns the positional arguments of a script that has no options. */
-export function readWords(scriptUrl: string): readonly string[] {
-  explain(scriptUrl);
+export function readArgs(scriptUrl: string): readonly string[] {
+  handleHelp(scriptUrl);
   return readOrRefuse(() => parseArgs({ allowPositionals: true }).positionals);
 }
 

@@ -122,8 +122,8 @@ function writePages(entries: readonly string[], page: Page): boolean {
   // Stub out the dependencies, which need no documentation.
   const imports = { "capnp-ts": "data:text/javascript,", "sorted-btree": "data:text/javascript," };
   writeFileSync(join(folder, "deno.json"), JSON.stringify({ imports }));
-  const words = ["doc", "--html", "--no-npm", `--name=${page.name}`, `--output=${page.target}`];
-  const ended = spawnSync("deno", [...words, "mod.ts"], { cwd: folder, encoding: "utf8" });
+  const args = ["doc", "--html", "--no-npm", `--name=${page.name}`, `--output=${page.target}`];
+  const ended = spawnSync("deno", [...args, "mod.ts"], { cwd: folder, encoding: "utf8" });
   rmSync(folder, { recursive: true });
   nameImports(entries, page);
   const isClean = ended.status === 0 && !/warning/i.test(ended.stderr);

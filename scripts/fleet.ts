@@ -20,7 +20,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync }
 import { join } from "node:path";
 import process from "node:process";
 import { KeyValueClient, RaftClient } from "../mod.ts";
-import { elapse, eventually, PATIENCE_MS } from "../tests/e2e/kit/eventually.ts";
+import { elapse, eventually, WAIT_MAX_MS } from "../tests/e2e/kit/eventually.ts";
 import { KeyWriter } from "../tests/e2e/kit/key_writer.ts";
 import { OwnProcess } from "../tests/e2e/kit/own_process.ts";
 import { assertExit, raftCommand, runRaft } from "../tests/e2e/kit/run_raft.ts";
@@ -50,11 +50,11 @@ const COMMAND = [
 ];
 
 function run(line: string): void {
-  const [program, ...words] = line.split(" ");
-  execFileSync(program!, words, { stdio: "inherit" });
+  const [program, ...args] = line.split(" ");
+  execFileSync(program!, args, { stdio: "inherit" });
 }
 
-function say(line: string): void {
+function log(line: string): void {
   console.log(`${(performance.now() / 1000).toFixed(1).padStart(6)}s  ${line}`);
 }
 
@@ -96,7 +96,7 @@ class Machine {
   }
 
   /** Kills the node and overwrites all its files with random bytes. */
-  async spoil(): Promise<void> {
+  async corrupt(): Promise<void> {
     await this.#process?.kill();
     for (const name of readdirSync(this.folder, { recursive: true })) {
       const path = join(this.folder, String(name));
@@ -159,21 +159,21 @@ async function awaitHealth(fleet: Fleet, client: RaftClient, gone: number): Prom
     await elapse(250);
     for (const { name, isRunning } of fleet.machines) assert.ok(isRunning, `${name} has ended`);
     const { members, isJoint } = await client.members();
-    const isWhole = !isJoint && members.length === fleet.machines.size &&
+    const isComplete = !isJoint && members.length === fleet.machines.size &&
       members.every(({ id, reachable }) => reachable && id !== gone) &&
       members.filter(({ voter }) => voter).length === VOTERS;
     const names = members.map(({ id, voter }) => `${id}${voter ? "" : " (spare)"}`);
-    return isWhole ? names.join(", ") : null;
+    return isComplete ? names.join(", ") : null;
   };
   const members = await eventually({ what: "a member on each machine, and no other", look });
   assertExit(await runRaft(["wait", "healthy", "--voters", `${VOTERS}`, "-e", NAME]), 0);
-  say(`  healthy: ${members}`);
+  log(`  healthy: ${members}`);
 }
 
-async function play(fleet: Fleet): Promise<void> {
-  say(`on each of ${MACHINES} machines: raft ${COMMAND.join(" ")}`);
+async function runScenario(fleet: Fleet): Promise<void> {
+  log(`on each of ${MACHINES} machines: raft ${COMMAND.join(" ")}`);
   const first = Array.from({ length: MACHINES }, () => fleet.add());
-  using client = new RaftClient({ endpoints: [`${NAME}:7238`], timeoutMs: PATIENCE_MS });
+  using client = new RaftClient({ endpoints: [`${NAME}:7238`], timeoutMs: WAIT_MAX_MS });
   await awaitHealth(fleet, client, 0);
   const { clusterId } = await client.status();
   const store = new KeyValueClient(client);
@@ -184,18 +184,18 @@ async function play(fleet: Fleet): Promise<void> {
     await fleet.remove(old);
     // Every second replacement reuses the old address.
     const { name, host } = fleet.add(at % 2 === 0 ? undefined : old.host);
-    say(`${old.name} (${voter ? "voter" : "spare"} ${id}) is replaced by ${name} at ${host}`);
+    log(`${old.name} (${voter ? "voter" : "spare"} ${id}) is replaced by ${name} at ${host}`);
     await awaitHealth(fleet, client, id);
   }
   const { members, leaderId } = await client.members();
   const voter = members.find(({ id, voter }) => voter && id !== leaderId)!;
-  const spoilt = fleet.at(voter.address);
-  await spoilt.spoil();
-  spoilt.start();
-  say(`${spoilt.name} (voter ${voter.id}) has rubbish in every file`);
+  const corrupted = fleet.at(voter.address);
+  await corrupted.corrupt();
+  corrupted.start();
+  log(`${corrupted.name} (voter ${voter.id}) has rubbish in every file`);
   await awaitHealth(fleet, client, voter.id);
   const leader = await client.leader();
-  say(`${fleet.at(leader.address).name} (leader ${leader.id}) is gone for good`);
+  log(`${fleet.at(leader.address).name} (leader ${leader.id}) is gone for good`);
   await fleet.remove(fleet.at(leader.address));
   await awaitHealth(fleet, client, leader.id);
   await writer.stop();
@@ -204,7 +204,7 @@ async function play(fleet: Fleet): Promise<void> {
     await writer.assertKept(store, endpoint);
   }
   const { acknowledged, refused, unknown } = writer;
-  say(
+  log(
     `each machine has all ${acknowledged.size} acknowledged writes; ${refused.size} were ` +
       `refused, and the outcome of ${unknown.size} is not known`,
   );
@@ -231,7 +231,7 @@ if (process.pid !== 1 || process.env[INSIDE] === undefined) {
 // PID 1 has no default signal handlers.
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 const fleet = new Fleet();
-const failure = await play(fleet).then(() => null, (error: Error) => error);
+const failure = await runScenario(fleet).then(() => null, (error: Error) => error);
 if (values.logs || failure !== null) printLogs();
 if (failure !== null) console.error(failure);
 process.exit(failure === null ? 0 : 1);

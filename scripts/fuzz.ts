@@ -26,7 +26,7 @@ import {
 const TURN_MS = 500;
 
 /** The number of inputs between two checks of the clock. */
-const INPUTS_AT_ONCE = 20;
+const BATCH_SIZE = 20;
 
 const values = readOptions(import.meta.url, {
   for: { type: "string", default: "1m" },
@@ -36,7 +36,7 @@ const values = readOptions(import.meta.url, {
   list: { type: "boolean", default: false },
 });
 
-interface Turns {
+interface TargetRun {
   readonly fuzzer: Fuzzer;
   count: number;
   /** The CPU time of the slowest batch. `slowest` is the number of its first input. */
@@ -53,25 +53,25 @@ function fuzzedTargets(): readonly (typeof targets)[number][] {
 }
 
 /** Prints a failure, with the command to replay it and the line for its regression test. */
-function tell({ target, seed, number, input, error }: Fault): void {
+function printFault({ target, seed, number, input, error }: Fault): void {
   console.log(`\n${target}: input ${number} of seed ${seed}, ${input.length} bytes when small`);
   console.log(error.stack ?? String(error));
   console.log(`again:   npm run fuzz -- --target ${target} --seed ${seed} --input ${number}`);
   console.log(`to keep: ["${target}", "${Buffer.from(input).toString("base64")}"],`);
 }
 
-async function takeTurn(turns: Turns, seed: number, untilMs: number): Promise<void> {
-  for (let nowMs = performance.now(); nowMs < untilMs && turns.fault === null;) {
+async function takeTurn(run: TargetRun, seed: number, untilMs: number): Promise<void> {
+  for (let nowMs = performance.now(); nowMs < untilMs && run.fault === null;) {
     const before = process.cpuUsage();
-    turns.fault = await turns.fuzzer.run({ seed, first: turns.count, count: INPUTS_AT_ONCE });
+    run.fault = await run.fuzzer.run({ seed, first: run.count, count: BATCH_SIZE });
     const tookMs = process.cpuUsage(before).user / 1000;
-    if (turns.fault === null && tookMs > turns.slowestMs) {
-      Object.assign(turns, { slowestMs: tookMs, slowest: turns.count });
+    if (run.fault === null && tookMs > run.slowestMs) {
+      Object.assign(run, { slowestMs: tookMs, slowest: run.count });
     }
-    turns.count += INPUTS_AT_ONCE;
+    run.count += BATCH_SIZE;
     nowMs = performance.now();
   }
-  if (turns.fault !== null) tell(turns.fault);
+  if (run.fault !== null) printFault(run.fault);
 }
 
 if (values.list) {
@@ -81,7 +81,7 @@ if (values.list) {
 const seed = readWholeNumber(values, "seed", 0);
 const only = readOptionalNumber(values, "input", 0);
 const totalMs = readDuration(values, "for");
-const all: Turns[] = [];
+const all: TargetRun[] = [];
 for (const target of fuzzedTargets()) {
   const fuzzer = await Fuzzer.create(target);
   all.push({ fuzzer, count: 0, slowestMs: 0, slowest: 0, fault: null });
@@ -90,21 +90,21 @@ if (only === undefined) {
   console.log(`Seed ${seed}, ${all.length} targets, ${formatDuration(totalMs)}`);
   const endMs = performance.now() + totalMs;
   while (performance.now() < endMs && all.some(({ fault }) => fault === null)) {
-    for (const turns of all) {
-      if (turns.fault !== null) continue;
-      await takeTurn(turns, seed, Math.min(endMs, performance.now() + TURN_MS));
+    for (const run of all) {
+      if (run.fault !== null) continue;
+      await takeTurn(run, seed, Math.min(endMs, performance.now() + TURN_MS));
     }
   }
   for (const { fuzzer, count, slowestMs, slowest, fault } of all) {
     const found = fault === null ? "" : ", FAILED";
-    const slow = `${INPUTS_AT_ONCE} from ${slowest} on took ${Math.round(slowestMs)} ms`;
+    const slow = `${BATCH_SIZE} from ${slowest} on took ${Math.round(slowestMs)} ms`;
     console.log(`${fuzzer.target.name}: ${count} inputs, the slowest ${slow}${found}`);
   }
 } else {
-  for (const turns of all) {
-    turns.fault = await turns.fuzzer.run({ seed, first: only, count: 1 });
-    if (turns.fault === null) console.log(`${turns.fuzzer.target.name}: nothing wrong`);
-    else tell(turns.fault);
+  for (const run of all) {
+    run.fault = await run.fuzzer.run({ seed, first: only, count: 1 });
+    if (run.fault === null) console.log(`${run.fuzzer.target.name}: nothing wrong`);
+    else printFault(run.fault);
   }
 }
 process.exitCode = all.every(({ fault }) => fault === null) ? 0 : 1;

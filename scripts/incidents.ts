@@ -27,14 +27,14 @@ import { mountSkip, SmallDisk } from "../tests/e2e/kit/small_disk.ts";
 import { TestCluster } from "../tests/e2e/kit/test_cluster.ts";
 import type { TestNode } from "../tests/e2e/kit/test_node.ts";
 import { needsTool } from "../tests/kit/tools.ts";
-import { endOnSignal } from "./bench/end_on_signal.ts";
+import { exitOnSignal } from "./bench/end_on_signal.ts";
 import { readOptions, readWholeNumber, refuse } from "./command_line.ts";
 
 /** How long the cluster runs normally before and after the fault. */
 const CALM_MS = 3_000;
 const FAULT_MS = 5_000;
 
-interface Scene {
+interface Context {
   readonly cluster: TestCluster;
   /** The node that gets the fault. */
   readonly node: TestNode;
@@ -50,7 +50,7 @@ interface Kind {
   /** The reason why this kind cannot run on this machine, or false. */
   readonly skip: string | false;
   /** Called before the nodes start. Returns a function that injects and then ends the fault. */
-  readonly prepare: (scene: Scene) => () => Promise<void>;
+  readonly prepare: (context: Context) => () => Promise<void>;
 }
 
 const faketime = ["/usr/lib", "/usr/local/lib"].filter((path) => existsSync(path))
@@ -67,7 +67,7 @@ function freeze(path: string, isFrozen: boolean): void {
   else frozen.delete(path);
 }
 
-function mount({ undo }: Scene, path: string, mebibytes: number): SmallDisk {
+function mount({ undo }: Context, path: string, mebibytes: number): SmallDisk {
   const disk = SmallDisk.mount(path, { mebibytes, isOrdinary: true });
   undo.unshift(() => disk.unmount());
   return disk;
@@ -97,13 +97,13 @@ const kinds: Readonly<Record<string, Kind>> = {
   },
   "stopped-disk": {
     skip: mountSkip || needsTool("fsfreeze"),
-    prepare(scene) {
-      const { cluster, node, note } = scene;
+    prepare(context) {
+      const { cluster, node, note } = context;
       // The disk image is on a second file system. Freezing that blocks syncs, but not writes.
       const below = join(cluster.folder, "below");
-      mount(scene, below, 64);
+      mount(context, below, 64);
       symlinkSync(join(below, "image"), `${node.dataPath}.image`);
-      mount(scene, node.dataPath, 32);
+      mount(context, node.dataPath, 32);
       return async () => {
         freeze(below, true);
         note(`the disk of node ${node.id} stops`);
@@ -115,9 +115,9 @@ const kinds: Readonly<Record<string, Kind>> = {
   },
   "full-disk": {
     skip: mountSkip,
-    prepare(scene) {
-      const { cluster, node, note } = scene;
-      const disk = mount(scene, node.dataPath, 32);
+    prepare(context) {
+      const { cluster, node, note } = context;
+      const disk = mount(context, node.dataPath, 32);
       return async () => {
         const { store } = await cluster.client();
         disk.fill();
@@ -162,9 +162,9 @@ async function record(kind: string, number: number): Promise<boolean> {
   const note = (text: string): void => void notes.push({ atMs: Date.now(), text });
   const isSecond = number === 2;
   const node = cluster.node(1 + Math.floor(3 * Math.random()));
-  const scene: Scene = { cluster, node, isSecond, note, undo: [] };
+  const context: Context = { cluster, node, isSecond, note, undo: [] };
   try {
-    const strike = kinds[kind]!.prepare(scene);
+    const inject = kinds[kind]!.prepare(context);
     await cluster.start();
     // The second recording targets a follower, except for killed-leader.
     const leader = isSecond && kind !== "killed-leader" ? cluster.others(node)[0]! : node;
@@ -173,7 +173,7 @@ async function record(kind: string, number: number): Promise<boolean> {
     const { store } = await cluster.client();
     const writer = new KeyWriter(store, { prefix: "key/", count: 2, pauseMs: 40 });
     await elapse(CALM_MS);
-    await strike();
+    await inject();
     await elapse(CALM_MS);
     await writer.stop();
     const { acknowledged, refused, unknown } = writer;
@@ -193,7 +193,7 @@ async function record(kind: string, number: number): Promise<boolean> {
   } finally {
     await Promise.all(cluster.nodes.filter((one) => one.isRunning).map((one) => one.kill()));
     for (const { id, log } of cluster.nodes) writeFileSync(`${stem}.node-${id}.log`, log);
-    for (const undo of scene.undo) undo();
+    for (const undo of context.undo) undo();
     await cluster.dispose();
   }
   const { exit, stdout, stderr } = await runRaft(["simulate", "--incident", `${stem}.incident`]);
@@ -211,7 +211,7 @@ const wanted = Object.keys(kinds).filter((kind) => (values.only ?? kind) === kin
 if (wanted.length === 0) refuse(`--only: want one of ${Object.keys(kinds).join(", ")}`);
 const atOnce = readWholeNumber(values, "at-once");
 mkdirSync(out, { recursive: true });
-endOnSignal();
+exitOnSignal();
 process.on("exit", () => {
   for (const path of [...frozen]) freeze(path, false);
 });

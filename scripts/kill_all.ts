@@ -21,7 +21,7 @@ const { startMs, ...report } = await runKillAll({
   rounds: readWholeNumber(values, "rounds"),
   writes: readWholeNumber(values, "writes"),
   acknowledgedMax: readWholeNumber(values, "acknowledged-max"),
-  say: (line) => console.log(line),
+  log: (line) => console.log(line),
 });
 const medianMs = startMs[Math.floor(startMs.length / 2)];
 console.log(JSON.stringify({ ...report, start: { medianMs, mostMs: startMs.at(-1) } }, null, 2));

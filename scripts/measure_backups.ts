@@ -39,10 +39,10 @@ const port = readWholeNumber(values, "port");
 const KEYS = Array.from({ length: 8 }, (_, at) => `equal/${at}`);
 const IDS = [1, 2, 3];
 const WRITE_PAUSE_MS = 200;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 const folder = mkdtempSync(join(tmpdir(), "raft-backups-"));
-const place = join(folder, "backups");
+const backupDir = join(folder, "backups");
 const addressOf = (id: number): string => `127.0.0.1:${port + id - 1}`;
 const runtime = await detectRuntime();
 
@@ -56,15 +56,15 @@ interface Listed {
 /** Acknowledged writes, by counter value. */
 const written = new Map<number, { readonly revision: number; readonly atMs: number }>();
 
-function raft(...words: string[]): string {
-  return execFileSync(binary, words, { encoding: "utf8", stdio: "pipe", maxBuffer: 2 ** 28 });
+function raft(...args: string[]): string {
+  return execFileSync(binary, args, { encoding: "utf8", stdio: "pipe", maxBuffer: 2 ** 28 });
 }
 
 /** The node exits with this process, because its stdin closes. */
 function startNode(name: string, flags: readonly string[]): ChildProcess {
   const log = openSync(join(folder, `${name}.log`), "a");
-  const words = ["start", "--data", join(folder, name), "--stop-with-input", ...flags];
-  const child = spawn(binary, words, { stdio: ["pipe", log, log] });
+  const args = ["start", "--data", join(folder, name), "--stop-with-input", ...flags];
+  const child = spawn(binary, args, { stdio: ["pipe", log, log] });
   closeSync(log);
   return child;
 }
@@ -73,7 +73,7 @@ function startMember(id: number): ChildProcess {
   return startNode(String(id), [
     ...["--id", String(id), "--peers", IDS.map((one) => `${one}=${addressOf(one)}`).join(",")],
     ...["--heartbeat", "500ms", "--election-timeout", "3s"],
-    ...["--backup", place, "--backup-every", `${everyMs}ms`],
+    ...["--backup", backupDir, "--backup-every", `${everyMs}ms`],
   ]);
 }
 
@@ -101,7 +101,7 @@ async function writeCount(store: KeyValueClient, count: number): Promise<void> {
 
 /** Resolves when a file in the backup folder changes, or after one period. */
 async function backupBegins(): Promise<void> {
-  const watcher = watch(place);
+  const watcher = watch(backupDir);
   await once(watcher, "change", { signal: AbortSignal.timeout(everyMs) }).catch(() => {});
   watcher.close();
 }
@@ -125,23 +125,23 @@ async function killLeaders(client: RaftClient, endMs: number): Promise<number> {
 /** Restores a backup and checks its content. Returns an error message, or null. */
 async function faultOf({ file, time }: Listed): Promise<string | null> {
   const data = join(folder, "restored");
-  raft("snapshot", "restore", join(place, file), "--data", data, "--id", "1");
+  raft("snapshot", "restore", join(backupDir, file), "--data", data, "--id", "1");
   const node = startNode("restored", ["--id", "1", "--listen", addressOf(4)]);
-  const client = new RaftClient(runtime, { endpoints: [addressOf(4)], timeoutMs: PATIENCE_MS });
+  const client = new RaftClient(runtime, { endpoints: [addressOf(4)], timeoutMs: TIMEOUT_MS });
   try {
     const { items } = await new KeyValueClient(client).list("equal/");
     const states = items.map(({ value, revision }) =>
       `${new TextDecoder().decode(value)}@${revision}`
     );
     const [count = 0, revision] = states[0]?.split("@").map(Number) ?? [];
-    const toldBefore = [...written].findLast(([, { atMs }]) => atMs < Date.parse(time))?.[0] ?? 0;
-    if (count < toldBefore) {
-      return `it has write ${count}, and ${toldBefore} was acknowledged before`;
+    const ackedBefore = [...written].findLast(([, { atMs }]) => atMs < Date.parse(time))?.[0] ?? 0;
+    if (count < ackedBefore) {
+      return `it has write ${count}, and ${ackedBefore} was acknowledged before`;
     }
     if (items.length === 0) return null;
     if (items.length !== KEYS.length || new Set(states).size > 1) return `it has ${states}`;
-    const told = written.get(count)?.revision ?? revision;
-    return told === revision ? null : `write ${count} has revision ${revision}, and had ${told}`;
+    const acked = written.get(count)?.revision ?? revision;
+    return acked === revision ? null : `write ${count} has revision ${revision}, and had ${acked}`;
   } finally {
     client.close();
     await kill(node);
@@ -150,8 +150,8 @@ async function faultOf({ file, time }: Listed): Promise<string | null> {
 }
 
 /** Checks all backups, prints a summary and returns the errors. */
-async function judge(startMs: number, endMs: number): Promise<string[]> {
-  const listed: Listed[] = JSON.parse(raft("backup", "ls", place, "-o", "json")).backups;
+async function checkBackups(startMs: number, endMs: number): Promise<string[]> {
+  const listed: Listed[] = JSON.parse(raft("backup", "ls", backupDir, "-o", "json")).backups;
   const backups = listed.filter(({ verified }) => verified);
   const periods = backups.map(({ time }) => Math.floor(Date.parse(time) / everyMs));
   const [first, end] = [Math.ceil(startMs / everyMs), Math.floor(endMs / everyMs)];
@@ -171,7 +171,7 @@ async function judge(startMs: number, endMs: number): Promise<string[]> {
       Date.parse(time) - startMs < everyMs ? 0 : Date.parse(time) % everyMs
     ),
   );
-  const leftCount = readdirSync(place).length - 2 * backups.length;
+  const leftCount = readdirSync(backupDir).length - 2 * backups.length;
   console.log(`the latest began ${latestMs} ms into its period; ${leftCount} files are left over`);
   let goodCount = 0;
   for (const backup of backups) {
@@ -183,10 +183,10 @@ async function judge(startMs: number, endMs: number): Promise<string[]> {
   return faults;
 }
 
-mkdirSync(place);
+mkdirSync(backupDir);
 console.log(`the files are in ${folder}`);
 const nodes = new Map(IDS.map((id) => [id, startMember(id)]));
-const client = new RaftClient(runtime, { endpoints: IDS.map(addressOf), timeoutMs: PATIENCE_MS });
+const client = new RaftClient(runtime, { endpoints: IDS.map(addressOf), timeoutMs: TIMEOUT_MS });
 const store = new KeyValueClient(client);
 await writeCount(store, 1);
 const startMs = Date.now();
@@ -201,7 +201,7 @@ console.log(
   `${killCount} leaders killed; ${written.size} writes acknowledged, ${failedCount} failed, ` +
     `the slowest in ${slowestMs} ms`,
 );
-const faults = await judge(startMs, endMs);
+const faults = await checkBackups(startMs, endMs);
 for (const fault of faults) console.log(`WRONG: ${fault}`);
 if (faults.length > 0 || failedCount > 0) process.exitCode = 1;
 else if (!values["keep-files"]) rmSync(folder, { recursive: true });

@@ -26,7 +26,7 @@ import { RaftClient } from "../src/client/raft_client.ts";
 import { detectRuntime } from "../src/base/runtime/detect.ts";
 import { findFreePorts } from "../tests/e2e/kit/free_ports.ts";
 import { OwnProcess } from "../tests/e2e/kit/own_process.ts";
-import { endOnSignal } from "./bench/end_on_signal.ts";
+import { exitOnSignal } from "./bench/end_on_signal.ts";
 import { measureIdleGroups } from "./bench/idle_groups.ts";
 import { describeMachine } from "./bench/machine.ts";
 import { readOptions, readPositive, readWholeNumber, refuse } from "./command_line.ts";
@@ -123,7 +123,7 @@ async function run(checkout: string, groupCount: number): Promise<Record<string,
     );
   try {
     if (values.idle) {
-      return await measureIdleGroups({ start, folder, groupCount, restMs: durationMs });
+      return await measureIdleGroups({ start, folder, groupCount, idleMs: durationMs });
     }
     start();
     await spreadLeaders(endpoints, names);
@@ -139,7 +139,7 @@ function print(line: object): void {
   console.log(JSON.stringify(line, (_, value) => rounded(value)));
 }
 
-endOnSignal();
+exitOnSignal();
 print(describeMachine());
 const cases = counts.flatMap((groups) =>
   checkouts.map((checkout) => ({ checkout, groups, results: [] as Record<string, number>[] }))

@@ -41,17 +41,17 @@ import { SmallDisk } from "../tests/e2e/kit/small_disk.ts";
 import { etcdSystem } from "./bench/against/etcd_system.ts";
 import { raftSystem } from "./bench/against/raft_system.ts";
 import type { Cluster, ClusterNode, System } from "./bench/cluster.ts";
-import { endOnSignal } from "./bench/end_on_signal.ts";
+import { exitOnSignal } from "./bench/end_on_signal.ts";
 import type { LoadPlan } from "./bench/load_plan.ts";
 import { MemoryGroup } from "./bench/memory_group.ts";
-import { memoryMebibytes, ownMebibytes } from "./bench/processes.ts";
+import { anonMebibytes, memoryMebibytes } from "./bench/processes.ts";
 import { binaryPath } from "./bench/repository.ts";
-import { say } from "./bench/say.ts";
+import { printRow } from "./bench/say.ts";
 import { readDuration, readOptions, readWholeNumber, refuse } from "./command_line.ts";
 
 const DAY_SECONDS = 86_400;
 const WAIT_MS = 600_000;
-const LOOK_MS = 250;
+const POLL_MS = 250;
 /** The run is split into this many intervals to show whether memory grows. */
 const ROWS = 12;
 const MANY_KEYS = { keys: 100_000, valueBytes: 200 };
@@ -78,8 +78,8 @@ const rate = readWholeNumber(values, "rate");
 const nodeCount = readWholeNumber(values, "nodes");
 
 /** Prints counts that should be zero, and fails the script if any is not. */
-function sayFaults(name: string, ...counts: readonly number[]): void {
-  say(name, ...counts);
+function printFaults(name: string, ...counts: readonly number[]): void {
+  printRow(name, ...counts);
   if (counts.some((count) => count !== 0)) process.exitCode = 1;
 }
 
@@ -133,14 +133,14 @@ async function put(
 }
 
 /** Returns each node's peak RssAnon in MiB until `during` settles. */
-async function mostOwn(cluster: Cluster, during: Promise<unknown>): Promise<number[]> {
+async function peakAnon(cluster: Cluster, during: Promise<unknown>): Promise<number[]> {
   const most = cluster.nodes.map(() => 0);
   let isOver = false;
   const end = (): void => void (isOver = true);
   during.then(end, end);
   while (!isOver) {
-    cluster.nodes.forEach(({ pid }, at) => most[at] = Math.max(most[at]!, ownMebibytes(pid) || 0));
-    await elapse(LOOK_MS);
+    cluster.nodes.forEach(({ pid }, at) => most[at] = Math.max(most[at]!, anonMebibytes(pid) || 0));
+    await elapse(POLL_MS);
   }
   await during;
   return most;
@@ -171,7 +171,7 @@ function confined(part: string): { groups: MemoryGroup[]; system: System } {
     return new MemoryGroup(`raft-small-${process.pid}-${part}-${id}`, mebibytes);
   });
   // The arguments are `start --id ID …`, so $3 is the node id.
-  const cases = groups.map(({ entrancePath }, at) => `${at + 1}) echo $$ > "${entrancePath}";;`);
+  const cases = groups.map(({ procsPath }, at) => `${at + 1}) echo $$ > "${procsPath}";;`);
   const enter = `set -e; case $3 in ${cases.join(" ")} esac; exec "$0/raft$3" "$@"`;
   return { groups, system: raftSystem("raft", ["sh", "-c", enter, folder]) };
 }
@@ -182,29 +182,29 @@ async function memory(): Promise<void> {
     const leader = await cluster.start();
     const { term } = await client.status({ endpoint: leader.address });
     const roles = cluster.nodes.map((node) => node === leader ? "leader" : "follower");
-    say(`in ${mebibytes} MiB: most RssAnon, MiB`, ...roles);
+    printRow(`in ${mebibytes} MiB: most RssAnon, MiB`, ...roles);
     try {
       const filled = put(cluster, { ...MANY_KEYS, count: MANY_KEYS.keys, eachKeyOnce: true });
-      say("while the keys are written", ...await mostOwn(cluster, filled));
+      printRow("while the keys are written", ...await peakAnon(cluster, filled));
       const endpoint = cluster.nodes.map(({ address }) => address).join(",");
       const steady = put(cluster, { ...MANY_KEYS, endpoint, rate, durationMs: forMs });
       for (let row = 1; row <= ROWS; row += 1) {
-        const most = await mostOwn(cluster, row === ROWS ? steady : elapse(forMs / ROWS));
-        say(`up to ${Math.round(row * forMs / ROWS / 1000)} s`, ...most);
+        const most = await peakAnon(cluster, row === ROWS ? steady : elapse(forMs / ROWS));
+        printRow(`up to ${Math.round(row * forMs / ROWS / 1000)} s`, ...most);
       }
       const load = await steady;
       const peaks = cluster.nodes.map(({ pid }) => memoryMebibytes(pid).most);
-      say("peak with the pages of the program", ...peaks);
-      say("pages waited for", ...groups.map(({ majorFaults }) => majorFaults));
-      say(`puts a second, of ${rate}`, load.opsPerSecond);
+      printRow("peak with the pages of the program", ...peaks);
+      printRow("pages waited for", ...groups.map(({ majorFaults }) => majorFaults));
+      printRow(`puts a second, of ${rate}`, load.opsPerSecond);
       const waits = [load.p50Micros, load.p99Micros, load.maxMicros];
-      say("wait of a put, ms: median, p99, longest", ...waits.map((micros) => micros / 1000));
-      sayFaults("failed puts", (await filled).errors + load.errors);
+      printRow("wait of a put, ms: median, p99, longest", ...waits.map((micros) => micros / 1000));
+      printFaults("failed puts", (await filled).errors + load.errors);
       const last = await client.status({ endpoint: (await cluster.leader()).address });
-      sayFaults("elections", last.term - term);
-      say("while a node starts again", ...await mostOwn(cluster, restartOne(cluster)));
+      printFaults("elections", last.term - term);
+      printRow("while a node starts again", ...await peakAnon(cluster, restartOne(cluster)));
     } finally {
-      sayFaults("kills by the kernel", ...groups.map(({ kills }) => kills));
+      printFaults("kills by the kernel", ...groups.map(({ kills }) => kills));
     }
   });
 }
@@ -215,7 +215,7 @@ async function catchUp(cluster: Cluster, node: ClusterNode): Promise<number | nu
   const leader = await cluster.leader();
   while (node.isRunning && performance.now() - startMs < forMs) {
     const index = await cluster.appliedIndex(leader) ?? Infinity;
-    await elapse(LOOK_MS);
+    await elapse(POLL_MS);
     const isThere = (await cluster.appliedIndex(node) ?? 0) >= index;
     if (isThere) return (performance.now() - startMs) / 1000;
   }
@@ -234,7 +234,7 @@ async function behind(): Promise<void> {
     const all = { ...MANY_KEYS, endpoint, count: MANY_KEYS.keys, eachKeyOnce: true };
     let errors = (await put(cluster, all)).errors + (await put(cluster, all)).errors;
     await client.triggerSnapshot({ endpoint: node.address });
-    say(`a follower in ${mebibytes} MiB`, "caught up, s", "most RssAnon", "pages waited");
+    printRow(`a follower in ${mebibytes} MiB`, "caught up, s", "most RssAnon", "pages waited");
     let missed = 0;
     for (const how of ["frozen", "killed"]) {
       if (how === "frozen") cluster.freeze(position);
@@ -246,16 +246,16 @@ async function behind(): Promise<void> {
       if (how === "frozen") process.kill(node.pid, "SIGCONT");
       else cluster.spawn(position);
       const seconds = catchUp(cluster, node);
-      const most = await mostOwn(cluster, steady);
-      say(how, await seconds ?? "never", most[position]!, group.majorFaults - majorFaults);
+      const most = await peakAnon(cluster, steady);
+      printRow(how, await seconds ?? "never", most[position]!, group.majorFaults - majorFaults);
       if (await seconds === null) missed += 1;
       errors += (await steady).errors;
     }
     const log = readFileSync(`${node.dataPath}.log`, "utf8");
-    say("snapshots that it has installed", log.split("Installed a snapshot").length - 1);
-    sayFaults("times that it did not catch up", missed);
-    sayFaults("failed puts", errors);
-    sayFaults("kills by the kernel", ...groups.map(({ kills }) => kills));
+    printRow("snapshots that it has installed", log.split("Installed a snapshot").length - 1);
+    printFaults("times that it did not catch up", missed);
+    printFaults("failed puts", errors);
+    printFaults("kills by the kernel", ...groups.map(({ kills }) => kills));
   });
 }
 
@@ -296,7 +296,7 @@ async function rareBytes(node: ClusterNode, client: RaftClient): Promise<number>
   const apartBytes = size < SNAPSHOT_BYTES_LARGE ? 0 : Math.max(size, SNAPSHOT_BYTES_APART_MIN);
   const share = size / Math.max(SNAPSHOT_EVERY_DEFAULT, apartBytes / RECORD_BYTES);
   const zeros = unitBytes({ recordBytes: RECORD_BYTES, mapBytes: 0 });
-  say("bytes a put: of zeros, of snapshots", zeros, Math.round(share));
+  printRow("bytes a put: of zeros, of snapshots", zeros, Math.round(share));
   return zeros + share;
 }
 
@@ -314,7 +314,7 @@ async function disk(system: System): Promise<void> {
     const rare = system.isOwn ? await rareBytes(leader, client) : 0;
     const segments = () => cluster.nodes.map((node) => system.isOwn ? namesIn(node, "log") : []);
     await elapse(SETTLE_MS);
-    say("puts a second", "reached", "bytes a put", "syncs a put", "GB a day", "syncs a day");
+    printRow("puts a second", "reached", "bytes a put", "syncs a put", "GB a day", "syncs a day");
     for (const rate of [10, 100]) {
       const before = segments();
       let load!: LoadDocument;
@@ -337,10 +337,10 @@ async function disk(system: System): Promise<void> {
       const flushes = Math.max(...wears.map((wear) => wear.flushes)) / load.operations;
       const puts = rate * DAY_SECONDS;
       const day = [bytes * puts / 1e9, flushes * puts];
-      say(`${rate}`, load.opsPerSecond, bytes, flushes.toFixed(2), ...day);
+      printRow(`${rate}`, load.opsPerSecond, bytes, flushes.toFixed(2), ...day);
       errors += load.errors;
     }
-    sayFaults("failed puts", errors);
+    printFaults("failed puts", errors);
   });
 }
 
@@ -358,7 +358,7 @@ process.on("exit", () => {
   unmountAll();
   rmSync(folder, { recursive: true, force: true });
 });
-endOnSignal();
+exitOnSignal();
 for (const part of chosen) {
   await part();
   console.log();

@@ -22,9 +22,9 @@ import { readOptions, readWholeNumber } from "./command_line.ts";
 /** How long to wait before each kill. */
 const SETTLED_MS = 2_000;
 
-const stations = ["noticed", "elected", "told", "shown"] as const;
-type Station = typeof stations[number];
-type Times = Readonly<Record<Station, number>>;
+const stages = ["noticed", "elected", "told", "shown"] as const;
+type Stage = typeof stages[number];
+type Times = Readonly<Record<Stage, number>>;
 
 /** Browser code that records when a response first names a new leader, and when that is drawn. */
 const nextLeader = (former: number): string =>
@@ -84,7 +84,7 @@ async function killLeader(cluster: TestCluster, client: RaftClient, page: Page):
   await leader.start();
   const times = { noticed, elected, ...seen };
   return Object.fromEntries(
-    stations.map((station) => [station, Math.max(0, times[station] - killedMs)]),
+    stages.map((stage) => [stage, Math.max(0, times[stage] - killedMs)]),
   ) as unknown as Times;
 }
 
@@ -98,16 +98,16 @@ try {
   const pages = await openClusterPages(await detectRuntime(), { client, listen: "127.0.0.1:0" });
   const { page } = await openLink(browser, pages.link);
   const all: Times[] = [];
-  const say = (name: string, times: Times): void =>
-    console.log([name.padEnd(8), ...stations.map((s) => `${times[s]}`.padStart(8))].join(""));
-  console.log([" ".repeat(8), ...stations.map((station) => station.padStart(8))].join(""));
+  const printRow = (name: string, times: Times): void =>
+    console.log([name.padEnd(8), ...stages.map((s) => `${times[s]}`.padStart(8))].join(""));
+  console.log([" ".repeat(8), ...stages.map((stage) => stage.padStart(8))].join(""));
   for (let kill = 1; kill <= kills; kill += 1) {
     all.push(await killLeader(cluster, client, page));
-    say(String(kill), all.at(-1)!);
+    printRow(String(kill), all.at(-1)!);
   }
-  const medianOf = (station: Station): number =>
-    all.map((times) => times[station]).sort((a, b) => a - b)[Math.floor(all.length / 2)]!;
-  say("median", Object.fromEntries(stations.map((s) => [s, medianOf(s)])) as unknown as Times);
+  const medianOf = (stage: Stage): number =>
+    all.map((times) => times[stage]).sort((a, b) => a - b)[Math.floor(all.length / 2)]!;
+  printRow("median", Object.fromEntries(stages.map((s) => [s, medianOf(s)])) as unknown as Times);
   await pages.close();
 } finally {
   await browser.close();

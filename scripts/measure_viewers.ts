@@ -41,23 +41,23 @@ const TOKEN = "a-token-of-many-characters";
 const WARM_UP_MS = 8_000;
 const VIEWERS_WARM_UP_MS = 30_000;
 /** After the last request, members are polled for 5 s and record their activity for 5 s more. */
-const FORGOTTEN_MS = 11_000;
+const COOL_DOWN_MS = 11_000;
 /** The first viewer has to wait for all members to respond. */
-const BEGUN_MS = 1_000;
-const REST_ROUNDS = 3;
+const STARTUP_MS = 1_000;
+const IDLE_ROUNDS = 3;
 
 class Viewers {
   readonly #pages: readonly string[];
   #end: AbortController | null = null;
   /** The number of responses received. */
-  answers = 0;
+  responses = 0;
 
   constructor(pages: readonly string[]) {
     this.#pages = pages;
   }
 
   /** Starts or stops the viewers, and waits until the cluster has adjusted. */
-  async look(isWanted: boolean): Promise<void> {
+  async setActive(isWanted: boolean): Promise<void> {
     if (isWanted === (this.#end !== null)) return;
     this.#end?.abort();
     this.#end = isWanted ? new AbortController() : null;
@@ -69,12 +69,12 @@ class Viewers {
         untilVisible: () => Promise.resolve(),
         onView: ({ changes }) => {
           assert(changes !== null, "The token opens nothing");
-          this.answers += 1;
+          this.responses += 1;
         },
         onError: () => console.error("A viewer got no answer"),
       });
     }
-    await elapse(isWanted ? BEGUN_MS : FORGOTTEN_MS);
+    await elapse(isWanted ? STARTUP_MS : COOL_DOWN_MS);
   }
 }
 
@@ -105,7 +105,7 @@ async function workUntilNow(): Promise<Work> {
 }
 
 async function measure(isWatched: boolean): Promise<Work> {
-  await viewers.look(isWatched);
+  await viewers.setActive(isWatched);
   const before = await workUntilNow();
   await elapse(durationMs);
   const after = await workUntilNow();
@@ -125,25 +125,25 @@ async function measurePair(
   return number % 2 === 1 ? { with: first, without: second } : { without: first, with: second };
 }
 
-const aSecond = ({ processorMs, seconds }: Work): number => processorMs / seconds;
-const aPut = ({ processorMs, puts }: Work): number => 1_000 * processorMs / puts;
+const perSecond = ({ processorMs, seconds }: Work): number => processorMs / seconds;
+const perPut = ({ processorMs, puts }: Work): number => 1_000 * processorMs / puts;
 const percent = (part: number): string => `${part > 0 ? "+" : ""}${(100 * part).toFixed(1)} %`;
 
-async function measureRest(): Promise<void> {
+async function measureIdle(): Promise<void> {
   const costs: number[] = [];
-  for (let round = 0; round < REST_ROUNDS; round += 1) {
+  for (let round = 0; round < IDLE_ROUNDS; round += 1) {
     const { without, with: watched } = await measurePair(round);
-    costs.push(aSecond(watched) - aSecond(without));
+    costs.push(perSecond(watched) - perSecond(without));
     console.log(
-      `at rest: ${aSecond(without).toFixed(1)} ms of processor time a second,` +
-        ` ${aSecond(watched).toFixed(1)} with viewers`,
+      `at rest: ${perSecond(without).toFixed(1)} ms of processor time a second,` +
+        ` ${perSecond(watched).toFixed(1)} with viewers`,
     );
   }
   console.log(`median: ${viewerCount} viewers cost ${median(costs).toFixed(1)} ms a second\n`);
 }
 
 async function measureLoad(): Promise<void> {
-  const pairMs = 2 * durationMs + BEGUN_MS + FORGOTTEN_MS;
+  const pairMs = 2 * durationMs + STARTUP_MS + COOL_DOWN_MS;
   const load = startRaft([
     ...["bench", "put", "--endpoints", cluster.endpoints.join(",")],
     ...["--for", `${WARM_UP_MS + 2 * pairs * pairMs}ms`],
@@ -156,13 +156,13 @@ async function measureLoad(): Promise<void> {
   for (let pair = 0; pair < pairs; pair += 1) {
     const { without, with: watched } = await measurePair(pair);
     assert(load.isRunning, "The load has ended early");
-    more.push(aPut(watched) / aPut(without) - 1);
-    costs.push(aPut(without));
-    moreMs.push(aSecond(watched) - aSecond(without));
+    more.push(perPut(watched) / perPut(without) - 1);
+    costs.push(perPut(without));
+    moreMs.push(perSecond(watched) - perSecond(without));
     console.log(
-      `pair ${pair + 1}: ${aPut(without).toFixed(2)} µs a put at` +
+      `pair ${pair + 1}: ${perPut(without).toFixed(2)} µs a put at` +
         ` ${Math.round(without.puts / without.seconds)} a second, with viewers` +
-        ` ${aPut(watched).toFixed(2)} at ${Math.round(watched.puts / watched.seconds)}:` +
+        ` ${perPut(watched).toFixed(2)} at ${Math.round(watched.puts / watched.seconds)}:` +
         ` ${percent(more.at(-1)!)}`,
     );
   }
@@ -181,11 +181,11 @@ try {
   }));
   await cluster.leader();
   await client.store.put("first", "");
-  await viewers.look(true);
+  await viewers.setActive(true);
   await elapse(VIEWERS_WARM_UP_MS);
-  await measureRest();
+  await measureIdle();
   if (pairs > 0) await measureLoad();
-  await viewers.look(false);
+  await viewers.setActive(false);
 } finally {
   await cluster.dispose();
 }

@@ -21,10 +21,10 @@ import process from "node:process";
 import { elapse, eventually } from "../tests/e2e/kit/eventually.ts";
 import { findFreePorts } from "../tests/e2e/kit/free_ports.ts";
 import { raftCommand } from "../tests/e2e/kit/run_raft.ts";
-import { endOnSignal } from "./bench/end_on_signal.ts";
+import { exitOnSignal } from "./bench/end_on_signal.ts";
 import { median } from "./bench/figures.ts";
-import { ownMebibytes, trafficBytes, writtenBytes } from "./bench/processes.ts";
-import { say } from "./bench/say.ts";
+import { anonMebibytes, trafficBytes, writtenBytes } from "./bench/processes.ts";
+import { printRow } from "./bench/say.ts";
 import { Trio, TRIO_PORTS, type TrioOptions } from "./bench/trio.ts";
 import { readDuration, readOptions, readWholeNumber, refuse } from "./command_line.ts";
 
@@ -36,7 +36,7 @@ const FULL_SPEED = ["--keys", "100000000"];
 /** How long a load runs before and after a failure. */
 const AROUND_MS = 400;
 /** The witness stays active for at least an election timeout, so polling misses no activation. */
-const LOOK_MS = 250;
+const POLL_MS = 250;
 /** Time for the witness to release its memory. */
 const RELEASE_MS = 15_000;
 
@@ -55,7 +55,7 @@ const roundTrips = values["round-trips"].split(",")
 const ports = await findFreePorts(2 * roundTrips.length * TRIO_PORTS);
 
 /** Waits for the next acknowledged put, and then for `AROUND_MS`. */
-async function writesGoOn({ acknowledgedPath }: Trio): Promise<void> {
+async function awaitWrites({ acknowledgedPath }: Trio): Promise<void> {
   const size = (): number => statSync(acknowledgedPath, { throwIfNoEntry: false })?.size ?? 0;
   const before = size();
   await eventually({ what: "a write", look: () => size() > before || null });
@@ -69,7 +69,7 @@ const failureCases: Readonly<Record<string, (trio: Trio) => Promise<void>>> = {
   "the leader, before the other has caught up": async (trio) => {
     const [leader, other] = trio.nodes;
     await trio.kill(other);
-    await writesGoOn(trio);
+    await awaitWrites(trio);
     // The delay lets the server learn who the leader is, but not catch up.
     trio.serverDelayMs = 100;
     await trio.startNode(other);
@@ -86,7 +86,7 @@ async function failures(): Promise<void> {
     [WITNESS, []].map((thirdFlags) => ({ binary, roundTripMs, thirdFlags }))
   );
   const titles = roundTrips.flatMap((ms) => [`2+1, ${ms} ms`, `3, ${ms} ms`]);
-  say("destroyed: longest wait of a put, ms", ...titles, "verified");
+  printRow("destroyed: longest wait of a put, ms", ...titles, "verified");
   for (const [name, fail] of Object.entries(failureCases)) {
     const waits = kinds.map((): number[] => []);
     let verified = 0;
@@ -99,17 +99,17 @@ async function failures(): Promise<void> {
       await elapse(1_000);
       for (const [at, trio] of trios.entries()) {
         const stop = trio.load([...FULL_SPEED, "--warm-up", `${AROUND_MS / 2}ms`]);
-        await writesGoOn(trio);
+        await awaitWrites(trio);
         await fail(trio);
         // Ignore responses that were already in flight.
         await elapse(50);
-        await writesGoOn(trio);
+        await awaitWrites(trio);
         waits[at]!.push((await stop()).maxMicros / 1000);
         verified += await trio.verify();
         await trio.dispose();
       }
     }
-    say(name, ...waits.map((all) => Math.round(median(all))), verified);
+    printRow(name, ...waits.map((all) => Math.round(median(all))), verified);
   }
 }
 
@@ -127,7 +127,7 @@ async function withWitness(
   });
   try {
     await body(trio);
-    say("keys verified, no put failed", await trio.verify());
+    printRow("keys verified, no put failed", await trio.verify());
   } finally {
     await trio.dispose();
   }
@@ -162,8 +162,8 @@ async function costOf(trio: Trio, during: () => Promise<unknown>): Promise<Cost>
     const isCalled = (await trio.status()).witness?.isCalled === true;
     if (isCalled && !wasCalled) seen.calls += 1;
     wasCalled = isCalled;
-    seen.mostMebibytes = Math.max(seen.mostMebibytes, ownMebibytes(pid));
-  } while (!await Promise.race([ended, elapse(LOOK_MS)]));
+    seen.mostMebibytes = Math.max(seen.mostMebibytes, anonMebibytes(pid));
+  } while (!await Promise.race([ended, elapse(POLL_MS)]));
   const after = count();
   const names = Object.keys(after) as (keyof typeof after)[];
   for (const name of names) after[name] -= before[name];
@@ -171,39 +171,47 @@ async function costOf(trio: Trio, during: () => Promise<unknown>): Promise<Cost>
 }
 
 /** Prints what 100 puts a second cost the witness. */
-async function steadily(trio: Trio, title: string): Promise<void> {
+async function printSteadyCost(trio: Trio, title: string): Promise<void> {
   const stop = trio.load(STEADY);
-  await writesGoOn(trio);
+  await awaitWrites(trio);
   const cost = await costOf(trio, () => elapse(forMs));
   await stop();
   const days = cost.ms / DAY_MS;
-  const bytes = (name: string, count: number) => say(name, count / 1e6, count / 1e6 / days);
-  say(`${title}, 100 puts a second`, `in ${values.for}`, "a day");
+  const bytes = (name: string, count: number) => printRow(name, count / 1e6, count / 1e6 / days);
+  printRow(`${title}, 100 puts a second`, `in ${values.for}`, "a day");
   bytes("MB written by the process, with its log", cost.processBytes);
   bytes("MB written to its disk", cost.diskBytes);
-  say("flushes of its disk", cost.flushes, cost.flushes / days);
+  printRow("flushes of its disk", cost.flushes, cost.flushes / days);
   bytes("MB of traffic, with headers of TCP and IP", cost.traffic);
-  say("times called", cost.calls);
-  say("RssAnon in MiB: now, most", ownMebibytes(trio.nodes[2].process.pid), cost.mostMebibytes);
+  printRow("times called", cost.calls);
+  printRow(
+    "RssAnon in MiB: now, most",
+    anonMebibytes(trio.nodes[2].process.pid),
+    cost.mostMebibytes,
+  );
 }
 
 async function rest(trio: Trio): Promise<void> {
   // The file system flushes the writes from startup within five seconds.
   await elapse(6_000);
-  await steadily(trio, "at rest");
+  await printSteadyCost(trio, "at rest");
 }
 
 async function called(trio: Trio): Promise<void> {
   const [, other, witness] = trio.nodes;
   await trio.kill(other);
-  await steadily(trio, "called");
+  await printSteadyCost(trio, "called");
   const stop = trio.load([]);
   const { mostMebibytes } = await costOf(trio, () => elapse(3_000));
-  say("at full speed: puts a second, most RssAnon", (await stop()).opsPerSecond, mostMebibytes);
+  printRow(
+    "at full speed: puts a second, most RssAnon",
+    (await stop()).opsPerSecond,
+    mostMebibytes,
+  );
   await trio.startNode(other);
   await trio.settled();
   await elapse(RELEASE_MS);
-  say(`RssAnon after ${RELEASE_MS / 1000} s of rest`, ownMebibytes(witness.process.pid));
+  printRow(`RssAnon after ${RELEASE_MS / 1000} s of rest`, anonMebibytes(witness.process.pid));
 }
 
 async function election(trio: Trio): Promise<void> {
@@ -215,7 +223,7 @@ async function election(trio: Trio): Promise<void> {
       await trio.settled();
       await elapse(AROUND_MS);
     });
-    say(name, processBytes / 1024, diskBytes / 1024, flushes);
+    printRow(name, processBytes / 1024, diskBytes / 1024, flushes);
   };
   // First grow the witness's log files, as a long active period would.
   await trio.kill(other);
@@ -227,17 +235,17 @@ async function election(trio: Trio): Promise<void> {
   await stopFilling();
   // The log only reserves its files after large writes, but pre-fills them after small ones.
   const stopSmall = trio.load(STEADY);
-  await writesGoOn(trio);
+  await awaitWrites(trio);
   await stopSmall();
   await trio.startNode(other);
   await trio.settled();
   await elapse(AROUND_MS);
-  say("after a long call", "process KiB", "disk KiB", "flushes");
+  printRow("after a long call", "process KiB", "disk KiB", "flushes");
   const learner = { id: 9, address: `127.0.0.1:${ports[TRIO_PORTS - 1]}` };
   await row("a base", () => client.changeMembership([{ action: "addLearner", ...learner }]));
   await row("an election", () => client.transferLeadership({ target: 2 }));
   const stop = trio.load(STEADY);
-  await writesGoOn(trio);
+  await awaitWrites(trio);
   await row("an election at 100 puts a second", () => client.transferLeadership({ target: 1 }));
   await stop();
 }
@@ -248,21 +256,21 @@ async function full(trio: Trio): Promise<void> {
   const timed = async (name: string, steps: () => Promise<void>): Promise<void> => {
     const startMs = performance.now();
     await steps();
-    say(name, Math.round(performance.now() - startMs));
-    await writesGoOn(trio);
+    printRow(name, Math.round(performance.now() - startMs));
+    await awaitWrites(trio);
   };
-  await writesGoOn(trio);
-  say("a room of 2 MiB, 5,000 puts a second", "ms");
+  await awaitWrites(trio);
+  printRow("a room of 2 MiB, 5,000 puts a second", "ms");
   await timed(
     "from a server's death to one voter",
-    () => trio.kill(other).then(() => trio.hasVoters(1)),
+    () => trio.kill(other).then(() => trio.awaitVoters(1)),
   );
   await timed(
     "from its start to three voters",
-    () => trio.startNode(other).then(() => trio.hasVoters(3)),
+    () => trio.startNode(other).then(() => trio.awaitVoters(3)),
   );
   await trio.settled();
-  say("longest wait of a put", Math.round((await stop()).maxMicros / 1000));
+  printRow("longest wait of a put", Math.round((await stop()).maxMicros / 1000));
 }
 
 const parts: Readonly<Record<string, () => Promise<void>>> = {
@@ -275,7 +283,7 @@ const parts: Readonly<Record<string, () => Promise<void>>> = {
 const chosen = values.only.split(",").map((name) =>
   parts[name] ?? refuse(`--only: want some of ${Object.keys(parts).join(", ")}, not "${name}"`)
 );
-endOnSignal();
+exitOnSignal();
 for (const part of chosen) {
   await part();
   console.log();

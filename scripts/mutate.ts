@@ -98,7 +98,7 @@ function tableOf(found: readonly (readonly [Mutation, readonly SeedResult[]])[])
       ? `${results.length}`
       : `${caught.length} of ${results.length}`;
     return `| \`${name}\` | ${trap ?? ""} | ${fault} | ${simulator ?? "clusters"} | ${share} | ${
-      finderOf(caught[0])
+      checkerOf(caught[0])
     } |`;
   });
   const seeds = run.stopsAtFirst ? "seeds until caught" : "seeds that catch it";
@@ -110,7 +110,7 @@ function tableOf(found: readonly (readonly [Mutation, readonly SeedResult[]])[])
 }
 
 /** Extracts the name of the violated property from a message like `Seed 2 failed: Vote rule: …`. */
-function finderOf(result: SeedResult | undefined): string {
+function checkerOf(result: SeedResult | undefined): string {
   if (result === undefined) return "";
   const text = result.fault!.replace(/^Seed \d+(?: failed)?: /, "");
   // The checker of bare cores also uses assertions, and their messages name the property.

@@ -32,7 +32,7 @@ import { bundlePage } from "./pages/bundle_page.ts";
 import { makeArchive } from "./release/archives.ts";
 import { makeDebianPackages } from "./release/debian.ts";
 import { type Maker, Release, type Target, targets } from "./release/release.ts";
-import { whyChanged, whyUnready } from "./release/why_unready.ts";
+import { checkClean, checkReady } from "./release/why_unready.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const SUMS = "SHA256SUMS";
@@ -79,8 +79,8 @@ function sumsOf(folder: string): string {
 async function make(kinds: readonly string[], out: string): Promise<void> {
   const commit = currentCommit(root);
   mkdirSync(dirname(out), { recursive: true });
-  const place = mkdtempSync(`${out}.`);
-  const [folder, scratch] = [join(place, "files"), join(place, "scratch")];
+  const tempDir = mkdtempSync(`${out}.`);
+  const [folder, scratch] = [join(tempDir, "files"), join(tempDir, "scratch")];
   try {
     mkdirSync(folder);
     mkdirSync(scratch);
@@ -95,7 +95,7 @@ async function make(kinds: readonly string[], out: string): Promise<void> {
     rmSync(out, { recursive: true, force: true });
     renameSync(folder, out);
   } finally {
-    rmSync(place, { recursive: true, force: true });
+    rmSync(tempDir, { recursive: true, force: true });
   }
 }
 
@@ -105,29 +105,29 @@ async function make(kinds: readonly string[], out: string): Promise<void> {
  */
 function differences(kinds: readonly string[], out: string): string[] {
   const run = (command: readonly string[], cwd: string): void => {
-    const [program = "", ...words] = command;
+    const [program = "", ...args] = command;
     const env = { ...process.env, TZ: "Pacific/Kiritimati" };
-    const { status } = spawnSync(program, words, { cwd, env, stdio: ["ignore", 2, 2] });
+    const { status } = spawnSync(program, args, { cwd, env, stdio: ["ignore", 2, 2] });
     if (status !== 0) throw new Error(`Cannot run ${command.join(" ")}`);
   };
   // The clone hard-links node_modules, so it must be on the same file system.
   mkdirSync(join(root, "dist"), { recursive: true });
-  const place = mkdtempSync(join(root, "dist/check."));
-  const [clone, again] = [join(place, "raft"), join(place, "again")];
+  const tempDir = mkdtempSync(join(root, "dist/check."));
+  const [clone, again] = [join(tempDir, "raft"), join(tempDir, "again")];
   try {
     process.umask(0o077);
-    run(["git", "clone", "--quiet", root, clone], place);
-    run(["cp", "-al", join(root, "node_modules"), clone], place);
-    const words = ["scripts/release.ts", "--draft", "--only", kinds.join(","), "--out", again];
-    run([process.execPath, ...words], clone);
+    run(["git", "clone", "--quiet", root, clone], tempDir);
+    run(["cp", "-al", join(root, "node_modules"), clone], tempDir);
+    const args = ["scripts/release.ts", "--draft", "--only", kinds.join(","), "--out", again];
+    run([process.execPath, ...args], clone);
     const [first, second] = [out, again].map((folder) =>
       readFileSync(join(folder, SUMS), "utf8").trim().split("\n")
     );
     const names = first!.filter((line) => !second!.includes(line)).map((line) => line.slice(66));
-    if (names.length > 0) renameSync(again, `${place}.differs`);
-    return names.map((name) => `${name}, see ${place}.differs`);
+    if (names.length > 0) renameSync(again, `${tempDir}.differs`);
+    return names.map((name) => `${name}, see ${tempDir}.differs`);
   } finally {
-    rmSync(place, { recursive: true, force: true });
+    rmSync(tempDir, { recursive: true, force: true });
   }
 }
 
@@ -156,7 +156,7 @@ if (bundled.status !== 0) {
   process.exit(1);
 }
 // --check compares with a clone, so even a draft must not have uncommitted changes.
-const reasons = values.draft ? (values.check ? whyChanged(root) : []) : whyUnready(root);
+const reasons = values.draft ? (values.check ? checkClean(root) : []) : checkReady(root);
 if (reasons.length > 0) {
   if (!values.draft) reasons.push("With --draft it is made for a try");
   console.error(reasons.join("\n"));

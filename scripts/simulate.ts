@@ -134,9 +134,9 @@ async function* runJobs(): AsyncGenerator<{ record: SeedRecord; text: string }> 
   let running = Math.min(jobs, count);
   for (let job = 0; job < Math.min(jobs, count); job += 1) {
     const share = ["--seed", String(first + job), "--seeds", String(count - job)];
-    const words = [own, ...sharedWords(), ...share, "--stride", String(jobs)];
+    const args = [own, ...sharedArgs(), ...share, "--stride", String(jobs)];
     const stdio = ["ignore", "pipe", "inherit"] as const;
-    const child = spawn(process.execPath, [...process.execArgv, ...words], { stdio: [...stdio] });
+    const child = spawn(process.execPath, [...process.execArgv, ...args], { stdio: [...stdio] });
     const lines = createInterface({ input: child.stdout! });
     lines.on("line", (line) => {
       waiting.push(JSON.parse(line));
@@ -154,13 +154,13 @@ async function* runJobs(): AsyncGenerator<{ record: SeedRecord; text: string }> 
   }
 }
 
-function sharedWords(): string[] {
+function sharedArgs(): string[] {
   const names = ["for", "nodes", "clients", "kinds", "faults"] as const;
-  const words = names.flatMap((name) =>
+  const args = names.flatMap((name) =>
     values[name] === undefined ? [] : [`--${name}`, values[name]]
   );
   const toggles = (["witness", "hasty", ...FLEET_MODES] as const).filter((name) => values[name]);
-  return [...words, ...toggles.map((name) => `--${name}`)];
+  return [...args, ...toggles.map((name) => `--${name}`)];
 }
 
 function sharedOptions(): Omit<SimulationOptions, "seed"> {
@@ -253,7 +253,7 @@ function packageVersion(): string {
 
 function commitOf(): string {
   const cwd = fileURLToPath(new URL("..", import.meta.url));
-  const git = (...words: string[]) => spawnSync("git", words, { cwd, encoding: "utf8" }).stdout;
+  const git = (...args: string[]) => spawnSync("git", args, { cwd, encoding: "utf8" }).stdout;
   const changed = git("status", "--porcelain", "--untracked-files=no").trim() !== "";
   return `${git("rev-parse", "--short=12", "HEAD").trim()}${changed ? "+changes" : ""}`;
 }

@@ -20,11 +20,11 @@ import { findFreePorts } from "../tests/e2e/kit/free_ports.ts";
 import { KeyWriter } from "../tests/e2e/kit/key_writer.ts";
 import type { OwnProcess } from "../tests/e2e/kit/own_process.ts";
 import {
-  type Answer,
   assertExit,
   documentOf,
   raftCommand,
   runRaft,
+  type RunResult,
   startRaft,
 } from "../tests/e2e/kit/run_raft.ts";
 import { TestCluster } from "../tests/e2e/kit/test_cluster.ts";
@@ -51,9 +51,9 @@ const endpoints = ["--endpoints", cluster.endpoints.join(",")];
 const acknowledged = `${cluster.folder}/acknowledged.txt`;
 
 /** Runs a command of the older client, with a long timeout, and asserts that it succeeds. */
-async function runOlder(words: readonly string[]): Promise<Answer> {
-  const patient = [...words, ...endpoints, "--timeout", "60s"];
-  const answer = await runRaft(patient, { command: older });
+async function runOlder(args: readonly string[]): Promise<RunResult> {
+  const allArgs = [...args, ...endpoints, "--timeout", "60s"];
+  const answer = await runRaft(allArgs, { command: older });
   assertExit(answer, 0);
   return answer;
 }
@@ -69,8 +69,8 @@ function startOlderLoad(): () => Promise<void> {
   let isStopping = false;
   const load = (async () => {
     while (!isStopping) {
-      const words = ["bench", "put", "--for", "2s", "--rate", String(OLDER_RATE)];
-      await runOlder([...words, "--acknowledged", acknowledged]);
+      const args = ["bench", "put", "--for", "2s", "--rate", String(OLDER_RATE)];
+      await runOlder([...args, "--acknowledged", acknowledged]);
     }
   })();
   // Prevent an unhandled rejection. The caller awaits the promise at the end.
@@ -98,13 +98,13 @@ class OpenPrograms {
     const { id } = documentOf(await runOlder(["lease", "grant", "2m", "-o", "json"]));
     const programs = new OpenPrograms(String(id), etcd);
     await runOlder(["put", "open/lease", "kept", "--lease", programs.#lease]);
-    const start = (words: readonly string[]) =>
-      startRaft([...words, ...endpoints], { command: older });
+    const start = (args: readonly string[]) =>
+      startRaft([...args, ...endpoints], { command: older });
     if (await olderHas("lock")) programs.#locks.push(start(["lock", "upgrade"]));
     if (await olderHas("watch")) programs.#watches.push(start(["watch", "--prefix", USES]));
     if (etcd.length > 0) {
-      const words = ["--endpoints", etcd.join(","), "watch", "--prefix", USES];
-      programs.#watches.push(startRaft(words, { command: ["etcdctl"] }));
+      const args = ["--endpoints", etcd.join(","), "watch", "--prefix", USES];
+      programs.#watches.push(startRaft(args, { command: ["etcdctl"] }));
     }
     await eventually({
       what: "the watches to begin",
@@ -127,8 +127,8 @@ class OpenPrograms {
     await runOlder(["lease", "keep", this.#lease]);
     assert.equal((await runOlder(["get", "open/lease"])).stdout.trim(), "kept");
     if (this.#etcd.length > 0) {
-      const words = ["--endpoints", this.#etcd.join(","), "--command-timeout", "60s", "get", key];
-      assertExit(await runRaft(words, { command: ["etcdctl"] }), 0);
+      const args = ["--endpoints", this.#etcd.join(","), "--command-timeout", "60s", "get", key];
+      assertExit(await runRaft(args, { command: ["etcdctl"] }), 0);
     }
     this.#uses += 1;
   }
@@ -141,9 +141,9 @@ class OpenPrograms {
     }
     const all = Array.from({ length: this.#uses }, (_, use) => `${USES}${use}`);
     for (const watch of this.#watches) {
-      const told = () => textOf(watch).match(/open\/use\/\d+/g) ?? [];
-      await eventually({ what: "the watch", look: () => told().length >= all.length || null });
-      assert.deepEqual(told(), all);
+      const seen = () => textOf(watch).match(/open\/use\/\d+/g) ?? [];
+      await eventually({ what: "the watch", look: () => seen().length >= all.length || null });
+      assert.deepEqual(seen(), all);
     }
     for (const program of programs) {
       program.signal("SIGINT");
@@ -159,7 +159,7 @@ function textOf({ output: { stdout, stderr } }: OwnProcess): string {
 type FlagsOf = (node: TestNode) => readonly string[];
 
 /** Restarts the nodes one at a time with another binary. */
-async function move(
+async function roll(
   programs: OpenPrograms,
   command: readonly string[],
   { flagsOf, nodes = cluster.nodes }: {
@@ -185,8 +185,8 @@ async function formatIs(format: number): Promise<void> {
 /** Asserts that the older binary can neither open upgraded data nor join the cluster. */
 async function assertRefused(node: TestNode): Promise<void> {
   await node.stop();
-  const words = ["start", "--id", String(node.id), "--data", node.dataPath];
-  const opened = await runRaft(words, { command: older });
+  const args = ["start", "--id", String(node.id), "--data", node.dataPath];
+  const opened = await runRaft(args, { command: older });
   assertExit(opened, 9);
   console.log(opened.stderr.trim());
   await node.start();
@@ -205,7 +205,7 @@ async function assertRefused(node: TestNode): Promise<void> {
 async function upgradeToWitness(programs: OpenPrograms, flagsOf: FlagsOf): Promise<void> {
   const [staying, last] = [cluster.nodes.slice(0, -1), cluster.nodes.at(-1)!];
   console.log(`upgrading all but node ${last.id}`);
-  await move(programs, raftCommand, { flagsOf, nodes: staying });
+  await roll(programs, raftCommand, { flagsOf, nodes: staying });
   const [port] = await findFreePorts(1);
   const witness = new TestNode({
     id: last.id + 1,
@@ -214,16 +214,16 @@ async function upgradeToWitness(programs: OpenPrograms, flagsOf: FlagsOf): Promi
     flags: ["--witness", "--cluster", "e2e", "--join", cluster.endpoints.join(",")],
   });
   await witness.start();
-  const saysForWhom = new RegExp(`^.*\\bnode ${last.id}\\b.*upgrade.*$`, "im");
+  const waitPattern = new RegExp(`^.*\\bnode ${last.id}\\b.*upgrade.*$`, "im");
   const line = await eventually({
     what: "the witness to say for whom it waits",
     look: () => {
       assert(witness.isRunning, `The witness has ended: ${witness.log}`);
-      return saysForWhom.exec(witness.log)?.[0] ?? null;
+      return waitPattern.exec(witness.log)?.[0] ?? null;
     },
   });
   console.log(line);
-  await move(programs, raftCommand, { flagsOf, nodes: [last] });
+  await roll(programs, raftCommand, { flagsOf, nodes: [last] });
   await formatIs(FORMAT_MAX);
   const hasJoined = async () =>
     (await cluster.status()).members.some(({ id }: TestNode) => id === witness.id) || null;
@@ -258,12 +258,12 @@ try {
   if (hasWitness) await upgradeToWitness(programs, etcdFlags);
   else {
     console.log("upgrading, with --hold-format");
-    await move(programs, raftCommand, { flagsOf: (node) => ["--hold-format", ...etcdFlags(node)] });
+    await roll(programs, raftCommand, { flagsOf: (node) => ["--hold-format", ...etcdFlags(node)] });
     await formatIs(olderFormat);
     console.log("going back");
-    await move(programs, older, { flagsOf: etcdFlags });
+    await roll(programs, older, { flagsOf: etcdFlags });
     console.log("upgrading");
-    await move(programs, raftCommand, { flagsOf: etcdFlags });
+    await roll(programs, raftCommand, { flagsOf: etcdFlags });
     await formatIs(FORMAT_MAX);
     if (olderFormat < FORMAT_MAX) await assertRefused(cluster.nodes[0]!);
   }

@@ -54,13 +54,13 @@ async function work(client: RaftClient, cluster: SimulatedCluster): Promise<void
   for (let i = 0; i < 6; i += 1) await store.put("large", new Uint8Array(6_000).fill(48 + i));
   // Use the leader's own client, because no other client could remove the access rules again.
   const operator = cluster.leader!.running!.raft.client;
-  const tell = async (command: KvCommand): Promise<KvResult> =>
+  const send = async (command: KvCommand): Promise<KvResult> =>
     decodeKvResult((await operator.propose(encodeKvCommand(command))).result);
-  await tell({ type: "setQuota", quotaBytes: 2 ** 30 });
-  await tell({ type: "leaseGrantAs", ttlMs: 3_600_000, etcdId: -(2n ** 62n) });
-  await tell({ type: "raiseRevision", above: 77, despiteKeys: true });
+  await send({ type: "setQuota", quotaBytes: 2 ** 30 });
+  await send({ type: "leaseGrantAs", ttlMs: 3_600_000, etcdId: -(2n ** 62n) });
+  await send({ type: "raiseRevision", above: 77, despiteKeys: true });
   const rule = { name: "reports", may: "read", prefix: Uint8Array.of(107) } as const;
-  const { revision } = await tell({
+  const { revision } = await send({
     type: "setAccess",
     rules: [rule],
     revision: 0,
@@ -71,9 +71,9 @@ async function work(client: RaftClient, cluster: SimulatedCluster): Promise<void
   await operator.changeMembership([{ action: "remove", id: 7 }]);
   await new KeyValueClient(cluster.nodes[0]!.running!.raft.client).get("key 1");
   await cluster.nodes[0]!.running!.raft.triggerSnapshot();
-  await tell({ type: "setAccess", rules: [], revision });
+  await send({ type: "setAccess", rules: [], revision });
   for (let i = 6; i < 12; i += 1) await store.put("large", new Uint8Array(6_000).fill(48 + i));
-  await tell({ type: "raiseRevision", above: 2 ** 32, despiteKeys: true });
+  await send({ type: "raiseRevision", above: 2 ** 32, despiteKeys: true });
   await store.put("zeros", new Uint8Array(3_000));
   await inSession.put("in a session", "twice");
   await store.delete("key 5");

@@ -34,7 +34,7 @@ import {
 } from "../scripts/tidy/source_file.ts";
 import {
   checkBareSort,
-  checkCommandWords,
+  checkCliMentions,
   checkMachinePaths,
   checkSeededProperties,
 } from "../scripts/tidy/text_rules.ts";
@@ -121,7 +121,7 @@ const rules: Rule[] = [
   },
   {
     name: "what the library says names no flag and no command",
-    check: checkCommandWords,
+    check: checkCliMentions,
     brokenBy: {
       path: "src/server/node/a.ts",
       text: 'fail("want --join");\n// raft start --join\n',

@@ -73,7 +73,7 @@ export interface WatchConnection {
   /** Starts one watch per key. Resolves when all are established. */
   watch(keys: readonly Uint8Array[]): Promise<void>;
   /** Receives the number of delivered events. A change counts once per watch. */
-  told: (count: number) => void;
+  onEvents: (count: number) => void;
   close(): void;
 }
 

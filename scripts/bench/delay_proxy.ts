@@ -53,8 +53,8 @@ export class DelayProxy {
     server.on("connection", (dialer) => {
       const node = connect({ host: "127.0.0.1", port: target, noDelay: true });
       forwardLate(dialer, node, typeof delayMs === "number" ? () => delayMs : delayMs);
-      proxy.#keep(dialer);
-      proxy.#keep(node);
+      proxy.#track(dialer);
+      proxy.#track(node);
     });
     return new Promise((resolve, reject) => {
       server.once("error", reject);
@@ -62,7 +62,7 @@ export class DelayProxy {
     });
   }
 
-  #keep(socket: Socket): void {
+  #track(socket: Socket): void {
     this.#sockets.add(socket);
     socket.on("error", () => socket.destroy());
     socket.on("close", () => this.#sockets.delete(socket));

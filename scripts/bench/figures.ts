@@ -1,14 +1,14 @@
 /** Figures of one measurement, by name. */
 export type Figures = Readonly<Record<string, number>>;
 
-export interface FigureMeaning {
+export interface FigureColumn {
   readonly title: string;
   /** Null if neither higher nor lower is better. */
   readonly isMoreBetter: boolean | null;
 }
 
 /** The table's columns, in order. The JSON output has more figures. */
-export const figureMeanings: Readonly<Record<string, FigureMeaning>> = {
+export const figureColumns: Readonly<Record<string, FigureColumn>> = {
   opsPerSecond: { title: "ops/s", isMoreBetter: true },
   mebibytesPerSecond: { title: "MiB/s", isMoreBetter: true },
   entriesPerSecond: { title: "entries/s", isMoreBetter: true },

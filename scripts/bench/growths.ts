@@ -58,11 +58,11 @@ const valueSize: Growth = {
   at: [16, 128, 1_024, 8_192, 65_536, MIB],
   measure: async (cluster, x, durationMs) => {
     // Aim for 8 MiB in flight, with between 8 and 256 requests.
-    const underWay = Math.max(8, Math.min(256, Math.floor((8 * MIB) / x)));
-    const plan = { operation: "put", inFlight: underWay, valueBytes: x, keys: 64 } as const;
+    const concurrency = Math.max(8, Math.min(256, Math.floor((8 * MIB) / x)));
+    const plan = { operation: "put", inFlight: concurrency, valueBytes: x, keys: 64 } as const;
     const { opsPerSecond, p50Ms, p99Ms } = await load(cluster, { ...plan, durationMs });
     const mebibytesPerSecond = opsPerSecond * x / MIB;
-    return { inFlight: underWay, putsPerSecond: opsPerSecond, mebibytesPerSecond, p50Ms, p99Ms };
+    return { inFlight: concurrency, putsPerSecond: opsPerSecond, mebibytesPerSecond, p50Ms, p99Ms };
   },
 };
 

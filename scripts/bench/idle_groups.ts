@@ -12,7 +12,7 @@ import { memoryMebibytes, processorSeconds } from "./processes.ts";
 
 /** Time for elections and JIT compilation to finish. */
 const SETTLE_MS = 20_000;
-const LOOK_MS = 50;
+const POLL_MS = 50;
 const READY_MS_MAX = 300_000;
 const BLOCK_BYTES = 512;
 
@@ -21,7 +21,7 @@ interface IdleGroupsOptions {
   readonly start: () => readonly OwnProcess[];
   readonly folder: string;
   readonly groupCount: number;
-  readonly restMs: number;
+  readonly idleMs: number;
 }
 
 /** Each figure is the mean per process, except the seconds until all processes are ready. */
@@ -37,7 +37,7 @@ export async function measureIdleGroups(
     processes = options.start();
     while (!processes.every((one) => readyCount(one) === options.groupCount)) {
       if (performance.now() - startMs > READY_MS_MAX) throw new Error("The groups are not ready");
-      await sleep(LOOK_MS);
+      await sleep(POLL_MS);
     }
     return [(performance.now() - startMs) / 1_000, mean(processorSeconds)];
   };
@@ -45,7 +45,7 @@ export async function measureIdleGroups(
     const [newSeconds, newProcessorSeconds] = await start();
     await sleep(SETTLE_MS);
     const [beforeMs, before] = [performance.now(), mean(processorSeconds)];
-    await sleep(options.restMs);
+    await sleep(options.idleMs);
     const restSeconds = (performance.now() - beforeMs) / 1_000;
     const restPercent = 100 * (mean(processorSeconds) - before) / restSeconds;
     const memoryMiB = mean((pid) => memoryMebibytes(pid).now);

@@ -14,7 +14,7 @@ const MIB = 1024 * 1024;
 /** A cgroup that is removed when this process exits. */
 export class MemoryGroup {
   /** Write a pid to this file to move that process into the cgroup. */
-  readonly entrancePath: string;
+  readonly procsPath: string;
   readonly #path: string;
 
   /** The limit covers memory plus swap. Throws if the cgroup cannot be created. */
@@ -22,7 +22,7 @@ export class MemoryGroup {
     const own = /^\d+:memory:(.*)$/m.exec(readFileSync("/proc/self/cgroup", "utf8"))?.[1];
     if (own === undefined) throw new Error("This machine has no control groups of version 1");
     this.#path = join("/sys/fs/cgroup/memory", own, name);
-    this.entrancePath = join(this.#path, "cgroup.procs");
+    this.procsPath = join(this.#path, "cgroup.procs");
     mkdirSync(this.#path);
     // Retry, because processes that were just killed may still be in the cgroup.
     const remove = 'for try in 1 2 3 4 5; do rmdir "$0" && break; sleep 1; done';

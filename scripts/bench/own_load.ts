@@ -15,7 +15,7 @@ import { detectRuntime } from "../../src/base/runtime/detect.ts";
 import type { Clock } from "../../src/base/runtime/runtime.ts";
 import type { LoadPlan } from "./load_plan.ts";
 
-export interface KeyValueAnswer {
+export interface KeyValueCallbacks {
   readonly succeeded: () => void;
   readonly failed: (error: Error) => void;
 }
@@ -23,9 +23,9 @@ export interface KeyValueAnswer {
 export interface KeyValueConnection {
   connected(): Promise<void>;
   /** On success, the write is durable on a majority. */
-  put(key: Uint8Array, value: Uint8Array, answer: KeyValueAnswer): void;
+  put(key: Uint8Array, value: Uint8Array, answer: KeyValueCallbacks): void;
   /** Reads an existing key linearizably. `valueBytes` is the expected size of its value. */
-  get(key: Uint8Array, valueBytes: number, answer: KeyValueAnswer): void;
+  get(key: Uint8Array, valueBytes: number, answer: KeyValueCallbacks): void;
   close(): void;
 }
 

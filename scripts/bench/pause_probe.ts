@@ -83,7 +83,7 @@ export async function probePauses(options: PauseProbeOptions): Promise<PauseRepo
   const latencies = nodes.map(() => new Latencies(longMs));
   const ownMostMs = nodes.map(() => 0);
   const lateness = new Latencies(longMs);
-  const underWay = new Set<Promise<void>>();
+  const pending = new Set<Promise<void>>();
   const measureMs = clock.nowMs() + warmUpMs;
   const endMs = measureMs + durationMs;
   let dueMs = clock.nowMs();
@@ -95,7 +95,7 @@ export async function probePauses(options: PauseProbeOptions): Promise<PauseRepo
     if (isMeasured) lateness.record(Math.max(0, askedMs - dueMs));
     nodes.forEach((node, position) => {
       const waitedMs = node.waitedMs();
-      const question: Promise<void> = node.ask().then(() => {
+      const request: Promise<void> = node.ask().then(() => {
         if (!isMeasured) return;
         const latencyMs = clock.nowMs() - askedMs;
         latencies[position]!.record(latencyMs);
@@ -103,13 +103,13 @@ export async function probePauses(options: PauseProbeOptions): Promise<PauseRepo
         ownMostMs[position] = Math.max(ownMostMs[position]!, ownMs);
       }, (error: Error) => {
         failure ??= error;
-      }).finally(() => underWay.delete(question));
-      underWay.add(question);
+      }).finally(() => pending.delete(request));
+      pending.add(request);
     });
     dueMs = askedMs + intervalMs;
     await new Promise<void>((resolve) => clock.setTimer(resolve, intervalMs));
   }
-  await Promise.all(underWay);
+  await Promise.all(pending);
   if (failure !== null) throw failure;
   return {
     nodes: latencies.map((one, at) => ({ ...one.figures(), ownMostMs: ownMostMs[at]! })),

@@ -26,7 +26,7 @@ const report = await probePauses({
   ...options,
   clock: runtime.clock,
   nodes: clients.map((client, position) => ({
-    ask: () => client.look(key),
+    ask: () => client.getStale(key),
     waitedMs: () => processorWaitMs(nodes[position]!.pid),
   })),
 });

@@ -10,8 +10,8 @@ import { readFileSync } from "node:fs";
 const USER_FIELD = 11;
 const KERNEL_FIELD = 12;
 /** USER_HZ, which is 100 on all current Linux systems. */
-const TICKS_A_SECOND = 100;
-const KIB_A_MIB = 1024;
+const TICKS_PER_SECOND = 100;
+const KIB_PER_MIB = 1024;
 /** What IPv4 and TCP with timestamps add to a packet. */
 const PACKET_HEADER_BYTES = 52;
 
@@ -29,7 +29,7 @@ export function processorSeconds(pid: number): number | null {
   const stat = read(`/proc/${pid}/stat`);
   if (stat === null) return null;
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  return (Number(fields[USER_FIELD]) + Number(fields[KERNEL_FIELD])) / TICKS_A_SECOND;
+  return (Number(fields[USER_FIELD]) + Number(fields[KERNEL_FIELD])) / TICKS_PER_SECOND;
 }
 
 /** The time that the main thread was runnable but waited for a CPU; 0 if it has exited. */
@@ -42,13 +42,13 @@ export function processorWaitMs(pid: number): number {
 export function memoryMebibytes(pid: number): { readonly now: number; readonly most: number } {
   const status = read(`/proc/${pid}/status`) ?? "";
   const field = (name: string): number =>
-    Math.round(Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) / KIB_A_MIB);
+    Math.round(Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(status)?.[1]) / KIB_PER_MIB);
   return { now: field("VmRSS"), most: field("VmHWM") };
 }
 
 /** Anonymous resident memory (RssAnon), which excludes pages of the executable. */
-export function ownMebibytes(pid: number): number {
-  return Number(/^RssAnon:\s+(\d+)/m.exec(read(`/proc/${pid}/status`) ?? "")?.[1]) / KIB_A_MIB;
+export function anonMebibytes(pid: number): number {
+  return Number(/^RssAnon:\s+(\d+)/m.exec(read(`/proc/${pid}/status`) ?? "")?.[1]) / KIB_PER_MIB;
 }
 
 /** Bytes that a process has written to storage, counted in whole pages. */
@@ -71,5 +71,5 @@ export function machineBusySeconds(): number {
   const line = (read("/proc/stat") ?? "").split("\n", 1)[0]!;
   const [user, nice, system, , , interrupts, softInterrupts] = line.split(/\s+/).slice(1);
   const ticks = [user, nice, system, interrupts, softInterrupts].map(Number);
-  return ticks.reduce((sum, part) => sum + part, 0) / TICKS_A_SECOND;
+  return ticks.reduce((sum, part) => sum + part, 0) / TICKS_PER_SECOND;
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import Table from "cli-table3";
-import { figureMeanings, type Figures, mediansOf } from "./figures.ts";
+import { figureColumns, type Figures, mediansOf } from "./figures.ts";
 import type { Measurement } from "./scenario.ts";
 
 /** All rounds of one measurement of one system. */
@@ -68,10 +68,10 @@ export function tablesOf(results: readonly Result[]): string {
   const scenarios = [...new Set(results.map(({ scenario }) => scenario))];
   return scenarios.map((scenario) => {
     const rows = results.filter((result) => result.scenario === scenario);
-    const columns = Object.keys(figureMeanings)
+    const columns = Object.keys(figureColumns)
       .filter((name) => rows.some(({ medians }) => medians[name] !== undefined));
     const table = new Table({
-      head: ["", "system", ...columns.map((name) => figureMeanings[name]!.title)],
+      head: ["", "system", ...columns.map((name) => figureColumns[name]!.title)],
       style: { head: [], border: [] },
       chars: { "mid": "", "left-mid": "", "mid-mid": "", "right-mid": "" },
       colAligns: ["left", "left", ...columns.map(() => "right" as const)],
@@ -81,7 +81,7 @@ export function tablesOf(results: readonly Result[]): string {
       table.push([isSame ? "" : name, system, ...columns.map((column) => shown(medians[column]))]);
       if (ratios === undefined) return;
       const ratioCells = columns.map((column) =>
-        figureMeanings[column]!.isMoreBetter === null || ratios[column] === undefined
+        figureColumns[column]!.isMoreBetter === null || ratios[column] === undefined
           ? ""
           : `× ${shown(ratios[column])}`
       );

@@ -9,7 +9,7 @@ import { machineBusySeconds, memoryMebibytes, processorSeconds } from "./process
 import { checkWarmUp } from "./warm_up.ts";
 
 const SAMPLE_PAUSE_MS = 100;
-const OPERATIONS_A_FIGURE = 100_000;
+const OPERATIONS_PER_FIGURE = 100_000;
 
 /** The results of a load, with its CPU and memory cost. */
 export interface LoadResult extends LoadDocument {
@@ -37,7 +37,7 @@ interface Sample {
 }
 
 /** Returns null if the load generator or a node exits while it is sampled. */
-function take(cluster: Cluster, clientPid: number): Sample | null {
+function takeSample(cluster: Cluster, clientPid: number): Sample | null {
   const client = processorSeconds(clientPid);
   const nodes = cluster.nodes.map(({ pid, isRunning }) => isRunning ? processorSeconds(pid) : 0);
   if (client === null || nodes.includes(null)) return null;
@@ -59,7 +59,7 @@ async function sample(
   let last: Sample | null = null;
   while (client.isRunning) {
     const isMeasuring = client.output.stderr.length > 0;
-    const now = isMeasuring ? take(cluster, client.pid) : null;
+    const now = isMeasuring ? takeSample(cluster, client.pid) : null;
     if (now !== null && first === null) {
       checkWarmUp({ warmUpMs, startedMs, measuringMs: now.atMs });
     }
@@ -70,8 +70,8 @@ async function sample(
     await elapse(SAMPLE_PAUSE_MS);
   }
   if (first === null || last === null || first === last) {
-    const said = Buffer.concat(client.output.stderr).toString();
-    throw new Error(`The load generator ended before it measured: ${said}`);
+    const stderr = Buffer.concat(client.output.stderr).toString();
+    throw new Error(`The load generator ended before it measured: ${stderr}`);
   }
   return [first, last];
 }
@@ -85,8 +85,8 @@ export async function runLoad(cluster: Cluster, plan: LoadPlan): Promise<LoadRes
   const client = new OwnProcess({ command, environment: cleanEnvironment() });
   const [first, last] = await sample(cluster, { client, warmUpMs: plan.warmUpMs });
   const { code } = await client.ended;
-  const said = Buffer.concat(client.output.stderr).toString();
-  if (code !== 0) throw new Error(`${command.join(" ")} ended with ${code}: ${said}`);
+  const stderr = Buffer.concat(client.output.stderr).toString();
+  if (code !== 0) throw new Error(`${command.join(" ")} ended with ${code}: ${stderr}`);
   const document: LoadDocument = JSON.parse(Buffer.concat(client.output.stdout).toString());
   const seconds = (last.atMs - first.atMs) / 1000;
   const share = (from: number, to: number): number => (to - from) / seconds;
@@ -94,7 +94,7 @@ export async function runLoad(cluster: Cluster, plan: LoadPlan): Promise<LoadRes
   const nodesShare = nodes.reduce((sum, node) => sum + node, 0);
   const clientShare = share(first.client, last.client);
   const per100k = (used: number): number =>
-    round((used / Math.max(1, document.opsPerSecond)) * OPERATIONS_A_FIGURE);
+    round((used / Math.max(1, document.opsPerSecond)) * OPERATIONS_PER_FIGURE);
   return {
     ...document,
     serverSecondsPer100k: per100k(nodesShare),

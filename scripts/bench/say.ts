@@ -1,4 +1,4 @@
-export function say(name: string, ...cells: readonly (string | number)[]): void {
+export function printRow(name: string, ...cells: readonly (string | number)[]): void {
   const text = (cell: string | number): string =>
     typeof cell === "string"
       ? cell

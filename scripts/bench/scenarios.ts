@@ -14,6 +14,6 @@ export const scenarios: readonly (Scenario | CountScenario)[] = [
 ];
 
 /** True if the scenario runs when `--scenarios` is not given. */
-export function isUsual(scenario: Scenario | CountScenario): boolean {
+export function isDefault(scenario: Scenario | CountScenario): boolean {
   return "count" in scenario || scenario.isOnRequest !== true;
 }

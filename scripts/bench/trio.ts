@@ -13,7 +13,7 @@ import process from "node:process";
 import { detectRuntime, RaftClient } from "../../mod.ts";
 import { eventually } from "../../tests/e2e/kit/eventually.ts";
 import type { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
-import { answerOf, documentOf, type Json, startRaft } from "../../tests/e2e/kit/run_raft.ts";
+import { documentOf, type Json, resultOf, startRaft } from "../../tests/e2e/kit/run_raft.ts";
 import { SmallDisk } from "../../tests/e2e/kit/small_disk.ts";
 import { TestNode } from "../../tests/e2e/kit/test_node.ts";
 import { DelayProxy } from "./delay_proxy.ts";
@@ -104,8 +104,8 @@ export class Trio {
         if (dialerId === 3) return Math.floor(roundTripMs / 2);
         return node.id === 2 ? this.serverDelayMs : 0;
       };
-      const place = { port: ports[node.id + 2]!, target: ports[node.id - 1]! };
-      this.#proxies.set(node, await DelayProxy.start({ ...place, delayMs }));
+      const route = { port: ports[node.id + 2]!, target: ports[node.id - 1]! };
+      this.#proxies.set(node, await DelayProxy.start({ ...route, delayMs }));
     }
     await node.start();
   }
@@ -126,7 +126,7 @@ export class Trio {
   }
 
   /** Waits until the leader reports `count` voters. */
-  async hasVoters(count: number): Promise<void> {
+  async awaitVoters(count: number): Promise<void> {
     const look = async () =>
       (await this.status()).members.filter(({ voter }) => voter).length === count || null;
     await eventually({ what: `${count} voters`, withinMs: WAIT_MS, look });
@@ -134,7 +134,7 @@ export class Trio {
 
   /** Waits until all nodes are voters and any witness is idle and stores no entries. */
   async settled(): Promise<void> {
-    await this.hasVoters(3);
+    await this.awaitVoters(3);
     const look = async () => {
       const own = await this.client.status({ endpoint: this.nodes[2].address });
       return !(await this.status()).witness?.isCalled && !own.witness?.isCalled || null;
@@ -144,9 +144,9 @@ export class Trio {
 
   /** Starts `raft bench put`. The returned function stops it and throws if any put failed. */
   load(flags: readonly string[]): () => Promise<Json> {
-    const words = ["bench", "put", "--for", "24h", ...flags];
-    const load = this.#run([...words, "--acknowledged", this.acknowledgedPath]);
-    const answer = answerOf(load, words);
+    const args = ["bench", "put", "--for", "24h", ...flags];
+    const load = this.#run([...args, "--acknowledged", this.acknowledgedPath]);
+    const answer = resultOf(load, args);
     return async () => {
       load.signal("SIGINT");
       return documentOf(await answer);
@@ -155,8 +155,8 @@ export class Trio {
 
   /** Throws if an acknowledged write is missing. Returns the number of keys checked. */
   async verify(): Promise<number> {
-    const words = ["bench", "get", "--in-flight", "1000", "--verify", this.acknowledgedPath];
-    return documentOf(await answerOf(this.#run(words), words)).keys;
+    const args = ["bench", "get", "--in-flight", "1000", "--verify", this.acknowledgedPath];
+    return documentOf(await resultOf(this.#run(args), args)).keys;
   }
 
   async dispose(): Promise<void> {
@@ -173,11 +173,11 @@ export class Trio {
     rmSync(this.#folder, { recursive: true, force: true });
   };
 
-  #run(words: readonly string[]): OwnProcess {
+  #run(args: readonly string[]): OwnProcess {
     const { binary, thirdFlags } = this.#options;
     const servers = thirdFlags.length === 0 ? this.nodes : this.nodes.slice(0, 2);
     const endpoints = servers.map(({ address }) => address).join(",");
     const flags = ["--endpoints", endpoints, "--timeout", `${WAIT_MS}ms`, "-o", "json"];
-    return startRaft([...words, ...flags], { command: [binary] });
+    return startRaft([...args, ...flags], { command: [binary] });
   }
 }

@@ -47,7 +47,7 @@ function proposeOf(requestId: number): ProposeRequest {
   return { type: "propose", requestId, commandId, command: encodePlainPut(key, value) };
 }
 
-function answerOf(requestId: number): ProposeResponse {
+function responseOf(requestId: number): ProposeResponse {
   const index = PREVIOUS_INDEX + requestId;
   const result = encodePutResult(index, false);
   return { type: "proposeAnswer", requestId, index, term: TERM, duplicate: false, result };
@@ -105,7 +105,7 @@ export function countWireBytes(batch: number): WireBytes {
   const client = new ByteBuilder();
   for (const requestId of numbersOf(batch)) {
     writeClientMessage(client, proposeOf(requestId));
-    writeClientMessage(client, answerOf(requestId));
+    writeClientMessage(client, responseOf(requestId));
   }
   const sink = { proposalApplied: () => {}, proposalFailed: () => {} };
   const proposals = numbersOf(batch).map((requestId) => ({ ...proposeOf(requestId), sink }));
@@ -118,16 +118,16 @@ export function countWireBytes(batch: number): WireBytes {
 
 /** Counts the same messages as JSON lines, without checksums. */
 export function countJsonBytes(batch: number, form: BytesInJson): WireBytes {
-  const said = (bytes: Uint8Array): string =>
+  const encode = (bytes: Uint8Array): string =>
     form === "text" ? new TextDecoder().decode(bytes) : btoa(String.fromCharCode(...bytes));
   const lineBytes = (message: unknown): number => JSON.stringify(message).length + 1;
-  const command = { type: "put", key: said(key), value: said(value) };
-  const id = said(commandId);
+  const command = { type: "put", key: encode(key), value: encode(value) };
+  const id = encode(commandId);
   let client = 0;
   for (const requestId of numbersOf(batch)) {
     const result = { type: "put", revision: PREVIOUS_INDEX + requestId, created: false };
     client += lineBytes({ ...proposeOf(requestId), commandId: id, command });
-    client += lineBytes({ ...answerOf(requestId), result });
+    client += lineBytes({ ...responseOf(requestId), result });
   }
   const entries = numbersOf(batch).map((number) => ({
     index: PREVIOUS_INDEX + number,

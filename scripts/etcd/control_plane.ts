@@ -11,7 +11,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { eventually } from "../../tests/e2e/kit/eventually.ts";
 import { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
-import { answerOf } from "../../tests/e2e/kit/run_raft.ts";
+import { resultOf } from "../../tests/e2e/kit/run_raft.ts";
 
 /** A documentation address (RFC 5737). It is stored in a Service, and nothing connects to it. */
 const ADVERTISED = "192.0.2.1";
@@ -104,17 +104,17 @@ export class ControlPlane {
   }
 
   /** Starts `kubectl`. */
-  run(...words: readonly string[]): OwnProcess {
+  run(...args: readonly string[]): OwnProcess {
     return new OwnProcess({
-      command: ["kubectl", "--kubeconfig", this.#path("kubeconfig"), ...words],
+      command: ["kubectl", "--kubeconfig", this.#path("kubeconfig"), ...args],
       environment: { ...process.env, HOME: this.#options.folder },
     });
   }
 
   /** Runs `kubectl` and returns its stdout. Throws if it fails. */
-  async tell(...words: readonly string[]): Promise<string> {
-    const answer = await answerOf(this.run(...words), words);
-    assert.equal(answer.exit, 0, `kubectl ${words.join(" ")}: ${answer.stderr}`);
+  async kubectl(...args: readonly string[]): Promise<string> {
+    const answer = await resultOf(this.run(...args), args);
+    assert.equal(answer.exit, 0, `kubectl ${args.join(" ")}: ${answer.stderr}`);
     return answer.stdout;
   }
 
@@ -128,9 +128,9 @@ export class ControlPlane {
     await Promise.all(this.#started.map((started) => started.kill()));
   }
 
-  #start(name: string, words: readonly string[]): OwnProcess {
+  #start(name: string, args: readonly string[]): OwnProcess {
     const logPath = this.#path(`${name}.log`);
-    const started = new OwnProcess({ command: [name, ...words], logPath });
+    const started = new OwnProcess({ command: [name, ...args], logPath });
     this.#started.push(started);
     return started;
   }

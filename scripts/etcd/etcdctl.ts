@@ -13,8 +13,8 @@ import process from "node:process";
 import { healthy, startEtcdNodes } from "../../tests/e2e/kit/etcd_nodes.ts";
 import { findFreePorts } from "../../tests/e2e/kit/free_ports.ts";
 import { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
-import { answerOf } from "../../tests/e2e/kit/run_raft.ts";
-import { endOnSignal } from "../bench/end_on_signal.ts";
+import { resultOf } from "../../tests/e2e/kit/run_raft.ts";
+import { exitOnSignal } from "../bench/end_on_signal.ts";
 import { readOptions } from "../command_line.ts";
 
 /**
@@ -76,7 +76,7 @@ move-leader 1234
 --user a:b get a
 `.trim().split("\n");
 
-function alike(text: string): string {
+function normalize(text: string): string {
   return text
     .replace(
       /"(\w+)":"?\d+"?/g,
@@ -105,16 +105,16 @@ async function outputsOf(endpoint: string): Promise<string[]> {
       environment: { ...process.env, ETCDCTL_API: "3" },
     });
     child.endInput(input?.replaceAll("/", "\n"));
-    const { stdout, stderr, exit } = await answerOf(child, given);
+    const { stdout, stderr, exit } = await resultOf(child, given);
     lease = /lease (\w+) granted/.exec(stdout)?.[1] ?? lease;
     if (first === "1") first = /"revision":(\d+)/.exec(stdout)?.[1] ?? first;
-    outputs.push(alike(`${stdout}${stderr}exit ${exit}`));
+    outputs.push(normalize(`${stdout}${stderr}exit ${exit}`));
   }
   return outputs;
 }
 
 readOptions(import.meta.url, {});
-endOnSignal();
+exitOnSignal();
 const folder = mkdtempSync(join(tmpdir(), "etcdctl-"));
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
 const [port, client, peer] = await findFreePorts(3) as [number, number, number];

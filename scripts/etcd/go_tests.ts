@@ -27,17 +27,17 @@ import { dirname, join } from "node:path";
 import process from "node:process";
 import { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
 import { raftCommand } from "../../tests/e2e/kit/run_raft.ts";
-import { endOnSignal } from "../bench/end_on_signal.ts";
+import { exitOnSignal } from "../bench/end_on_signal.ts";
 import { readOptions, readWholeNumber } from "../command_line.ts";
 import { countedTests } from "./counted_tests.ts";
 
 const GOPATH = "/usr/share/gocode";
 const SOURCES = join(GOPATH, "src", "go.etcd.io", "etcd");
 const PACKAGES = ["integration", "clientv3/integration"];
-const PORTS_A_TEST = 100;
+const PORTS_PER_TEST = 100;
 
 /** Matches test code that needs real etcd members, or users and roles. */
-const BEYOND_CLIENTS = new RegExp(
+const NEEDS_ETCD = new RegExp(
   [
     /\.Stop\(t\)|(?<!clus)\.Terminate\(t\)|\.Restart\(/,
     /(?:[Aa]dd|Remove|Launch)\w*Member|Member(?:Add|Remove|Update|Promote)/,
@@ -82,7 +82,7 @@ function testsOf(name: string): string[] {
     return [...functions.keys()].filter((one) => {
       if (!/^Test(?!Main)/.test(one)) return false;
       const source = sourceOf(one);
-      return source.includes("NewClusterV3") && !BEYOND_CLIENTS.test(source);
+      return source.includes("NewClusterV3") && !NEEDS_ETCD.test(source);
     });
   });
 }
@@ -107,8 +107,8 @@ function build(name: string): string {
   const overlay = join(folder, "overlay.json");
   writeFileSync(overlay, JSON.stringify({ Replace: replace }));
   const program = join(folder, `${name.replace("/", "-")}.test`);
-  const words = ["test", "-c", "-vet=off", "-overlay", overlay, "-o", program];
-  execFileSync("go", [...words, `go.etcd.io/etcd/${name}`], {
+  const args = ["test", "-c", "-vet=off", "-overlay", overlay, "-o", program];
+  execFileSync("go", [...args, `go.etcd.io/etcd/${name}`], {
     env: { ...process.env, GO111MODULE: "off", GOPATH },
     stdio: "inherit",
   });
@@ -118,18 +118,18 @@ function build(name: string): string {
 /** Resolves to null if the test passes, or to its output if it fails. */
 async function run({ name, program }: GoTest, port: number): Promise<string | null> {
   // etcd creates Unix sockets in the working directory and finds certificates by relative path.
-  const place = join(folder, name, "clientv3", "integration");
-  mkdirSync(place, { recursive: true });
+  const workDir = join(folder, name, "clientv3", "integration");
+  mkdirSync(workDir, { recursive: true });
   const certificates = join(SOURCES, "integration", "fixtures");
-  for (const near of [place, dirname(dirname(place))]) {
+  for (const near of [workDir, dirname(dirname(workDir))]) {
     symlinkSync(certificates, join(near, "fixtures"));
   }
   const test = new OwnProcess({
     command: [program, "-test.run", `^${name}$`, "-test.timeout", "600s"],
-    folder: place,
+    folder: workDir,
     environment: {
       ...process.env,
-      TMPDIR: place,
+      TMPDIR: workDir,
       JUDGED_BINARY: raftCommand[0],
       JUDGED_NODES: values.nodes,
       JUDGED_PORT: String(port),
@@ -142,7 +142,7 @@ async function run({ name, program }: GoTest, port: number): Promise<string | nu
   return code === 0 ? null : Buffer.concat([...stdout, ...stderr]).toString();
 }
 
-endOnSignal();
+exitOnSignal();
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
 const tests = PACKAGES.flatMap((name) => {
   const program = build(name);
@@ -154,10 +154,10 @@ let failed = 0;
 const rest = [...tests];
 await Promise.all(Array.from({ length: together }, async (_, worker) => {
   for (let test = rest.shift(); test !== undefined; test = rest.shift()) {
-    const said = await run(test, firstPort + worker * PORTS_A_TEST);
-    if (said === null) continue;
+    const output = await run(test, firstPort + worker * PORTS_PER_TEST);
+    if (output === null) continue;
     failed += 1;
-    console.log(`${test.name}: ${said}`);
+    console.log(`${test.name}: ${output}`);
   }
 }));
 console.log(`${tests.length - failed} passed, ${failed} failed`);

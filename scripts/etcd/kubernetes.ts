@@ -20,10 +20,10 @@ import { type EtcdNode, killLeader, startEtcdNodes } from "../../tests/e2e/kit/e
 import { eventually } from "../../tests/e2e/kit/eventually.ts";
 import { findFreePorts } from "../../tests/e2e/kit/free_ports.ts";
 import type { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
-import { endOnSignal } from "../bench/end_on_signal.ts";
+import { exitOnSignal } from "../bench/end_on_signal.ts";
 import { readOptions } from "../command_line.ts";
 import { ControlPlane } from "./control_plane.ts";
-import { complaintsOf, readNames } from "./written_objects.ts";
+import { readNames, violationsOf } from "./written_objects.ts";
 
 const OBJECTS = 400;
 const OBJECT_BYTES = 10_000;
@@ -36,10 +36,10 @@ if (programs !== undefined) {
 }
 const folder = mkdtempSync(join(tmpdir(), "kubernetes-"));
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
-endOnSignal();
+exitOnSignal();
 const startMs = performance.now();
 
-function say(line: string): void {
+function log(line: string): void {
   console.log(`${((performance.now() - startMs) / 1000).toFixed(1).padStart(6)} s  ${line}`);
 }
 
@@ -49,26 +49,26 @@ function namesOf({ output }: OwnProcess): ReadonlySet<string> {
 }
 
 /** Waits until a running `kubectl` has printed more than `count` names. */
-async function passes(command: OwnProcess, count: number): Promise<void> {
+async function exceeds(command: OwnProcess, count: number): Promise<void> {
   const look = () => namesOf(command).size > count || null;
   await eventually({ what: `kubectl to name more than ${count} objects`, look });
 }
 
 /** Checks that pods follow a deployment as it is created, scaled and deleted. */
 async function deploy(kubernetes: ControlPlane): Promise<void> {
-  await kubernetes.tell("create", "deployment", "web", "--image=web", `--replicas=${PODS}`);
+  await kubernetes.kubectl("create", "deployment", "web", "--image=web", `--replicas=${PODS}`);
   const hasPods = async (count: number): Promise<void> => {
     await eventually({
       what: `${count} pods`,
       look: async () =>
-        readNames(await kubernetes.tell("get", "pods", "-o", "name")).size === count || null,
+        readNames(await kubernetes.kubectl("get", "pods", "-o", "name")).size === count || null,
     });
-    say(`the deployment has ${count} pods`);
+    log(`the deployment has ${count} pods`);
   };
   await hasPods(PODS);
-  await kubernetes.tell("scale", "deployment", "web", `--replicas=${PODS + 1}`);
+  await kubernetes.kubectl("scale", "deployment", "web", `--replicas=${PODS + 1}`);
   await hasPods(PODS + 1);
-  await kubernetes.tell("delete", "deployment", "web", "--cascade=foreground");
+  await kubernetes.kubectl("delete", "deployment", "web", "--cascade=foreground");
   await hasPods(0);
 }
 
@@ -85,31 +85,31 @@ async function write(kubernetes: ControlPlane, nodes: readonly EtcdNode[]): Prom
 
   const watch = kubernetes.run("get", "configmaps", "--watch", "-o", "name");
   const isWatched = async (name: string): Promise<void> => {
-    await kubernetes.tell("create", "configmap", name);
+    await kubernetes.kubectl("create", "configmap", name);
     const look = () => namesOf(watch).has(`configmap/${name}`) || null;
     await eventually({ what: `a watch to tell "${name}"`, look });
   };
   await isWatched("first");
   const writer = kubernetes.run("create", "-f", path);
-  await passes(writer, OBJECTS / 4);
+  await exceeds(writer, OBJECTS / 4);
   if (nodes.length > 0) {
     const killed = await killLeader(nodes);
-    say(`the node at ${killed}, which led the other two, was killed`);
+    log(`the node at ${killed}, which led the other two, was killed`);
     const killedMs = performance.now();
     // Wait for two more objects, because one response may already have been in flight.
-    await passes(writer, namesOf(writer).size + 1);
-    say(`writes went on after ${Math.round(performance.now() - killedMs)} ms`);
+    await exceeds(writer, namesOf(writer).size + 1);
+    log(`writes went on after ${Math.round(performance.now() - killedMs)} ms`);
   }
   await writer.ended;
 
   await isWatched("last");
 
   const acknowledged = namesOf(writer);
-  const pages = await kubernetes.tell("get", "configmaps", "--chunk-size=100", "-o", "name");
+  const pages = await kubernetes.kubectl("get", "configmaps", "--chunk-size=100", "-o", "name");
   const written = { acknowledged, listed: readNames(pages), watched: namesOf(watch) };
   await watch.kill();
-  assert.deepEqual(complaintsOf(written), []);
-  say(
+  assert.deepEqual(violationsOf(written), []);
+  log(
     `${acknowledged.size} of ${OBJECTS} objects were acknowledged: none is lost, all were watched`,
   );
 }
@@ -122,7 +122,7 @@ const kubernetes = new ControlPlane({
 });
 try {
   await kubernetes.start();
-  say("the API server is ready");
+  log("the API server is ready");
   await deploy(kubernetes);
   await write(kubernetes, nodes);
 } finally {

@@ -21,7 +21,7 @@ import { eventually } from "../../tests/e2e/kit/eventually.ts";
 import { findFreePorts } from "../../tests/e2e/kit/free_ports.ts";
 import { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
 import { assertExit, raftCommand, runRaft } from "../../tests/e2e/kit/run_raft.ts";
-import { endOnSignal } from "../bench/end_on_signal.ts";
+import { exitOnSignal } from "../bench/end_on_signal.ts";
 import { readOptions } from "../command_line.ts";
 import { ControlPlane } from "./control_plane.ts";
 import { readNames } from "./written_objects.ts";
@@ -31,14 +31,14 @@ const PODS_MS_MAX = 10_000;
 /** Enough revisions that the new store cannot overtake the old one just by its own writes. */
 const WRITES = 2_000;
 /** Controllers double their backoff after each failed watch, and reset it after two minutes. */
-const CALM_MS = 125_000;
+const BACKOFF_RESET_MS = 125_000;
 
 const options = { programs: { type: "string" }, ports: { type: "string" } } as const;
 const { programs, ports: given } = readOptions(import.meta.url, options);
 if (programs !== undefined) process.env["PATH"] = `${programs}${delimiter}${process.env["PATH"]}`;
 const folder = mkdtempSync(join(tmpdir(), "kubernetes-"));
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
-endOnSignal();
+exitOnSignal();
 const ports = given?.split(",").map(Number) ?? await findFreePorts(6);
 const [old = "", oldPeers = "", own = "", served = ""] = ports.map((port) => `127.0.0.1:${port}`);
 const kubernetes = new ControlPlane({
@@ -62,12 +62,12 @@ function startNode(name: string, ...flags: readonly string[]): Promise<OwnProces
   ]);
 }
 
-async function raft(...words: readonly string[]): Promise<void> {
-  assertExit(await runRaft([...words, "--endpoints", own]), 0);
+async function raft(...args: readonly string[]): Promise<void> {
+  assertExit(await runRaft([...args, "--endpoints", own]), 0);
 }
 
 /** Advances the revision, then deploys so that the controllers see the new revision. */
-async function goOn(endpoint: string, name: string): Promise<void> {
+async function advance(endpoint: string, name: string): Promise<void> {
   const write = async (): Promise<void> => {
     const request = { method: "POST", body: '{"key":"eA==","value":"eA=="}' };
     await (await fetch(`http://${endpoint}/v3/kv/put`, request)).arrayBuffer();
@@ -77,9 +77,9 @@ async function goOn(endpoint: string, name: string): Promise<void> {
 }
 
 async function deploy(name: string, withinMs = PODS_MS_MAX): Promise<void> {
-  await kubernetes.tell("create", "deployment", name, "--image=web", `--replicas=${PODS}`);
+  await kubernetes.kubectl("create", "deployment", name, "--image=web", `--replicas=${PODS}`);
   const startMs = performance.now();
-  const pods = () => kubernetes.tell("get", "pods", "-l", `app=${name}`, "-o", "name");
+  const pods = () => kubernetes.kubectl("get", "pods", "-l", `app=${name}`, "-o", "name");
   const look = async () => readNames(await pods()).size === PODS || null;
   await eventually({ what: `the pods of "${name}"`, withinMs, look });
   const tookMs = Math.round(performance.now() - startMs);
@@ -93,10 +93,10 @@ async function restore(
   name: string,
   before = async () => {},
 ): Promise<OwnProcess> {
-  await setTimeout(CALM_MS);
+  await setTimeout(BACKOFF_RESET_MS);
   const backup = join(folder, `${name}.snapshot`);
   await raft("snapshot", "save", backup);
-  await goOn(served, `lost-by-${name}`);
+  await advance(served, `lost-by-${name}`);
   await before();
   await node.kill();
   await raft("snapshot", "restore", backup, "--data", join(folder, name), "--id", "1");
@@ -109,7 +109,7 @@ try {
     ...[`--listen-client-urls=http://${old}`, `--advertise-client-urls=http://${old}`],
   ]);
   await kubernetes.start();
-  await goOn(old, "on-etcd");
+  await advance(old, "on-etcd");
   const first = await startNode("imported", "--bootstrap");
   await kubernetes.stopServer();
   await raft("import", "--from-etcd", old);

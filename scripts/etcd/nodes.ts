@@ -6,10 +6,10 @@
  * The nodes run dist/raft and store their data and logs in FOLDER.
  */
 import process from "node:process";
-import { readWords, refuse } from "../command_line.ts";
+import { readArgs, refuse } from "../command_line.ts";
 import { startEtcdNodes } from "../../tests/e2e/kit/etcd_nodes.ts";
 
-const [folder, ...ports] = readWords(import.meta.url);
+const [folder, ...ports] = readArgs(import.meta.url);
 if (folder === undefined || ports.length === 0) refuse("want FOLDER PORT…");
 
 for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => process.exit(0));

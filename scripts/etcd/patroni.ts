@@ -47,7 +47,7 @@ if (hasWitness && given !== undefined) refuse("want --endpoints or --witness, no
 const folder = mkdtempSync(join(tmpdir(), "patroni-"));
 const startMs = performance.now();
 
-function say(line: string): void {
+function log(line: string): void {
   console.log(`${((performance.now() - startMs) / 1000).toFixed(1).padStart(6)} s  ${line}`);
 }
 
@@ -129,7 +129,7 @@ class Database {
         return document?.state === "running" && roles.includes(document.role) || null;
       },
     });
-    if (role) say(`${this.name} is ${roles[0]}`);
+    if (role) log(`${this.name} is ${roles[0]}`);
   }
 
   leads(): Promise<void> {
@@ -141,8 +141,8 @@ class Database {
   }
 
   sql(command: string): string {
-    const words = ["-h", "127.0.0.1", "-p", String(this.#port), "-U", "postgres", "-Atc", command];
-    return execFileSync("psql", words, { encoding: "utf8" }).trim();
+    const args = ["-h", "127.0.0.1", "-p", String(this.#port), "-U", "postgres", "-Atc", command];
+    return execFileSync("psql", args, { encoding: "utf8" }).trim();
   }
 
   /** Waits until the table has exactly `rows` rows. */
@@ -152,7 +152,7 @@ class Database {
     const look = (): true | null =>
       this.sql(count) === "1" && this.sql("select count(*) from t") === String(rows) || null;
     await eventually({ what: `${this.name} to have ${rows} rows`, look });
-    say(`${this.name} has ${rows} rows`);
+    log(`${this.name} has ${rows} rows`);
   }
 
   /** Kills Patroni and PostgreSQL as a crash of the machine would. */
@@ -178,8 +178,8 @@ class Database {
   }
 }
 
-function control(database: Database, ...words: readonly string[]): string {
-  return execFileSync("patronictl", ["-c", database.settingsPath, ...words], { encoding: "utf8" });
+function control(database: Database, ...args: readonly string[]): string {
+  return execFileSync("patronictl", ["-c", database.settingsPath, ...args], { encoding: "utf8" });
 }
 
 /** Runs `body` with a primary and its replica, which have 1,000 rows. */
@@ -217,7 +217,7 @@ async function onThreeNodes(): Promise<void> {
     assert.match(control(first, "show-config"), /ttl: 31/);
 
     if (nodes.length > 0) {
-      say(`the node at ${await killLeader(nodes)}, which led the other two, was killed`);
+      log(`the node at ${await killLeader(nodes)}, which led the other two, was killed`);
     }
     control(first, "switchover", "--force", "--master", "one");
     await second.leads();
@@ -226,7 +226,7 @@ async function onThreeNodes(): Promise<void> {
     await first.has(2000);
 
     second.kill();
-    say("the leader was killed");
+    log("the leader was killed");
     await first.leads();
     await first.has(2000);
     console.log(control(first, "list"), control(first, "history"));
@@ -249,7 +249,7 @@ async function onTwoMachines(): Promise<void> {
     await isHealthy();
     await withDatabases(hosts, async (first, second) => {
       await witness.kill();
-      say("the witness was killed");
+      log("the witness was killed");
       // Write for longer than the TTL. A primary that could not renew its key would step down.
       const rows = 1000 + TTL_SECONDS + 2;
       for (let row = 1001; row <= rows; row += 1) {
@@ -267,9 +267,9 @@ async function onTwoMachines(): Promise<void> {
 
       first.kill();
       await one.kill();
-      say("the witness is back; the machine of the primary, whose node led, was killed");
+      log("the witness is back; the machine of the primary, whose node led, was killed");
       await (await cluster.client()).store.put("alive", "yes");
-      say("the other node takes writes");
+      log("the other node takes writes");
       await second.leads();
       const isPromoted = () => second.sql("select pg_is_in_recovery()") === "f" || null;
       await eventually({ what: "the promotion", look: isPromoted });

@@ -6,20 +6,16 @@
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import {
-  readableAnswer,
-  readStory,
-  toGateway,
-} from "../../tests/server/gateways/etcd/etcd_story.ts";
-import { readWords } from "../command_line.ts";
+import { fromGateway, readSteps, toGateway } from "../../tests/server/gateways/etcd/etcd_story.ts";
+import { readArgs } from "../command_line.ts";
 
-const [endpoint] = readWords(import.meta.url);
+const [endpoint] = readArgs(import.meta.url);
 const path = fileURLToPath(new URL("../../tests/testdata/etcd/keys.txt", import.meta.url));
 let text = "";
-for (const { call, request } of readStory(readFileSync(path, "utf8"))) {
+for (const { call, request } of readSteps(readFileSync(path, "utf8"))) {
   const body = JSON.stringify(toGateway(request));
   const response = await fetch(`http://${endpoint}/v3/kv/${call}`, { method: "POST", body });
-  const answer = readableAnswer(await response.json());
+  const answer = fromGateway(await response.json());
   text += `${call} ${JSON.stringify(request)}\n  ${JSON.stringify(answer)}\n`;
 }
 writeFileSync(path, text);

@@ -25,7 +25,7 @@ export function readNames(output: string): ReadonlySet<string> {
  * Returns one message per violation. An object that exists but was not acknowledged is allowed,
  * because its response may have been lost with the killed node.
  */
-export function complaintsOf({ acknowledged, listed, watched }: WrittenObjects): string[] {
+export function violationsOf({ acknowledged, listed, watched }: WrittenObjects): string[] {
   const lost = [...acknowledged].filter((name) => !listed.has(name));
   const missed = [...listed].filter((name) => !watched.has(name));
   return [

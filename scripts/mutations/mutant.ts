@@ -48,16 +48,16 @@ export async function runMutant(
       const file = join(copy, part.file);
       writeFileSync(file, mutate(part, readFileSync(file, "utf8")));
     }
-    return await runSeeds(root, copy, { ...run, words: wordsOf(mutation, run) });
+    return await runSeeds(root, copy, { ...run, args: argsOf(mutation, run) });
   } finally {
     rmSync(copy, { recursive: true, force: true });
   }
 }
 
 /** The command-line arguments for run_seeds.ts. */
-function wordsOf(mutation: Mutation | null, run: MutantRun): string[] {
+function argsOf(mutation: Mutation | null, run: MutantRun): string[] {
   const { simulator = "clusters", kinds = [], cores = {}, witness = false } = mutation ?? {};
-  const words: Record<Simulator, () => readonly unknown[]> = {
+  const args: Record<Simulator, () => readonly unknown[]> = {
     clusters: () => [run.seconds, witness, ...kinds],
     releases: () => kinds,
     deployments: () => [],
@@ -68,24 +68,24 @@ function wordsOf(mutation: Mutation | null, run: MutantRun): string[] {
     decoders: () => [run.inputs],
   };
   const { first, count } = run.seeds[simulator];
-  return [simulator, first, count * (mutation?.seedFactor ?? 1), ...words[simulator]()].map(String);
+  return [simulator, first, count * (mutation?.seedFactor ?? 1), ...args[simulator]()].map(String);
 }
 
 function runSeeds(
   root: string,
   copy: string,
-  run: MutantRun & { readonly words: readonly string[] },
+  run: MutantRun & { readonly args: readonly string[] },
 ): Promise<SeedResult[]> {
   const script = join(copy, "scripts/mutations/run_seeds.ts");
   const bun = join(root, "node_modules/.bin/bun");
   const results: SeedResult[] = [];
   return new Promise((resolve, reject) => {
-    const child = spawn(bun, [script, ...run.words], {
+    const child = spawn(bun, [script, ...run.args], {
       cwd: copy,
       stdio: ["ignore", "pipe", "inherit"],
     });
     const timer = setTimeout(() => {
-      const seed = Number(run.words[1]) + results.length;
+      const seed = Number(run.args[1]) + results.length;
       results.push({ seed, fault: `did not end within ${run.timeoutMs} ms` });
       child.kill("SIGKILL");
     }, run.timeoutMs);
@@ -99,7 +99,7 @@ function runSeeds(
     child.on("close", (code) => {
       clearTimeout(timer);
       if (results.length > 0) resolve(results);
-      else reject(new Error(`Cannot run "${run.words.join(" ")}": it ended with ${code}`));
+      else reject(new Error(`Cannot run "${run.args.join(" ")}": it ended with ${code}`));
     });
   });
 }

@@ -5,9 +5,9 @@ import { basename, join } from "node:path";
 import process from "node:process";
 import { buildConstants, currentCommit } from "../build_constants.ts";
 
-export const BINARY_FORM = ["--compile", "--minify", "--bytecode", "--format=esm", "--sourcemap"];
+export const BINARY_FLAGS = ["--compile", "--minify", "--bytecode", "--format=esm", "--sourcemap"];
 
-export interface ForeignMachine {
+export interface CrossTarget {
   /** Bun's name for the platform, such as "bun-linux-arm64". */
   readonly name: string;
   /** Path of the Bun executable for that platform. */
@@ -23,7 +23,7 @@ export interface ForeignMachine {
  * @param foreign The target platform, if it differs from the host.
  * @returns False if the build failed. The compiler has then printed the reason.
  */
-export function compileBinary(root: string, file: string, foreign?: ForeignMachine): boolean {
+export function compileBinary(root: string, file: string, foreign?: CrossTarget): boolean {
   // The compiler also writes source maps next to the binary. They are embedded, so discard them.
   const folder = `${file}.${process.pid}`;
   mkdirSync(folder, { recursive: true });
@@ -31,11 +31,11 @@ export function compileBinary(root: string, file: string, foreign?: ForeignMachi
   const defines = Object.entries(buildConstants(root, currentCommit(root)))
     .map(([name, value]) => `--define=${name}=${value}`);
   const command = [
-    ...["build", "cli.ts", ...BINARY_FORM],
+    ...["build", "cli.ts", ...BINARY_FLAGS],
     // Each command loads only its own code, which cuts the start time by a quarter.
     "--splitting",
     // Raise the JIT thresholds tenfold. A long-running process restores them with
-    // `endReluctanceToCompile`.
+    // `restoreJitThresholds`.
     "--compile-jit-policy=10",
     // Without these two the binary would run code from the folder that it is started in.
     ...["--no-compile-autoload-dotenv", "--no-compile-autoload-bunfig"],

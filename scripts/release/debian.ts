@@ -44,8 +44,7 @@ Description: replicated, strongly consistent key-value store
 function filesOf(release: Release, maintainer: string): Record<string, string | Uint8Array> {
   const read = (path: string): string => readFileSync(join(release.root, path), "utf8");
   // The output is the same on every platform, so use the binary that the build host can run.
-  const print = (...words: string[]): string =>
-    release.run([release.binary("linux-x64"), ...words]);
+  const print = (...args: string[]): string => release.run([release.binary("linux-x64"), ...args]);
   const date = new Date(release.epochSeconds * 1000).toUTCString().replace("GMT", "+0000");
   // The manual, and the files that it links to.
   const manual = ["docs", "examples", "ops", "schema", ":(glob)*.md", "LICENSE"];

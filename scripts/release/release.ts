@@ -38,10 +38,10 @@ export class Release {
   readonly #binaries = new Map<Target, string>();
   #package: string | undefined;
 
-  constructor(root: string, place: { readonly folder: string; readonly scratch: string }) {
+  constructor(root: string, dirs: { readonly folder: string; readonly scratch: string }) {
     this.root = root;
-    this.folder = place.folder;
-    this.scratch = place.scratch;
+    this.folder = dirs.folder;
+    this.scratch = dirs.scratch;
     this.version = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).version;
     this.epochSeconds = Number(
       runTool(["git", "log", "--no-show-signature", "-1", "--format=%ct"], { cwd: root }),

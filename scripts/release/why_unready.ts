@@ -3,14 +3,14 @@ import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-function git(root: string, ...words: readonly string[]): string[] {
-  const { status, stdout, stderr } = spawnSync("git", words, { cwd: root, encoding: "utf8" });
-  if (status !== 0) throw new Error(`Cannot run git ${words.join(" ")}: ${stderr}`);
+function git(root: string, ...args: readonly string[]): string[] {
+  const { status, stdout, stderr } = spawnSync("git", args, { cwd: root, encoding: "utf8" });
+  if (status !== 0) throw new Error(`Cannot run git ${args.join(" ")}: ${stderr}`);
   return stdout.split("\n").filter((line) => line !== "");
 }
 
 /** Returns a message if there are uncommitted changes. */
-export function whyChanged(root: string): string[] {
+export function checkClean(root: string): string[] {
   const changed = git(root, "status", "--porcelain").map((line) => line.slice(3));
   if (changed.length === 0) return [];
   const names = changed.slice(0, 3).join(", ") + (changed.length > 3 ? ", …" : "");
@@ -21,9 +21,9 @@ export function whyChanged(root: string): string[] {
  * Returns the problems that block a release, each with its fix. A version must identify exactly one
  * commit, and must have a changelog entry.
  */
-export function whyUnready(root: string): string[] {
+export function checkReady(root: string): string[] {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
-  const reasons = whyChanged(root);
+  const reasons = checkClean(root);
   const heading = `## ${version}`;
   const changelog = readFileSync(join(root, "CHANGELOG.md"), "utf8").split("\n");
   if (!changelog.some((line) => line === heading || line.startsWith(`${heading} `))) {

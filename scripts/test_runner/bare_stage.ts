@@ -39,19 +39,19 @@ export function linkOtherPrograms(path: string, folder: string): void {
 }
 
 /** The tests that look up or mention a tool, directly or through their helpers. */
-function findConcerned(root: string): string[] {
+function findToolTests(root: string): string[] {
   const read = readBelow(root);
   const importsOf = importsOfTests(read);
-  const isConcerned = (file: string): boolean =>
+  const usesTool = (file: string): boolean =>
     file === finder || file.startsWith("tests/") && namesTool.test(read(file));
   return findFiles(root, "tests")
-    .filter((file) => file.endsWith("_test.ts") && [file, ...importsOf(file)].some(isConcerned));
+    .filter((file) => file.endsWith("_test.ts") && [file, ...importsOf(file)].some(usesTool));
 }
 
 async function runWithoutTools(context: StageContext): Promise<StageResult> {
   const env = { PATH: join(context.scratch, "programs"), TEST_CHROMIUM: "" };
   linkOtherPrograms(process.env["PATH"] ?? "", env.PATH);
-  const files = findConcerned(context.root);
+  const files = findToolTests(context.root);
   const endToEnd = new Set(findEndToEnd(context.root));
   const units = files.filter((file) => !endToEnd.has(file));
   // A slice is enough to show that a test does not need a hidden program.

@@ -21,7 +21,7 @@ import {
 const folder = "tests/e2e";
 const SMOKE_TEST = `${folder}/smoke_test.ts`;
 
-const AT_ONCE = 4;
+const PROCESSES = 4;
 
 /** The slowest groups, longest first. They start first so that they do not delay the end. */
 const slowest = [
@@ -57,8 +57,8 @@ function groupFiles(files: readonly string[]): [name: string, files: string[]][]
     const name = file.slice(folder.length + 1).replace(/(?:_test\.ts|\/.*)$/, "");
     groups.set(name, [...groups.get(name) ?? [], file]);
   }
-  const placeOf = (name: string): number => (slowest.indexOf(name) + 1) || slowest.length + 1;
-  return [...groups].sort(([one], [other]) => placeOf(one) - placeOf(other));
+  const rankOf = (name: string): number => (slowest.indexOf(name) + 1) || slowest.length + 1;
+  return [...groups].sort(([one], [other]) => rankOf(one) - rankOf(other));
 }
 
 export function findEndToEnd(root: string): string[] {
@@ -90,7 +90,7 @@ export async function runEndToEnd(
       results.push(await runTests(context, { runtime: "bun", name, files: own, env: variables }));
     }
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, work));
+  await Promise.all(Array.from({ length: PROCESSES }, work));
   return mergeResults(results);
 }
 

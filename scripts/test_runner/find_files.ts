@@ -1,7 +1,7 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 
-const foreignFolders = new Set(["node_modules", "dist", "coverage", "tmp", ".git"]);
+const ignoredFolders = new Set(["node_modules", "dist", "coverage", "tmp", ".git"]);
 
 /**
  * Lists the files under `folder` in name order, as paths relative to `root` with "/" separators. ""
@@ -18,6 +18,6 @@ export function findFiles(root: string, folder: string): string[] {
   return entries.flatMap((entry) => {
     const path = folder === "" ? entry.name : `${folder}/${entry.name}`;
     if (!entry.isDirectory()) return [path];
-    return foreignFolders.has(entry.name) ? [] : findFiles(root, path);
+    return ignoredFolders.has(entry.name) ? [] : findFiles(root, path);
   });
 }

@@ -103,8 +103,8 @@ const LAST_LINES = 5;
 /** Creates failed test cases for problems that no test reported, such as a crash of the runner. */
 function findCrashes(run: TestRun, ended: CommandResult, cases: readonly TestCase[]): TestCase[] {
   const output = stripVTControlCharacters(ended.output);
-  const lastWords = output.trimEnd().split("\n").slice(-LAST_LINES).join("\n");
-  const reason = `the ${run.runtime} test runner ended with ${ended.ending}: ${lastWords}`;
+  const lastLines = output.trimEnd().split("\n").slice(-LAST_LINES).join("\n");
+  const reason = `the ${run.runtime} test runner ended with ${ended.ending}: ${lastLines}`;
   const lost = unreportedFiles(run, cases, output).map((file): TestCase => ({
     file,
     path: ["none of its tests was reported"],

@@ -12,16 +12,16 @@ export interface Coverage {
 }
 
 /** Returns the output of git, or null if git is missing or fails. */
-function askGit(root: string, ...words: string[]): string | null {
-  const { status, stdout } = spawnSync("git", words, { cwd: root, encoding: "utf8" });
+function runGit(root: string, ...args: string[]): string | null {
+  const { status, stdout } = spawnSync("git", args, { cwd: root, encoding: "utf8" });
   return status === 0 ? stdout.trim() : null;
 }
 
 /** The slice number of HEAD: the commit count, or the commit time in a shallow clone. */
 export function sliceOfCommit(root: string): number {
-  const isShallow = askGit(root, "rev-parse", "--is-shallow-repository") === "true";
-  const words = isShallow ? ["log", "-1", "--format=%ct"] : ["rev-list", "--count", "HEAD"];
-  return Number(askGit(root, ...words) ?? 0);
+  const isShallow = runGit(root, "rev-parse", "--is-shallow-repository") === "true";
+  const args = isShallow ? ["log", "-1", "--format=%ct"] : ["rev-list", "--count", "HEAD"];
+  return Number(runGit(root, ...args) ?? 0);
 }
 
 /** The environment variables that pass the coverage to the tests. */

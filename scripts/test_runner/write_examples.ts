@@ -10,7 +10,7 @@ import { findFiles } from "./find_files.ts";
 const block = /^( *(?:\* )?)```(?:ts|js|typescript|javascript)\n([^]*?)^\1```$/gm;
 
 /** Matches a relative import path. */
-const neighbour = /(?<=\bfrom |\bimport\()"(\.\.?\/[^"]+)"/g;
+const relativePath = /(?<=\bfrom |\bimport\()"(\.\.?\/[^"]+)"/g;
 
 export interface Example {
   /** The number of the first line of code. */
@@ -35,11 +35,11 @@ export interface ListedExample {
 }
 
 /** Removes strings and comments, in which `raft` is not a variable. */
-const withoutTexts = (code: string): string => code.replaceAll(/"[^"\n]*"|\/\/.*/g, "");
+const stripText = (code: string): string => code.replaceAll(/"[^"\n]*"|\/\/.*/g, "");
 
 /** Whether an example uses the global `raft`, `client` or `store` without declaring it. */
 export function usesWorld(code: string): boolean {
-  const bare = withoutTexts(code);
+  const bare = stripText(code);
   return ["raft", "client", "store"].some((name) =>
     new RegExp(`(?<![.\\w])${name}\\b(?!:)`).test(bare) &&
     !new RegExp(`\\b(?:const|let|using) ${name}\\b`).test(bare)
@@ -70,13 +70,13 @@ export function writeExamples(root: string, folder: string): void {
     .filter((path) => /\.(?:md|tsx?)$/.test(path));
   const examples: ListedExample[] = [];
   for (const path of ["README.md", "mod.ts", ...sources]) {
-    const place = dirname(join(root, path));
+    const dir = dirname(join(root, path));
     for (const { line, code } of findExamples(readFileSync(join(root, path), "utf8"))) {
       const file = `${path}/${line}.ts`;
       mkdirSync(dirname(join(folder, file)), { recursive: true });
       writeFileSync(
         join(folder, file),
-        code.replace(neighbour, (_, name: string) => JSON.stringify(join(place, name))),
+        code.replace(relativePath, (_, name: string) => JSON.stringify(join(dir, name))),
       );
       examples.push({ name: `${path}:${line}`, file, usesWorld: usesWorld(code) });
     }

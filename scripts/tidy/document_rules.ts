@@ -44,7 +44,7 @@ export function indexPaths(files: readonly string[]): PathIndex {
   return { full, partial };
 }
 
-function isThere(path: string, paths: PathIndex): boolean {
+function pathExists(path: string, paths: PathIndex): boolean {
   return paths.partial.has(path.replace(/\/$/, ""));
 }
 
@@ -83,7 +83,7 @@ export function checkDocumentPaths(
   return pages.get(path)!.split("\n").flatMap((line, i) => {
     const named = [...line.matchAll(quotedFile), ...line.matchAll(pathFromRoot)]
       .map(([, name = ""]) => name.replace(patternEnd, ""))
-      .filter((name) => !isThere(name, paths) && !created.includes(name));
+      .filter((name) => !pathExists(name, paths) && !created.includes(name));
     const linked = [...line.matchAll(linkTarget)]
       .filter(([, file = "", anchor]) => !isLinked(file, anchor))
       .map(([link]) => link.slice(2, -1));
@@ -99,6 +99,6 @@ export function checkCommentPaths(source: SourceFile, paths: PathIndex): Problem
     // An example may import files that exist only in the reader's project.
     if (comment === undefined || /\bfrom "/.test(comment)) return [];
     return [...comment.matchAll(namedFile)].map(([, name = ""]) => name)
-      .filter((name) => !isThere(name, paths)).map((name) => missing(source.path, i + 1, name));
+      .filter((name) => !pathExists(name, paths)).map((name) => missing(source.path, i + 1, name));
   });
 }

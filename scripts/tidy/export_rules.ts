@@ -18,7 +18,7 @@ function declaredNames({ tree }: SourceFile, statement: ts.Statement): string[] 
 }
 
 /** The names that a file imports, as `path#name`, or as `path#*` if it can use any export. */
-function takenNames(source: SourceFile): string[] {
+function usedNames(source: SourceFile): string[] {
   const taken = readImports(source).filter(({ dynamic }) => dynamic).map(({ target }) => target);
   const names = taken.map((target) => `${target}#*`);
   for (const statement of source.tree.statements) {
@@ -44,7 +44,7 @@ function takenNames(source: SourceFile): string[] {
  * them.
  */
 export function checkUnusedExports(sources: readonly SourceFile[]): Problem[] {
-  const taken = new Set(["mod.ts#*", ...sources.flatMap(takenNames)]);
+  const taken = new Set(["mod.ts#*", ...sources.flatMap(usedNames)]);
   // Examples are exempt, because they are standalone programs for users to copy.
   const closed = sources.filter(({ path }) =>
     !taken.has(`${path}#*`) && !path.startsWith("examples/")

@@ -30,22 +30,22 @@ export function checkMachinePaths(path: string, text: string): Problem[] {
 }
 
 /** Exempt code: it implements the CLI, shows commands to users, or runs other programs. */
-const speaksInCommands =
+const mayNameCommands =
   /^src\/\w+\/(?:advice|backup|browser|config|cli|simulator|testing|runtime|observability)\b|^(?!src\/)/;
 
 /** A feature keeps its messages in a file of this name, next to its code. */
 const adviceFile = /_advice\.ts$/;
 
 /** A flag, or a command of `raft`. */
-const commandWords = /(?:^|[\s"'`(])--[a-z]|\braft (?:start|member|log|recover|status|wait)\b/;
+const cliSyntax = /(?:^|[\s"'`(])--[a-z]|\braft (?:start|member|log|recover|status|wait)\b/;
 
 /**
  * Library messages must not mention CLI flags or commands. Such a message belongs in an advice
  * file, which has one variant for the CLI and one for the library.
  */
-export function checkCommandWords(source: SourceFile): Problem[] {
-  if (speaksInCommands.test(source.path) || adviceFile.test(source.path)) return [];
-  return source.nodes.strings.filter(({ text }) => commandWords.test(text)).map((node) =>
+export function checkCliMentions(source: SourceFile): Problem[] {
+  if (mayNameCommands.test(source.path) || adviceFile.test(source.path)) return [];
+  return source.nodes.strings.filter(({ text }) => cliSyntax.test(text)).map((node) =>
     problemAt(source, node, `Move "${node.text}" to a *_advice.ts file, with a library variant`)
   );
 }

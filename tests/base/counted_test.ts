@@ -4,7 +4,7 @@ import { counted } from "../../src/base/counted.ts";
 
 describe("counted", () => {
   it("uses the singular only for 1, and spells plurals correctly", () => {
-    const said = [0, 1, 2].flatMap((count) => ["key", "entry"].map((what) => counted(count, what)));
-    assert.deepEqual(said, ["0 keys", "0 entries", "1 key", "1 entry", "2 keys", "2 entries"]);
+    const text = [0, 1, 2].flatMap((count) => ["key", "entry"].map((what) => counted(count, what)));
+    assert.deepEqual(text, ["0 keys", "0 entries", "1 key", "1 entry", "2 keys", "2 entries"]);
   });
 });

@@ -253,8 +253,8 @@ describe("errors", () => {
     assert.match(commandFixOf(error)[0]!, /raft wait member 3 caught-up/);
     for (const [name, words] of Object.entries(sentences)) {
       for (const one of words) {
-        const [said = ""] = libraryText(one).split("with the command line: ");
-        assert.doesNotMatch(said, /--[a-z]|raft (?:start|member|status|log|wait) /, name);
+        const [text = ""] = libraryText(one).split("with the command line: ");
+        assert.doesNotMatch(text, /--[a-z]|raft (?:start|member|status|log|wait) /, name);
         assert.ok(cliText(one).length > 0, name);
       }
     }

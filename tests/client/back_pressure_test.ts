@@ -18,14 +18,14 @@ import { type Exchange, ScriptedCluster } from "./scripted_node.ts";
 
 /** A few commands of this size reach the byte limits. All of them share one buffer. */
 const LARGE = new Uint8Array(8 * 1024 * 1024);
-const UNDER_WAY = PROPOSALS_WAITING_BYTES_MAX / LARGE.length;
+const IN_FLIGHT = PROPOSALS_WAITING_BYTES_MAX / LARGE.length;
 const QUEUED = REQUESTS_QUEUED_BYTES_MAX / LARGE.length;
 
 /** A client and a leader that holds every proposal until the test responds to it. */
 class World {
   readonly cluster: ScriptedCluster;
   readonly client: RaftClient;
-  readonly taken: Exchange[] = [];
+  readonly held: Exchange[] = [];
   /** The number in the first two bytes of each command, in order of arrival. */
   readonly order: number[] = [];
 
@@ -35,7 +35,7 @@ class World {
     cluster.node(1).script = (exchange) => {
       const { request } = exchange;
       if (request.type !== "propose") return false;
-      this.taken.push(exchange);
+      this.held.push(exchange);
       this.order.push(request.command[0]! + 256 * request.command[1]!);
       return true;
     };
@@ -48,8 +48,8 @@ class World {
   }
 
   /** Responds to the oldest `count` commands. */
-  answer(count: number): void {
-    for (const { reply } of this.taken.splice(0, count)) {
+  respond(count: number): void {
+    for (const { reply } of this.held.splice(0, count)) {
       const result = new Uint8Array();
       reply({ type: "proposeAnswer", index: 1, term: 1, duplicate: false, result });
     }
@@ -59,42 +59,42 @@ class World {
 describe("RaftClient above its limit of requests in flight", () => {
   it("sends queued requests in call order as responses arrive", async () => {
     const world = await World.start();
-    const { cluster, client, taken, order } = world;
+    const { cluster, client, held, order } = world;
     const numbers = Array.from({ length: CLIENT_REQUESTS_MAX + 100 }, (_, i) => i);
     const all = Promise.all(numbers.map((i) => client.propose(new Uint8Array([i, i >> 8]))));
     await cluster.run(100);
-    assert.equal(taken.length, CLIENT_REQUESTS_MAX);
-    world.answer(60);
+    assert.equal(held.length, CLIENT_REQUESTS_MAX);
+    world.respond(60);
     await cluster.run(100);
-    assert.equal(taken.length, CLIENT_REQUESTS_MAX);
-    world.answer(taken.length);
+    assert.equal(held.length, CLIENT_REQUESTS_MAX);
+    world.respond(held.length);
     await cluster.run(100);
-    world.answer(taken.length);
+    world.respond(held.length);
     await cluster.settle(all);
     assert.deepEqual(order, numbers);
     client.close();
   });
 
   it("times out a queued request and reports why it was not sent", async () => {
-    const { cluster, client, taken } = await World.start();
+    const { cluster, client, held } = await World.start();
     const sent = Promise.allSettled(
-      Array.from({ length: UNDER_WAY }, () => client.propose(LARGE)),
+      Array.from({ length: IN_FLIGHT }, () => client.propose(LARGE)),
     );
     const queued = client.propose(LARGE, { timeoutMs: 500 });
     const startedMs = cluster.nowMs;
     const error = await cluster.rejectionOf(queued, OverloadedError);
     assert.match(error.message, /not sent within 5\d\dms because 8 requests .* are in progress/);
     assert.ok(cluster.nowMs - startedMs < 600);
-    assert.equal(taken.length, UNDER_WAY);
+    assert.equal(held.length, IN_FLIGHT);
     client.close();
     await sent;
   });
 
   it("rejects queued requests on abort or close", async () => {
-    const { cluster, client, taken } = await World.start();
+    const { cluster, client, held } = await World.start();
     const abort = new AbortController();
     const sent = Promise.allSettled(
-      Array.from({ length: UNDER_WAY }, () => client.propose(LARGE)),
+      Array.from({ length: IN_FLIGHT }, () => client.propose(LARGE)),
     );
     const unwanted = client.propose(LARGE, { signal: abort.signal });
     const queued = client.propose(LARGE);
@@ -106,7 +106,7 @@ describe("RaftClient above its limit of requests in flight", () => {
     await cluster.run(100);
     client.close();
     assert.ok(await cluster.rejection(queued, 0) instanceof ShutdownError);
-    assert.ok(taken.length <= UNDER_WAY);
+    assert.ok(held.length <= IN_FLIGHT);
     await sent;
   });
 
@@ -114,7 +114,7 @@ describe("RaftClient above its limit of requests in flight", () => {
     const { cluster, client } = await World.start();
     const abort = new AbortController();
     const { signal } = abort;
-    const sent = Array.from({ length: UNDER_WAY }, () => client.propose(LARGE, { signal }));
+    const sent = Array.from({ length: IN_FLIGHT }, () => client.propose(LARGE, { signal }));
     // The next queue check after the first timeout is delayed, so the second stays queued.
     const late = [10, 20].map((timeoutMs) => client.propose(LARGE, { timeoutMs, signal }));
     const ended = Promise.allSettled([...sent, ...late]);
@@ -123,13 +123,13 @@ describe("RaftClient above its limit of requests in flight", () => {
     const errors = (await cluster.settle(ended, 0)).map((one) =>
       one.status === "rejected" && one.reason instanceof RaftError
     );
-    assert.deepEqual(errors, Array(UNDER_WAY + 2).fill(true));
+    assert.deepEqual(errors, Array(IN_FLIGHT + 2).fill(true));
     client.close();
   });
 
   it("rejects a request if the queue is full and reports the queue size", async () => {
     const { cluster, client } = await World.start();
-    const sent = Array.from({ length: UNDER_WAY + QUEUED }, () => client.propose(LARGE));
+    const sent = Array.from({ length: IN_FLIGHT + QUEUED }, () => client.propose(LARGE));
     const ended = Promise.allSettled(sent);
     const error = await cluster.rejection(client.propose(LARGE), 0);
     assert.ok(error instanceof OverloadedError);
@@ -143,7 +143,7 @@ describe("RaftClient above its limit of requests in flight", () => {
     cluster.node(1).kill();
     await cluster.run(100);
     const options = { timeoutMs: 1_000 };
-    const sent = Array.from({ length: UNDER_WAY + 1 }, () => client.propose(LARGE, options));
+    const sent = Array.from({ length: IN_FLIGHT + 1 }, () => client.propose(LARGE, options));
     for (const one of await cluster.settle(Promise.allSettled(sent))) {
       assert.ok(one.status === "rejected" && one.reason instanceof UnreachableError);
     }

@@ -15,7 +15,7 @@ async function cutOffWorld(protocol: number) {
   follower.helloReply = { protocol };
   // The follower simulates forwarding after the client has requested it.
   follower.script = ({ request, reply }) => {
-    if (request.type !== "propose" || !isAsked(follower)) return false;
+    if (request.type !== "propose" || !isForwarding(follower)) return false;
     reply(cluster.apply(request));
     return true;
   };
@@ -24,7 +24,7 @@ async function cutOffWorld(protocol: number) {
   return { cluster, follower, client };
 }
 
-function isAsked({ hellos }: ScriptedNode): boolean {
+function isForwarding({ hellos }: ScriptedNode): boolean {
   return hellos.some(({ forwarding }) => forwarding === "wanted");
 }
 
@@ -43,7 +43,7 @@ describe("a client that cannot reach the leader", () => {
     const { cluster, follower, client } = await cutOffWorld(4);
     follower.status = { leaderAddress: addressOf(2), members: [] };
     await cluster.settle(client.propose(COMMAND));
-    assert.ok(isAsked(follower));
+    assert.ok(isForwarding(follower));
     client.close();
   });
 
@@ -51,7 +51,7 @@ describe("a client that cannot reach the leader", () => {
     const { cluster, follower, client } = await cutOffWorld(3);
     const error = await cluster.rejectionOf(client.propose(COMMAND), NoQuorumError);
     assert.match(error.message, /^Cannot reach the leader, node 1 at n1:7238/);
-    assert.ok(!isAsked(follower));
+    assert.ok(!isForwarding(follower));
     client.close();
   });
 
@@ -62,7 +62,7 @@ describe("a client that cannot reach the leader", () => {
       get: () => ({ leaderContactAgeMs: cluster.nowMs - diedAtMs }),
     });
     await cluster.rejection(client.propose(COMMAND));
-    assert.ok(!isAsked(follower));
+    assert.ok(!isForwarding(follower));
     client.close();
   });
 

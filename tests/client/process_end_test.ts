@@ -12,20 +12,25 @@ import { runtimeCommand } from "../kit/runtime_command.ts";
 const PROGRAM = fileURLToPath(new URL("./unclosed_client.ts", import.meta.url));
 
 /** Runs the program. `output` resolves at its first output, and `ended` with all of it. */
-function run(story: string, endpoint: string): { heard: Promise<void>; ended: Promise<string> } {
+function run(
+  scenario: string,
+  endpoint: string,
+): { output: Promise<void>; ended: Promise<string> } {
   const [program, ...words] = runtimeCommand(PROGRAM);
-  const child = spawn(program, [...words, story, endpoint], { stdio: ["ignore", "pipe", "pipe"] });
-  let said = "";
-  const heard = new Promise<void>((resolve) => {
+  const child = spawn(program, [...words, scenario, endpoint], {
+    stdio: ["ignore", "pipe", "pipe"],
+  });
+  let printed = "";
+  const output = new Promise<void>((resolve) => {
     for (const stream of [child.stdout, child.stderr]) {
       stream.on("data", (text: unknown) => {
-        said += String(text);
+        printed += String(text);
         resolve();
       });
     }
   });
-  const ended = new Promise<string>((resolve) => child.once("close", () => resolve(said)));
-  return { heard, ended };
+  const ended = new Promise<string>((resolve) => child.once("close", () => resolve(printed)));
+  return { output, ended };
 }
 
 describe("a process with an unclosed client", () => {
@@ -37,7 +42,7 @@ describe("a process with an unclosed client", () => {
     const endpoint = `127.0.0.1:${port}`;
     const failed = run("failed", endpoint);
     const waiting = run("waits", endpoint);
-    await waiting.heard;
+    await waiting.output;
     assert.equal(await failed.ended, "unreachable\n");
     const node = await startNode(runtime, {
       nodeId: 1,

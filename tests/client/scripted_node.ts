@@ -155,7 +155,7 @@ export class ScriptedNode {
     assert.ok(isRequest(message), `unexpected ${message.type}`);
     const exchange = this.#exchange(stream, message);
     this.exchanges.push(exchange);
-    if (this.script?.(exchange) !== true) this.#answer(exchange);
+    if (this.script?.(exchange) !== true) this.#respond(exchange);
   }
 
   #exchange(stream: ByteStream, request: ClientRequest): Exchange {
@@ -185,7 +185,7 @@ export class ScriptedNode {
   }
 
   /** Responds as a healthy node does. */
-  #answer(exchange: Exchange): void {
+  #respond(exchange: Exchange): void {
     const { request } = exchange;
     const { leaderId } = this.#cluster;
     switch (request.type) {

@@ -24,7 +24,7 @@ type Send = SessionHost["propose"];
 type Outcome = Awaited<ReturnType<Send>>;
 
 /** A fake client. The test settles its requests and fires its timers manually. */
-class HandClient implements SessionHost {
+class FakeClient implements SessionHost {
   readonly sent: {
     readonly sequence: number;
     readonly lowestUnanswered: number;
@@ -99,8 +99,8 @@ function promiseWithResolvers<T>(): {
   return { promise, resolve, reject };
 }
 
-function open(): { client: HandClient; session: Session } {
-  const client = new HandClient();
+function open(): { client: FakeClient; session: Session } {
+  const client = new FakeClient();
   return { client, session: new Session(client, { number: 7, sessionTimeoutMs: 3_000 }) };
 }
 

@@ -8,7 +8,7 @@ import { addressOf, memberOf, membersOf, ScriptedCluster } from "./scripted_node
 const COMMAND = new Uint8Array([1, 2, 3]);
 
 /** Starts three nodes on a network with the given round-trip time. */
-async function far(roundTripMs: number): Promise<ScriptedCluster> {
+async function startSlow(roundTripMs: number): Promise<ScriptedCluster> {
   const cluster = await ScriptedCluster.start();
   const wayMs = roundTripMs / 2;
   cluster.world.network.faults.latency = {
@@ -34,7 +34,7 @@ describe("RaftClient on a slow network", () => {
   for (const roundTripMs of [600, 1_200, 3_000]) {
     it(`needs three round trips of ${roundTripMs} ms for a first request`, async () => {
       for (const request of ["propose", "query"] as const) {
-        const cluster = await far(roundTripMs);
+        const cluster = await startSlow(roundTripMs);
         using client = cluster.createClient();
         const startMs = cluster.nowMs;
         await cluster.settle<unknown>(client[request](COMMAND, { timeoutMs: 10_000 }));
@@ -45,7 +45,7 @@ describe("RaftClient on a slow network", () => {
   }
 
   it("probes all members in two round trips", async () => {
-    const cluster = await far(1_200);
+    const cluster = await startSlow(1_200);
     using client = cluster.createClient();
     const startMs = cluster.nowMs;
     const all = await cluster.settle(client.statusOfAll({ patienceMs: 1_500 }));
@@ -54,7 +54,7 @@ describe("RaftClient on a slow network", () => {
   });
 
   it("keeps a connection whose round trip exceeds the usual liveness timeout", async () => {
-    const cluster = await far(2_500);
+    const cluster = await startSlow(2_500);
     using client = cluster.createClient();
     for (let sent = 0; sent < 3; sent++) {
       await cluster.settle(client.propose(COMMAND, { timeoutMs: 20_000 }));

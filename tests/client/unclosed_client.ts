@@ -5,11 +5,11 @@
 import process from "node:process";
 import { KeyValueClient, RaftClient, RaftError } from "../../mod.ts";
 
-const [, , story, endpoint = ""] = process.argv;
+const [, , scenario, endpoint = ""] = process.argv;
 const client = new RaftClient({ endpoints: [endpoint], timeoutMs: 60_000 });
 const store = new KeyValueClient(client);
 
-switch (story) {
+switch (scenario) {
   case "waits": {
     console.log("waiting");
     const { servedBy } = await store.get("greeting");

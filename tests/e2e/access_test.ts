@@ -5,7 +5,7 @@ import { request } from "node:https";
 import { join } from "node:path";
 import { describe } from "node:test";
 import { findFreePorts } from "./kit/free_ports.ts";
-import { type Answer, assertExit, errorOf, runRaft } from "./kit/run_raft.ts";
+import { assertExit, errorOf, runRaft, type RunResult } from "./kit/run_raft.ts";
 import { itWithCluster } from "./kit/test_cluster.ts";
 
 /** Posts to a node's etcd JSON gateway, and returns the status and the response body. */
@@ -36,7 +36,7 @@ describe("access", () => {
     const [port = 0] = await findFreePorts(1);
     const etcd = ["--etcd", `127.0.0.1:${port}`];
     await cluster.node(1).start(["--tls-dir", directoryOf("node-1"), ...etcd]);
-    const as = (name: string, line: string): Promise<Answer> =>
+    const as = (name: string, line: string): Promise<RunResult> =>
       cluster.run([...line.split(" "), "--tls-dir", directoryOf(name)]);
 
     assertExit(await as("web", "put web/1 one"), 0);

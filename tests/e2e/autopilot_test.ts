@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { KeyValueClient, RaftClient } from "../../mod.ts";
 import { sliceOf } from "../kit/slice.ts";
-import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import type { OwnProcess } from "./kit/own_process.ts";
 import { assertExit, type Json, runRaft } from "./kit/run_raft.ts";
@@ -41,7 +41,7 @@ class Machines {
   }
 
   /** Runs a `raft` command, asserts that it succeeds, and returns its standard output. */
-  async says(line: string): Promise<string> {
+  async run(line: string): Promise<string> {
     const environment = { ...plainVariables, RAFT_ENDPOINTS: this.endpoints.join(",") };
     const answer = await runRaft(line.split(" "), { folder: this.bench.folder, environment });
     assertExit(answer, 0);
@@ -59,7 +59,7 @@ class Machines {
     return await (await fetch(url, { method: "POST", body: JSON.stringify(body) })).json();
   }
 
-  async logs(at: number, pattern: RegExp): Promise<void> {
+  async waitForLog(at: number, pattern: RegExp): Promise<void> {
     const look = (): true | null => {
       const log = this.bench.log(`${at}`);
       assert.ok(pattern.test(log) || this.running[at]!.isRunning, log);
@@ -84,7 +84,7 @@ async function withMachines(test: (machines: Machines) => Promise<void>): Promis
 async function withCertificates(machines: Machines): Promise<void> {
   const { bench, endpoints } = machines;
   for (const line of ["ca", "host localhost", "issue 1", "client ann --role operator"]) {
-    await machines.says(`tls ${line}`);
+    await machines.run(`tls ${line}`);
   }
   assert.equal((await machines.start(0, ["--tls-dir", "tls/node-1"]).ended).code, 8);
   assert.match(
@@ -94,46 +94,46 @@ async function withCertificates(machines: Machines): Promise<void> {
   const flags = ["--tls-dir", "tls/host-localhost"];
   for (const at of [0, 1, 2]) machines.start(at, flags);
   const tls = { directory: bench.path("tls/ann") };
-  using client = new RaftClient({ endpoints, tls, timeoutMs: PATIENCE_MS });
+  using client = new RaftClient({ endpoints, tls, timeoutMs: WAIT_MAX_MS });
   const store = new KeyValueClient(client);
   // Once an access rule exists, a node has only the rights that its certificate proves.
-  await machines.says("access allow ann write a --tls-dir tls/ann");
+  await machines.run("access allow ann write a --tls-dir tls/ann");
   for (let count = 0; count < 10; count += 1) await store.put("a", "kept");
-  await machines.says("wait healthy --voters 3 --tls-dir tls/ann");
+  await machines.run("wait healthy --voters 3 --tls-dir tls/ann");
   machines.running[2]!.signal("SIGTERM");
   assertStopped(await machines.running[2]!.ended, bench.log("2"));
   machines.damage(2);
   machines.start(2, [...flags, "--leave-on-stop"]);
-  await machines.logs(2, /Repaired the data directory/);
-  await machines.says("wait healthy --voters 3 --tls-dir tls/ann");
-  assert.match(await machines.says("events --tls-dir tls/ann"), /node 3 has repaired its data/);
+  await machines.waitForLog(2, /Repaired the data directory/);
+  await machines.run("wait healthy --voters 3 --tls-dir tls/ann");
+  assert.match(await machines.run("events --tls-dir tls/ann"), /node 3 has repaired its data/);
   machines.running[2]!.signal("SIGTERM");
   assertStopped(await machines.running[2]!.ended, bench.log("2"));
   rmSync(bench.path("data-2"), { recursive: true });
   machines.start(2, flags);
-  await machines.says("wait healthy --voters 3 --tls-dir tls/ann");
+  await machines.run("wait healthy --voters 3 --tls-dir tls/ann");
   const { members } = await client.members();
   assert.deepEqual(members.map(({ id }) => id), [1, 2, 4]);
   assert.deepEqual(members.map(({ address }) => address), endpoints);
   assert.equal(await store.getText("a", { endpoint: endpoints[2]! }), "kept");
 }
 
-async function withHeir(machines: Machines): Promise<void> {
+async function withReplacement(machines: Machines): Promise<void> {
   const { bench, endpoints } = machines;
   machines.start(0, []);
-  await machines.logs(0, /Waiting to join or create a cluster/);
+  await machines.waitForLog(0, /Waiting to join or create a cluster/);
   const pages = (at: number) =>
     Promise.all(["/livez", "/readyz", "/health"].map((path) => machines.page(at, path)));
   assert.deepEqual(await pages(0), [200, 200, 503]);
   for (const at of [1, 2]) machines.start(at, []);
-  using client = new RaftClient({ endpoints, timeoutMs: PATIENCE_MS });
+  using client = new RaftClient({ endpoints, timeoutMs: WAIT_MAX_MS });
   const store = new KeyValueClient(client);
   for (let count = 0; count < 10; count += 1) await store.put("a", "before");
-  await machines.says("wait healthy --voters 3");
+  await machines.run("wait healthy --voters 3");
   await machines.running[2]!.kill();
   rmSync(bench.path("data-2"), { recursive: true });
   machines.start(2, []);
-  await machines.says("wait member 4 caught-up");
+  await machines.run("wait member 4 caught-up");
   await machines.etcd(2, "kv/put", { key: btoa("a"), value: btoa("by the heir") });
   assert.equal(await store.getText("a"), "by the heir");
   for (const at of [0, 2]) {
@@ -143,23 +143,23 @@ async function withHeir(machines: Machines): Promise<void> {
       ["4", true, [`http://127.0.0.1:${machines.port(2, "etcd")}`]],
     ]);
   }
-  assert.match(await machines.says("leave 3"), /node 4 replaces it as a voter/);
-  await machines.says("wait healthy --voters 3");
+  assert.match(await machines.run("leave 3"), /node 4 replaces it as a voter/);
+  await machines.run("wait healthy --voters 3");
   // Repair needs a leader. Without one, the process stays alive but is not ready.
   await Promise.all(machines.running.map((one) => one.kill()));
   machines.damage(0);
   machines.start(0, []);
-  await machines.logs(0, /Waiting to repair/);
+  await machines.waitForLog(0, /Waiting to repair/);
   assert.deepEqual(await pages(0), [200, 503, 503]);
 }
 
-const STORIES = [
+const SCENARIOS = [
   ["founds, repairs, leaves and joins with the certificate of a host", withCertificates],
-  ["answers probes without a node, and etcd's clients beside a dead member", withHeir],
+  ["answers probes without a node, and etcd's clients beside a dead member", withReplacement],
 ] as const;
 
 describe("raft start --find", () => {
-  for (const [name, story] of sliceOf(STORIES, { oneIn: 2 })) {
-    it(name, { timeout: TEST_TIMEOUT_MS }, () => withMachines(story));
+  for (const [name, scenario] of sliceOf(SCENARIOS, { oneIn: 2 })) {
+    it(name, { timeout: TEST_TIMEOUT_MS }, () => withMachines(scenario));
   }
 });

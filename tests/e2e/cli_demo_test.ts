@@ -9,7 +9,7 @@ import { needsTool } from "../kit/tools.ts";
 import { eventually } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import type { OwnProcess } from "./kit/own_process.ts";
-import { answerOf, documentOf, patientVariables, raftCommand, startRaft } from "./kit/run_raft.ts";
+import { documentOf, raftCommand, resultOf, startRaft, timeoutVariables } from "./kit/run_raft.ts";
 
 const skip = process.platform === "linux" ? needsTool("script") : "needs script(1) of Linux";
 
@@ -58,7 +58,7 @@ describe("raft demo", () => {
       TMPDIR: directory,
       HOME: directory,
       RAFT_ENDPOINTS: "127.0.0.1:1",
-      ...patientVariables,
+      ...timeoutVariables,
     };
     const child = startRaft(words, { command, environment });
     children.push(child);
@@ -81,7 +81,7 @@ describe("raft demo", () => {
 
   it("shows the witness become active and then idle again with --witness", async () => {
     const words = ["--witness", "--headless", "-o", "json"];
-    const { ok, steps } = documentOf(await answerOf(demo(words), ["demo", ...words]));
+    const { ok, steps } = documentOf(await resultOf(demo(words), ["demo", ...words]));
     assert.equal(ok, true);
     const names = steps.map(({ name }: { name: string }) => name).join(", ");
     assert.match(names, /witness, .*crash, fail over, stand in, nothing lost, restart, rest, /);
@@ -89,7 +89,7 @@ describe("raft demo", () => {
 
   it("runs every step, exits with code 0 and leaves nothing behind", async () => {
     const words = ["--headless", "-o", "json"];
-    const { ok, nodes, steps } = documentOf(await answerOf(demo(words), ["demo", ...words]));
+    const { ok, nodes, steps } = documentOf(await resultOf(demo(words), ["demo", ...words]));
     assert.equal(ok, true);
     assert.equal(nodes.length, 3);
     assert.deepEqual(

@@ -6,7 +6,7 @@ import { eventually } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { NotifySocket } from "./kit/notify_socket.ts";
 import type { OwnProcess } from "./kit/own_process.ts";
-import { assertExit, describeAnswer, runRaft } from "./kit/run_raft.ts";
+import { assertExit, describeRun, runRaft } from "./kit/run_raft.ts";
 import { assertStopped } from "./kit/test_node.ts";
 import { Workbench } from "./kit/workbench.ts";
 
@@ -25,14 +25,14 @@ describe("raft start", () => {
     return bench.start("node", ["--data", "data", "--listen", address, ...words]);
   }
 
-  async function leads(): Promise<void> {
+  async function waitForLeader(): Promise<void> {
     const waited = await runRaft(["wait", "leader", "-e", address]);
-    assert.equal(waited.exit, 0, describeAnswer(waited) + bench.log("node"));
+    assert.equal(waited.exit, 0, describeRun(waited) + bench.log("node"));
   }
 
   async function readyNode(...words: string[]): Promise<OwnProcess> {
     const started = node("--id", "1", ...words);
-    await leads();
+    await waitForLeader();
     return started;
   }
 
@@ -149,7 +149,7 @@ describe("raft start", () => {
     const settings = { id: 1, data: "data", listen: address, bootstrap: true };
     writeFileSync(file, JSON.stringify({ ...settings, logLevel: "error" }));
     const started = bench.start("node", ["--config", file]);
-    await leads();
+    await waitForLeader();
     assert.doesNotMatch(bench.log("node"), / INFO /);
     writeFileSync(file, JSON.stringify({ ...settings, logLevel: "info" }));
     started.signal("SIGHUP");

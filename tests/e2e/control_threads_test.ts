@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import process from "node:process";
 import { after, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { BINARY_FORM } from "../../scripts/release/compile_binary.ts";
+import { BINARY_FLAGS } from "../../scripts/release/compile_binary.ts";
 import { SYNC_THREADS_MAX } from "../../src/base/limits.ts";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { assertExit, documentOf, runRaft } from "./kit/run_raft.ts";
@@ -19,7 +19,7 @@ describe("ControlThreads", () => {
 
   it("completes calls in a compiled binary", { skip, timeout: TEST_TIMEOUT_MS }, async () => {
     const { folder } = bench;
-    const build = ["build", program, ...BINARY_FORM, "--splitting", "--outfile=program"];
+    const build = ["build", program, ...BINARY_FLAGS, "--splitting", "--outfile=program"];
     assertExit(await runRaft(build, { command: [process.execPath], folder }), 0);
     const answer = await runRaft(["file"], { command: [bench.path("program")], folder });
     assert.deepEqual(documentOf(answer), {

@@ -80,7 +80,7 @@ async function killUnderBench(cluster: TestCluster): Promise<void> {
 }
 
 /** Kills all nodes repeatedly, at times derived from a seed. See `scripts/kill_all.ts`. */
-async function killAgain(): Promise<void> {
+async function killRepeatedly(): Promise<void> {
   const { numRuns: rounds, seed } = valuesOf({ whole: 8, slice: 1 });
   const report = await runKillAll({
     seed: `kill ${seed}`,
@@ -94,13 +94,13 @@ async function killAgain(): Promise<void> {
 }
 
 describe("durability: SIGKILL of all nodes", () => {
-  const stories = [
+  const scenarios = [
     () =>
       itWithCluster(
         { name: "loses no acknowledged write, by value and revision" },
         killUnderBench,
       ),
-    () => it("loses no write in repeated kills", { timeout: TEST_TIMEOUT_MS }, killAgain),
+    () => it("loses no write in repeated kills", { timeout: TEST_TIMEOUT_MS }, killRepeatedly),
   ];
-  for (const tell of sliceOf(stories, { oneIn: 2 })) tell();
+  for (const register of sliceOf(scenarios, { oneIn: 2 })) register();
 });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { eventually, PATIENCE_MS } from "./kit/eventually.ts";
+import { eventually, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { assertExit, errorOf, runRaft } from "./kit/run_raft.ts";
 import { describeCluster, itWithCluster } from "./kit/test_cluster.ts";
@@ -100,7 +100,7 @@ itWithCluster(
     await wiped.kill();
     rmSync(wiped.dataPath, { recursive: true });
     const started = wiped.spawn();
-    const timer = setTimeout(() => void started.kill(), PATIENCE_MS);
+    const timer = setTimeout(() => void started.kill(), WAIT_MAX_MS);
     const { code } = await started.ended;
     clearTimeout(timer);
     assert.equal(code, 8, wiped.log);

@@ -13,7 +13,7 @@ import { KeyValueClient } from "../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../src/client/raft_client.ts";
 import { Raft } from "../../src/server/library/raft.ts";
 import { sliceOf } from "../kit/slice.ts";
-import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { compileForNode, copyExamples, createProject, runners } from "./kit/installed_package.ts";
 import { OwnProcess } from "./kit/own_process.ts";
@@ -39,12 +39,12 @@ class Program {
 
   constructor(command: readonly string[]) {
     const logPath = this.#logPath;
-    const environment = { ...process.env, TIMEOUT_MS: String(PATIENCE_MS) };
+    const environment = { ...process.env, TIMEOUT_MS: String(WAIT_MAX_MS) };
     this.#process = new OwnProcess({ command, folder: project.path, logPath, environment });
   }
 
-  static start(id: number, [example = "", ...words]: readonly string[]): Program {
-    return new Program([...commandOf(id, example), ...words]);
+  static start(id: number, [example = "", ...args]: readonly string[]): Program {
+    return new Program([...commandOf(id, example), ...args]);
   }
 
   get printed(): string {
@@ -52,10 +52,10 @@ class Program {
   }
 
   /** Writes a line to standard input and returns the next line of output. */
-  async answer(line: string): Promise<string> {
+  async sendLine(line: string): Promise<string> {
     this.#process.write(`${line}\n`);
-    const [answer] = await this.prints(/.*\n/);
-    return answer.trim();
+    const [sendLine] = await this.prints(/.*\n/);
+    return sendLine.trim();
   }
 
   /** Waits for matching output after the end of the previous match. */
@@ -121,14 +121,14 @@ describe("the examples", () => {
         Program.start(id, ["counter.ts", String(id), ...nodes]);
       const [one, two, three] = [start(1), start(2), start(3)];
       for (const program of [one, two, three]) await program.prints(/add:\n/);
-      assert.equal(await one.answer("5"), "total: 5");
-      assert.equal(await two.answer("no number"), "total: 5");
-      assert.equal(await three.answer("-2"), "total: 3");
+      assert.equal(await one.sendLine("5"), "total: 5");
+      assert.equal(await two.sendLine("no number"), "total: 5");
+      assert.equal(await three.sendLine("-2"), "total: 3");
       await one.kill();
-      assert.equal(await two.answer("10"), "total: 13");
+      assert.equal(await two.sendLine("10"), "total: 13");
       const again = start(1);
       await again.prints(/add:\n/);
-      assert.equal(await again.answer("1"), "total: 14");
+      assert.equal(await again.sendLine("1"), "total: 14");
       await Promise.all([again, two, three].map((program) => program.stop()));
     },
   );

@@ -8,14 +8,14 @@ import type { KeyValueClient } from "../../mod.ts";
 import { eventually } from "./kit/eventually.ts";
 import { KeyWriter } from "./kit/key_writer.ts";
 import type { OwnProcess } from "./kit/own_process.ts";
-import { patientVariables, startRaft } from "./kit/run_raft.ts";
+import { startRaft, timeoutVariables } from "./kit/run_raft.ts";
 import { describeCluster } from "./kit/test_cluster.ts";
 import { assertStopped } from "./kit/test_node.ts";
 
 /** Enough load to keep some writes in flight at all times. */
 const WRITES = { count: 8, pauseMs: 20 };
 
-async function growth(writer: KeyWriter, count: number): Promise<void> {
+async function awaitAcks(writer: KeyWriter, count: number): Promise<void> {
   const goal = writer.acknowledged.size + count;
   await eventually({
     what: `${count} more acknowledged writes`,
@@ -40,7 +40,7 @@ describeCluster({ name: "failover" }, (clusterIt) => {
       // Each watch starts on a different node, so one starts on the leader.
       const watches = cluster.nodes.map(({ address }) =>
         startRaft([...words, "-o", "json", "--endpoints", address], {
-          environment: { ...cluster.variables, ...patientVariables },
+          environment: { ...cluster.variables, ...timeoutVariables },
         })
       );
       await eventually({
@@ -48,12 +48,12 @@ describeCluster({ name: "failover" }, (clusterIt) => {
         look: () => watches.every(({ output }) => output.stdout.length > 0) || null,
       });
       const writer = new KeyWriter(store, { prefix: "kill/load/", ...WRITES });
-      await growth(writer, 50);
+      await awaitAcks(writer, 50);
       await former.kill();
-      await growth(writer, 50);
+      await awaitAcks(writer, 50);
       assert.notEqual(await cluster.leader(former), former);
       await former.start();
-      await growth(writer, 50);
+      await awaitAcks(writer, 50);
       await writer.stop();
       assert.equal(writer.refused.size, 0, "the election ends before the client times out");
       await cluster.caughtUp();
@@ -72,9 +72,9 @@ describeCluster({ name: "failover" }, (clusterIt) => {
     const leader = await cluster.leader();
     const { store } = await cluster.client();
     const writer = new KeyWriter(store, { prefix: "stop/", ...WRITES });
-    await growth(writer, 50);
+    await awaitAcks(writer, 50);
     assertStopped(await leader.stop(), leader.log);
-    await growth(writer, 50);
+    await awaitAcks(writer, 50);
     await writer.stop();
     await writer.assertKept(store);
     assert.equal(writer.refused.size, 0);

@@ -46,7 +46,7 @@ async function assertHeld(cluster: TestCluster, keys: readonly string[]): Promis
 }
 
 /** Grows the segments to full size, then waits until each node has preallocated the next one. */
-async function use(cluster: TestCluster): Promise<void> {
+async function warmUp(cluster: TestCluster): Promise<void> {
   const { refusal } = await load(cluster, "first", 16);
   assert.equal(refusal, null);
   const isPrepared = (dataPath: string): boolean => {
@@ -75,7 +75,7 @@ function itOnDisks(
         disks.set(id, SmallDisk.mount(dataPath, { mebibytes: 48 }));
       }
       await cluster.start();
-      await use(cluster);
+      await warmUp(cluster);
       await body(cluster, disks);
     } finally {
       for (const node of cluster.nodes) if (node.isRunning) await node.kill();
@@ -154,7 +154,7 @@ describe("a disk without inodes", () => {
     const disk = SmallDisk.mount(node.dataPath, { mebibytes: 16 });
     try {
       await cluster.start();
-      await use(cluster);
+      await warmUp(cluster);
       disk.takeInodes();
       assert.notEqual((await load(cluster, "key")).refusal, null);
       for (const words of [["put", "key", "value"], ["status"], ["snapshot", "trigger"]]) {

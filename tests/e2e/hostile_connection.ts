@@ -89,7 +89,7 @@ export class HostileConnection {
     return this.#messages.shift()!;
   }
 
-  async greet(hello: Hello): Promise<HelloReply> {
+  async handshake(hello: Hello): Promise<HelloReply> {
     this.write(helloBytes(hello));
     const message = await this.nextMessage();
     assert.equal(message.type, "helloReply");

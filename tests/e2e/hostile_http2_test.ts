@@ -129,14 +129,14 @@ describeCluster(options, (clusterIt) => {
 
   clusterIt("logs each reason once and keeps its memory bounded", async (cluster) => {
     for (const limit of ["http_headers", "http_idle_frames"]) {
-      const said = await eventually({
+      const logged = await eventually({
         what: `a line of the log about ${limit}`,
         look: () => {
           const lines = cluster.node(1).log.split("\n").filter((line) => line.includes(limit));
           return lines.length === 0 ? null : lines;
         },
       });
-      assert.equal(said.length, 1, said.join("\n"));
+      assert.equal(logged.length, 1, logged.join("\n"));
     }
     const grown = residentBytes(cluster.node(1)) - residentBefore;
     assert.ok(grown < GROWTH_BYTES_MAX, `memory grew by ${Math.round(grown / 2 ** 20)} MiB`);

@@ -10,7 +10,7 @@ import { TestAuthority } from "./kit/certificates.ts";
 import { eventually } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import type { OwnProcess } from "./kit/own_process.ts";
-import { assertExit, describeAnswer, runRaft } from "./kit/run_raft.ts";
+import { assertExit, describeRun, runRaft } from "./kit/run_raft.ts";
 import { assertStopped } from "./kit/test_node.ts";
 import { Workbench } from "./kit/workbench.ts";
 
@@ -29,11 +29,11 @@ describe("raft start --http", () => {
 
   afterEach(() => bench.dispose());
 
-  async function start(...words: string[]): Promise<OwnProcess> {
+  async function start(...args: string[]): Promise<OwnProcess> {
     const flags = ["--id", "1", "--data", "data", "--listen", address, "--http", http];
-    const node = bench.start("node", [...flags, ...words]);
+    const node = bench.start("node", [...flags, ...args]);
     const waited = await runRaft(["wait", "leader", "-e", address]);
-    assert.equal(waited.exit, 0, describeAnswer(waited) + bench.log("node"));
+    assert.equal(waited.exit, 0, describeRun(waited) + bench.log("node"));
     return node;
   }
 
@@ -144,8 +144,8 @@ describe("raft start --http", () => {
     assert.deepEqual((await liveView(await shown("ann"), "https")).changes, []);
     // Once an access rule exists, only operators can read keys that no rule allows.
     const own = await authority.client(bench.path("ann"), "ann", { units: ["operator"] });
-    const words = ["access", "allow", "bob", "read", "web/", "-e", address, "--tls-dir", own];
-    assertExit(await runRaft(words), 0);
+    const args = ["access", "allow", "bob", "read", "web/", "-e", address, "--tls-dir", own];
+    assertExit(await runRaft(args), 0);
     const { events, changes, refusal } = await liveView(await shown("ann"), "https");
     assert.deepEqual([changes, refusal], [
       null,
@@ -179,12 +179,12 @@ describe("raft start --http", () => {
   });
 
   it("exits with code 1 and writes no data if the address is in use", async () => {
-    const words = ["--id", "1", "--data", "data", "--bootstrap", "--listen", address];
+    const args = ["--id", "1", "--data", "data", "--bootstrap", "--listen", address];
     const occupant = net.createServer();
     const { host, port } = { host: "127.0.0.1", port: Number(http.split(":")[1]) };
     await new Promise<void>((resolve) => occupant.listen({ host, port }, resolve));
     const folder = bench.folder;
-    const taken = await runRaft(["start", ...words, "--http", http], { folder });
+    const taken = await runRaft(["start", ...args, "--http", http], { folder });
     occupant.close();
     assertExit(taken, 1);
     assert.match(taken.stderr, /Cannot listen on "127.0.0.1:\d+": address already in use/);

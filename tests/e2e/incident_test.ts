@@ -9,7 +9,7 @@ import { readIdentity } from "../../src/core/storage/directory/identity_file.ts"
 import { detectRuntime } from "../../mod.ts";
 import { TestAuthority } from "./kit/certificates.ts";
 import { eventually } from "./kit/eventually.ts";
-import { documentOf, type Json, patientVariables, runRaft } from "./kit/run_raft.ts";
+import { documentOf, type Json, runRaft, timeoutVariables } from "./kit/run_raft.ts";
 import { itWithCluster } from "./kit/test_cluster.ts";
 
 const CLUSTER = "planted-cluster";
@@ -32,7 +32,7 @@ describe("an incident", () => {
     const environment = {
       RAFT_ENDPOINTS: addresses.join(","),
       RAFT_TLS_DIR: join(folder, "person"),
-      ...patientVariables,
+      ...timeoutVariables,
     };
     const run = async (...words: string[]): Promise<Json> =>
       documentOf(await runRaft(["--json", ...words], { environment, folder }));

@@ -36,21 +36,21 @@ describe("install.sh", () => {
   const raft = join(to, "raft");
 
   /** Handlers that override the response for a release file. */
-  let instead: Record<string, (response: ServerResponse) => void> = {};
+  let overrides: Record<string, (response: ServerResponse) => void> = {};
   const server = createServer(({ url = "" }, response) => {
     const name = url.slice(1);
     const path = join(released, name);
-    if (instead[name] !== undefined) instead[name](response);
+    if (overrides[name] !== undefined) overrides[name](response);
     else if (existsSync(path)) response.end(readFileSync(path));
     else response.writeHead(404).end();
   });
   let from = "";
 
   /** Adds a fake `raft` that prints its version to the release. Returns the archive name. */
-  function release(version: string, says = `echo raft ${version}`): string {
+  function release(version: string, body = `echo raft ${version}`): string {
     const name = `raft-${version}-${target}`;
     mkdirSync(join(folder, name));
-    writeFileSync(join(folder, name, "raft"), `#!/bin/sh\n${says}\n`, { mode: 0o755 });
+    writeFileSync(join(folder, name, "raft"), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
     const archive = join(released, `${name}.tar.gz`);
     assert.equal(spawnSync("tar", ["-czf", archive, "-C", folder, name]).status, 0);
     rmSync(join(folder, name), { recursive: true });
@@ -61,9 +61,9 @@ describe("install.sh", () => {
 
   type Run = { readonly shell?: readonly string[]; readonly env?: NodeJS.ProcessEnv };
 
-  function start(words: readonly string[], { shell = ["sh"], env }: Run = {}): ChildProcess {
+  function start(args: readonly string[], { shell = ["sh"], env }: Run = {}): ChildProcess {
     const [program = "", ...before] = shell;
-    return spawn(program, [...before, script, ...words], {
+    return spawn(program, [...before, script, ...args], {
       stdio: ["ignore", "pipe", "pipe"],
       env: { ...process.env, ...env },
       // Use a separate process group, so that a test can signal all of it like Ctrl-C.
@@ -71,8 +71,8 @@ describe("install.sh", () => {
     });
   }
 
-  async function install(words: readonly string[] = [], run: Run = {}) {
-    const child = start(["--from", from, "--to", to, ...words], run);
+  async function install(args: readonly string[] = [], run: Run = {}) {
+    const child = start(["--from", from, "--to", to, ...args], run);
     const [output, errors, [code]] = await Promise.all([
       text(child.stdout!),
       text(child.stderr!),
@@ -87,9 +87,9 @@ describe("install.sh", () => {
     assert.deepEqual(readdirSync(to), ["raft"]);
   }
 
-  async function assertRefused(said: RegExp, words: readonly string[] = []): Promise<void> {
-    const { code, errors } = await install(words);
-    assert.match(errors, said);
+  async function assertRefused(pattern: RegExp, args: readonly string[] = []): Promise<void> {
+    const { code, errors } = await install(args);
+    assert.match(errors, pattern);
     assert.match(errors, /^ {2}fix: {2}\S/m);
     assert.notEqual(code, 0);
     assertOldStays();
@@ -106,7 +106,7 @@ describe("install.sh", () => {
     rmSync(folder, { recursive: true });
   });
   beforeEach(() => {
-    instead = {};
+    overrides = {};
     for (const path of [released, to]) {
       rmSync(path, { recursive: true, force: true });
       mkdirSync(path, { recursive: true });
@@ -126,8 +126,8 @@ describe("install.sh", () => {
       rmSync(to, { recursive: true });
       const first = await install([], { shell });
       assert.equal(first.errors, "");
-      const said = `^Installed raft 1.0.0 at ${raft}\nnext:\n  export PATH="${to}:`;
-      assert.match(first.output, new RegExp(said));
+      const pattern = `^Installed raft 1.0.0 at ${raft}\nnext:\n  export PATH="${to}:`;
+      assert.match(first.output, new RegExp(pattern));
       assert.match((await install([], { shell })).output, /^raft 1\.0\.0 is already .*\nnext:/);
       release("1.1.0");
       const second = await install(["--version", "v1.1.0"], { shell });
@@ -172,18 +172,18 @@ describe("install.sh", () => {
     await assertRefused(/Cannot fetch .*SHA256SUMS/);
     const archive = release("1.0.0");
     const bytes = readFileSync(join(released, archive));
-    instead[archive] = (response) => {
+    overrides[archive] = (response) => {
       response.writeHead(200, { "content-length": bytes.length });
       response.write(bytes.subarray(0, 100), () => response.destroy());
     };
     await assertRefused(/Cannot fetch .*\.tar\.gz/);
-    instead[archive] = (response) => response.end(bytes.subarray(0, 100));
+    overrides[archive] = (response) => response.end(bytes.subarray(0, 100));
     await assertRefused(/Checksum mismatch .* SHA-256 is \w{64}, expected \w{64}/);
-    instead[archive] = (response) => response.writeHead(404).end();
+    overrides[archive] = (response) => response.writeHead(404).end();
     await assertRefused(/Cannot fetch .*\.tar\.gz/);
-    instead = { SHA256SUMS: (response) => response.end("<html>Log in</html>\n") };
+    overrides = { SHA256SUMS: (response) => response.end("<html>Log in</html>\n") };
     await assertRefused(new RegExp(`no raft for ${target} at http`));
-    instead = {};
+    overrides = {};
     await assertRefused(/no raft 2\.0\.0 for/, ["--version", "2.0.0"]);
     release("3.0.0", "echo Illegal instruction; exit 132");
     await assertRefused(/several releases/);
@@ -194,7 +194,7 @@ describe("install.sh", () => {
 
   it("keeps the old binary if it is interrupted", { skip: fetchSkip }, async () => {
     const archive = release("1.0.0");
-    const asked = new Promise<void>((resolve) => instead[archive] = () => resolve());
+    const asked = new Promise<void>((resolve) => overrides[archive] = () => resolve());
     const child = start(["--from", from, "--to", to]);
     await asked;
     process.kill(-child.pid!, "SIGINT");

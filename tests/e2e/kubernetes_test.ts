@@ -11,7 +11,7 @@ import { describe, it } from "node:test";
 import { KeyValueClient, RaftClient } from "../../mod.ts";
 import { parseDuration } from "../../src/core/config/units.ts";
 import { sliceOf } from "../kit/slice.ts";
-import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { KeyWriter } from "./kit/key_writer.ts";
 import type { OwnProcess } from "./kit/own_process.ts";
@@ -133,9 +133,9 @@ class Pods {
 
   /** Runs the pod's preStop hook and then terminates the pod. */
   async stop(ordinal: number): Promise<void> {
-    const [program, ...words] = container.lifecycle.preStop.exec.command;
+    const [program, ...args] = container.lifecycle.preStop.exec.command;
     assert.equal(program, "raft");
-    const hook = await runRaft(words, { environment: this.#variables(ordinal) });
+    const hook = await runRaft(args, { environment: this.#variables(ordinal) });
     assertExit(hook, 0);
     assert.doesNotMatch(hook.stderr, /warning/);
     const pod = this.#running.get(ordinal)!;
@@ -194,13 +194,13 @@ class Pods {
 }
 
 /** Replaces a lost node after 3 s instead of a minute. */
-const HASTY_ENV: readonly Json[] = [...container.env, { name: "RAFT_REPLACE_AFTER", value: "3s" }];
+const FAST_ENV: readonly Json[] = [...container.env, { name: "RAFT_REPLACE_AFTER", value: "3s" }];
 
 /** Rolling updates: the variables before and after, and the expected final member ids. */
 const ROLLS = [{
   name: "start one pod after the other, and roll without a failed write, also over a lost volume",
-  first: HASTY_ENV,
-  roll: { env: HASTY_ENV, loses: 3, ids: [1, 2, 4] },
+  first: FAST_ENV,
+  roll: { env: FAST_ENV, loses: 3, ids: [1, 2, 4] },
 }, {
   name: "take the place of those that gave each pod its id, without a failed write",
   first: NUMBERED_ENV,
@@ -239,7 +239,7 @@ describe("the Kubernetes manifests", () => {
     it(name, { timeout: TEST_TIMEOUT_MS }, async () => {
       const pods = await Pods.create();
       const endpoints = ordinals.map((ordinal) => pods.address(ordinal, portNamed("raft")));
-      const client = new RaftClient({ endpoints, timeoutMs: PATIENCE_MS });
+      const client = new RaftClient({ endpoints, timeoutMs: WAIT_MAX_MS });
       try {
         pods.env = first;
         for (const ordinal of ordinals) await pods.start(ordinal);
@@ -276,7 +276,7 @@ describe("the Kubernetes manifests", () => {
   }, async () => {
     const pods = await Pods.create();
     const addressOf = (ordinal: number): string => pods.address(ordinal, portNamed("raft"));
-    const client = new RaftClient({ endpoints: ordinals.map(addressOf), timeoutMs: PATIENCE_MS });
+    const client = new RaftClient({ endpoints: ordinals.map(addressOf), timeoutMs: WAIT_MAX_MS });
     try {
       for (const ordinal of ordinals) await pods.start(ordinal);
       await new KeyValueClient(client).put("order", "paid");

@@ -19,7 +19,7 @@ import {
   type StateMachine,
 } from "../../mod.ts";
 import { type Disk, MemoryHardState, MemoryObjects } from "../tools/testing/memory_stores.ts";
-import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
@@ -165,7 +165,7 @@ describe("startNode", () => {
       } as const;
       const node = await startNode(runtime, options);
       await node.ready("leader");
-      const client = new RaftClient({ endpoints: [node.address], timeoutMs: PATIENCE_MS });
+      const client = new RaftClient({ endpoints: [node.address], timeoutMs: WAIT_MAX_MS });
       const store = new KeyValueClient(client);
       await store.put("greeting", "hello");
       assert.equal(text((await store.get("greeting")).value), "hello");
@@ -176,7 +176,7 @@ describe("startNode", () => {
 
       const again = await startNode(runtime, { ...options, formation: { kind: "existing" } });
       assert.equal(again.clusterId, node.clusterId);
-      const other = new RaftClient(runtime, { endpoints: [again.address], timeoutMs: PATIENCE_MS });
+      const other = new RaftClient(runtime, { endpoints: [again.address], timeoutMs: WAIT_MAX_MS });
       assert.equal(text((await new KeyValueClient(other).get("greeting")).value), "hello");
       other.close();
       await again.stop();

@@ -11,15 +11,15 @@ const flags = [
 ];
 
 /** Asserts that a command is refused and not applied. Returns the message and its fixes. */
-async function refused(cluster: TestCluster, words: readonly string[]): Promise<string> {
-  const answer = await cluster.run([...words, "-o", "json"]);
+async function refused(cluster: TestCluster, args: readonly string[]): Promise<string> {
+  const answer = await cluster.run([...args, "-o", "json"]);
   const { exit, applied, message, fix } = errorOf(answer);
   assert.deepEqual([answer.exit, exit, applied], [10, 10, "no"]);
   return [message, ...fix].join("\n");
 }
 
 /** Counts the log lines which report that this limit was reached. */
-function saidOf(cluster: TestCluster, limit: string): number {
+function logCount(cluster: TestCluster, limit: string): number {
   return cluster.node(1).log.split("\n").filter((line) =>
     line.includes("reached a limit") && line.includes(limit)
   ).length;
@@ -37,7 +37,7 @@ describeCluster(options, (clusterIt) => {
       /127\.0\.0\.1 has reached the per-client limit for leases: 2\nattach many keys.*\n.*--leases-per-client$/,
     );
     await refused(cluster, ["lease", "grant", "1h"]);
-    assert.equal(saidOf(cluster, "leases_per_client"), 1, cluster.node(1).log);
+    assert.equal(logCount(cluster, "leases_per_client"), 1, cluster.node(1).log);
     assertExit(await cluster.run(["lease", "revoke", String(id)]), 0);
     assertExit(await cluster.run(["lease", "grant", "1h"]), 0);
   });
@@ -71,7 +71,7 @@ describeCluster(options, (clusterIt) => {
     while (reason === "") {
       const connection = await HostileConnection.open(address);
       connections.push(connection);
-      reason = (await connection.greet(clientHello)).reason;
+      reason = (await connection.handshake(clientHello)).reason;
     }
     assert.match(
       reason,
@@ -79,7 +79,7 @@ describeCluster(options, (clusterIt) => {
     );
     for (const connection of connections) connection.destroy();
     assertExit(await cluster.run(["put", "key", "value"]), 0);
-    assert.equal(saidOf(cluster, "connections_per_address"), 1, cluster.node(1).log);
+    assert.equal(logCount(cluster, "connections_per_address"), 1, cluster.node(1).log);
   });
 
   clusterIt("refuses writes to a full store until keys are deleted", async (cluster) => {

@@ -15,21 +15,21 @@ describeInBrowser("the live page of raft demo", (test) => {
     const [port] = await findFreePorts(40);
     const words = ["demo", "--script", "-", "--port", String(port)];
     const demo = startRaft(words, { environment: { TMPDIR: directory } });
-    const said = (pattern: RegExp): Promise<RegExpExecArray> => {
+    const printed = (pattern: RegExp): Promise<RegExpExecArray> => {
       const look = () => pattern.exec(Buffer.concat(demo.output.stdout).toString());
       return eventually({ what: String(pattern), look });
     };
     // The demo prints a working link before the rest of its output.
-    const [link] = await said(/http:\S+(?=\n)/);
+    const [link] = await printed(/http:\S+(?=\n)/);
     const { page, close } = await openLink(browser, link);
-    await said(/shrink .*\n/);
+    await printed(/shrink .*\n/);
     const headline = async (pattern: RegExp): Promise<string> => {
       const heading = page.getByRole("heading", { level: 1, name: pattern });
       await heading.waitFor();
       return await heading.innerText();
     };
-    const isWell = /Healthy: node.\d is the leader/;
-    const leader = /\d/.exec(await headline(isWell))![0];
+    const healthy = /Healthy: node.\d is the leader/;
+    const leader = /\d/.exec(await headline(healthy))![0];
     // The token in the link unlocks the restricted sections.
     await page.getByRole("heading", { name: "Events", exact: true }).waitFor();
     await page.getByRole("heading", { name: "Changed keys" }).waitFor();
@@ -38,18 +38,18 @@ describeInBrowser("the live page of raft demo", (test) => {
     demo.write(`kill ${leader}\n`);
     await headline(new RegExp(`Node (?!${leader})\\d is the leader, but node ${leader} is down`));
     demo.write(`restart ${leader}\n`);
-    await headline(isWell);
+    await headline(healthy);
 
     demo.write(`isolate ${leader}\n`);
     await headline(new RegExp(`is the leader, but node ${leader} is cut off`));
     await page.getByText(new RegExp(`voter ${leader} .* has no connection to it`, "i")).waitFor();
     demo.write("heal\n");
-    await headline(isWell);
+    await headline(healthy);
 
     demo.write(`pause ${leader}\n`);
     await headline(new RegExp(`is the leader, but node ${leader} is unreachable`));
     demo.write(`resume ${leader}\n`);
-    await headline(isWell);
+    await headline(healthy);
 
     await close();
     demo.signal("SIGTERM");

@@ -20,9 +20,9 @@ const etcd = `127.0.0.1:${port}`;
 /** The number of workers for each of the two programs. */
 const WORKERS = 3;
 
-function startEtcdctl(...words: readonly string[]): OwnProcess {
+function startEtcdctl(...args: readonly string[]): OwnProcess {
   const environment = { ...cleanEnvironment(), ETCDCTL_API: "3" };
-  return new OwnProcess({ command: ["etcdctl", "--endpoints", etcd, ...words], environment });
+  return new OwnProcess({ command: ["etcdctl", "--endpoints", etcd, ...args], environment });
 }
 
 const options = { name: "locks of two kinds of programs", nodeCount: 1, isPlain: true, skip };

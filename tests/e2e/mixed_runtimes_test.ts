@@ -10,7 +10,7 @@ import { after, before, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { detectRuntime, KeyValueClient, RaftClient } from "../../mod.ts";
 import { sliceOf } from "../kit/slice.ts";
-import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { KeyWriter } from "./kit/key_writer.ts";
 import { OwnProcess } from "./kit/own_process.ts";
@@ -150,7 +150,7 @@ describe("a cluster of nodes on Node, Deno and Bun", () => {
     );
     raft = new RaftClient(await detectRuntime(), {
       endpoints: addresses,
-      timeoutMs: PATIENCE_MS,
+      timeoutMs: WAIT_MAX_MS,
       ...tlsOption,
     });
     await Promise.all(nodes.map((node) => node.start(node.runtimeName)));
@@ -172,7 +172,7 @@ describe("a cluster of nodes on Node, Deno and Bun", () => {
     return writer;
   }
 
-  async function acknowledges(writer: KeyWriter, count: number): Promise<void> {
+  async function awaitAcks(writer: KeyWriter, count: number): Promise<void> {
     const wanted = writer.acknowledged.size + count;
     await eventually({
       what: `${count} more writes to be acknowledged`,
@@ -191,9 +191,9 @@ describe("a cluster of nodes on Node, Deno and Bun", () => {
   }, async () => {
     const writer = startWriter("killed/");
     for (const node of sliceOf(nodes, { oneIn: 3 })) {
-      await acknowledges(writer, 20);
+      await awaitAcks(writer, 20);
       await node.kill();
-      await acknowledges(writer, 20);
+      await awaitAcks(writer, 20);
       await node.start(node.runtimeName);
       await caughtUp(runtimeNames);
     }
@@ -208,11 +208,11 @@ describe("a cluster of nodes on Node, Deno and Bun", () => {
     for (const turn of sliceOf([1, 2, 3], { oneIn: 3 })) {
       const order = nodes.map((_, i) => runtimeNames[(i + turn) % 3]!);
       const writer = startWriter(`turn ${turn}/`);
-      await acknowledges(writer, 20);
+      await awaitAcks(writer, 20);
       await Promise.all(nodes.map((node) => node.kill()));
       await Promise.all(nodes.map((node, i) => node.start(order[i]!)));
       await caughtUp(order);
-      await acknowledges(writer, 20);
+      await awaitAcks(writer, 20);
       await writer.stop();
       await assertKept();
     }

@@ -27,20 +27,20 @@ describeCluster({ name: "a cluster of three nodes" }, (clusterIt) => {
     const former = await cluster.leader();
     const words = ["events", "--follow", "--json", "--endpoints", cluster.endpoints.join(",")];
     const follower = startRaft(words);
-    const told = (what: string, isMeant: (event: Json) => boolean): Promise<true> => {
+    const reported = (what: string, matches: (event: Json) => boolean): Promise<true> => {
       const look = () => {
         const lines = Buffer.concat(follower.output.stdout).toString().split("\n").slice(0, -1);
-        return lines.some((line) => isMeant(JSON.parse(line))) || null;
+        return lines.some((line) => matches(JSON.parse(line))) || null;
       };
       return eventually({ what, look });
     };
     try {
       // Only the node itself reports its stop, so the stream must be connected first.
-      await told("its start", ({ event, node }) => event === "started" && node === former.id);
+      await reported("its start", ({ event, node }) => event === "started" && node === former.id);
       await former.stop();
-      await told("its stop", ({ event, node }) => event === "stopping" && node === former.id);
+      await reported("its stop", ({ event, node }) => event === "stopping" && node === former.id);
       const next = await cluster.leader(former);
-      await told("the leader", ({ event, leader }) => event === "leader" && leader === next.id);
+      await reported("the leader", ({ event, leader }) => event === "leader" && leader === next.id);
     } finally {
       await follower.kill();
       await cluster.start();

@@ -105,10 +105,10 @@ const project = await createProject();
 const folder = project.path;
 
 /** Runs a command that must succeed, and returns its output. */
-function run(cwd: string, [program = "", ...words]: readonly string[]): string {
-  const ended = spawnSync(program, words, { cwd, encoding: "utf8" });
+function run(cwd: string, [program = "", ...args]: readonly string[]): string {
+  const ended = spawnSync(program, args, { cwd, encoding: "utf8" });
   const printed = `${ended.stdout}${ended.stderr}${ended.error ?? ""}`;
-  assert.equal(ended.status, 0, `${program} ${words.join(" ")}: ${printed}`);
+  assert.equal(ended.status, 0, `${program} ${args.join(" ")}: ${printed}`);
   return ended.stdout.trim();
 }
 
@@ -216,8 +216,8 @@ describe("the npm package", () => {
 
   it("runs a node under Vitest", { timeout: TEST_TIMEOUT_MS }, () => {
     writeFileSync(join(folder, "vitest.test.ts"), runnerTest);
-    const patience = [`--testTimeout=${TEST_TIMEOUT_MS}`, `--hookTimeout=${TEST_TIMEOUT_MS}`];
-    run(folder, [join(tools, "vitest"), "run", "vitest.test", "--globals", ...patience]);
+    const timeouts = [`--testTimeout=${TEST_TIMEOUT_MS}`, `--hookTimeout=${TEST_TIMEOUT_MS}`];
+    run(folder, [join(tools, "vitest"), "run", "vitest.test", "--globals", ...timeouts]);
   });
 
   it("can be bundled, and changes no globals", () => {

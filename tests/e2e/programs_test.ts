@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { lockPlaces } from "../../mod.ts";
 import { eventually } from "./kit/eventually.ts";
 import type { OwnProcess } from "./kit/own_process.ts";
-import { assertExit, patientVariables, runRaft, startRaft } from "./kit/run_raft.ts";
+import { assertExit, runRaft, startRaft, timeoutVariables } from "./kit/run_raft.ts";
 import { describeCluster, type TestCluster } from "./kit/test_cluster.ts";
 
 /** A long-running script that starts a child in a separate process group. */
@@ -18,8 +18,8 @@ const WORK = "timeout 600 sleep 600 & echo at work; sleep 600";
 /** The exit code of a command that lost its lock or lease. */
 const LOST_EXIT = 123;
 
-function lockLine(cluster: TestCluster, ...words: readonly string[]): string[] {
-  return ["lock", "--ttl", "1h", "--endpoints", cluster.endpoints[0]!, ...words];
+function lockLine(cluster: TestCluster, ...args: readonly string[]): string[] {
+  return ["lock", "--ttl", "1h", "--endpoints", cluster.endpoints[0]!, ...args];
 }
 
 /** Runs a script under a lock. `ended` resolves only after all its descendants have exited. */
@@ -35,18 +35,18 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
     const { revision } = await store.put("color", "red");
     await store.put("color", "blue");
     const script = 'read line; echo "$RAFT_WATCH_OP $RAFT_WATCH_VALUE $line"; exit 3';
-    const words = ["watch", "color", "--from", `${revision}`, "--count", "2"];
+    const args = ["watch", "color", "--from", `${revision}`, "--count", "2"];
     const endpoints = ["--endpoints", cluster.endpoints.join(",")];
-    const ran = await runRaft([...words, ...endpoints, "--", "sh", "-c", script], {
-      environment: patientVariables,
+    const ran = await runRaft([...args, ...endpoints, "--", "sh", "-c", script], {
+      environment: timeoutVariables,
     });
     assertExit(ran, 3);
     assert.match(ran.stdout, /^put red \{.*"value":"red".*\}\nput blue \{.*\}\n$/);
   });
 
   clusterIt("inherit the streams of raft lock and set its exit code", async (cluster) => {
-    const story = 'cat; echo "$RAFT_LOCK_NAME"; exit 7';
-    const ran = await runRaft(lockLine(cluster, "streams", "--", "sh", "-c", story), {
+    const script = 'cat; echo "$RAFT_LOCK_NAME"; exit 7';
+    const ran = await runRaft(lockLine(cluster, "streams", "--", "sh", "-c", script), {
       input: "hello\n",
     });
     assertExit(ran, 7);
@@ -90,8 +90,8 @@ describeCluster({ name: "programs", nodeCount: 1 }, (clusterIt) => {
   clusterIt("keep their lock until their background processes exit", async (cluster) => {
     const end = join(cluster.folder, "end");
     assert.equal(spawnSync("mkfifo", [end]).status, 0);
-    const words = ["left", "--", "sh", "-c", 'cat "$0" & exit 3', end];
-    const holder = startRaft(lockLine(cluster, ...words));
+    const args = ["left", "--", "sh", "-c", 'cat "$0" & exit 3', end];
+    const holder = startRaft(lockLine(cluster, ...args));
     await eventually({ what: "word of that", look: () => holder.output.stderr[0] ?? null });
     assert.equal((await lockPlaces((await cluster.client()).store, "left")).length, 1);
     await writeFile(end, "");

@@ -9,7 +9,7 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 export interface RecordedConnection {
   /** The bytes in each direction, from the dialer's point of view. */
   readonly sent: Buffer[];
-  readonly answered: Buffer[];
+  readonly received: Buffer[];
 }
 
 export class RecordingProxy {
@@ -35,10 +35,10 @@ export class RecordingProxy {
 
   #accept(dialer: Socket, targetPort: number): void {
     const target = connect({ host: "127.0.0.1", port: targetPort });
-    const recorded: RecordedConnection = { sent: [], answered: [] };
+    const recorded: RecordedConnection = { sent: [], received: [] };
     this.connections.push(recorded);
     this.#forward({ from: dialer, to: target, record: recorded.sent });
-    this.#forward({ from: target, to: dialer, record: recorded.answered });
+    this.#forward({ from: target, to: dialer, record: recorded.received });
   }
 
   #forward({ from, to, record }: { from: Socket; to: Socket; record: Buffer[] }): void {

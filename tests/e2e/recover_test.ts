@@ -4,11 +4,17 @@ import { renameSync } from "node:fs";
 import { describe, it } from "node:test";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
-import { type Answer, assertExit, documentOf, patientVariables, runRaft } from "./kit/run_raft.ts";
+import {
+  assertExit,
+  documentOf,
+  runRaft,
+  type RunResult,
+  timeoutVariables,
+} from "./kit/run_raft.ts";
 import { Workbench } from "./kit/workbench.ts";
 
 /** A long election timeout keeps the leader in place even if the machine stalls. */
-const PATIENT = ["--heartbeat", "300ms", "--election-timeout", "60s"];
+const STABLE = ["--heartbeat", "300ms", "--election-timeout", "60s"];
 /** A short election timeout, because a recovered node waits that long before it leads. */
 const QUICK = ["--heartbeat", "300ms", "--election-timeout", "1s"];
 
@@ -17,19 +23,19 @@ describe("a cluster that lost two of three nodes", () => {
   let ports: readonly number[];
 
   /** Runs a command that must succeed. */
-  async function run(...words: string[]): Promise<Answer> {
-    const environment = { RAFT_ENDPOINTS: `127.0.0.1:${ports[0]}`, ...patientVariables };
-    const answer = await runRaft(words, { folder: bench.folder, environment });
+  async function run(...args: string[]): Promise<RunResult> {
+    const environment = { RAFT_ENDPOINTS: `127.0.0.1:${ports[0]}`, ...timeoutVariables };
+    const answer = await runRaft(args, { folder: bench.folder, environment });
     assertExit(answer, 0);
     return answer;
   }
 
   /** Creates a cluster, destroys nodes 2 and 3, and returns the cluster id. */
-  async function lose(): Promise<string> {
+  async function loseQuorum(): Promise<string> {
     const peers = ports.map((port, i) => `${i + 1}=127.0.0.1:${port}`).join(",");
     const nodes = [1, 2, 3].map((id) =>
       bench.start(`old ${id}`, [
-        ...["--id", String(id), "--data", `raft-data/${id}`, "--peers", peers, ...PATIENT],
+        ...["--id", String(id), "--data", `raft-data/${id}`, "--peers", peers, ...STABLE],
       ])
     );
     await run("wait", "healthy", "--voters", "3");
@@ -75,7 +81,7 @@ describe("a cluster that lost two of three nodes", () => {
     bench = new Workbench();
     ports = await findFreePorts(3);
     try {
-      const clusterId = await lose();
+      const clusterId = await loseQuorum();
       await recover(clusterId);
       assert.equal((await run("get", "greeting")).stdout, "hello");
       const status = documentOf(await run("status", "-o", "json"));

@@ -10,13 +10,13 @@ import { needsRoot, needsTool } from "../kit/tools.ts";
 import { eventually, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import {
-  type Answer,
-  answerOf,
   assertExit,
   errorOf,
   raftCommand,
+  resultOf,
   type RunOptions,
   runRaft,
+  type RunResult,
   startRaft,
 } from "./kit/run_raft.ts";
 import { plainVariables } from "./kit/tls_everywhere.ts";
@@ -33,8 +33,8 @@ function asRoot(name: string, body: () => Promise<void>): void {
 }
 
 /** Runs without TLS, because the test certificates belong to root. */
-function run(words: readonly string[], options: RunOptions = {}): Promise<Answer> {
-  return runRaft(words, { ...options, environment: plainVariables });
+function run(args: readonly string[], options: RunOptions = {}): Promise<RunResult> {
+  return runRaft(args, { ...options, environment: plainVariables });
 }
 
 /**
@@ -42,10 +42,10 @@ function run(words: readonly string[], options: RunOptions = {}): Promise<Answer
  */
 function serviceCommand(): string[] {
   fs.chmodSync(bench.folder, 0o755);
-  const [program, ...words] = raftCommand;
+  const [program, ...args] = raftCommand;
   if (!fs.existsSync(bench.path("raft"))) fs.copyFileSync(program!, bench.path("raft"));
   const user = [`--reuid=${SERVICE_ID}`, `--regid=${SERVICE_ID}`, "--clear-groups"];
-  return ["setpriv", ...user, bench.path("raft"), ...words];
+  return ["setpriv", ...user, bench.path("raft"), ...args];
 }
 
 function serviceFolder(name: string): string {
@@ -65,7 +65,7 @@ function foreignNames(folder: string): string[] {
 const address = `127.0.0.1:${(await findFreePorts(1))[0]}`;
 const backup = bench.path("backup");
 
-function startWords(data: string): string[] {
+function startArgs(data: string): string[] {
   return ["start", "--id", "1", "--data", data, "--listen", address, "--bootstrap"];
 }
 
@@ -77,8 +77,8 @@ async function runNode(
     readonly meanwhile?: () => Promise<void>;
   },
 ): Promise<void> {
-  const words = [...startWords(data), "--ready", "leader", "--json"];
-  const node = startRaft(words, { command, folder: bench.folder, environment: plainVariables });
+  const args = [...startArgs(data), "--ready", "leader", "--json"];
+  const node = startRaft(args, { command, folder: bench.folder, environment: plainVariables });
   try {
     const look = () => node.output.stdout.length > 0 || !node.isRunning || null;
     await eventually({ what: "a node that leads or ends", look });
@@ -86,21 +86,21 @@ async function runNode(
   } finally {
     node.signal("SIGTERM");
   }
-  assertExit(await answerOf(node, words), 0);
+  assertExit(await resultOf(node, args), 0);
 }
 
 /** Checks that the start fails, runs the printed fix, and checks that the start succeeds. */
-async function mend(data: string): Promise<{ message: string; fix: string[] }> {
+async function repair(data: string): Promise<{ message: string; fix: string[] }> {
   const command = serviceCommand();
   const error = errorOf(
-    await run([...startWords(data), "--stop-with-input", "--json"], { command }),
+    await run([...startArgs(data), "--stop-with-input", "--json"], { command }),
   );
   assert.equal(error.exit, 8);
   const rejoin = await run(["recover", "rejoin", "--data", data, "--json"], { command });
   assert.deepEqual(errorOf(rejoin), error);
-  for (const asker of [command, ...fs.statSync(data).uid === 0 ? [] : [raftCommand]]) {
-    const words = ["doctor", "--data", data, "-e", address, "--json"];
-    const { checks } = JSON.parse((await run(words, { command: asker })).stdout);
+  for (const caller of [command, ...fs.statSync(data).uid === 0 ? [] : [raftCommand]]) {
+    const args = ["doctor", "--data", data, "-e", address, "--json"];
+    const { checks } = JSON.parse((await run(args, { command: caller })).stdout);
     const { message, fix } = checks.find(({ name }: { name: string }) => name === "owner");
     assert.deepEqual([message, fix], [error.message, error.fix]);
   }
@@ -124,7 +124,7 @@ describe("running as root in a service's directory", () => {
       ["tls", "ca", "--out", "ca"],
       ["tls", "client", "ann", "--ca", "ca", "--out", "ann"],
     ];
-    for (const words of lines) assertExit(await run(words, { folder }), 0);
+    for (const args of lines) assertExit(await run(args, { folder }), 0);
     assert.deepEqual(new Set(foreignNames(folder)), new Set(["backup", "ca/ca.key"]));
     await runNode(`${folder}/new/1`, { command: serviceCommand() });
   });
@@ -132,7 +132,7 @@ describe("running as root in a service's directory", () => {
   asRoot("causes one error with a fix if an older binary left root's files", async () => {
     const segment = `log/${fs.readdirSync(`${data}/log`)[0]}`;
     for (const name of ["identity", "lock.1", segment]) fs.chownSync(`${data}/${name}`, 0, 0);
-    const { message } = await mend(data);
+    const { message } = await repair(data);
     assert.ok(message.endsWith(`: identity, lock.1, ${segment}`), message);
   });
 
@@ -142,7 +142,7 @@ describe("running as root in a service's directory", () => {
     assert.match(answer.stdout + answer.stderr, /belongs to root.*chown -R/);
     assert.equal(fs.statSync(bench.path("above")).mode & 0o777, 0o711 & ~process.umask());
     fs.chmodSync(bench.path("above"), 0o700);
-    assert.match((await mend(restored)).message, /no permission to enter ".*\/above"$/);
+    assert.match((await repair(restored)).message, /no permission to enter ".*\/above"$/);
   });
 
   asRoot("does not follow a symlink to root's files", async () => {
@@ -150,7 +150,7 @@ describe("running as root in a service's directory", () => {
     fs.mkdirSync(bench.path("roots"));
     fs.writeFileSync(bench.path("roots/file"), "");
     fs.symlinkSync(bench.path("roots"), `${data}/spare`);
-    const error = errorOf(await run([...startWords(data), "--stop-with-input", "--json"]));
+    const error = errorOf(await run([...startArgs(data), "--stop-with-input", "--json"]));
     assert.match(error.message, /contains links to files of other users: spare\/$/);
     assert.deepEqual(fs.readdirSync(bench.path("roots")), ["file"]);
   });
@@ -159,7 +159,7 @@ describe("running as root in a service's directory", () => {
     fs.rmSync(`${data}/black_box`, { force: true });
     fs.writeFileSync(bench.path("roots-file"), "root's");
     fs.symlinkSync(bench.path("roots-file"), `${data}/black_box`);
-    const error = errorOf(await run([...startWords(data), "--stop-with-input", "--json"]));
+    const error = errorOf(await run([...startArgs(data), "--stop-with-input", "--json"]));
     assert.match(error.message, /contains links to files of other users: black_box/);
     assert.equal(fs.readFileSync(bench.path("roots-file"), "utf8"), "root's");
   });
@@ -173,8 +173,8 @@ describe("running as root in a service's directory", () => {
       await (await files.open("a/b/c", "write")).close();
       await (await files.lock("a/lock")).release();`;
     fs.writeFileSync(bench.path("script.ts"), script);
-    const words = ["run", "--no-prompt", "--no-config", `--allow-read=${folder},${root}`];
-    const command = [join(root, "node_modules/.bin/deno"), ...words, `--allow-write=${folder}`];
+    const args = ["run", "--no-prompt", "--no-config", `--allow-read=${folder},${root}`];
+    const command = [join(root, "node_modules/.bin/deno"), ...args, `--allow-write=${folder}`];
     assertExit(await run([bench.path("script.ts")], { command, folder }), 0);
     assert.equal(fs.readdirSync(folder, { recursive: true }).length, 4);
     assert.deepEqual(foreignNames(folder), []);

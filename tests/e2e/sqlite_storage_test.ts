@@ -31,7 +31,7 @@ const suites = [
 ];
 
 const node = { name: "Node", command: ["node", join(compiled, "node.js")] };
-const successions = [
+const restarts = [
   // A killed Node process leaves a stale lock, which must not block the next one.
   [node, node],
   [node, { name: "Deno", command: [...runners.Deno, "node.ts"] }],
@@ -56,7 +56,7 @@ describe("the sqlite_storage example", () => {
     });
   }
 
-  for (const [first, second] of sliceOf(successions, { oneIn: 3 })) {
+  for (const [first, second] of sliceOf(restarts, { oneIn: 3 })) {
     it(`resumes counting on ${second.name} after a kill on ${first.name}`, limit, async () => {
       const data = `data-${first.name}-${second.name}`;
       let last = 0;

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { findFreePorts } from "./kit/free_ports.ts";
 import type { OwnProcess } from "./kit/own_process.ts";
-import { type Answer, assertExit, describeAnswer, runRaft, startRaft } from "./kit/run_raft.ts";
+import { assertExit, describeRun, runRaft, type RunResult, startRaft } from "./kit/run_raft.ts";
 import { Workbench } from "./kit/workbench.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
@@ -34,13 +34,13 @@ describe("raft start --state-machine", () => {
 
   afterEach(() => bench.dispose());
 
-  const raft = (...words: string[]): Promise<Answer> => runRaft([...words, "-e", address]);
+  const raft = (...args: string[]): Promise<RunResult> => runRaft([...args, "-e", address]);
 
   async function start(file: string): Promise<OwnProcess> {
-    const words = ["--id", "1", "--data", "data", "--listen", address, "--bootstrap"];
-    const node = bench.start("node", [...words, "--state-machine", file]);
+    const args = ["--id", "1", "--data", "data", "--listen", address, "--bootstrap"];
+    const node = bench.start("node", [...args, "--state-machine", file]);
     const waited = await raft("wait", "leader");
-    assert.equal(waited.exit, 0, describeAnswer(waited) + bench.log("node"));
+    assert.equal(waited.exit, 0, describeRun(waited) + bench.log("node"));
     return node;
   }
 
@@ -50,16 +50,16 @@ describe("raft start --state-machine", () => {
     assert.equal((await raft("propose", "ann bob 11")).stdout, "not enough");
     assertExit(await raft("propose", "everything"), 2);
     assert.match((await raft("put", "a", "1")).stderr, /not the key-value store: use raft propose/);
-    for (const words of [["get", "a"], ["quota", "set", "1GiB"]]) {
-      const refused = await raft(...words);
+    for (const args of [["get", "a"], ["quota", "set", "1GiB"]]) {
+      const refused = await raft(...args);
       assertExit(refused, 10);
       assert.match(refused.stderr, /raft query/);
     }
     assertExit(await raft("snapshot", "trigger"), 0);
     assert.equal((await raft("propose", "ann bob 3")).stdout, "moved");
     await first.kill();
-    const words = ["start", "--id", "1", "--data", bench.path("data"), "--listen", address];
-    const forgetful = await runRaft(words);
+    const args = ["start", "--id", "1", "--data", bench.path("data"), "--listen", address];
+    const forgetful = await runRaft(args);
     assertExit(forgetful, 2);
     assert.match(forgetful.stderr, /start the node as before: --state-machine accounts\.ts/);
     await start("bank.ts");
@@ -84,10 +84,10 @@ describe("raft start --state-machine", () => {
   });
 
   it("reports syntax errors and missing packages, methods or files", async () => {
-    const words = ["start", "--id", "1", "--bootstrap", "--listen", address, "--state-machine"];
+    const args = ["start", "--id", "1", "--bootstrap", "--listen", address, "--state-machine"];
     const refuse = async (text: string): Promise<string> => {
       writeFileSync(bench.path("wrong.ts"), text);
-      const answer = await runRaft([...words, "wrong.ts"], { folder: bench.folder });
+      const answer = await runRaft([...args, "wrong.ts"], { folder: bench.folder });
       assertExit(answer, 2);
       return answer.stderr;
     };
@@ -97,6 +97,6 @@ describe("raft start --state-machine", () => {
       /state machine's directory: npm install left-pad/,
     );
     assert.match(await refuse("export default class {}"), /it has no apply\(\)/);
-    assertExit(await runRaft([...words, "none.ts"], { folder: bench.folder }), 3);
+    assertExit(await runRaft([...args, "none.ts"], { folder: bench.folder }), 3);
   });
 });

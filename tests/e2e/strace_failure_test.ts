@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { BLACK_BOX_FILE } from "../../src/core/storage/directory/data_directory.ts";
 import { eventually } from "./kit/eventually.ts";
 import { OwnProcess } from "./kit/own_process.ts";
-import { type Answer, answerOf, assertExit, raftCommand, startRaft } from "./kit/run_raft.ts";
+import { assertExit, raftCommand, resultOf, type RunResult, startRaft } from "./kit/run_raft.ts";
 import { Strace, straceSkip } from "./kit/strace.ts";
 import { describeCluster } from "./kit/test_cluster.ts";
 import type { TestNode } from "./kit/test_node.ts";
@@ -20,12 +20,12 @@ function hasEnded(pid: number): boolean {
 }
 
 /** Runs a node until it exits, with all reads of one file failing. */
-function startUnreadable(node: TestNode, file: string): Promise<Answer> {
-  const words = ["start", "--id", String(node.id), "--data", node.dataPath];
+function startUnreadable(node: TestNode, file: string): Promise<RunResult> {
+  const args = ["start", "--id", String(node.id), "--data", node.dataPath];
   const inject = ["-e", "trace=pread64", "-e", "inject=pread64:error=EIO"];
   const strace = ["strace", "-f", "-qq", "-o", "/dev/null", "-P", join(node.dataPath, file)];
-  const command = [...strace, ...inject, "--", ...raftCommand, ...words];
-  return answerOf(new OwnProcess({ command: [...command, "--listen", node.address] }), words);
+  const command = [...strace, ...inject, "--", ...raftCommand, ...args];
+  return resultOf(new OwnProcess({ command: [...command, "--listen", node.address] }), args);
 }
 
 describeCluster({ name: "strace: a disk that fails or hangs", skip: straceSkip }, (clusterIt) => {

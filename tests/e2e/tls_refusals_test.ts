@@ -58,15 +58,15 @@ describe("a node with TLS", () => {
       const directory = await authority.node(join(folder, "node"), 1);
       await node.start(["--tls-dir", directory]);
       const alice = await authority.client(join(folder, "alice"), "alice");
-      const tell = async (line: string): Promise<void> => {
+      const reload = async (line: string): Promise<void> => {
         node.signal("SIGHUP");
         await eventually({ what: line, look: () => node.log.includes(line) || null });
       };
       await authority.node(directory, 1, { fromDays: -80, toDays: 9 });
-      await tell("Loaded a new certificate");
+      await reload("Loaded a new certificate");
       const { key } = await authority.issue({ name: "node-1" });
       writeFileSync(join(directory, "node.key"), key);
-      await tell("Cannot use the new certificate");
+      await reload("Cannot use the new certificate");
       const health = await cluster.run(["health", "--tls-dir", alice]);
       assertExit(health, 4);
       assert.match(health.stdout, /its certificate expires in \d days/);

@@ -13,8 +13,8 @@ import { StartupProbes } from "../../src/server/autopilot/startup_probes.ts";
 import { detectRuntime } from "../../src/base/runtime/detect.ts";
 import { foreignCertificates } from "../tools/cli/commands/tls/foreign_certificates.ts";
 import { needsTool } from "../kit/tools.ts";
-import { type CertificateOrder, TestAuthority } from "./kit/certificates.ts";
-import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { type CertificateSpec, TestAuthority } from "./kit/certificates.ts";
+import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { KeyWriter } from "./kit/key_writer.ts";
 import { assertExit, runRaft } from "./kit/run_raft.ts";
@@ -89,7 +89,7 @@ class SecuredCluster {
   }
 
   /** Reloads a node's certificate and waits for a log line. The node may reload it first. */
-  async logs(id: number, line: string): Promise<void> {
+  async reload(id: number, line: string): Promise<void> {
     await this.node(id).renewCertificate().catch(() => {});
     const logged = `node ${id}: ${line}`;
     await eventually({ what: logged, look: () => this.log.includes(logged) || null });
@@ -98,17 +98,17 @@ class SecuredCluster {
   /** Issues a new certificate for a node. */
   async certificate(
     id: number,
-    order: Partial<CertificateOrder> = {},
+    spec: Partial<CertificateSpec> = {},
   ): Promise<Pick<Start, "tls">> {
     const path = join(this.folder, `node-${id}`);
-    const ordered = { organization: "orders", ...order };
+    const ordered = { organization: "orders", ...spec };
     return { tls: { directory: await this.authority.node(path, id, ordered) } };
   }
 
   /** Returns a client that uses this TLS directory, or plaintext if none is given. */
   store(directory?: string): KeyValueClient {
     const tls = directory === undefined ? {} : { tls: { directory } };
-    const client = new RaftClient({ endpoints: this.addresses, timeoutMs: PATIENCE_MS, ...tls });
+    const client = new RaftClient({ endpoints: this.addresses, timeoutMs: WAIT_MAX_MS, ...tls });
     this.#clients.push(client);
     return new KeyValueClient(client);
   }
@@ -145,13 +145,13 @@ describe("a cluster with TLS", () => {
   before(async () => {
     cluster = await SecuredCluster.create();
     await Promise.all(IDS.map(async (id) => cluster.start(id, await cluster.certificate(id))));
-    await cluster.node(1).ready("leader", { timeoutMs: PATIENCE_MS });
+    await cluster.node(1).ready("leader", { timeoutMs: WAIT_MAX_MS });
   }, { timeout });
 
   after(() => cluster.dispose(), { timeout });
 
   /** Returns start options for an extra node with its own port and directory. */
-  async function elsewhere(id: number) {
+  async function extraNode(id: number) {
     const [port] = await findFreePorts(1);
     const address = `127.0.0.1:${port}`;
     const dataPath = join(cluster.folder, "elsewhere", String(port));
@@ -183,22 +183,22 @@ describe("a cluster with TLS", () => {
   });
 
   it("refuses to start a node with an unsuitable certificate", { timeout }, async () => {
-    const cases: readonly [Partial<CertificateOrder>, RegExp][] = [
+    const cases: readonly [Partial<CertificateSpec>, RegExp][] = [
       [{ name: "node-2" }, /"node-2" does not belong to node 4/],
       [{ isForServers: false }, /for clients/],
       [{ hosts: ["10.0.0.9"] }, /valid for 10\.0\.0\.9, not for "127\.0\.0\.1"/],
       [{ fromDays: -3, toDays: -1 }, /it expired on/],
       [{ fromDays: 1, toDays: 3 }, /not valid before/],
     ];
-    for (const [order, reason] of cases) {
-      const { joining } = await elsewhere(4);
-      const tls = await cluster.certificate(4, order);
+    for (const [spec, reason] of cases) {
+      const { joining } = await extraNode(4);
+      const tls = await cluster.certificate(4, spec);
       assert.match(await cluster.failure(4, { ...joining, ...tls }), reason);
     }
   });
 
   it("stops a plaintext node that tries to join or bootstrap", { timeout }, async () => {
-    const { joining, forming } = await elsewhere(4);
+    const { joining, forming } = await extraNode(4);
     for (const how of [joining, forming]) {
       assert.match(await cluster.failure(4, how), /this node takes encrypted connections only/);
     }
@@ -208,7 +208,7 @@ describe("a cluster with TLS", () => {
     "rejects a node of another cluster, even if both use the same CA",
     { timeout },
     async () => {
-      const { joining, forming } = await elsewhere(4);
+      const { joining, forming } = await extraNode(4);
       const tls = await cluster.certificate(4, { organization: "billing" });
       const reason = /for cluster "billing", but the certificate of "node-\d" for cluster "orders"/;
       for (const how of [joining, forming]) {
@@ -255,11 +255,11 @@ describe("a cluster with TLS", () => {
     const [writer, store] = await cluster.writer("renewed/", "alice");
     for (const id of IDS) {
       await cluster.certificate(id, { toDays: 30 });
-      await cluster.logs(id, "Loaded a new certificate");
+      await cluster.reload(id, "Loaded a new certificate");
       // Install a key that does not match. The node must reject it and keep running.
       const { key } = await cluster.authority.issue({ name: `node-${id}` });
       writeFileSync(join(cluster.folder, `node-${id}`, "node.key"), key);
-      await cluster.logs(id, "Cannot use the new certificate");
+      await cluster.reload(id, "Cannot use the new certificate");
     }
     // Both new and existing connections must work.
     await cluster.writer("after it/", "bob").then(([another, its]) => assertAllKept(another, its));

@@ -16,7 +16,7 @@ import { decodeClientMessage } from "../../src/core/wire/messages/client_codec.t
 import { decodeHelloFrame } from "../../src/core/wire/messages/hello_codec.ts";
 import { decodePeerFrame } from "../../src/core/wire/messages/peer_codec.ts";
 import { needsTool } from "../kit/tools.ts";
-import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
 import { TestNode } from "./kit/test_node.ts";
 import { plainVariables } from "./kit/tls_everywhere.ts";
@@ -73,17 +73,17 @@ function countKinds(messages: readonly { readonly kind: string }[]): Map<string,
 }
 
 /** The frames in both directions of a connection. */
-interface Conversation {
+interface Capture {
   readonly sent: Uint8Array[];
-  readonly answered: Uint8Array[];
+  readonly received: Uint8Array[];
 }
 
 describe("captured traffic", () => {
   let folder = "";
   let nodes: TestNode[] = [];
   let proxies: RecordingProxy[] = [];
-  let peerTalks: Conversation[] = [];
-  let clientTalks: Conversation[] = [];
+  let peerConns: Capture[] = [];
+  let clientConns: Capture[] = [];
 
   before(async () => {
     if (skip !== false) return;
@@ -106,13 +106,13 @@ describe("captured traffic", () => {
     await Promise.all(nodes.map((node) => node.start()));
     await work(addresses);
     // The nodes never stop sending, so use what has been captured so far.
-    const talks = proxies.flatMap(({ connections }) => connections).map((connection) => ({
+    const conns = proxies.flatMap(({ connections }) => connections).map((connection) => ({
       sent: framesOf(connection.sent),
-      answered: framesOf(connection.answered),
+      received: framesOf(connection.received),
     })).filter(({ sent }) => sent.length > 0);
-    const isPeer = ({ sent }: Conversation) => decodeHelloFrame(sent[0]!).role === "peer";
-    peerTalks = talks.filter(isPeer);
-    clientTalks = talks.filter((talk) => !isPeer(talk));
+    const isPeer = ({ sent }: Capture) => decodeHelloFrame(sent[0]!).role === "peer";
+    peerConns = conns.filter(isPeer);
+    clientConns = conns.filter((conn) => !isPeer(conn));
   }, { timeout: TEST_TIMEOUT_MS });
 
   after(async () => {
@@ -124,7 +124,7 @@ describe("captured traffic", () => {
   /** Makes small and large writes, kills the leader once, and reads from every node. */
   async function work(addresses: string[]): Promise<void> {
     const runtime = await detectRuntime();
-    const raft = new RaftClient(runtime, { endpoints: addresses, timeoutMs: PATIENCE_MS });
+    const raft = new RaftClient(runtime, { endpoints: addresses, timeoutMs: WAIT_MAX_MS });
     const store = new KeyValueClient(raft);
     const put = (number: number) => store.put(`key ${number}`, "x".repeat(1 + number * 50));
     await Promise.all(Array.from({ length: PUTS / 2 }, (_, number) => put(number)));
@@ -150,9 +150,9 @@ describe("captured traffic", () => {
   }
 
   it("between peers decodes as PeerMessage, the same as with our decoder", { skip }, () => {
-    assert.ok(peerTalks.length >= 6, `${peerTalks.length} connections between peers`);
-    for (const { sent, answered } of peerTalks) {
-      for (const frames of [sent, answered]) {
+    assert.ok(peerConns.length >= 6, `${peerConns.length} connections between peers`);
+    for (const { sent, received } of peerConns) {
+      for (const frames of [sent, received]) {
         const kinds = capnpDecode("PeerMessage", frames).map(({ kind }) => kind);
         assert.deepEqual(kinds, frames.map((frame) => decodePeerFrame(frame).type));
       }
@@ -163,11 +163,11 @@ describe("captured traffic", () => {
     "between peers has one handshake, after which the listener sends only keepalives",
     { skip },
     () => {
-      for (const { sent, answered } of peerTalks) {
-        const said = countKinds(capnpDecode("PeerMessage", sent));
-        assert.equal(said.get("hello"), 1);
-        assert.equal(said.get("helloReply"), undefined);
-        const [first, ...rest] = capnpDecode("PeerMessage", answered);
+      for (const { sent, received } of peerConns) {
+        const requests = countKinds(capnpDecode("PeerMessage", sent));
+        assert.equal(requests.get("hello"), 1);
+        assert.equal(requests.get("helloReply"), undefined);
+        const [first, ...rest] = capnpDecode("PeerMessage", received);
         assert.equal(first?.kind ?? "helloReply", "helloReply");
         assert.deepEqual(rest.filter(({ kind }) => kind !== "signOfLife"), []);
       }
@@ -175,7 +175,7 @@ describe("captured traffic", () => {
   );
 
   it("between peers has elections, entries and acknowledgements", { skip }, () => {
-    const messages = peerTalks.flatMap(({ sent }) => capnpDecode("PeerMessage", sent));
+    const messages = peerConns.flatMap(({ sent }) => capnpDecode("PeerMessage", sent));
     const counts = countKinds(messages);
     const count = (kind: string) => counts.get(kind) ?? 0;
     const described = JSON.stringify([...counts]);
@@ -197,21 +197,24 @@ describe("captured traffic", () => {
   });
 
   it("of clients decodes as ClientMessage, with a response to each request", { skip }, () => {
-    assert.ok(clientTalks.length >= 3, `${clientTalks.length} client connections`);
+    assert.ok(clientConns.length >= 3, `${clientConns.length} client connections`);
     const total = new Map<string, number>();
-    for (const { sent, answered } of clientTalks) {
-      const said = capnpDecode("ClientMessage", sent);
-      const answers = capnpDecode("ClientMessage", answered);
-      assert.deepEqual(said.map(({ kind }) => kind), sent.map((f) => decodeClientMessage(f).type));
-      const types = answered.map((frame) => decodeClientMessage(frame).type);
+    for (const { sent, received } of clientConns) {
+      const requests = capnpDecode("ClientMessage", sent);
+      const answers = capnpDecode("ClientMessage", received);
+      assert.deepEqual(
+        requests.map(({ kind }) => kind),
+        sent.map((f) => decodeClientMessage(f).type),
+      );
+      const types = received.map((frame) => decodeClientMessage(frame).type);
       assert.deepEqual(answers.map(({ kind }) => kind), types);
-      assert.equal(said[0]!.kind, "hello");
+      assert.equal(requests[0]!.kind, "hello");
       // While a large request arrives, the node sends keepalive responses with requestId 0.
       const isAnswer = ({ kind, text }: { kind: string; text: string }) =>
         kind === "helloReply" || !text.includes("requestId = 0");
       const count = answers.filter(isAnswer).length;
-      assert.ok(count <= said.length, `${count} responses to ${said.length} requests`);
-      for (const [kind, count] of countKinds([...said, ...answers])) {
+      assert.ok(count <= requests.length, `${count} responses to ${requests.length} requests`);
+      for (const [kind, count] of countKinds([...requests, ...answers])) {
         total.set(kind, (total.get(kind) ?? 0) + count);
       }
     }

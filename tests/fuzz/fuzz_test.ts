@@ -9,7 +9,7 @@ import { fuzz, Fuzzer, type Target } from "./fuzzer.ts";
 import { targets } from "./targets.ts";
 
 /** A decoder with a deliberate bug. */
-const careless: Target = {
+const buggy: Target = {
   name: "careless",
   samples: () => [Uint8Array.of(0, 1, 2, 3, 4, 5, 6, 7)],
   read: (input) => {
@@ -38,7 +38,7 @@ describe("fuzzed decoders", () => {
 
 describe("the fuzzer", () => {
   it("finds a bug and minimizes its input", async () => {
-    const fuzzer = await Fuzzer.create(careless);
+    const fuzzer = await Fuzzer.create(buggy);
     const fault = await fuzzer.run({ seed: 1, first: 0, count: 5_000 });
     assert.match(String(fault?.error), /did not expect/);
     assert.deepEqual([...fault!.input.subarray(3)], [0xff]);
@@ -46,13 +46,13 @@ describe("the fuzzer", () => {
 
   it("finds a decoder that allocates from an untrusted length", async () => {
     const read = ([first = 0]: Uint8Array) => void new Uint8Array(2 ** 17 * first);
-    const fuzzer = await Fuzzer.create({ ...careless, read });
+    const fuzzer = await Fuzzer.create({ ...buggy, read });
     const fault = await fuzzer.run({ seed: 1, first: 0, count: 5_000 });
     assert.match(String(fault?.error), /make it allocate/);
   });
 
   it("generates the same inputs from a seed on every runtime", async () => {
-    const fuzzer = await Fuzzer.create(careless);
+    const fuzzer = await Fuzzer.create(buggy);
     let checksum = 0;
     for (let number = 0; number < 500; number += 1) {
       checksum = crc32(fuzzer.input(7, number), checksum);

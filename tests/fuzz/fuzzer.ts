@@ -11,7 +11,7 @@
 import assert from "node:assert/strict";
 import { joinBytes } from "../../src/base/bytes.ts";
 import { Prng } from "../../src/tools/simulator/prng.ts";
-import { type Ingredients, mutate } from "./mutate.ts";
+import { type Corpus, mutate } from "./mutate.ts";
 
 // deno-lint-ignore no-explicit-any
 type ErrorClass = abstract new (...values: any[]) => Error;
@@ -49,7 +49,7 @@ export interface Fault {
 }
 
 /** A decoder may allocate this much per input byte, plus a fixed amount. */
-const BYTES_A_BYTE = 64;
+const ALLOC_FACTOR = 64;
 const FIXED_BYTES = 64 * 1024;
 
 /** The maximum number of attempts to minimize a failing input. */
@@ -80,7 +80,7 @@ class Meter {
 
 export class Fuzzer {
   readonly target: Target;
-  readonly #ingredients: Ingredients;
+  readonly #ingredients: Corpus;
   readonly #meter = new Meter();
 
   private constructor(target: Target, samples: readonly Uint8Array[]) {
@@ -155,7 +155,7 @@ export class Fuzzer {
   #checkAllocated(input: Uint8Array): void {
     const { fixedBytes = FIXED_BYTES } = this.target;
     const { bytes } = this.#meter;
-    const bytesMax = fixedBytes + BYTES_A_BYTE * input.length;
+    const bytesMax = fixedBytes + ALLOC_FACTOR * input.length;
     assert.ok(bytes <= bytesMax, `${input.length} bytes make it allocate ${bytes}`);
   }
 

@@ -54,11 +54,11 @@ const requests = [
   "0123456789\r\n0\r\nLast: one\r\n\r\n",
 ];
 
-function readRequests(input: Uint8Array, pieceBytes: number): RequestPart[] {
+function readRequests(input: Uint8Array, chunkBytes: number): RequestPart[] {
   const reader = new RequestReader();
   const parts: RequestPart[] = [];
-  for (let start = 0; start < input.length; start += pieceBytes) {
-    reader.push(input.subarray(start, start + pieceBytes));
+  for (let start = 0; start < input.length; start += chunkBytes) {
+    reader.push(input.subarray(start, start + chunkBytes));
     for (let part = reader.next(); part !== null; part = reader.next()) parts.push(part);
   }
   return parts;

@@ -93,7 +93,7 @@ function repairFrames(input: Uint8Array): Uint8Array {
 }
 
 /** Feeds the input in chunks to a server that echoes it. Returns what it received and sent. */
-async function converse(input: Uint8Array, chunkBytes: number): Promise<unknown> {
+async function runConnection(input: Uint8Array, chunkBytes: number): Promise<unknown> {
   const peer = new Http2Peer();
   for (let at = 0; at < input.length; at += chunkBytes) {
     peer.send(input.subarray(at, at + chunkBytes));
@@ -108,8 +108,8 @@ async function converse(input: Uint8Array, chunkBytes: number): Promise<unknown>
   peer.stream.end();
   await peer.clock.settle();
   assert.equal(peer.clock.waiting, 0, "no timer is left");
-  assert.notEqual(peer.complaint, undefined);
-  return { heard, paths: peer.exchanges.map(({ path }) => path), said, complaint: peer.complaint };
+  assert.notEqual(peer.closeError, undefined);
+  return { heard, paths: peer.exchanges.map(({ path }) => path), said, complaint: peer.closeError };
 }
 
 export const httpTargets: readonly Target[] = [
@@ -129,8 +129,8 @@ export const httpTargets: readonly Target[] = [
     repair: repairFrames,
     // The result must not depend on the chunk boundaries.
     read: async (input) => {
-      const whole = await converse(input, Math.max(1, input.length));
-      assert.deepEqual(await converse(input, 7), whole);
+      const whole = await runConnection(input, Math.max(1, input.length));
+      assert.deepEqual(await runConnection(input, 7), whole);
     },
     refusals: [],
     share: 0.5,

@@ -32,7 +32,7 @@ import {
 } from "../../src/core/wire/messages/kv_codec.ts";
 import { kvCommands, kvQueries, kvResults, kvWatches } from "../core/wire/wire_samples.ts";
 import type { Target } from "./fuzzer.ts";
-import { drawAll } from "../core/state_machine/async_chunks.ts";
+import { allChunks } from "../core/state_machine/async_chunks.ts";
 
 /** A store behind a `CommandGate`, as in a node, in the newest format. */
 class Replica {
@@ -55,7 +55,7 @@ class Replica {
   }
 
   get snapshot(): Uint8Array {
-    return joinBytes(drawAll(this.gate.takeSnapshot()));
+    return joinBytes(allChunks(this.gate.takeSnapshot()));
   }
 
   static async restore(snapshot: Uint8Array): Promise<Replica> {
@@ -116,7 +116,7 @@ const sessionPayloads = [
   ),
 ];
 
-const stories = [
+const logs = [
   plainPayloads,
   plainPayloads.toReversed(),
   sessionPayloads,
@@ -124,9 +124,9 @@ const stories = [
   ...plainPayloads.map((payload) => [payload]),
 ].map(joinPayloads);
 
-function replicaOf(story: Uint8Array): Replica {
+function replicaOf(log: Uint8Array): Replica {
   const replica = new Replica();
-  for (const payload of splitPayloads(story)) replica.propose(payload);
+  for (const payload of splitPayloads(log)) replica.propose(payload);
   return replica;
 }
 
@@ -150,7 +150,7 @@ function repairSnapshot(input: Uint8Array): Uint8Array {
 }
 
 /** A client that receives `result` as the response to every request. */
-function answering(result: Uint8Array): KeyValueClient {
+function stubClient(result: Uint8Array): KeyValueClient {
   const commandId = requestId(0);
   const proposer: Proposer = {
     propose: () => Promise.resolve({ index: 9, term: 1, duplicate: false, result, commandId }),
@@ -174,12 +174,12 @@ const requests: readonly ((store: KeyValueClient) => Promise<unknown>)[] = [
 ];
 
 /** Shared by all runs, because queries do not modify it. */
-const queried = replicaOf(stories[0]!);
+const queried = replicaOf(logs[0]!);
 
 export const machineTargets: readonly Target[] = [
   {
     name: "log-entries",
-    samples: () => stories,
+    samples: () => logs,
     read: async (input) => {
       const replica = replicaOf(input);
       const restored = await Replica.restore(replica.snapshot);
@@ -214,7 +214,7 @@ export const machineTargets: readonly Target[] = [
   },
   {
     name: "snapshot-state",
-    samples: () => stories.slice(0, 4).map((story) => replicaOf(story).snapshot),
+    samples: () => logs.slice(0, 4).map((log) => replicaOf(log).snapshot),
     repair: repairSnapshot,
     read: async (input) => {
       const replica = await Replica.restore(input);
@@ -231,7 +231,7 @@ export const machineTargets: readonly Target[] = [
     samples: () => kvResults.map(encodeKvResult),
     read: async (input) => {
       for (const request of requests) {
-        await request(answering(input)).catch((error) => {
+        await request(stubClient(input)).catch((error) => {
           if (!(error instanceof RaftError)) throw error;
         });
       }

@@ -8,7 +8,7 @@ import type { Prng } from "../../src/tools/simulator/prng.ts";
 /** Large enough to reveal quadratic running time. */
 const INPUT_BYTES_MAX: number = 64 * 1024;
 
-export interface Ingredients {
+export interface Corpus {
   /** Must not be empty. */
   readonly samples: readonly Uint8Array[];
   /** Tokens that are significant to a text decoder. */
@@ -22,7 +22,7 @@ const EDGES: readonly number[] = [
   ...[2 ** 40 - 1, 2 ** 48, Number.MAX_SAFE_INTEGER - 1, Number.MAX_SAFE_INTEGER],
 ];
 
-type Change = (bytes: Uint8Array, prng: Prng, ingredients: Ingredients) => Uint8Array;
+type Change = (bytes: Uint8Array, prng: Prng, corpus: Corpus) => Uint8Array;
 
 /** A random offset. Half of the time it is aligned to 8 bytes. */
 function offsetIn(prng: Prng, end: number): number {
@@ -49,7 +49,7 @@ function replaced(
 }
 
 /** Inserts `part` at a random offset or, half of the time, overwrites the bytes there. */
-function placed(bytes: Uint8Array, prng: Prng, part: Uint8Array): Uint8Array {
+function spliced(bytes: Uint8Array, prng: Prng, part: Uint8Array): Uint8Array {
   const start = offsetIn(prng, bytes.length);
   const end = prng.chance(0.5) ? start : Math.min(bytes.length, start + part.length);
   return replaced(bytes, { start, end, part });
@@ -82,30 +82,30 @@ const changes: readonly Change[] = [
     const end = start + partOf(prng, bytes.subarray(start)).length;
     return replaced(bytes, { start, end, part: new Uint8Array(0) });
   },
-  (bytes, prng) => placed(bytes, prng, partOf(prng, bytes)),
+  (bytes, prng) => spliced(bytes, prng, partOf(prng, bytes)),
   (bytes, prng) => {
     const part = partOf(prng, bytes);
     const times = prng.chance(0.9) ? prng.range(2, 20) : prng.range(20, 2_000);
     const length = Math.min(part.length * times, INPUT_BYTES_MAX);
-    return placed(bytes, prng, Uint8Array.from({ length }, (_, i) => part[i % part.length]!));
+    return spliced(bytes, prng, Uint8Array.from({ length }, (_, i) => part[i % part.length]!));
   },
   // Truncate.
   (bytes, prng) => bytes.subarray(0, offsetIn(prng, bytes.length)),
   // Splice in a slice or the tail of another sample.
-  (bytes, prng, { samples }) => placed(bytes, prng, partOf(prng, prng.pick(samples))),
+  (bytes, prng, { samples }) => spliced(bytes, prng, partOf(prng, prng.pick(samples))),
   (bytes, prng, { samples }) => {
     const start = offsetIn(prng, bytes.length);
     return replaced(bytes, { start, end: bytes.length, part: prng.pick(samples).subarray(start) });
   },
   // Insert a token.
-  (bytes, prng, { words }) => words.length === 0 ? bytes : placed(bytes, prng, prng.pick(words)),
+  (bytes, prng, { words }) => words.length === 0 ? bytes : spliced(bytes, prng, prng.pick(words)),
 ];
 
-export function mutate(prng: Prng, ingredients: Ingredients): Uint8Array {
-  let bytes = prng.pick(ingredients.samples).slice();
+export function mutate(prng: Prng, corpus: Corpus): Uint8Array {
+  let bytes = prng.pick(corpus.samples).slice();
   do {
     // Copy the result, because it may be a view of a sample, which must not be modified.
-    bytes = prng.pick(changes)(bytes, prng, ingredients).slice(0, INPUT_BYTES_MAX);
+    bytes = prng.pick(changes)(bytes, prng, corpus).slice(0, INPUT_BYTES_MAX);
   } while (prng.chance(0.6));
   return bytes;
 }

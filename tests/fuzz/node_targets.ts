@@ -32,7 +32,7 @@ import { peerFrames, repairFrame } from "./wire_targets.ts";
 
 const PORT = 7238;
 
-const CLIENT_PATIENCE_MS = 500;
+const CLIENT_TIMEOUT_MS = 500;
 
 /** Virtual time that the node gets to process the input. */
 const WORK_MS = 300;
@@ -131,14 +131,14 @@ const conversations: readonly (readonly ClientMessage[])[] = [
 ];
 
 /** Responses to the first three requests of a connection. */
-const answers = clientMessages.flatMap((message) =>
+const responses = clientMessages.flatMap((message) =>
   /answer|snapshot(Opened|Data)/i.test(message.type)
     ? [1, 2, 3].map((requestId) => encodeClient({ ...message, requestId } as ClientMessage))
     : []
 );
 
 /** Runs a client against a node that responds to every request with `input`. */
-async function answerWith(input: Uint8Array): Promise<void> {
+async function respondWith(input: Uint8Array): Promise<void> {
   const cluster = await ScriptedCluster.start(1);
   cluster.node(1).script = ({ stream }) => {
     stream.write(input);
@@ -147,13 +147,13 @@ async function answerWith(input: Uint8Array): Promise<void> {
   const client = new RaftClient({
     runtime: cluster.runtime,
     endpoints: cluster.endpoints,
-    timeoutMs: CLIENT_PATIENCE_MS,
+    timeoutMs: CLIENT_TIMEOUT_MS,
   });
   const store = new KeyValueClient(client);
   const watch = store.watch("key");
   const asked = [store.put("key", "value"), store.getItem("key"), client.status(), watch.next()];
   const failures = asked.map((answer) => answer.then(() => null, (error: unknown) => error));
-  await cluster.run(2 * CLIENT_PATIENCE_MS);
+  await cluster.run(2 * CLIENT_TIMEOUT_MS);
   watch.close();
   client.close();
   for (const error of await cluster.settle(Promise.all(failures))) {
@@ -196,9 +196,9 @@ export const nodeTargets: readonly Target[] = [
   },
   {
     name: "client",
-    samples: () => [joinBytes(answers), ...answers],
+    samples: () => [joinBytes(responses), ...responses],
     repair: repairStream,
-    read: answerWith,
+    read: respondWith,
     refusals: [],
     share: 0.1,
     fixedBytes: 64 * 1024 * 1024,

@@ -1,14 +1,14 @@
 /** Wrappers that override one part of a runtime. */
 import type { File, FileSystem, Network, Runtime } from "../../src/base/runtime/runtime.ts";
 
-export function dialingBy(runtime: Runtime, connect: Network["connect"]): Runtime {
+export function withConnect(runtime: Runtime, connect: Network["connect"]): Runtime {
   const { name, version, clock, random, files, network } = runtime;
   const listen: Network["listen"] = (options) => network.listen(options);
   return { name, version, clock, random, files, network: { listen, connect } };
 }
 
 /** Wraps a file system so that every opened file is passed through `alter`. */
-export function openingBy(files: FileSystem, alter: (file: File) => File): FileSystem {
+export function wrapFiles(files: FileSystem, alter: (file: File) => File): FileSystem {
   return {
     open: async (path, mode) => alter(await files.open(path, mode)),
     readDirectory: (path) => files.readDirectory(path),

@@ -77,7 +77,7 @@ export function sentTo(node: CoreNode, to: NodeId): Message[] {
 }
 
 /** Drains the outgoing messages and asserts that there is exactly one, of this type. */
-export function onlyAnswer<Type extends Message["type"]>(
+export function onlySent<Type extends Message["type"]>(
   node: CoreNode,
   type: Type,
 ): Message & { readonly type: Type } {

@@ -117,7 +117,7 @@ class CoreRun {
   readonly #witness: WitnessRun | null;
   #crashes = 0;
   #replacements = 0;
-  readonly #slow = new Set<string>();
+  readonly #slowLinks = new Set<string>();
   /** Scales the fault weights. It differs between seeds. */
   readonly #faultRate: number;
 
@@ -171,8 +171,8 @@ class CoreRun {
       [members ? 2 : 0, () => this.#changeMembers()],
       [options.spares === true ? 6 : 0, () => this.#suspend()],
       [replacements ? 1.5 : 0, () => this.#remove()],
-      [replacements ? 3 : 0, () => this.#startAnew()],
-      [replacements ? 3 : 0, () => this.#takeIn()],
+      [replacements ? 3 : 0, () => this.#wipeNode()],
+      [replacements ? 3 : 0, () => this.#addNode()],
       [options.replacements === true ? 1 : 0, () => this.#slowDown()],
       [options.snapshots === true ? 3 : 0, () => this.#compact()],
       [options.snapshots === true ? 10 : 0, () => this.#sendSnapshot()],
@@ -187,7 +187,7 @@ class CoreRun {
   run(): CoreRunReport {
     const totalWeight = totalWeightOf(this.#actions);
     for (let step = 0; step < this.#options.steps; step += 1) {
-      this.#weighed(this.#actions, totalWeight)();
+      this.#choose(this.#actions, totalWeight)();
       this.#witness?.watch();
     }
     const recoveryTicks = this.#witness?.finish() ?? this.#recover();
@@ -273,7 +273,7 @@ class CoreRun {
     assert(readNames.length === 0, () => `these reads never ended: ${readNames.join(", ")}`);
   }
 
-  #weighed<Choice>(choices: Weighted<Choice>, total: number = totalWeightOf(choices)): Choice {
+  #choose<Choice>(choices: Weighted<Choice>, total: number = totalWeightOf(choices)): Choice {
     let drawn = this.#prng.fraction() * total;
     for (const choice of choices) {
       drawn -= choice[0];
@@ -290,7 +290,7 @@ class CoreRun {
     } else this.#pending.add(node);
   }
 
-  #pickUp(which: (node: CoreNode) => boolean = () => true): CoreNode | null {
+  #pickLive(which: (node: CoreNode) => boolean = () => true): CoreNode | null {
     const nodes = this.cluster.nodesUp.filter(which);
     return nodes.length === 0 ? null : this.#prng.pick(nodes);
   }
@@ -299,14 +299,14 @@ class CoreRun {
     const { cluster } = this;
     if (cluster.inFlight.length === 0) return;
     const picked = this.#prng.pick(cluster.inFlight);
-    if (this.#slow.has(`${picked.from}>${picked.to}`) && this.#prng.chance(0.95)) return;
+    if (this.#slowLinks.has(`${picked.from}>${picked.to}`) && this.#prng.chance(0.95)) return;
     const message = this.#options.network === "datagrams"
       ? cluster.take((one) => one === picked)
       : cluster.take(samePair(picked));
-    this.#hand(message!);
+    this.#receive(message!);
   }
 
-  #hand({ from, to, message }: InFlight): void {
+  #receive({ from, to, message }: InFlight): void {
     const node = this.cluster.node(to);
     if (!node.isUp) return;
     node.step({ type: "message", from, message });
@@ -320,11 +320,11 @@ class CoreRun {
   }
 
   #repeat(): void {
-    if (this.cluster.inFlight.length > 0) this.#hand(this.#prng.pick(this.cluster.inFlight));
+    if (this.cluster.inFlight.length > 0) this.#receive(this.#prng.pick(this.cluster.inFlight));
   }
 
   #fetch(): void {
-    const node = this.#pickUp((one) => one.fetches.length > 0);
+    const node = this.#pickLive((one) => one.fetches.length > 0);
     if (node === null) return;
     // An appended entry reaches the log only after the effects are performed.
     node.perform();
@@ -337,7 +337,7 @@ class CoreRun {
 
   /** Takes a snapshot and compacts the log, up to the snapshot or to `compactableIndex`. */
   #compact(): void {
-    const node = this.#pickUp((one) => one.appliedIndex > one.baseIndex);
+    const node = this.#pickLive((one) => one.appliedIndex > one.baseIndex);
     if (node === null) return;
     if (node.isWitness) {
       // A server's driver may compact beyond `compactableIndex`. A witness's driver never does.
@@ -355,7 +355,7 @@ class CoreRun {
   }
 
   #sendSnapshot(): void {
-    const node = this.#pickUp((one) => one.snapshotSends.length > 0);
+    const node = this.#pickLive((one) => one.snapshotSends.length > 0);
     if (node === null) return;
     const isCut = this.cluster.cuts.has(`${node.id}>${node.snapshotSends[0]!.to}`);
     node.stepSnapshotSend(isCut && this.#prng.chance(0.5));
@@ -363,14 +363,14 @@ class CoreRun {
   }
 
   #receiveSnapshot(): void {
-    const node = this.#pickUp((one) => one.receptions.length > 0);
+    const node = this.#pickLive((one) => one.receptions.length > 0);
     if (node === null) return;
     node.stepReception();
     this.#settle(node);
   }
 
   #sync(): void {
-    const node = this.#pickUp((one) => one.unsyncedCount > 0);
+    const node = this.#pickLive((one) => one.unsyncedCount > 0);
     if (node === null) return;
     node.stepSync(this.#prng.range(1, node.unsyncedCount));
     this.#settle(node);
@@ -384,22 +384,22 @@ class CoreRun {
   }
 
   #fire(): void {
-    const node = this.#pickUp();
+    const node = this.#pickLive();
     if (node === null || node.timers.size === 0) return;
     const timers = [...node.timers.keys()].map((timer) => [timerWeights[timer], timer] as const);
-    node.step({ type: "timer", timer: this.#weighed(timers) });
+    node.step({ type: "timer", timer: this.#choose(timers) });
     this.#settle(node);
   }
 
   #propose(): void {
-    const node = this.#pickUp((one) => one.core.isLeader);
+    const node = this.#pickLive((one) => one.core.isLeader);
     if (node === null) return;
     this.cluster.stepProposal(node.id);
     this.#settle(node);
   }
 
   #read(): void {
-    const node = this.#pickUp();
+    const node = this.#pickLive();
     if (node === null) return;
     this.cluster.stepRead(node.id);
     this.#settle(node);
@@ -407,7 +407,7 @@ class CoreRun {
 
   /** Transfers leadership to a random node or, with null, to the most up-to-date one. */
   #transfer(): void {
-    const node = this.#pickUp((one) => one.core.isLeader || this.#prng.chance(0.1));
+    const node = this.#pickLive((one) => one.core.isLeader || this.#prng.chance(0.1));
     if (node === null) return;
     const target = this.#prng.pick([null, ...this.cluster.nodes.keys()]);
     node.step({ type: "transferLeadership", target, source: null });
@@ -416,7 +416,7 @@ class CoreRun {
 
   /** Simulates a sync that exceeds the driver's timeout. */
   #stall(): void {
-    const node = this.#pickUp((one) => one.unsyncedCount > 0);
+    const node = this.#pickLive((one) => one.unsyncedCount > 0);
     if (node === null) return;
     node.step({ type: "storageStalled" });
     this.#settle(node);
@@ -424,7 +424,7 @@ class CoreRun {
 
   /** Requests one to three random changes at once. The core rejects invalid ones. */
   #changeMembers(): void {
-    const node = this.#pickUp((one) => one.core.isLeader);
+    const node = this.#pickLive((one) => one.core.isLeader);
     if (node === null) return;
     const ids = this.#prng.shuffle([...this.cluster.nodes.keys()]);
     const actions = this.#options.spares === true ? spareActions : memberActions;
@@ -438,7 +438,7 @@ class CoreRun {
 
   /** Suspends a voter that the leader considers unreachable. It may still be running. */
   #suspend(): void {
-    const leader = this.#pickUp((one) => one.core.isLeader);
+    const leader = this.#pickLive((one) => one.core.isLeader);
     const silent = leader?.core.configuration.voters.find(({ id }) => !leader.core.isUp(id));
     if (leader === null || silent === undefined) return;
     const changes = [this.#changeOf(silent.id, "suspend")];
@@ -448,7 +448,7 @@ class CoreRun {
 
   /** Force-removes one or two members, even if that loses the quorum. */
   #remove(): void {
-    const leader = this.#pickUp((one) => one.core.isLeader);
+    const leader = this.#pickLive((one) => one.core.isLeader);
     if (leader === null) return;
     const members = allMembers(leader.core.configuration).map(({ id }) => id);
     const ids = this.#prng.shuffle(members.filter((id) => id !== leader.id));
@@ -459,7 +459,7 @@ class CoreRun {
   }
 
   /** Wipes a removed node. Its old messages may still be in flight. */
-  #startAnew(): void {
+  #wipeNode(): void {
     // Perform pending effects first, because they may append a configuration that re-adds it.
     this.#perform();
     const gone = [...this.cluster.nodes.values()].filter((node) =>
@@ -473,8 +473,8 @@ class CoreRun {
   }
 
   /** Adds a non-member with its current instance id. */
-  #takeIn(): void {
-    const leader = this.#pickUp((one) => one.core.isLeader);
+  #addNode(): void {
+    const leader = this.#pickLive((one) => one.core.isLeader);
     if (leader === null) return;
     const members = allMembers(leader.core.configuration);
     const ids = [...this.cluster.nodes.keys()].filter((id) =>
@@ -494,8 +494,8 @@ class CoreRun {
 
   #slowDown(): void {
     const [from, to] = this.#pair();
-    if (this.#prng.chance(0.5)) this.#slow.clear();
-    this.#slow.add(`${from}>${to}`);
+    if (this.#prng.chance(0.5)) this.#slowLinks.clear();
+    this.#slowLinks.add(`${from}>${to}`);
   }
 
   #pair(): [NodeId, NodeId] {
@@ -528,7 +528,7 @@ class CoreRun {
     for (const [a, b] of pairs) if (a! < b!) this.cluster.disconnect(a!, b!);
   }
 
-  #crash(node: CoreNode | null = this.#pickUp()): void {
+  #crash(node: CoreNode | null = this.#pickLive()): void {
     if (node === null) return;
     const point = this.#prng.pick([undefined, undefined, "hardState", "logChanges"] as const);
     if (point === undefined) node.perform();

@@ -5,7 +5,7 @@ import { configurationWithWitness } from "../../src/tools/simulator/cores/log.ts
 import type { NodeId } from "../../src/base/types.ts";
 
 /** Node 1 leads and the witness is idle. Ids go to the servers, the witness, then extra nodes. */
-export function restingWitness(servers = 2, spares = 0): CoreCluster {
+export function idleWitness(servers = 2, spares = 0): CoreCluster {
   const ids = Array.from({ length: servers }, (_, position) => position + 1);
   const configuration = configurationWithWitness(ids, servers + 1);
   const cluster = new CoreCluster({ nodes: servers + 1 + spares, configuration });
@@ -15,8 +15,8 @@ export function restingWitness(servers = 2, spares = 0): CoreCluster {
 }
 
 /** Server 2 has crashed. Server 1 has committed "a" with the active witness, node 3. */
-export function calledWitness(): CoreCluster {
-  const cluster = restingWitness();
+export function activeWitness(): CoreCluster {
+  const cluster = idleWitness();
   stop(cluster, 2);
   write(cluster, "a");
   return cluster;

@@ -26,14 +26,14 @@ export class WitnessOperator {
     this.#witness = [...cluster.nodes.values()].find(({ isWitness }) => isWitness)!;
   }
 
-  get isMourning(): boolean {
+  get isReplacing(): boolean {
     return this.#successors.size > 0;
   }
 
   /** Requests one or two random changes. The core rejects invalid ones. */
   change(leader: CoreNode): void {
     // A forced change could make the quorum depend on a destroyed node.
-    if (this.isMourning) return this.replace();
+    if (this.isReplacing) return this.replace();
     const nodes = this.#prng.shuffle([...this.#cluster.nodes.values()]);
     const changes = nodes.slice(0, this.#prng.pick([1, 1, 2])).flatMap((node) =>
       this.#anyChangeOf(node, leader.core.configuration)
@@ -140,9 +140,9 @@ export class WitnessOperator {
       [...log.slice(committed), ...storage.entries.slice(committed)]
         .flatMap(({ configuration }) => configuration ?? [])
     );
-    const onTheirWay = inFlight.flatMap(({ message }) =>
+    const inMessages = inFlight.flatMap(({ message }) =>
       message.type === "appendEntriesRequest" ? message.entries?.configurations ?? [] : []
     ).filter(({ index }) => index > committed).map(({ configuration }) => configuration);
-    return [checker.configuration!, ...inLogs, ...onTheirWay];
+    return [checker.configuration!, ...inLogs, ...inMessages];
   }
 }

@@ -21,10 +21,10 @@ const PROGRESS_TICKS_MAX = 30 * ELECTION_TIMEOUT_TICKS;
 const PROPOSAL_TICKS = 5;
 
 /** A state transition of the witness, or the election of a server that has committed nothing. */
-type Moment = "called" | "rested" | "promoted" | "full" | "led" | "elected";
+type Transition = "called" | "rested" | "promoted" | "full" | "led" | "elected";
 
 /** How often each transition occurred during the fault phase, and other counters. */
-export interface WitnessReport extends Record<Moment, number> {
+export interface WitnessReport extends Record<Transition, number> {
   replacements: number;
   /** Nodes destroyed at the end of the run, before or after the others recovered. */
   destroyedAtOnce: number;
@@ -70,9 +70,9 @@ export class WitnessRun {
   readonly #operator: WitnessOperator;
   readonly #witness: CoreNode;
   /** How many entries the witness can store. */
-  readonly #room: number;
+  readonly #capacity: number;
   /** The probability of a fault at each transition. */
-  readonly #aim: number;
+  readonly #faultChance: number;
   /**
    * Change the membership only while the leader's commit index is 0. This tests that a leader
    * starts no change until it knows that the previous change in its log is committed.
@@ -91,7 +91,7 @@ export class WitnessRun {
   /** The leader's status at the last check. */
   #seen = { term: 0, isCalled: false, isFull: false, hasVote: true };
   /** The witness core that was last notified that its storage is full. */
-  #toldFull: unknown = null;
+  #notifiedFull: unknown = null;
 
   /** The cluster must have been created from {@linkcode witnessMembers}. */
   constructor(cluster: CoreCluster, options: WitnessRunOptions) {
@@ -102,8 +102,8 @@ export class WitnessRun {
     this.#clock = new CoreClock(cluster, prng.fork("clock"));
     this.#operator = new WitnessOperator(cluster, prng);
     this.#witness = cluster.node(options.nodes + 1);
-    this.#room = prng.pick([4, 10, Infinity, Infinity]);
-    this.#aim = prng.pick([0.2, 0.5, 0.8]);
+    this.#capacity = prng.pick([4, 10, Infinity, Infinity]);
+    this.#faultChance = prng.pick([0.2, 0.5, 0.8]);
     this.#changesLate = prng.chance(0.3);
     const performed = (action: () => unknown) => () => {
       options.perform();
@@ -112,14 +112,14 @@ export class WitnessRun {
     const replacements = options.replacements === true ? 1 : 0;
     this.actions = [
       [2.5, performed(() => this.#passTime())],
-      [0.5, () => this.#sendAway(this.#anyServer())],
-      [0.5, () => this.#bringBack()],
+      [0.5, () => this.#failNode(this.#anyServer())],
+      [0.5, () => this.#restoreAll()],
       [0.5, performed(() => this.#depose())],
       [this.#changesLate ? 0.6 : 0.1, () => this.#cutPower()],
       [options.members === true ? 3 : 0, performed(() => this.#changeMembers())],
       [
         0.5 * replacements,
-        performed(() => this.#operator.isMourning || this.#operator.destroy("any")),
+        performed(() => this.#operator.isReplacing || this.#operator.destroy("any")),
       ],
       [4 * replacements, performed(() => this.#operator.replace())],
     ];
@@ -131,27 +131,27 @@ export class WitnessRun {
 
   /** Runs after each step. Returns true if it injected a fault at a transition. */
   watch(): boolean {
-    this.#tellRoom();
-    this.#pester();
-    const moment = this.#moment();
+    this.#reportSpace();
+    this.#provokeLeader();
+    const moment = this.#transition();
     if (moment === null) return false;
     this.#counts[moment] += 1;
-    if (!this.#prng.chance(this.#aim)) return false;
+    if (!this.#prng.chance(this.#faultChance)) return false;
     this.#cluster.note(() => `a fault is aimed at: ${moment}`);
     this.#options.perform();
-    this.#strike(moment);
+    this.#injectFault(moment);
     return true;
   }
 
   /** Stops the faults, destroys voters and checks that writes continue. Returns the ticks taken. */
   finish(): number {
     this.#options.perform();
-    if (this.#prng.chance(0.3)) this.#leaveBehind();
+    if (this.#prng.chance(0.3)) this.#isolateHalf();
     const start = this.#clock.now;
     this.#cluster.note(() => "the faults stop");
     // Destroy before lagging nodes catch up, if pending membership changes allow it.
     if (this.#prng.chance(0.7)) this.#counts.destroyedAtOnce = this.#destroy();
-    this.#bringBack();
+    this.#restoreAll();
     if (this.#counts.destroyedAtOnce === 0) {
       this.#recover();
       this.#counts.destroyedLater = this.#destroy();
@@ -165,8 +165,8 @@ export class WitnessRun {
   }
 
   /** Isolates up to half of the servers, one at a time, while writes continue. */
-  #leaveBehind(): void {
-    this.#bringBack();
+  #isolateHalf(): void {
+    this.#restoreAll();
     for (let left = Math.floor(this.#options.nodes / 2); left > 0; left -= 1) {
       const { leader } = this.#cluster;
       const server = this.#anyServer();
@@ -181,7 +181,7 @@ export class WitnessRun {
     return this.#prng.chance(0.7) && this.#operator.destroy(which) ? 2 : 1;
   }
 
-  #moment(): Moment | null {
+  #transition(): Transition | null {
     const { leader } = this.#cluster;
     if (leader === null) return null;
     const before = this.#seen;
@@ -199,13 +199,13 @@ export class WitnessRun {
   /**
    * Sends requests that a witness leader, or a leader with a stale commit index, must not serve.
    */
-  #pester(): void {
+  #provokeLeader(): void {
     const cluster = this.#cluster;
     const { leader } = cluster;
     if (leader === null) return;
     const isUnaware = this.#options.members === true &&
       leader.core.commitIndex < cluster.checker.committed.length;
-    if (!(leader.isWitness || isUnaware) || !this.#prng.chance(this.#aim)) return;
+    if (!(leader.isWitness || isUnaware) || !this.#prng.chance(this.#faultChance)) return;
     this.#options.perform();
     if (isUnaware) this.#changeMembers();
     if (!leader.isWitness) return;
@@ -215,19 +215,19 @@ export class WitnessRun {
     if (server.isUp) cluster.read(server.id);
   }
 
-  #strike(moment: Moment): void {
+  #injectFault(moment: Transition): void {
     const { leader } = this.#cluster;
     if (leader === null) return;
     // The new leader does not know the witness's log yet, and activates it with a base.
-    if (moment === "elected" && this.#prng.chance(0.7)) return this.#standStill(leader, 1);
+    if (moment === "elected" && this.#prng.chance(0.7)) return this.#pause(leader, 1);
     // Restore the others as one node fails, so that the quorum depends on a lagging node.
-    if (this.#prng.chance(0.5)) this.#bringBack();
+    if (this.#prng.chance(0.5)) this.#restoreAll();
     const other = this.#prng.pick([leader, this.#witness, this.#anyServer(), this.#anyServer()]);
-    this.#sendAway(other);
+    this.#failNode(other);
   }
 
   /** Pauses the leader for some election timeouts and disconnects it from the servers. */
-  #standStill(leader: CoreNode, timeouts: number): void {
+  #pause(leader: CoreNode, timeouts: number): void {
     for (let passed = 0; passed < timeouts; passed += 1) leader.fire("quorum");
     for (const { id, isWitness } of this.#cluster.nodes.values()) {
       if (id !== leader.id && !isWitness) this.#cluster.disconnect(leader.id, id);
@@ -238,7 +238,7 @@ export class WitnessRun {
   #depose(): void {
     const { leader } = this.#cluster;
     if (leader?.core.status().witness?.isCalled !== true) return;
-    this.#standStill(leader, 2);
+    this.#pause(leader, 2);
     if (!this.#witness.isUp || this.#prng.chance(0.5)) return;
     this.#options.crash(this.#witness);
     this.#options.restart(this.#witness);
@@ -257,7 +257,7 @@ export class WitnessRun {
     if (this.#changesLate && (leader.core.commitIndex > 0 || checker.committed.length === 0)) {
       return;
     }
-    if (this.#prng.chance(0.4) && !this.#operator.isMourning) this.#operator.makeEven(leader);
+    if (this.#prng.chance(0.4) && !this.#operator.isReplacing) this.#operator.makeEven(leader);
     else this.#operator.change(leader);
   }
 
@@ -266,7 +266,7 @@ export class WitnessRun {
   }
 
   /** Crashes or restarts the node, or cuts it off from the servers or from all nodes. */
-  #sendAway(node: CoreNode): void {
+  #failNode(node: CoreNode): void {
     if (!node.isUp) return;
     const cluster = this.#cluster;
     const how = this.#prng.pick(["crash", "crash", "restart", "servers", "all"] as const);
@@ -280,7 +280,7 @@ export class WitnessRun {
     if (how === "restart") this.#options.restart(node);
   }
 
-  #bringBack(): void {
+  #restoreAll(): void {
     this.#options.heal();
     for (const node of this.#cluster.nodes.values()) {
       if (!node.isUp && !node.isDestroyed) this.#options.restart(node);
@@ -303,12 +303,12 @@ export class WitnessRun {
     leader.perform();
   }
 
-  #tellRoom(): void {
+  #reportSpace(): void {
     const witness = this.#witness;
     if (!witness.isUp) return;
-    const isFull = witness.log.length - witness.baseIndex >= this.#room;
-    if (isFull === (this.#toldFull === witness.core)) return;
-    this.#toldFull = isFull ? witness.core : null;
+    const isFull = witness.log.length - witness.baseIndex >= this.#capacity;
+    if (isFull === (this.#notifiedFull === witness.core)) return;
+    this.#notifiedFull = isFull ? witness.core : null;
     witness.run({ type: "storageRoom", isFull });
   }
 
@@ -316,7 +316,7 @@ export class WitnessRun {
   #runUntil(what: string, condition: (ticks: number) => boolean): void {
     const start = this.#clock.now;
     this.#clock.runUntil(() => {
-      this.#tellRoom();
+      this.#reportSpace();
       this.#propose();
       return condition(this.#clock.now - start);
     }, { ticksMax: PROGRESS_TICKS_MAX, what });
@@ -350,7 +350,7 @@ export class WitnessRun {
 
   #isSettled(): boolean {
     const { leader } = this.#cluster;
-    if (leader === null || leader.isWitness || this.#operator.isMourning) return false;
+    if (leader === null || leader.isWitness || this.#operator.isReplacing) return false;
     const { latest, committed } = leader.core.membership;
     const { votersOld, promotions, witness } = latest.configuration;
     if (committed !== latest || votersOld.length + promotions.length > 0) return false;

@@ -30,13 +30,13 @@ export interface CrashOperation {
    * Runs the operation. It must first register a callback that describes what recovery may find
    * after a crash at the time of the callback.
    */
-  readonly run: (runtime: Runtime, promise: (ask: () => string) => void) => Promise<void>;
+  readonly run: (runtime: Runtime, guarantee: (ask: () => string) => void) => Promise<void>;
   /** Runs startup recovery. Resolves to a function that reads all data and describes it. */
   readonly recover: (runtime: Runtime) => Promise<() => Promise<string>>;
   /** Throws unless the guarantee allows what recovery found. */
-  readonly check: (found: string, promise: string) => void;
+  readonly check: (found: string, guarantee: string) => void;
   /** Opens the files and makes a durable change. Returns what recovery must find afterwards. */
-  readonly goOn: (runtime: Runtime) => Promise<string>;
+  readonly resume: (runtime: Runtime) => Promise<string>;
 }
 
 export interface CrashCounts {
@@ -58,7 +58,7 @@ interface State {
   /** The crashes that led to this state, for error messages. */
   readonly trail: string;
   /** The guarantees that recovery from this state must satisfy. */
-  readonly promises: Set<string>;
+  readonly guarantees: Set<string>;
   /** The states that result from crashing the recovery. */
   readonly next: Set<State>;
   /** The states that a crash in this state can produce. Null until computed. */
@@ -66,7 +66,7 @@ interface State {
   /** What recovery found. Null until it has run. */
   found: string | null;
   /** "wanted" if a recovery ended in this state, so that further writes must be tested. */
-  goOn: "no" | "wanted" | "done";
+  resume: "no" | "wanted" | "done";
 }
 
 /** Prefix of a guarantee that requires an exact match. */
@@ -108,17 +108,17 @@ class CrashExplorer {
     const disk = new CrashDisk();
     await prepare?.(disk.boot("preparation"));
     disk.losePower(LOSE_ALL);
-    let promise = (): string => {
+    let guarantee = (): string => {
       throw new Error(`"${name}" uses the disk before it says what it promises`);
     };
     const watch = this.#watch({ disk, depth: 1, trail: name });
     disk.onInstant = (instant) => {
       if (instant.progress === "not done") this.#counts.calls += 1;
-      for (const state of watch(instant)) this.#promise(state, promise());
+      for (const state of watch(instant)) this.#require(state, guarantee());
     };
-    await run(disk.boot("operation"), (ask) => promise = ask);
+    await run(disk.boot("operation"), (ask) => guarantee = ask);
     disk.onInstant = null;
-    for (const state of watch(null)) this.#promise(state, promise());
+    for (const state of watch(null)) this.#require(state, guarantee());
     // Breadth-first search: new states are appended during the iteration.
     for (const state of this.#waiting) await this.#recover(state);
     return this.#counts;
@@ -170,10 +170,10 @@ class CrashExplorer {
       disk: disk.fork(),
       depth,
       trail,
-      promises: new Set<string>(),
+      guarantees: new Set<string>(),
       next: new Set<State>(),
       found: null,
-      goOn: "no",
+      resume: "no",
       crashed: null,
     };
     assert(this.#states.size < STATES_MAX, () => `more than ${STATES_MAX} states: ${trail}`);
@@ -185,13 +185,13 @@ class CrashExplorer {
   }
 
   /** Adds a guarantee to a state and to all states derived from it. */
-  #promise(first: State, promise: string): void {
+  #require(first: State, guarantee: string): void {
     const waiting = [first];
     for (let state = waiting.pop(); state !== undefined; state = waiting.pop()) {
-      if (state.promises.has(promise)) continue;
-      state.promises.add(promise);
+      if (state.guarantees.has(guarantee)) continue;
+      state.guarantees.add(guarantee);
       if (state.found === null) continue;
-      this.#check(state, promise);
+      this.#check(state, guarantee);
       waiting.push(...state.next);
     }
   }
@@ -217,25 +217,25 @@ class CrashExplorer {
       throw new Error(`Recovery fails after:\n${state.trail}`, { cause: error });
     }
     state.found = found;
-    for (const promise of state.promises) this.#check(state, promise);
+    for (const guarantee of state.guarantees) this.#check(state, guarantee);
     for (const next of state.next) {
-      for (const promise of state.promises) this.#promise(next, promise);
+      for (const guarantee of state.guarantees) this.#require(next, guarantee);
     }
     end.losePower(LOSE_ALL);
     const trail = `${state.trail}\n  recovery, then a loss of power`;
     const durable = this.#stateOf(end, { depth: state.depth, trail });
     state.next.add(durable);
-    for (const promise of state.promises) this.#promise(durable, promise);
-    this.#promise(durable, EXACTLY + found);
-    if (durable.goOn === "no") durable.goOn = "wanted";
-    for (const one of [state, durable]) await this.#goOn(one);
+    for (const guarantee of state.guarantees) this.#require(durable, guarantee);
+    this.#require(durable, EXACTLY + found);
+    if (durable.resume === "no") durable.resume = "wanted";
+    for (const one of [state, durable]) await this.#resume(one);
   }
 
-  #check({ found, trail }: State, promise: string): void {
+  #check({ found, trail }: State, guarantee: string): void {
     assert(found !== null, "the state was not recovered");
     try {
-      if (!promise.startsWith(EXACTLY)) return this.#operation.check(found, promise);
-      const wanted = promise.slice(EXACTLY.length);
+      if (!guarantee.startsWith(EXACTLY)) return this.#operation.check(found, guarantee);
+      const wanted = guarantee.slice(EXACTLY.length);
       assert(found === wanted, () => `found ${found}, but recovery has found ${wanted} before`);
     } catch (error) {
       throw new Error(`A promise is broken after:\n${trail}`, { cause: error });
@@ -243,13 +243,13 @@ class CrashExplorer {
   }
 
   /** Makes a change after recovery and checks that it survives a power loss. */
-  async #goOn(state: State): Promise<void> {
-    const { goOn, recover } = this.#operation;
-    if (state.goOn !== "wanted" || state.found === null) return;
-    state.goOn = "done";
+  async #resume(state: State): Promise<void> {
+    const { resume, recover } = this.#operation;
+    if (state.resume !== "wanted" || state.found === null) return;
+    state.resume = "done";
     const disk = state.disk.fork();
     try {
-      const wanted = await goOn(disk.boot("going on"));
+      const wanted = await resume(disk.boot("going on"));
       disk.losePower(LOSE_ALL);
       const found = await (await recover(disk.boot("recovery")))();
       assert(found === wanted, () => `found ${found}, want ${wanted}`);

@@ -10,7 +10,7 @@ interface SetTimer {
 }
 
 /** A clock that fires timers only when the test advances it. */
-export class HandClock implements Clock {
+export class ManualClock implements Clock {
   atMs = 0;
   /** How many timers were ever set. */
   setCount = 0;

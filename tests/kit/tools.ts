@@ -33,12 +33,12 @@ export function findChromium(): string | null {
   const names = ["chromium", "chromium-browser", "google-chrome"];
   const path = process.env["TEST_CHROMIUM"] ||
     names.map(findTool).find((found) => found !== null);
-  if (path === undefined) sayNeed("chromium");
+  if (path === undefined) skipReason("chromium");
   return path ?? null;
 }
 
 /** Returns a skip reason. Also prints it, because Bun and Deno omit reasons from reports. */
-export function sayNeed(what: string): string {
+export function skipReason(what: string): string {
   const reason = `needs ${what}`;
   console.error(reason);
   return reason;
@@ -47,10 +47,10 @@ export function sayNeed(what: string): string {
 /** A skip reason if any of the programs is missing, otherwise false. */
 export function needsTool(...names: readonly string[]): string | false {
   const missing = names.filter((name) => findTool(name) === null);
-  return missing.length > 0 && sayNeed(missing.join(" and "));
+  return missing.length > 0 && skipReason(missing.join(" and "));
 }
 
 /** A skip reason unless the process runs as root, which changing a file's owner requires. */
 export function needsRoot(): string | false {
-  return process.geteuid?.() !== 0 && sayNeed("root");
+  return process.geteuid?.() !== 0 && skipReason("root");
 }

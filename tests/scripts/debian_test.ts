@@ -26,8 +26,8 @@ class SmallRelease extends Release {
   }
 }
 
-function makePackages(place: string): SmallRelease {
-  const [folder, scratch] = [join(place, "files"), join(place, "scratch")];
+function makePackages(directory: string): SmallRelease {
+  const [folder, scratch] = [join(directory, "files"), join(directory, "scratch")];
   for (const path of [folder, scratch]) mkdirSync(path, { recursive: true });
   const release = new SmallRelease(root, { folder, scratch });
   makeDebianPackages(release);
@@ -36,9 +36,9 @@ function makePackages(place: string): SmallRelease {
 
 describe("The Debian packages", () => {
   it("are reproducible and have the right paths and modes", needs("dpkg-deb"), () => {
-    const place = mkdtempSync(join(tmpdir(), "debian_test-"));
+    const directory = mkdtempSync(join(tmpdir(), "debian_test-"));
     try {
-      const [first, second] = ["one", "other"].map((name) => makePackages(join(place, name)));
+      const [first, second] = ["one", "other"].map((name) => makePackages(join(directory, name)));
       const names = readdirSync(first!.folder).sort((a, b) => a < b ? -1 : 1);
       assert.deepEqual(
         names,
@@ -53,7 +53,7 @@ describe("The Debian packages", () => {
       assert.match(list, /-rw-r--r-- root\/root .* \.\/usr\/lib\/systemd\/system\/raft\.service\n/);
       assert.match(list, /-rw-r----- root\/root .* \.\/etc\/raft\/raft\.env\n/);
     } finally {
-      rmSync(place, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 
@@ -64,15 +64,15 @@ describe("The Debian packages", () => {
   });
 
   it("have a valid systemd unit", needs("systemd-analyze"), () => {
-    const place = mkdtempSync(join(tmpdir(), "debian_test-"));
+    const directory = mkdtempSync(join(tmpdir(), "debian_test-"));
     try {
-      const path = join(place, "raft.service");
+      const path = join(directory, "raft.service");
       writeFileSync(path, serviceUnit(root));
       const { stderr } = spawnSync("systemd-analyze", ["verify", path], { encoding: "utf8" });
       // Check only for line errors, because the binary and its man page are not installed.
       assert.doesNotMatch(stderr, /raft\.service:\d+:/);
     } finally {
-      rmSync(place, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 });

@@ -13,7 +13,7 @@ import { makeArchive } from "../../scripts/release/archives.ts";
 import { packFolder } from "../../scripts/release/pack_folder.ts";
 import { Release } from "../../scripts/release/release.ts";
 import { signForMacos } from "../../scripts/release/sign_for_macos.ts";
-import { whyUnready } from "../../scripts/release/why_unready.ts";
+import { checkReady } from "../../scripts/release/why_unready.ts";
 import { needsTool } from "../kit/tools.ts";
 
 /** A repository that is ready to release version 1.2.0. */
@@ -45,18 +45,18 @@ describe("A release", () => {
   it("is refused for uncommitted files, a missing changelog entry or a wrong tag", () => {
     using repository = openRepository();
     const { root, git, write, commit } = repository;
-    assert.deepEqual(whyUnready(root), []);
+    assert.deepEqual(checkReady(root), []);
     write("new.ts", "");
-    assert.match(whyUnready(root).join(), /^Files differ from the commit: new.ts; commit them$/);
+    assert.match(checkReady(root).join(), /^Files differ from the commit: new.ts; commit them$/);
     commit();
     git("tag", "v1.2.0");
-    assert.deepEqual(whyUnready(root), []);
+    assert.deepEqual(checkReady(root), []);
     commit();
-    assert.match(whyUnready(root).join(), /^1\.2\.0 is released: v1\.2\.0 names another commit/);
+    assert.match(checkReady(root).join(), /^1\.2\.0 is released: v1\.2\.0 names another commit/);
     write("package.json", `{ "version": "1.2" }`);
     commit();
     git("tag", "v1.3.0");
-    const [changelog, tag] = whyUnready(root);
+    const [changelog, tag] = checkReady(root);
     assert.match(`${changelog}`, /^CHANGELOG\.md has no "## 1\.2"/);
     assert.match(`${tag}`, /^This commit has the tag v1\.3\.0, and package\.json 1\.2$/);
   });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { complaintsOf, readNames } from "../../scripts/etcd/written_objects.ts";
+import { readNames, violationsOf } from "../../scripts/etcd/written_objects.ts";
 
 describe("readNames", () => {
   it("accepts only complete lines that name an object", () => {
@@ -14,7 +14,7 @@ describe("complaintsOf", () => {
 
   it("reports lost objects and objects that no watch delivered", () => {
     const objects = { acknowledged: new Set([a]), listed: new Set([b]), watched: new Set([a]) };
-    assert.deepEqual(complaintsOf(objects), [
+    assert.deepEqual(violationsOf(objects), [
       "configmap/a was acknowledged and is lost",
       "configmap/b is there, and no watch told it",
     ]);
@@ -22,6 +22,6 @@ describe("complaintsOf", () => {
 
   it("accepts an object that exists although its write was not acknowledged", () => {
     const both = new Set([a, b]);
-    assert.deepEqual(complaintsOf({ acknowledged: new Set([a]), listed: both, watched: both }), []);
+    assert.deepEqual(violationsOf({ acknowledged: new Set([a]), listed: both, watched: both }), []);
   });
 });

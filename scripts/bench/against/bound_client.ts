@@ -1,7 +1,7 @@
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
 import { encodeGet, encodePlainPut } from "../../../src/core/wire/messages/kv_codec.ts";
-import type { KeyValueAnswer, KeyValueConnection } from "../own_load.ts";
+import type { KeyValueCallbacks, KeyValueConnection } from "../own_load.ts";
 
 const TIMEOUT_MS = 60_000;
 
@@ -19,11 +19,11 @@ export class BoundClient implements KeyValueConnection {
     await this.#client.status({ endpoint: this.#address });
   }
 
-  put(key: Uint8Array, value: Uint8Array, { succeeded, failed }: KeyValueAnswer): void {
+  put(key: Uint8Array, value: Uint8Array, { succeeded, failed }: KeyValueCallbacks): void {
     this.#client.propose(encodePlainPut(key, value)).then(succeeded, failed);
   }
 
-  get(key: Uint8Array, valueBytes: number, { succeeded, failed }: KeyValueAnswer): void {
+  get(key: Uint8Array, valueBytes: number, { succeeded, failed }: KeyValueCallbacks): void {
     this.#client.query(encodeGet(key), { endpoint: this.#address }).then(({ result }) => {
       if (result.length >= valueBytes) succeeded();
       else failed(new Error("The node did not find a key that was written"));
@@ -31,7 +31,7 @@ export class BoundClient implements KeyValueConnection {
   }
 
   /** Sends a stale read, which the node serves without contacting its peers. */
-  async look(key: Uint8Array): Promise<void> {
+  async getStale(key: Uint8Array): Promise<void> {
     await this.#client.query(encodeGet(key), { consistency: "stale", endpoint: this.#address });
   }
 

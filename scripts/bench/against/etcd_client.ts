@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { KeyValueAnswer, KeyValueConnection } from "../own_load.ts";
+import type { KeyValueCallbacks, KeyValueConnection } from "../own_load.ts";
 import { GrpcConnection } from "./grpc_connection.ts";
 
 const PUT_PATH = "/etcdserverpb.KV/Put";
@@ -24,13 +24,13 @@ export class EtcdClient implements KeyValueConnection {
     return this.#connection.connected();
   }
 
-  put(key: Uint8Array, value: Uint8Array, { succeeded, failed }: KeyValueAnswer): void {
+  put(key: Uint8Array, value: Uint8Array, { succeeded, failed }: KeyValueCallbacks): void {
     const message = encodePut(key, value);
     this.#connection.call({ path: PUT_PATH, message }, { answered: succeeded, failed });
   }
 
   /** The response is not decoded. If it is shorter than a value, the key was not found. */
-  get(key: Uint8Array, valueBytes: number, { succeeded, failed }: KeyValueAnswer): void {
+  get(key: Uint8Array, valueBytes: number, { succeeded, failed }: KeyValueCallbacks): void {
     this.#connection.call({ path: RANGE_PATH, message: encodeRange(key) }, {
       answered: (answer) => {
         if (answer.length >= valueBytes) succeeded();

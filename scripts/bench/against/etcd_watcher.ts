@@ -18,11 +18,11 @@ export class EtcdWatcher implements WatchConnection {
   #begunCount = 0;
   #wantedCount = 0;
   #begun: () => void = () => {};
-  told = (_count: number): void => {};
+  onEvents = (_count: number): void => {};
 
   private constructor(connection: GrpcConnection) {
     this.#connection = connection;
-    this.#send = connection.open(WATCH_PATH, (message) => this.#heard(message));
+    this.#send = connection.open(WATCH_PATH, (message) => this.#receive(message));
   }
 
   static async connect(address: string): Promise<EtcdWatcher> {
@@ -46,7 +46,7 @@ export class EtcdWatcher implements WatchConnection {
   }
 
   /** Counts events without decoding them. */
-  #heard(message: Uint8Array): void {
+  #receive(message: Uint8Array): void {
     let at = 0;
     let events = 0;
     const next = (): number => {
@@ -64,7 +64,7 @@ export class EtcdWatcher implements WatchConnection {
       if (field === CREATED) this.#begunCount += 1;
       if ((field & 7) !== VARINT) at += value;
     }
-    if (events > 0) this.told(events);
+    if (events > 0) this.onEvents(events);
     else if (this.#begunCount === this.#wantedCount) this.#begun();
   }
 }

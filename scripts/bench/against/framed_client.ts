@@ -7,22 +7,22 @@
 import { connect, type Socket } from "node:net";
 import { getUint32, joinBytes, putUint32 } from "../../../src/base/bytes.ts";
 import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
-import type { KeyValueAnswer, KeyValueConnection } from "../own_load.ts";
+import type { KeyValueCallbacks, KeyValueConnection } from "../own_load.ts";
 
 const PUT = 1;
 const GET = 2;
 const STATUS = 3;
 const REQUEST_HEADER_BYTES = 11;
-const ANSWER_HEADER_BYTES = 9;
+const RESPONSE_HEADER_BYTES = 9;
 const LENGTH_BYTES = 4;
 const NO_BYTES = new Uint8Array(0);
 
 export interface FramedStatus {
-  readonly leads: boolean;
+  readonly isLeader: boolean;
   readonly appliedIndex: number;
 }
 
-interface Waiting {
+interface Pending {
   readonly answered: (payload: Uint8Array) => void;
   readonly failed: (error: Error) => void;
 }
@@ -31,7 +31,7 @@ interface Waiting {
 export class FramedClient implements KeyValueConnection {
   readonly #socket: Socket;
   readonly #builder = new ByteBuilder();
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<number, Pending>();
   #nextId = 1;
   #isFlushScheduled = false;
   #arrived: Uint8Array = NO_BYTES;
@@ -51,11 +51,11 @@ export class FramedClient implements KeyValueConnection {
     });
   }
 
-  put(key: Uint8Array, value: Uint8Array, { succeeded, failed }: KeyValueAnswer): void {
+  put(key: Uint8Array, value: Uint8Array, { succeeded, failed }: KeyValueCallbacks): void {
     this.#send(PUT, { key, value }, { answered: succeeded, failed });
   }
 
-  get(key: Uint8Array, valueBytes: number, { succeeded, failed }: KeyValueAnswer): void {
+  get(key: Uint8Array, valueBytes: number, { succeeded, failed }: KeyValueCallbacks): void {
     this.#send(GET, { key, value: NO_BYTES }, {
       answered: (value) => {
         if (value.length === valueBytes) succeeded();
@@ -71,7 +71,7 @@ export class FramedClient implements KeyValueConnection {
         answered: (payload) => {
           const view = new DataView(payload.buffer, payload.byteOffset);
           const appliedIndex = Number(view.getBigUint64(1, true));
-          resolve({ leads: payload[0] === 1, appliedIndex });
+          resolve({ isLeader: payload[0] === 1, appliedIndex });
         },
         failed: reject,
       });
@@ -86,7 +86,7 @@ export class FramedClient implements KeyValueConnection {
   #send(
     operation: number,
     { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array },
-    waiting: Waiting,
+    waiting: Pending,
   ): void {
     if (this.#socket.destroyed) return waiting.failed(new Error("The connection is closed"));
     const id = this.#nextId++;
@@ -119,7 +119,7 @@ export class FramedClient implements KeyValueConnection {
       const waiting = this.#waiting.get(id);
       this.#waiting.delete(id);
       if (bytes[offset + LENGTH_BYTES] === 0) {
-        waiting?.answered(bytes.subarray(offset + ANSWER_HEADER_BYTES, end));
+        waiting?.answered(bytes.subarray(offset + RESPONSE_HEADER_BYTES, end));
       } else {
         waiting?.failed(new Error("The node refused: it does not lead"));
       }

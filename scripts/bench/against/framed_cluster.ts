@@ -24,7 +24,7 @@ export abstract class FramedCluster extends Cluster {
   }
 
   override async isLeader(node: ClusterNode): Promise<boolean> {
-    return (await this.#status(node))?.leads ?? false;
+    return (await this.#status(node))?.isLeader ?? false;
   }
 
   override async appliedIndex(node: ClusterNode): Promise<number | null> {

@@ -37,12 +37,12 @@ const NO_BYTES = new Uint8Array(0);
 /** The TLS certificate directory, or undefined if the benchmark runs without TLS. */
 const directory = process.env["RAFT_TLS_DIR"] ?? tlsOption.tls?.directory;
 
-interface Answer {
+interface Callbacks {
   readonly answered: (message: Uint8Array) => void;
   readonly failed: (error: Error) => void;
 }
 
-interface Call extends Answer {
+interface Call extends Callbacks {
   readonly id: number;
   readonly isUnary: boolean;
   /** Called for each message of a streaming response. */
@@ -61,7 +61,7 @@ export class GrpcConnection {
   readonly #headers: RequestHeaders;
   readonly #builder = new ByteBuilder();
   readonly #frames = new FrameReader();
-  readonly #answers = new HeaderReader();
+  readonly #headerReader = new HeaderReader();
   readonly #calls = new OpenStreams<Call>();
   /** Calls with unsent bytes, in order. */
   readonly #waiting = new Set<Call>();
@@ -87,7 +87,7 @@ export class GrpcConnection {
     const at = this.#frame(FrameType.settings, 0, 0, 6);
     this.#builder.bytes[at + 1] = INITIAL_WINDOW_SIZE;
     putUint32BigEndian(this.#builder.bytes, at + 2, WINDOW_BYTES_MAX);
-    this.#widen(0, WINDOW_BYTES_MAX - DEFAULT_WINDOW_BYTES);
+    this.#growWindow(0, WINDOW_BYTES_MAX - DEFAULT_WINDOW_BYTES);
   }
 
   connected(): Promise<void> {
@@ -100,7 +100,7 @@ export class GrpcConnection {
   /** Makes a unary call, such as `/etcdserverpb.KV/Put`. Exactly one callback is called, once. */
   call(
     { path, message }: { readonly path: string; readonly message: Uint8Array },
-    answer: Answer,
+    answer: Callbacks,
   ): void {
     if (this.#socket.destroyed) {
       // Report the failure asynchronously, like every other failure.
@@ -160,10 +160,10 @@ export class GrpcConnection {
       while (call.unsent.length > 0) {
         const bytesMax = Math.min(PAYLOAD_BYTES_MAX, call.window, this.#window);
         if (bytesMax <= 0) break;
-        const piece = call.unsent.subarray(0, bytesMax);
-        call.unsent = call.unsent.subarray(piece.length);
-        const at = this.#data(call, piece.length, call.isUnary && call.unsent.length === 0);
-        this.#builder.bytes.set(piece, at);
+        const chunk = call.unsent.subarray(0, bytesMax);
+        call.unsent = call.unsent.subarray(chunk.length);
+        const at = this.#data(call, chunk.length, call.isUnary && call.unsent.length === 0);
+        this.#builder.bytes.set(chunk, at);
       }
       if (call.unsent.length === 0) this.#waiting.delete(call);
       if (this.#window <= 0) return;
@@ -177,7 +177,7 @@ export class GrpcConnection {
     return this.#frame(FrameType.data, isEnd ? Flag.endStream : 0, call.id, length);
   }
 
-  #widen(streamId: number, bytes: number): void {
+  #growWindow(streamId: number, bytes: number): void {
     const at = this.#frame(FrameType.windowUpdate, 0, streamId, 4);
     putUint32BigEndian(this.#builder.bytes, at, bytes);
   }
@@ -216,7 +216,7 @@ export class GrpcConnection {
       case FrameType.data:
         return this.#takeData(call, bytes.subarray(start, end));
       case FrameType.headers: {
-        const { fields } = this.#answers.read(bytes, start, end);
+        const { fields } = this.#headerReader.read(bytes, start, end);
         if ((flags & Flag.endStream) === 0 || call === null) return;
         const field = (name: string) => fields.find((one) => one.name === name)?.value;
         const [status, reason] = [field("grpc-status"), field("grpc-message")];
@@ -244,13 +244,13 @@ export class GrpcConnection {
   #takeData(call: Call | null, data: Uint8Array): void {
     this.#receivedBytes += data.length;
     if (this.#receivedBytes > WINDOW_BYTES_MAX / 2) {
-      this.#widen(0, this.#receivedBytes);
+      this.#growWindow(0, this.#receivedBytes);
       this.#receivedBytes = 0;
     }
     if (call === null) return;
     call.arrived.push(data);
     if (call.isUnary) return;
-    if (data.length > 0) this.#widen(call.id, data.length);
+    if (data.length > 0) this.#growWindow(call.id, data.length);
     const arrived = joined(call.arrived);
     let at = 0;
     while (arrived.length - at >= PREFIX_BYTES) {
@@ -285,8 +285,8 @@ export class GrpcConnection {
   }
 }
 
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
-  return pieces.length === 1 ? pieces[0]! : joinBytes(pieces);
+function joined(chunks: readonly Uint8Array[]): Uint8Array {
+  return chunks.length === 1 ? chunks[0]! : joinBytes(chunks);
 }
 
 function readCertificates(from: string) {

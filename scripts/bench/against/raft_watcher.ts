@@ -18,7 +18,7 @@ export class RaftWatcher implements WatchConnection {
   #requestId = 0;
   #begunCount = 0;
   #begun: () => void = () => {};
-  told = (_count: number): void => {};
+  onEvents = (_count: number): void => {};
 
   private constructor({ stream, decoder, handOver }: DialedConnection) {
     this.#stream = stream;
@@ -26,7 +26,9 @@ export class RaftWatcher implements WatchConnection {
     handOver({
       data: (chunk) => {
         decoder.push(chunk);
-        for (let frame = decoder.next(); frame !== null; frame = decoder.next()) this.#heard(frame);
+        for (let frame = decoder.next(); frame !== null; frame = decoder.next()) {
+          this.#receive(frame);
+        }
       },
       closed: () => {},
     });
@@ -67,13 +69,13 @@ export class RaftWatcher implements WatchConnection {
     this.#stream.close();
   }
 
-  #heard(frame: Uint8Array): void {
+  #receive(frame: Uint8Array): void {
     const answer = decodeClientMessage(frame);
     if (answer.type !== "watchAnswer") throw new Error(`A watch was told "${answer.type}"`);
     const result = decodeKvResult(answer.result);
     if (result.type !== "changes") throw new Error(`A watch ended: ${result.type}`);
     const watches = 1 + answer.others.length;
-    if (result.changes.length > 0) return this.told(watches * result.changes.length);
+    if (result.changes.length > 0) return this.onEvents(watches * result.changes.length);
     this.#begunCount += watches;
     if (this.#begunCount === this.#requestId) this.#begun();
   }

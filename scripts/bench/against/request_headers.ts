@@ -11,9 +11,9 @@ export class RequestHeaders {
   readonly #scheme: string;
   readonly #authority: string;
   /** Mirrors the server's dynamic table, newest entry last. */
-  readonly #kept: string[] = [];
+  readonly #table: string[] = [];
   /** Fully indexed header blocks by path. Cleared when the table grows, because indexes shift. */
-  readonly #short = new Map<string, Uint8Array>();
+  readonly #cache = new Map<string, Uint8Array>();
 
   constructor(scheme: "http" | "https", authority: string) {
     this.#scheme = scheme;
@@ -22,9 +22,9 @@ export class RequestHeaders {
 
   /** Encodes the headers of a call. Blocks must be sent in the order they were encoded. */
   block(path: string): Uint8Array {
-    const known = this.#short.get(path);
+    const known = this.#cache.get(path);
     if (known !== undefined) return known;
-    const keptCount = this.#kept.length;
+    const keptCount = this.#table.length;
     const bytes = Uint8Array.from([
       0x80 | METHOD_POST,
       0x80 | indexOf(":scheme", this.#scheme),
@@ -33,16 +33,16 @@ export class RequestHeaders {
       ...this.#field("content-type", "application/grpc"),
       ...this.#field("te", "trailers"),
     ]);
-    if (this.#kept.length === keptCount) this.#short.set(path, bytes);
-    else this.#short.clear();
+    if (this.#table.length === keptCount) this.#cache.set(path, bytes);
+    else this.#cache.clear();
     return bytes;
   }
 
   #field(name: string, value: string): number[] {
     const field = `${name}: ${value}`;
-    const at = this.#kept.indexOf(field);
-    if (at >= 0) return [0x80 | (STATIC_TABLE.length + this.#kept.length - at)];
-    this.#kept.push(field);
+    const at = this.#table.indexOf(field);
+    if (at >= 0) return [0x80 | (STATIC_TABLE.length + this.#table.length - at)];
+    this.#table.push(field);
     return [0x40, ...textBytes(name), ...textBytes(value)];
   }
 }

@@ -12,7 +12,7 @@ import { fill, type Scenario } from "../scenario.ts";
 
 const SETTLE_MS = 2_000;
 /** How many writes are acknowledged before a leader is killed. */
-const CALM_WRITES = 100;
+const WARM_UP_WRITES = 100;
 const LIMIT_MS = 900_000;
 const IDLE_MS = 30_000;
 
@@ -25,14 +25,14 @@ async function acknowledgedAfter(prober: Prober, sinceMs: number): Promise<numbe
 }
 
 /** Kills or freezes a node. Writes resume only after a returned promise resolves. */
-type Ending = (position: number) => Promise<void> | void;
+type StopNode = (position: number) => Promise<void> | void;
 
-async function loseLeader(cluster: Cluster, end: Ending): Promise<number> {
+async function loseLeader(cluster: Cluster, end: StopNode): Promise<number> {
   const leader = positionOf(cluster, (await cluster.leader()).address);
   await elapse(SETTLE_MS);
   const prober = await cluster.prober();
   try {
-    for (let calm = 0; calm < CALM_WRITES; calm += 1) {
+    for (let calm = 0; calm < WARM_UP_WRITES; calm += 1) {
       await acknowledgedAfter(prober, performance.now());
     }
     const killedMs = performance.now();
@@ -46,7 +46,7 @@ async function loseLeader(cluster: Cluster, end: Ending): Promise<number> {
 }
 
 /** Stops the leader `count` times and measures the time to the next acknowledged write. */
-async function outages(cluster: Cluster, count: number, end: Ending): Promise<Figures> {
+async function outages(cluster: Cluster, count: number, end: StopNode): Promise<Figures> {
   const times: number[] = [];
   while (times.length < count) times.push(await loseLeader(cluster, end));
   return { medianMs: median(times), leastMs: Math.min(...times), mostMs: Math.max(...times) };

@@ -33,8 +33,8 @@ async function probe(plan: PauseProbePlan): Promise<PauseReport> {
   const command = [...probeProgram, JSON.stringify(plan)];
   const child = new OwnProcess({ command, environment: cleanEnvironment() });
   const { code } = await child.ended;
-  const said = Buffer.concat(child.output.stderr).toString();
-  if (code !== 0) throw new Error(`The probe ended with ${code}: ${said}`);
+  const stderr = Buffer.concat(child.output.stderr).toString();
+  if (code !== 0) throw new Error(`The probe ended with ${code}: ${stderr}`);
   return JSON.parse(Buffer.concat(child.output.stdout).toString());
 }
 

@@ -13,23 +13,23 @@ const PROBE_PAUSE_MS = 20;
 /** Delivery counts as complete after this long without an event. */
 const SILENCE_MS = 1_000;
 const VALUE = new Uint8Array(128).fill(118);
-const BYTES_A_MIB = 1024 ** 2;
+const MIB = 1024 ** 2;
 
 /** All watches of a measurement, over some connections to one node. */
 class Watchers {
-  toldCount = 0;
-  #lastToldMs = 0;
+  eventCount = 0;
+  #lastEventMs = 0;
   readonly #connections: readonly WatchConnection[];
   #wantedCount = Infinity;
-  #heardAll: () => void = () => {};
+  #receivedAll: () => void = () => {};
 
   constructor(connections: readonly WatchConnection[]) {
     this.#connections = connections;
     for (const connection of connections) {
-      connection.told = (count) => {
-        this.toldCount += count;
-        this.#lastToldMs = performance.now();
-        if (this.toldCount >= this.#wantedCount) this.#heardAll();
+      connection.onEvents = (count) => {
+        this.eventCount += count;
+        this.#lastEventMs = performance.now();
+        if (this.eventCount >= this.#wantedCount) this.#receivedAll();
       };
     }
   }
@@ -46,23 +46,23 @@ class Watchers {
 
   /** Milliseconds from a put until the last of `count` watches receives its event. */
   async delayOf(writer: KeyValueConnection, count: number): Promise<number> {
-    const heard = new Promise<void>((resolve) => this.#heardAll = resolve);
-    this.#wantedCount = this.toldCount + count;
+    const received = new Promise<void>((resolve) => this.#receivedAll = resolve);
+    this.#wantedCount = this.eventCount + count;
     const startMs = performance.now();
     await Promise.all([
-      heard,
+      received,
       new Promise<void>((succeeded, failed) => {
         writer.put(benchKey(0), VALUE, { succeeded, failed });
       }),
     ]);
     this.#wantedCount = Infinity;
-    return this.#lastToldMs - startMs;
+    return this.#lastEventMs - startMs;
   }
 
   /** Waits until events stop arriving and returns the time of the last one. */
-  async lastToldMs(): Promise<number> {
-    while (performance.now() - this.#lastToldMs < SILENCE_MS) await elapse(SILENCE_MS / 10);
-    return this.#lastToldMs;
+  async lastEventMs(): Promise<number> {
+    while (performance.now() - this.#lastEventMs < SILENCE_MS) await elapse(SILENCE_MS / 10);
+    return this.#lastEventMs;
   }
 
   close(): void {
@@ -88,7 +88,7 @@ function watchScenario(name: string, keys: number): Scenario {
         ),
       );
       await watchers.watch(Array.from({ length: WATCHES }, (_, i) => benchKey(i % keys)));
-      const bytesPerWatch = (memoryMebibytes(leader.pid).now - before) * BYTES_A_MIB / WATCHES;
+      const bytesPerWatch = (memoryMebibytes(leader.pid).now - before) * MIB / WATCHES;
       const writer = await cluster.writer(leader);
       await writer.connected();
       const delays: number[] = [];
@@ -99,10 +99,10 @@ function watchScenario(name: string, keys: number): Scenario {
       writer.close();
       delays.sort((a, b) => a - b);
       const startMs = performance.now();
-      const told = watchers.toldCount;
+      const countBefore = watchers.eventCount;
       const watched = await load(cluster, settings, { ...plan, skipPreload: true });
       const endMs = performance.now();
-      const lastMs = await watchers.lastToldMs();
+      const lastMs = await watchers.lastEventMs();
       watchers.close();
       return [
         {
@@ -114,7 +114,7 @@ function watchScenario(name: string, keys: number): Scenario {
           name: `puts, ${keys} keys, watched`,
           figures: {
             ...loadFigures(watched),
-            toldPerSecond: (watchers.toldCount - told) / (lastMs - startMs) * 1_000,
+            toldPerSecond: (watchers.eventCount - countBefore) / (lastMs - startMs) * 1_000,
             lateMs: Math.max(0, lastMs - endMs),
           },
         },

@@ -9,8 +9,8 @@ const SCRIPT = fileURLToPath(new URL("./throwing_handler.ts", import.meta.url));
 
 for (const side of ["accepted", "dialled"]) {
   test(`an error thrown by the handler of the ${side} side stops the process`, async () => {
-    const [program, ...words] = runtimeCommand(SCRIPT);
-    const child = spawn(program, [...words, side], { stdio: ["ignore", "ignore", "pipe"] });
+    const [program, ...args] = runtimeCommand(SCRIPT);
+    const child = spawn(program, [...args, side], { stdio: ["ignore", "ignore", "pipe"] });
     let stderr = "";
     child.stderr.on("data", (text: unknown) => stderr += String(text));
     const code = await new Promise((resolve) => child.once("close", resolve));

@@ -4,14 +4,14 @@ import { EventMerger } from "../../../src/client/administration/event_merger.ts"
 
 const NOW_MS = 1_800_000_000_000;
 
-type Telling = readonly [nodeId: number, secondsAgo: number, name: string, details?: object];
+type NodeEvent = readonly [nodeId: number, secondsAgo: number, name: string, details?: object];
 
 /** The clock of node 3 is an hour ahead. */
 const SKEW_MS = [0, 0, 0, 3_600_000];
 
-function merged(tellings: readonly Telling[], untilMs?: number): string[] {
+function merged(events: readonly NodeEvent[], untilMs?: number): string[] {
   const merger = new EventMerger();
-  for (const [nodeId, secondsAgo, name, details = {}] of tellings) {
+  for (const [nodeId, secondsAgo, name, details = {}] of events) {
     const ageMs = 1000 * secondsAgo;
     const number = NOW_MS - ageMs + SKEW_MS[nodeId]!;
     const event = { number, ageMs, name, message: "Said", details: JSON.stringify(details) };
@@ -101,7 +101,7 @@ describe("EventMerger", () => {
   });
 
   it("holds back events that are newer than the cutoff time", () => {
-    const tellings: Telling[] = [[1, 0.1, "stopping"], [2, 2, "stopping"]];
-    assert.deepEqual(merged(tellings, NOW_MS - 1000), ["-2 stopping: node 2 is stopping"]);
+    const events: NodeEvent[] = [[1, 0.1, "stopping"], [2, 2, "stopping"]];
+    assert.deepEqual(merged(events, NOW_MS - 1000), ["-2 stopping: node 2 is stopping"]);
   });
 });

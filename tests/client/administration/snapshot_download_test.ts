@@ -13,10 +13,10 @@ import { BACKUP_READS_AHEAD, SNAPSHOT_SEND_BYTES_MAX } from "../../../src/base/l
 import type { ReadSnapshotRequest } from "../../../src/core/wire/messages/client_messages.ts";
 import { addressOf, CLUSTER_ID, type Exchange, ScriptedCluster } from "../scripted_node.ts";
 
-const PIECES = 7;
-const TOTAL_BYTES = (PIECES - 1) * SNAPSHOT_SEND_BYTES_MAX + 10;
+const CHUNKS = 7;
+const TOTAL_BYTES = (CHUNKS - 1) * SNAPSHOT_SEND_BYTES_MAX + 10;
 
-function pieceAt(offset: number): Uint8Array {
+function chunkAt(offset: number): Uint8Array {
   const length = Math.min(SNAPSHOT_SEND_BYTES_MAX, TOTAL_BYTES - offset);
   return new Uint8Array(length).fill(1 + offset / SNAPSHOT_SEND_BYTES_MAX);
 }
@@ -26,16 +26,16 @@ function offsetOf({ request }: Exchange): number {
 }
 
 /** Responds to a chunk request as a healthy node does. */
-function answer(exchange: Exchange): boolean {
+function respond(exchange: Exchange): boolean {
   const offset = offsetOf(exchange);
-  exchange.reply({ type: "snapshotData", offset, data: pieceAt(offset) });
+  exchange.reply({ type: "snapshotData", offset, data: chunkAt(offset) });
   return true;
 }
 
 /** Node 1 with a snapshot. Tests replace `onRead` and `onOpen` to change its responses. */
 class Source {
   readonly cluster: ScriptedCluster;
-  onRead: (exchange: Exchange) => boolean = answer;
+  onRead: (exchange: Exchange) => boolean = respond;
   onOpen: (exchange: Exchange) => void = (exchange) =>
     exchange.reply({
       type: "snapshotOpened",
@@ -61,7 +61,7 @@ class Source {
   }
 
   /** The indexes of the chunks that were requested. */
-  get asked(): number[] {
+  get requested(): number[] {
     const reads = this.cluster.received("readSnapshot");
     return reads.map((exchange) => offsetOf(exchange) / SNAPSHOT_SEND_BYTES_MAX);
   }
@@ -77,7 +77,7 @@ class Source {
   }
 
   /** Opens the snapshot and reads it until it ends or fails. */
-  async draw(): Promise<{ readonly chunks: Uint8Array[]; readonly error: unknown }> {
+  async readAll(): Promise<{ readonly chunks: Uint8Array[]; readonly error: unknown }> {
     const download = await this.cluster.settle(this.open());
     const chunks: Uint8Array[] = [];
     const all = (async () => {
@@ -92,11 +92,11 @@ class Source {
 describe("SnapshotDownload", () => {
   it("yields every chunk in order and reports the source node", async () => {
     const source = await Source.start();
-    const { chunks, error } = await source.draw();
+    const { chunks, error } = await source.readAll();
     assert.equal(error, null);
     assert.deepEqual(chunks.map((chunk) => [chunk.length, chunk[0]]), [
-      ...Array.from({ length: PIECES - 1 }, (_, i) => [SNAPSHOT_SEND_BYTES_MAX, i + 1]),
-      [10, PIECES],
+      ...Array.from({ length: CHUNKS - 1 }, (_, i) => [SNAPSHOT_SEND_BYTES_MAX, i + 1]),
+      [10, CHUNKS],
     ]);
     const { source: from } = await source.cluster.settle(source.open());
     assert.deepEqual([from.nodeId, from.index, from.term, from.totalBytes], [
@@ -113,10 +113,10 @@ describe("SnapshotDownload", () => {
     const chunks = download.chunks();
     await source.cluster.settle(chunks.next());
     await source.cluster.run(1_000);
-    assert.deepEqual(source.asked, [0, 1, 2, 3].slice(0, BACKUP_READS_AHEAD));
+    assert.deepEqual(source.requested, [0, 1, 2, 3].slice(0, BACKUP_READS_AHEAD));
     await source.cluster.settle(chunks.next());
     await source.cluster.run(1_000);
-    assert.equal(source.asked.length, BACKUP_READS_AHEAD + 1);
+    assert.equal(source.requested.length, BACKUP_READS_AHEAD + 1);
     download.close();
   });
 
@@ -136,18 +136,18 @@ describe("SnapshotDownload", () => {
   it("rejects a chunk with the wrong offset or length", async () => {
     for (
       const wrong of [
-        (at: number) => ({ offset: at + 1, data: pieceAt(at) }),
-        (at: number) => ({ offset: at, data: pieceAt(at).subarray(1) }),
+        (at: number) => ({ offset: at + 1, data: chunkAt(at) }),
+        (at: number) => ({ offset: at, data: chunkAt(at).subarray(1) }),
       ]
     ) {
       const source = await Source.start();
       source.onRead = (exchange) => {
         const at = offsetOf(exchange);
-        if (at !== 2 * SNAPSHOT_SEND_BYTES_MAX) return answer(exchange);
+        if (at !== 2 * SNAPSHOT_SEND_BYTES_MAX) return respond(exchange);
         exchange.reply({ type: "snapshotData", ...wrong(at) });
         return true;
       };
-      const { chunks, error } = await source.draw();
+      const { chunks, error } = await source.readAll();
       assert.equal(chunks.length, 2);
       assert.match(
         `${error}`,
@@ -159,13 +159,13 @@ describe("SnapshotDownload", () => {
   it("fails if the node dies during the download", async () => {
     const source = await Source.start();
     source.onRead = (exchange) => {
-      const piece = offsetOf(exchange) / SNAPSHOT_SEND_BYTES_MAX;
-      if (piece < 2) return answer(exchange);
+      const chunk = offsetOf(exchange) / SNAPSHOT_SEND_BYTES_MAX;
+      if (chunk < 2) return respond(exchange);
       // The client requests this chunk after the first two were consumed.
-      if (piece === 1 + BACKUP_READS_AHEAD) source.cluster.node(1).kill();
+      if (chunk === 1 + BACKUP_READS_AHEAD) source.cluster.node(1).kill();
       return true;
     };
-    const { chunks, error } = await source.draw();
+    const { chunks, error } = await source.readAll();
     assert.equal(chunks.length, 2);
     assert.ok(error instanceof UnreachableError);
     assert.match(error.message, /Lost the connection to n1:7238/);
@@ -174,7 +174,7 @@ describe("SnapshotDownload", () => {
   it("fails if the node is alive but sends no chunk", async () => {
     const source = await Source.start();
     source.onRead = () => true;
-    const { chunks, error } = await source.draw();
+    const { chunks, error } = await source.readAll();
     assert.equal(chunks.length, 0);
     assert.ok(error instanceof UnreachableError, `${error}`);
   });

@@ -9,7 +9,7 @@ import {
 import type { Runtime } from "../../../src/base/runtime/runtime.ts";
 import type { ClientResponse } from "../../../src/core/wire/messages/client_messages.ts";
 import type { HelloReply } from "../../../src/core/wire/messages/hello.ts";
-import { dialingBy } from "../../kit/altered_runtime.ts";
+import { withConnect } from "../../kit/altered_runtime.ts";
 import {
   addressOf,
   CLUSTER_ID,
@@ -69,7 +69,7 @@ function connect(cluster: ScriptedCluster, runtime: Runtime = cluster.runtime) {
 
 /** Wraps `runtime` to record every write on outgoing streams. */
 function countWrites(runtime: Runtime, writes: Uint8Array[]): Runtime {
-  return dialingBy(runtime, async (options) => {
+  return withConnect(runtime, async (options) => {
     const stream = await runtime.network.connect(options);
     const write = stream.write.bind(stream);
     stream.write = (bytes) => {
@@ -81,8 +81,8 @@ function countWrites(runtime: Runtime, writes: Uint8Array[]): Runtime {
 }
 
 /** Wraps `runtime` to record whether each outgoing stream is closed or destroyed. */
-function noteEndings(runtime: Runtime, endings: string[]): Runtime {
-  return dialingBy(runtime, async (options) => {
+function recordCloses(runtime: Runtime, endings: string[]): Runtime {
+  return withConnect(runtime, async (options) => {
     const stream = await runtime.network.connect(options);
     for (const ending of ["close", "destroy"] as const) {
       const end = stream[ending].bind(stream);
@@ -95,7 +95,7 @@ function noteEndings(runtime: Runtime, endings: string[]): Runtime {
   });
 }
 
-function reverseAnswers(exchanges: Exchange[], count: number) {
+function replyReversed(exchanges: Exchange[], count: number) {
   return (exchange: Exchange): boolean => {
     if (exchange.request.type !== "query") return false;
     exchanges.push(exchange);
@@ -127,7 +127,7 @@ describe("ClientConnection", () => {
 
   it("matches out-of-order responses to their requests", async () => {
     const cluster = await ScriptedCluster.start(1);
-    cluster.node(1).script = reverseAnswers([], 1000);
+    cluster.node(1).script = replyReversed([], 1000);
     const { connection } = connect(cluster);
     const deadlineMs = cluster.runtime.clock.nowMs() + 5_000;
     const requests = Array.from({ length: 1000 }, (_, i) => new RecordedRequest(deadlineMs, i));
@@ -327,7 +327,7 @@ describe("ClientConnection", () => {
     for (const [count, ending] of [[0, "destroy"], [1, "close"]] as const) {
       const cluster = await ScriptedCluster.start(1);
       const endings: string[] = [];
-      const { connection } = connect(cluster, noteEndings(cluster.runtime, endings));
+      const { connection } = connect(cluster, recordCloses(cluster.runtime, endings));
       await cluster.run(100);
       const deadlineMs = cluster.runtime.clock.nowMs() + 5_000;
       connection.send(question);

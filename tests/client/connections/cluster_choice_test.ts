@@ -8,7 +8,7 @@ const COMMAND = new Uint8Array([1, 2, 3]);
 const OTHER = "bb".repeat(16);
 
 /** Makes node 1 the leader and only member of a separate cluster. */
-function found(cluster: ScriptedCluster): void {
+function splitOff(cluster: ScriptedCluster): void {
   const node = cluster.node(1);
   node.helloReply = { clusterId: OTHER };
   const own = { id: 1, address: "n1:7238", voter: true, reachable: true, matchIndex: 0 };
@@ -23,12 +23,12 @@ function found(cluster: ScriptedCluster): void {
 
 async function split(): Promise<{ cluster: ScriptedCluster; client: RaftClient }> {
   const cluster = await ScriptedCluster.start();
-  found(cluster);
+  splitOff(cluster);
   return { cluster, client: cluster.createClient() };
 }
 
-async function checkRefused(cluster: ScriptedCluster, asked: Promise<unknown>): Promise<void> {
-  const error = await cluster.rejectionOf(asked, DeniedError);
+async function checkRefused(cluster: ScriptedCluster, request: Promise<unknown>): Promise<void> {
+  const error = await cluster.rejectionOf(request, DeniedError);
   assert.match(
     error.message,
     /^The endpoints belong to different clusters, so the request was not sent/,
@@ -100,7 +100,7 @@ describe("a client with endpoints in two clusters", () => {
     using client = cluster.createClient();
     await cluster.settle(client.propose(COMMAND));
     cluster.node(1).kill();
-    found(cluster);
+    splitOff(cluster);
     await cluster.settle(cluster.node(1).start());
     const before = cluster.node(1).received("propose").length;
     for (let i = 0; i < 20; i += 1) {

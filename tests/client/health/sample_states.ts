@@ -5,7 +5,7 @@ import { assessCluster } from "../../../src/client/health/verdict.ts";
 import { type VerdictFields, verdictFields } from "../../../src/client/health/verdict_text.ts";
 import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";
 import type { NoteCode } from "../../../src/core/wire/messages/note_codes.ts";
-import { memberOf, silentNode, statusOf } from "../../tools/cli/fake_status.ts";
+import { downNode, memberOf, statusOf } from "../../tools/cli/fake_status.ts";
 
 /** The differences from a healthy cluster of three voters whose leader is node 1. */
 export interface StateOptions {
@@ -35,9 +35,9 @@ export function survey(options: StateOptions = {}): MemberStatus[] {
     from === to || !down.includes(to) && !unreachable.includes(to) &&
       !cuts.some((pair) => pair.includes(from) && pair.includes(to));
   return ids.map((id) => {
-    if (down.includes(id)) return silentNode(id);
+    if (down.includes(id)) return downNode(id);
     if (unreachable.includes(id) || options.hidden?.includes(id)) {
-      return { ...silentNode(id), failure: { code: "no_response", detail: "timed out" } };
+      return { ...downNode(id), failure: { code: "no_response", detail: "timed out" } };
     }
     const leaderId = leader !== 0 && reaches(id, leader) ? leader : 0;
     const voterRole = leaderId === 0 ? "candidate" : "follower";

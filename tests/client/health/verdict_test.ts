@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
 import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
-import { memberOf, silentNode, statusOf } from "../../tools/cli/fake_status.ts";
+import { downNode, memberOf, statusOf } from "../../tools/cli/fake_status.ts";
 import { note, type StateOptions, survey, verdictOf } from "./sample_states.ts";
 
 /** The status, whether writes work, the tolerated failures, and the codes, in one line. */
@@ -167,12 +167,12 @@ describe("the health verdict", () => {
   it("ignores the higher term of a removed node", () => {
     const members = [memberOf(7, { reachable: false }), memberOf(9)];
     const removed = statusOf({ nodeId: 9, role: "candidate", term: 8, leaderId: 0, members });
-    assert.equal(summaryOf([...survey(), silentNode(7), removed]), "healthy true 1");
+    assert.equal(summaryOf([...survey(), downNode(7), removed]), "healthy true 1");
   });
 
   it("reports a node that refuses this client", () => {
     const failure = { code: "denied", detail: "another cluster" } as const;
-    const other = { ...silentNode(9), failure };
+    const other = { ...downNode(9), failure };
     assert.equal(summaryOf([...survey(), other]), "degraded true 1 client_denied");
   });
 

@@ -48,7 +48,7 @@ class WatchedWorld {
   }
 
   /** Waits until more than `count` watch requests have arrived and returns the latest. */
-  async asked(count = 0): Promise<{ exchange: Exchange; node: number; from: number }> {
+  async requested(count = 0): Promise<{ exchange: Exchange; node: number; from: number }> {
     const all = () => this.cluster.received("watch").sort((one, other) => one.atMs - other.atMs);
     const untilMs = this.cluster.nowMs + 60_000;
     await this.cluster.world.scheduler.run({ untilMs, until: () => all().length > count });
@@ -73,7 +73,7 @@ class WatchedWorld {
   }
 }
 
-function tell({ reply }: Exchange, revision: number, changes: readonly KvChange[] = []): void {
+function notify({ reply }: Exchange, revision: number, changes: readonly KvChange[] = []): void {
   const result = encodeKvResult({ type: "changes", revision, changes });
   reply({ type: "watchAnswer", servedBy: 1, others: [], result });
 }
@@ -86,9 +86,9 @@ describe("KeyValueClient.watch", () => {
       store.watch("key", others).ready().catch(() => {});
     }
     const last = store.watch("key").ready().catch((error) => error);
-    for (const place of [0, 1, -1]) {
+    for (const position of [0, 1, -1]) {
       await cluster.run(4_000);
-      tell(cluster.received("watch").at(place)!, 1);
+      notify(cluster.received("watch").at(position)!, 1);
     }
     assert.equal(await cluster.settle(last), undefined);
     client.close();
@@ -101,7 +101,7 @@ describe("KeyValueClient.watch", () => {
     const late = store.watch("key", { timeoutMs: 500 }).ready().catch((error) => error);
     await cluster.run(100);
     assert.equal(cluster.received("watch").length, count);
-    tell(cluster.received("watch")[0]!, 1);
+    notify(cluster.received("watch")[0]!, 1);
     const error = await cluster.settle(late);
     assert.equal(cluster.received("watch").length, count + 1);
     assert.ok(error instanceof OverloadedError);
@@ -131,22 +131,22 @@ describe("KeyValueClient.watch", () => {
     const { cluster, client, store } = world;
     const watches = ["a", "b", "c", "d"].map((key) => store.watch(key));
     for (const watch of watches) watch.ready();
-    await world.asked(3);
-    const asked = cluster.received("watch");
-    const tellAll = (revision: number) => {
+    await world.requested(3);
+    const requested = cluster.received("watch");
+    const broadcast = (revision: number) => {
       const result = encodeKvResult({ type: "changes", revision, changes: [] });
       const answer = { requestId: EVERY_WATCH, servedBy: 1, others: [], result };
-      sendMessage(asked[0]!.stream, { type: "watchAnswer", ...answer });
+      sendMessage(requested[0]!.stream, { type: "watchAnswer", ...answer });
     };
-    for (const exchange of asked.slice(0, 3)) tell(exchange, 5);
-    tellAll(7);
-    asked[1]!.refuse("overloaded");
-    tellAll(9);
-    tell(asked[3]!, 3);
-    assert.equal((await world.asked(4)).from, 8, "it ended before revision 9");
+    for (const exchange of requested.slice(0, 3)) notify(exchange, 5);
+    broadcast(7);
+    requested[1]!.refuse("overloaded");
+    broadcast(9);
+    notify(requested[3]!, 3);
+    assert.equal((await world.requested(4)).from, 8, "it ended before revision 9");
     watches[2]!.close();
-    tellAll(11);
-    tell(asked[0]!, 12);
+    broadcast(11);
+    notify(requested[0]!, 12);
     await cluster.run(100);
     assert.deepEqual(watches.map(({ revision }) => revision), [12, 7, 9, 11]);
     client.close();
@@ -156,21 +156,25 @@ describe("KeyValueClient.watch", () => {
     using world = await WatchedWorld.start();
     const watch = world.store.watch("key", { from: 5 });
     const first = watch.next();
-    const { exchange, node, from } = await world.asked();
+    const { exchange, node, from } = await world.requested();
     assert.equal(from, 5);
-    tell(exchange, 6, [changeOf(5), changeOf(7, Uint8Array.of(1)), changeOf(7, Uint8Array.of(2))]);
+    notify(exchange, 6, [
+      changeOf(5),
+      changeOf(7, Uint8Array.of(1)),
+      changeOf(7, Uint8Array.of(2)),
+    ]);
     assert.equal((await world.cluster.settle(first)).value?.revision, 5);
     assert.equal(watch.revision, 6);
     assert.deepEqual(await world.take(watch, 2), [7, 7]);
 
     const waiting = watch.next();
     world.cluster.node(node).kill();
-    const next = await world.asked(1);
+    const next = await world.requested(1);
     assert.notEqual(next.node, node);
     assert.equal(next.from, 7);
     const values = [1, 2, 3].map((value) => changeOf(7, Uint8Array.of(value)));
-    tell(next.exchange, 6, values.slice(0, 1));
-    tell(next.exchange, 7, values.slice(1));
+    notify(next.exchange, 6, values.slice(0, 1));
+    notify(next.exchange, 7, values.slice(1));
     assert.deepEqual((await world.cluster.settle(waiting)).value?.value, Uint8Array.of(3));
     assert.equal(watch.revision, 7);
   });
@@ -179,14 +183,14 @@ describe("KeyValueClient.watch", () => {
     using world = await WatchedWorld.start();
     const watch = world.store.watch("key");
     const waiting = watch.next();
-    const first = await world.asked();
-    tell(first.exchange, 10);
+    const first = await world.requested();
+    notify(first.exchange, 10);
     first.exchange.refuse("noQuorum");
-    const second = await world.asked(1);
+    const second = await world.requested(1);
     assert.deepEqual([second.from, second.node === first.node], [11, false]);
     // The node stops responding to all requests.
     world.cluster.node(second.node).script = () => true;
-    const third = await world.asked(2);
+    const third = await world.requested(2);
     assert.ok(world.cluster.nowMs - second.exchange.atMs < 4_000);
     assert.notEqual(third.node, second.node);
 
@@ -194,7 +198,7 @@ describe("KeyValueClient.watch", () => {
     await world.cluster.run(10 * 60_000);
     const back = world.cluster.node(first.node);
     await world.cluster.settle(back.start());
-    tell((await world.asked(3)).exchange, 11, [changeOf(11)]);
+    notify((await world.requested(3)).exchange, 11, [changeOf(11)]);
     assert.equal((await world.cluster.settle(waiting)).value?.revision, 11);
   });
 
@@ -202,21 +206,21 @@ describe("KeyValueClient.watch", () => {
     using world = await WatchedWorld.start(1);
     const watch = world.store.watch("key", { from: 1 });
     const first = watch.next();
-    const { exchange } = await world.asked();
+    const { exchange } = await world.requested();
     const large = new Uint8Array(WATCH_QUEUE_BYTES_MAX / 2);
-    tell(exchange, 3, [changeOf(1, large), changeOf(2, large), changeOf(3)]);
+    notify(exchange, 3, [changeOf(1, large), changeOf(2, large), changeOf(3)]);
     await world.cluster.settle(first);
     await world.cluster.run(100);
     const [cancel] = world.cluster.received("cancelWatch");
     assert.equal(cancel?.request.requestId, exchange.request.requestId);
     // A response that was already in flight still arrives.
-    tell(exchange, 4, [changeOf(4)]);
+    notify(exchange, 4, [changeOf(4)]);
     assert.deepEqual(await world.take(watch, 2), [2, 3]);
     assert.equal(world.cluster.received("watch").length, 1);
     const waiting = watch.next();
-    const again = await world.asked(1);
+    const again = await world.requested(1);
     assert.equal(again.from, 4);
-    tell(again.exchange, 4, [changeOf(4)]);
+    notify(again.exchange, 4, [changeOf(4)]);
     assert.equal((await world.cluster.settle(waiting)).value?.revision, 4);
   });
 
@@ -226,13 +230,13 @@ describe("KeyValueClient.watch", () => {
       ...changeOf(name.charCodeAt(0) - 90),
       key: new TextEncoder().encode(name),
     }));
-    const asked: unknown[] = [];
+    const requested: unknown[] = [];
     const node = world.cluster.node(1);
     node.script = ({ request, reply }) => {
       if (request.type !== "query") return request.type === "watch";
       const query = decodeKvQuery(request.query);
       assert.ok(query.type === "range");
-      asked.push([new TextDecoder().decode(query.keys.key), query.revision]);
+      requested.push([new TextDecoder().decode(query.keys.key), query.revision]);
       const page = query.revision === 0 ? entries.slice(0, 2) : entries.slice(2);
       const more = query.revision === 0;
       const result = encodeKvResult({ type: "range", revision: 20, entries: page, count: 3, more });
@@ -242,11 +246,11 @@ describe("KeyValueClient.watch", () => {
     const watch = world.store.watchPrefix("", { initial: true });
     await world.cluster.settle(watch.ready());
     assert.deepEqual(await world.take(watch, 3), [7, 8, 9]);
-    assert.deepEqual(asked, [["", 0], ["b\0", 20]]);
+    assert.deepEqual(requested, [["", 0], ["b\0", 20]]);
     const waiting = watch.next();
-    const { exchange, from } = await world.asked();
+    const { exchange, from } = await world.requested();
     assert.equal(from, 21);
-    tell(exchange, 21, [changeOf(21)]);
+    notify(exchange, 21, [changeOf(21)]);
     assert.equal((await world.cluster.settle(waiting)).value?.revision, 21);
   });
 
@@ -254,7 +258,7 @@ describe("KeyValueClient.watch", () => {
     using world = await WatchedWorld.start();
     const watch = world.store.watch("key", { from: 5 });
     const first = watch.next();
-    tell((await world.asked()).exchange, 9, [changeOf(5), changeOf(6), changeOf(8)]);
+    notify((await world.requested()).exchange, 9, [changeOf(5), changeOf(6), changeOf(8)]);
     await world.cluster.settle(first);
     watch.close();
     assert.equal(watch.revision, 5);
@@ -266,10 +270,10 @@ describe("KeyValueClient.watch", () => {
     const left = (async () => {
       for await (const { revision } of watch) return revision;
     })();
-    const { exchange } = await world.asked();
-    tell(exchange, 10);
+    const { exchange } = await world.requested();
+    notify(exchange, 10);
     await world.cluster.settle(watch.ready());
-    tell(exchange, 11, [changeOf(11), changeOf(11)]);
+    notify(exchange, 11, [changeOf(11), changeOf(11)]);
     assert.equal(await world.cluster.settle(left), 11);
     await world.cluster.run(10);
     assert.equal(world.cluster.received("cancelWatch").length, 1);
@@ -277,7 +281,7 @@ describe("KeyValueClient.watch", () => {
 
     const waiting = world.store.watch("key");
     const nothing = waiting.next();
-    await world.asked(1);
+    await world.requested(1);
     waiting.close();
     assert.equal((await world.cluster.settle(nothing, 0)).done, true);
   });
@@ -286,8 +290,8 @@ describe("KeyValueClient.watch", () => {
     const world = await WatchedWorld.start(1);
     const watch = world.store.watch("key", { from: 2 });
     const first = watch.next();
-    const { exchange } = await world.asked();
-    tell(exchange, 2, [changeOf(2), changeOf(2)]);
+    const { exchange } = await world.requested();
+    notify(exchange, 2, [changeOf(2), changeOf(2)]);
     const result = encodeKvResult({ type: "compacted", revision: 90, keptFrom: 40 });
     exchange.reply({ type: "watchAnswer", servedBy: 1, others: [], result });
     assert.equal((await world.cluster.settle(first)).value?.revision, 2);
@@ -299,13 +303,13 @@ describe("KeyValueClient.watch", () => {
     const abort = new AbortController();
     const aborted = world.store.watch("key", { signal: abort.signal }).next();
     aborted.catch(() => {});
-    await world.asked(1);
+    await world.requested(1);
     abort.abort();
     assert.ok(await world.cluster.rejection(aborted, 0) instanceof AbortedError);
 
     const closed = world.store.watch("key").next();
     closed.catch(() => {});
-    await world.asked(2);
+    await world.requested(2);
     world.client.close();
     assert.ok(await world.cluster.rejection(closed, 0) instanceof ShutdownError);
   });
@@ -330,15 +334,15 @@ describe("KeyValueClient.watch", () => {
     using world = await WatchedWorld.start();
     const watches = Array.from({ length: 6 }, () => world.store.watch("key"));
     const first = Promise.all(watches.map((watch) => watch.next()));
-    await world.asked(5);
+    await world.requested(5);
     for (const node of world.cluster.nodes) {
       const [one, other] = node.received("watch");
       const { requestId } = other!.request;
       const result = encodeKvResult({ type: "changes", revision: 9, changes: [changeOf(9)] });
       one!.reply({ type: "watchAnswer", servedBy: node.id, others: [requestId], result });
     }
-    const told = await world.cluster.settle(first);
-    assert.deepEqual(told.map(({ value }) => value?.revision), Array(6).fill(9));
+    const results = await world.cluster.settle(first);
+    assert.deepEqual(results.map(({ value }) => value?.revision), Array(6).fill(9));
   });
 
   it("resumes on a discovered member if its only endpoint dies", async () => {
@@ -346,13 +350,13 @@ describe("KeyValueClient.watch", () => {
     const { cluster } = world;
     using client = new RaftClient({ runtime: cluster.runtime, endpoints: [addressOf(1)] });
     const waiting = new KeyValueClient(client).watch("key").next();
-    tell((await world.asked()).exchange, 10);
+    notify((await world.requested()).exchange, 10);
     // The cluster and the client are idle.
     await cluster.run(10_000);
     cluster.node(1).kill();
-    const { exchange, from } = await world.asked(1);
+    const { exchange, from } = await world.requested(1);
     assert.equal(from, 11);
-    tell(exchange, 11, [changeOf(11)]);
+    notify(exchange, 11, [changeOf(11)]);
     assert.equal((await cluster.settle(waiting)).value?.revision, 11);
   });
 });

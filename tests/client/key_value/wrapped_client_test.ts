@@ -10,11 +10,11 @@ describe("KeyValueClient on a wrapped client", () => {
     const client = new RaftClient({ endpoints: ["127.0.0.1:1"] });
     client.close();
     const own = { propose: client.propose.bind(client), query: client.query.bind(client) };
-    const heir = Object.assign(Object.create(client), own);
+    const derived = Object.assign(Object.create(client), own);
     const proxy = new Proxy(client, {
       get: (target, name) => Reflect.get(name in own ? own : target, name),
     });
-    for (const wrapped of [heir, proxy]) {
+    for (const wrapped of [derived, proxy]) {
       await assert.rejects(new KeyValueClient(wrapped).put("a", "b"), ShutdownError);
       await assert.rejects(new KeyValueClient(wrapped).getItem("a"), ShutdownError);
     }

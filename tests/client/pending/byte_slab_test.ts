@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { ByteSlab, splitChunk } from "../../../src/client/pending/byte_slab.ts";
 
 describe("ByteSlab", () => {
-  it("piecesOf copies many small responses into slabs, but no large ones", () => {
+  it("splitChunk copies many small responses into slabs, but no large ones", () => {
     const chunk = Uint8Array.from({ length: 20_000 }, (_, at) => at % 251);
     const pieces = splitChunk(chunk, 100);
     assert.deepEqual(pieces.map(({ buffer }) => buffer.byteLength), [8_192, 8_192, 3_616]);

@@ -16,7 +16,7 @@ import { type ClientMachine, RecipeWorld } from "./recipe_world.ts";
 const TTL_MS = 6_000;
 
 /** Returns the outcome, or fails the test if it is an error. */
-function given<T>(outcome: T | Error): T {
+function ok<T>(outcome: T | Error): T {
   assert.ok(!(outcome instanceof Error), String(outcome));
   return outcome;
 }
@@ -44,18 +44,18 @@ describe("acquireLock", () => {
       }));
       // These keys are under the lock's prefix but are not part of its queue.
       if (name === "one") {
-        const { id: leaseId } = given(await world.settle(reader.store.grantLease(3_600_000)));
+        const { id: leaseId } = ok(await world.settle(reader.store.grantLease(3_600_000)));
         const lifetime = { type: "lease", leaseId } as const;
-        given(await world.settle(reader.store.put("a/1", "", { lifetime })));
-        given(await world.settle(tryLock(reader.store, "a/b", { runtime: reader.runtime })));
+        ok(await world.settle(reader.store.put("a/1", "", { lifetime })));
+        ok(await world.settle(tryLock(reader.store, "a/b", { runtime: reader.runtime })));
       }
       await world.pass(300);
       if (name === "three") await world.changeLeader();
     }
-    const queue = given(await world.settle(lockPlaces(reader.store, "a")));
+    const queue = ok(await world.settle(lockPlaces(reader.store, "a")));
     assert.equal(queue.length, 4);
     release();
-    given(await world.settle(Promise.all(all)));
+    ok(await world.settle(Promise.all(all)));
     assert.deepEqual(order, ["one", "two", "three", "four"]);
     assert.deepEqual(tokens, [...tokens].sort((a, b) => a - b));
     assert.deepEqual(await world.settle(lockPlaces(reader.store, "a")), []);
@@ -64,17 +64,17 @@ describe("acquireLock", () => {
   it("has one holder at a time and fences writes of a former holder", async () => {
     const world = new RecipeWorld(2);
     const former = world.client("former");
-    const lock = given(await world.settle(waitFor(former)));
+    const lock = ok(await world.settle(waitFor(former)));
     world.cutOff(former);
-    const next = given(await world.settle(waitFor(world.client("next"))));
+    const next = ok(await world.settle(waitFor(world.client("next"))));
     assert.ok(lock.lost.aborted);
     assert.equal(lock.lease.remainingMs, 0);
     assert.ok(next.token > lock.token);
     world.world.network.mendAll();
     const write = { compare: [lock.isHeld], then: [{ put: "state", value: "old" }] };
-    assert.equal(given(await world.settle(former.store.transaction(write))).succeeded, false);
+    assert.equal(ok(await world.settle(former.store.transaction(write))).succeeded, false);
     const allowed = { ...write, compare: [next.isHeld] };
-    assert.equal(given(await world.settle(former.store.transaction(allowed))).succeeded, true);
+    assert.equal(ok(await world.settle(former.store.transaction(allowed))).succeeded, true);
   });
 
   it("waits for etcd clients, including those that chose their lease id", async () => {
@@ -85,16 +85,16 @@ describe("acquireLock", () => {
       const command = encodeKvCommand({ type: "leaseGrantAs", ttlMs: TTL_MS, etcdId });
       await world.until(() => world.cluster.leader !== null, "a leader");
       const { raft } = world.cluster.leader!.running!;
-      const { index: leaseId } = given(await world.settle(raft.propose(command)));
+      const { index: leaseId } = ok(await world.settle(raft.propose(command)));
       const lifetime = { type: "lease", leaseId } as const;
-      given(await world.settle(store.put(`a/${etcdId.toString(16)}`, "", { lifetime })));
+      ok(await world.settle(store.put(`a/${etcdId.toString(16)}`, "", { lifetime })));
       assert.equal(await world.settle(tryLock(store, "a", { runtime })), null);
-      const [place] = given(await world.settle(lockPlaces(store, "a")));
+      const [place] = ok(await world.settle(lockPlaces(store, "a")));
       assert.equal(place!.leaseId, leaseId);
       const waiting = waitFor(world.client(`waits for ${etcdId}`));
       await world.pass(300);
-      given(await world.settle(store.revokeLease(leaseId)));
-      given(await world.settle(given(await world.settle(waiting)).release()));
+      ok(await world.settle(store.revokeLease(leaseId)));
+      ok(await world.settle(ok(await world.settle(waiting)).release()));
     }
   });
 
@@ -102,15 +102,15 @@ describe("acquireLock", () => {
     const world = new RecipeWorld(4);
     const { store, runtime } = world.client("holder");
     for (const name of ["", "\ufeffa", "\ud800", "замок"]) {
-      const lock = given(await world.settle(tryLock(store, name, { runtime })));
-      const [place] = given(await world.settle(lockPlaces(store, name)));
+      const lock = ok(await world.settle(tryLock(store, name, { runtime })));
+      const [place] = ok(await world.settle(lockPlaces(store, name)));
       assert.equal(place?.token, lock?.token);
     }
   });
 
   it("leaves the queue on abort and does not block later waiters", async () => {
     const world = new RecipeWorld(3);
-    const holder = given(await world.settle(waitFor(world.client("holder"))));
+    const holder = ok(await world.settle(waitFor(world.client("holder"))));
     const stop = new AbortController();
     const leaving = waitFor(world.client("second"), stop.signal);
     await world.pass(300);
@@ -120,8 +120,8 @@ describe("acquireLock", () => {
     assert.ok(await world.settle(leaving) instanceof AbortedError);
     const { store, runtime } = world.client("fourth");
     assert.equal(await world.settle(tryLock(store, "a", { runtime })), null);
-    given(await world.settle(holder.release()));
-    given(await world.settle(third));
+    ok(await world.settle(holder.release()));
+    ok(await world.settle(third));
   });
 });
 
@@ -129,19 +129,19 @@ describe("lock waiters and election observers", () => {
   it("continue after a history compaction and a long outage", async () => {
     const world = new RecipeWorld(5);
     const { store } = world.client("other");
-    const holder = given(await world.settle(waitFor(world.client("holder"))));
+    const holder = ok(await world.settle(waitFor(world.client("holder"))));
     const waiting = waitFor(world.client("waiting"));
     const seen: (number | undefined)[] = [];
     const observer = (async () => {
       for await (const leader of observeElection(store, "a")) seen.push(leader?.token);
     })();
     await world.pass(300);
-    given(await world.settle(store.keepHistory({ changesMax: 0, bytesMax: 0 })));
-    given(await world.settle(store.put("elsewhere", "")));
+    ok(await world.settle(store.keepHistory({ changesMax: 0, bytesMax: 0 })));
+    ok(await world.settle(store.put("elsewhere", "")));
     await world.pass(300);
-    await world.standStill(60_000);
+    await world.outageFor(60_000);
     assert.ok(holder.lost.aborted);
-    const { token } = given(await world.settle(waiting));
+    const { token } = ok(await world.settle(waiting));
     await world.until(() => seen.at(-1) === token, "the observer to see that");
     void observer;
   });
@@ -151,19 +151,19 @@ describe("a cluster outage longer than the lease TTL", () => {
   it("preserves the queue positions of waiters", async () => {
     const world = new RecipeWorld(11);
     const { store } = world.client("other");
-    const holder = given(await world.settle(waitFor(world.client("holder"))));
+    const holder = ok(await world.settle(waitFor(world.client("holder"))));
     const waiting = [];
     for (const name of ["first", "second"]) {
       waiting.push(waitFor(world.client(name)));
       await world.pass(100);
     }
-    const places = async () => given(await world.settle(lockPlaces(store, "a"))).slice(1);
+    const places = async () => ok(await world.settle(lockPlaces(store, "a"))).slice(1);
     const before = await places();
-    await world.standStill(3 * TTL_MS);
+    await world.outageFor(3 * TTL_MS);
     await world.pass(TTL_MS / 2);
     assert.deepEqual([before.length, await places()], [2, before]);
     await world.settle(store.revokeLease(holder.leaseId));
-    const { token, lease } = given(await world.settle(waiting[0]!));
+    const { token, lease } = ok(await world.settle(waiting[0]!));
     assert.deepEqual([token, lease.lost.aborted], [before[0]!.token, false]);
   });
 
@@ -172,18 +172,18 @@ describe("a cluster outage longer than the lease TTL", () => {
       const world = new RecipeWorld(12);
       const machine = world.client("holder");
       const { store, runtime } = machine;
-      const lock = given(await world.settle(waitFor(machine)));
+      const lock = ok(await world.settle(waitFor(machine)));
       lock.lost.addEventListener("abort", () => void lock.release());
-      await world.standStill(3 * TTL_MS);
+      await world.outageFor(3 * TTL_MS);
       const startMs = world.world.scheduler.nowMs;
-      const next = given(await world.settle(again(store, "a", { ttlMs: TTL_MS, runtime })));
+      const next = ok(await world.settle(again(store, "a", { ttlMs: TTL_MS, runtime })));
       assert.ok(next !== null && world.world.scheduler.nowMs - startMs < TTL_MS / 2);
     });
   }
 
   it("does not return a lock whose lease is about to expire", async () => {
     const world = new RecipeWorld(14);
-    const holder = given(await world.settle(waitFor(world.client("holder"))));
+    const holder = ok(await world.settle(waitFor(world.client("holder"))));
     const machine = world.client("waiting");
     const renew = machine.store.keepLeaseAlive;
     machine.store.keepLeaseAlive = () => Promise.reject(new NoQuorumError("Nobody leads"));
@@ -191,44 +191,44 @@ describe("a cluster outage longer than the lease TTL", () => {
     await world.pass(TTL_MS * 0.61);
     machine.store.keepLeaseAlive = renew;
     void holder.release();
-    assert.ok(given(await world.settle(waiting)) > TTL_MS * 0.9);
+    assert.ok(ok(await world.settle(waiting)) > TTL_MS * 0.9);
   });
 
   it("does not expire a lease that was requested during it", async () => {
     const world = new RecipeWorld(13);
     const { store, runtime } = world.client("user");
     const kept = keepLease(store, { ttlMs: TTL_MS, runtime, timeoutMs: 10 * TTL_MS });
-    await world.standStill(2 * TTL_MS);
-    const lease = given(await world.settle(kept));
+    await world.outageFor(2 * TTL_MS);
+    const lease = ok(await world.settle(kept));
     await world.pass(TTL_MS);
     assert.equal(lease.lost.aborted, false);
   });
 });
 
 describe("breakLock", () => {
-  const patience = { graceMs: 5_000 };
+  const timeout = { graceMs: 5_000 };
 
   it("lets the holder finish before the next waiter gets the lock", async () => {
     const world = new RecipeWorld(6);
-    const holder = given(await world.settle(waitFor(world.client("holder"))));
+    const holder = ok(await world.settle(waitFor(world.client("holder"))));
     const waiting = waitFor(world.client("waiting"));
     const { store, runtime: { clock } } = world.client("breaker");
-    const broken = breakLock(store, holder, { clock, ...patience });
+    const broken = breakLock(store, holder, { clock, ...timeout });
     await world.until(() => holder.lost.aborted, "the holder to hear of it");
     await world.pass(1_000);
-    assert.equal(given(await world.settle(lockPlaces(store, "a")))[0]!.token, holder.token);
-    given(await world.settle(holder.release()));
+    assert.equal(ok(await world.settle(lockPlaces(store, "a")))[0]!.token, holder.token);
+    ok(await world.settle(holder.release()));
     assert.equal(await world.settle(broken), true);
-    given(await world.settle(waiting));
+    ok(await world.settle(waiting));
   });
 
   it("removes the lock from an unreachable holder", async () => {
     const world = new RecipeWorld(7);
     const machine = world.client("holder");
-    const holder = given(await world.settle(waitFor(machine)));
+    const holder = ok(await world.settle(waitFor(machine)));
     world.cutOff(machine);
     const { store, runtime: { clock } } = world.client("breaker");
-    assert.equal(await world.settle(breakLock(store, holder, { clock, ...patience })), false);
+    assert.equal(await world.settle(breakLock(store, holder, { clock, ...timeout })), false);
     assert.deepEqual(await world.settle(lockPlaces(store, "a")), []);
   });
 });
@@ -238,28 +238,28 @@ describe("campaign", () => {
     const world = new RecipeWorld(4);
     // The name starts with a byte order mark.
     const name = "\ufeffb";
-    const heard: (string | null)[] = [];
+    const values: (string | null)[] = [];
     const stop = new AbortController();
     const observer = (async () => {
       const { store } = world.client("observer");
       for await (const leader of observeElection(store, name, { signal: stop.signal })) {
-        heard.push(leader && new TextDecoder().decode(leader.value));
+        values.push(leader && new TextDecoder().decode(leader.value));
       }
     })();
     const expected: (string | null)[] = [null];
-    const hears = async (...more: (string | null)[]): Promise<void> => {
+    const expect = async (...more: (string | null)[]): Promise<void> => {
       expected.push(...more);
-      await world.until(() => heard.length >= expected.length, `${expected}`);
-      assert.deepEqual(heard, expected);
+      await world.until(() => values.length >= expected.length, `${expected}`);
+      assert.deepEqual(values, expected);
     };
-    await hears();
+    await expect();
     const { store, runtime } = world.client("one");
-    const leadership = given(await world.settle(campaign(store, name, "one", { runtime })));
-    await hears("one");
-    given(await world.settle(leadership.proclaim("still one")));
-    await hears("still one");
-    given(await world.settle(leadership.resign()));
-    await hears(null);
+    const leadership = ok(await world.settle(campaign(store, name, "one", { runtime })));
+    await expect("one");
+    ok(await world.settle(leadership.proclaim("still one")));
+    await expect("still one");
+    ok(await world.settle(leadership.resign()));
+    await expect(null);
     stop.abort();
     assert.ok(await world.settle(observer) instanceof AbortedError);
   });

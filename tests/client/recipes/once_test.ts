@@ -22,7 +22,7 @@ class OnceWorld extends RecipeWorld {
   #count = 0;
 
   /** Calls `runOnce`, by default on a new machine. Resolves to the result, state or error. */
-  come(
+  call(
     options: Partial<OnceOptions> = {},
     machine = this.client(`machine ${this.#count++}`),
   ): Promise<string> {
@@ -39,11 +39,11 @@ class OnceWorld extends RecipeWorld {
   }
 
   /** Calls `runOnce` on a machine that is partitioned until the network is repaired. */
-  comeCutOff({ skewMs = 0 } = {}): Promise<string> {
+  callCutOff({ skewMs = 0 } = {}): Promise<string> {
     const machine = this.client("late");
     this.world.machines.find(({ name }) => name === "late")!.clock.stepWall(skewMs);
     this.cutOff(machine);
-    return this.come({ withinMs: SHORT_MS, timeoutMs: Infinity }, machine);
+    return this.call({ withinMs: SHORT_MS, timeoutMs: Infinity }, machine);
   }
 
   /** Waits for run `number` (counted from 1) and checks that no extra run starts. */
@@ -55,8 +55,8 @@ class OnceWorld extends RecipeWorld {
   }
 
   /** Waits for the callers and returns their outcomes in alphabetical order. */
-  async told(comers: readonly Promise<string>[]): Promise<string[]> {
-    const states = await this.settle(Promise.all(comers)) as string[];
+  async ended(callers: readonly Promise<string>[]): Promise<string[]> {
+    const states = await this.settle(Promise.all(callers)) as string[];
     return states.sort((a, b) => a < b ? -1 : 1);
   }
 }
@@ -75,88 +75,88 @@ async function formed(seed: number): Promise<OnceWorld> {
 describe("runOnce", () => {
   it("runs once for all callers within withinMs, and again for later callers", async () => {
     const world = await formed(1);
-    const first = [world.come(), world.come(), world.come()];
+    const first = [world.call(), world.call(), world.call()];
     (await world.run(1)).end("here");
-    assert.deepEqual(await world.told(first), ["done", "done", "here"]);
+    assert.deepEqual(await world.ended(first), ["done", "done", "here"]);
     await world.pass(WITHIN_MS - 1_000);
-    assert.deepEqual(await world.told([world.come()]), ["done"]);
+    assert.deepEqual(await world.ended([world.call()]), ["done"]);
     await world.pass(1_500);
-    const second = [world.come(), world.come()];
+    const second = [world.call(), world.call()];
     const run = await world.run(2);
     run.end("again");
-    assert.deepEqual([run.attempt, await world.told(second)], [1, ["again", "done"]]);
+    assert.deepEqual([run.attempt, await world.ended(second)], [1, ["again", "done"]]);
   });
 
   it("makes callers wait for a run longer than withinMs, then starts the next", async () => {
     const world = await formed(2);
-    const runner = world.come();
+    const runner = world.call();
     const long = await world.run(1);
     let isWaiting = true;
-    const inTime = world.come().finally(() => isWaiting = false);
+    const inTime = world.call().finally(() => isWaiting = false);
     await world.pass(WITHIN_MS + 1_000);
-    const late = [world.come(), world.come()];
+    const late = [world.call(), world.call()];
     await world.pass(1_000);
     assert.deepEqual([isWaiting, world.runs.length], [true, 1]);
     long.end("long");
-    assert.deepEqual(await world.told([runner, inTime]), ["done", "long"]);
+    assert.deepEqual(await world.ended([runner, inTime]), ["done", "long"]);
     (await world.run(2)).end("next");
-    assert.deepEqual(await world.told(late), ["done", "next"]);
+    assert.deepEqual(await world.ended(late), ["done", "next"]);
   });
 
   it("restarts the job at most twice if its runner is unreachable", async () => {
     const world = await formed(3);
-    const comers = Array.from({ length: 5 }, () => world.come());
+    const callers = Array.from({ length: 5 }, () => world.call());
     for (const number of [1, 2, 3]) {
       const { attempt, machine } = await world.run(number);
       assert.equal(attempt, number);
       world.cutOff(machine);
     }
     const lost = Array(3).fill("threw lost");
-    assert.deepEqual(await world.told(comers), ["abandoned", "abandoned", ...lost]);
-    assert.deepEqual([await world.told([world.come()]), world.runs.length], [["abandoned"], 3]);
+    assert.deepEqual(await world.ended(callers), ["abandoned", "abandoned", ...lost]);
+    assert.deepEqual([await world.ended([world.call()]), world.runs.length], [["abandoned"], 3]);
     await world.pass(WITHIN_MS);
-    void world.come();
+    void world.call();
     assert.equal((await world.run(4)).attempt, 1);
   });
 
   it("does not retry a failed job by default", async () => {
     const world = await formed(4);
-    const comers = [world.come(), world.come()];
+    const callers = [world.call(), world.call()];
     (await world.run(1)).fail(new Error("no"));
-    assert.deepEqual(await world.told(comers), ["failed", "threw no"]);
-    assert.deepEqual([await world.told([world.come()]), world.runs.length], [["failed"], 1]);
+    assert.deepEqual(await world.ended(callers), ["failed", "threw no"]);
+    assert.deepEqual([await world.ended([world.call()]), world.runs.length], [["failed"], 1]);
   });
 
   it("retries on the next or the same machine if retries is set", async () => {
     const world = await formed(5);
-    const comers = [world.come({ retries: 1 }), world.come({ retries: 1 })];
+    const callers = [world.call({ retries: 1 }), world.call({ retries: 1 })];
     const first = await world.run(1);
     first.fail(new Error("no"));
     const second = await world.run(2);
     assert.notEqual(second.machine, first.machine);
     second.end("yes");
-    assert.deepEqual(await world.told(comers), ["done", "yes"]);
+    assert.deepEqual(await world.ended(callers), ["done", "yes"]);
 
     await world.pass(WITHIN_MS);
-    const alone = world.come({ retries: 2 });
+    const alone = world.call({ retries: 2 });
     for (const number of [3, 4, 5]) (await world.run(number)).fail(new Error(`no ${number}`));
-    assert.deepEqual([await world.told([alone]), world.runs.length], [["threw no 5"], 5]);
+    assert.deepEqual([await world.ended([alone]), world.runs.length], [["threw no 5"], 5]);
   });
 
   it("records a run that finished during a cluster outage", async () => {
     const world = await formed(6);
-    const comers = [world.come(), world.come()];
+    const callers = [world.call(), world.call()];
     const run = await world.run(1);
     world.world.scheduler.schedule(() => run.end("meanwhile"), 100);
-    await world.standStill(10 * TTL_MS);
-    assert.deepEqual([await world.told(comers), world.runs.length], [["done", "meanwhile"], 1]);
+    await world.outageFor(10 * TTL_MS);
+    assert.deepEqual([await world.ended(callers), world.runs.length], [["done", "meanwhile"], 1]);
   });
 
   it("treats a run imported with a higher revision as expired", async () => {
     const world = await formed(9);
     const run = { state: "done", by: "", attempts: 1, failures: 0, startedAt: 1e6 };
     await world.settle(world.client("import").store.put("job.once", JSON.stringify(run)));
-    void world.come();
+    void world.call();
     assert.equal((await world.run(1)).attempt, 1);
   });
 
@@ -165,7 +165,7 @@ describe("runOnce", () => {
     const { store, runtime } = world.client("holder");
     const lock = await world.settle(acquireLock(store, "job", { runtime }));
     assert.ok(!(lock instanceof Error));
-    void world.come();
+    void world.call();
     await world.pass(1_000);
     assert.equal(world.runs.length, 0);
     await world.settle(lock.release());
@@ -195,21 +195,21 @@ describe("runOnce for a caller that reaches the cluster late", () => {
   for (const { what, skewMs, changesLeader } of cases) {
     it(`does not repeat the run if ${what}`, async () => {
       const world = await formed(10);
-      const comers = [world.come({ withinMs: SHORT_MS }), world.comeCutOff({ skewMs })];
+      const callers = [world.call({ withinMs: SHORT_MS }), world.callCutOff({ skewMs })];
       (await world.run(1)).end("here");
       if (changesLeader) await world.changeLeader();
       await world.pass(2 * SHORT_MS);
       world.world.network.mendAll();
-      assert.deepEqual([await world.told(comers), world.runs.length], [["done", "here"], 1]);
+      assert.deepEqual([await world.ended(callers), world.runs.length], [["done", "here"], 1]);
     });
   }
 
   it("starts a new run if it called after withinMs, even with a slow clock", async () => {
     const world = await formed(11);
-    void world.come({ withinMs: SHORT_MS });
+    void world.call({ withinMs: SHORT_MS });
     (await world.run(1)).end("here");
     await world.pass(SHORT_MS);
-    void world.comeCutOff({ skewMs: -SHORT_MS });
+    void world.callCutOff({ skewMs: -SHORT_MS });
     await world.pass(2 * SHORT_MS);
     world.world.network.mendAll();
     assert.equal((await world.run(2)).attempt, 1);
@@ -217,24 +217,24 @@ describe("runOnce for a caller that reaches the cluster late", () => {
 
   it("starts the next run if it has waited for the end of an outage", async () => {
     const world = await formed(12);
-    void world.come({ withinMs: SHORT_MS });
+    void world.call({ withinMs: SHORT_MS });
     (await world.run(1)).end("here");
     await world.pass(SHORT_MS + 500);
-    const outage = world.standStill(5 * SHORT_MS);
-    void world.come({ withinMs: SHORT_MS, timeoutMs: Infinity });
+    const outage = world.outageFor(5 * SHORT_MS);
+    void world.call({ withinMs: SHORT_MS, timeoutMs: Infinity });
     await outage;
     assert.equal((await world.run(2)).attempt, 1);
   });
 
   it("does not repeat a run that an older version has recorded", async () => {
     const world = await formed(13);
-    const late = world.comeCutOff();
+    const late = world.callCutOff();
     const by = JSON.stringify({ since: new Date(wallMsOf(world)).toISOString() });
     const record = { state: "done", by, attempts: 1, failures: 0, startedAt: 1 };
     await world.result(world.client("old").store.put("job.once", JSON.stringify(record)));
     await world.pass(2 * SHORT_MS);
     world.world.network.mendAll();
-    assert.deepEqual([await world.told([late]), world.runs.length], [["done"], 0]);
+    assert.deepEqual([await world.ended([late]), world.runs.length], [["done"], 0]);
   });
 });
 
@@ -242,39 +242,39 @@ describe("runOnce if the result is refused", () => {
   for (const state of ["done", "failed"]) {
     it(`records "${state}" although the store has become full`, async () => {
       const world = await formed(14);
-      const runner = world.come();
+      const runner = world.call();
       const run = await world.run(1);
       const { store } = world.client("operator");
       await world.result(store.setQuota(1));
       if (state === "done") run.end("here");
       else run.fail(new Error("no"));
-      await world.told([runner]);
+      await world.ended([runner]);
       await world.result(store.setQuota(0));
-      assert.deepEqual([await world.told([world.come()]), world.runs.length], [[state], 1]);
+      assert.deepEqual([await world.ended([world.call()]), world.runs.length], [[state], 1]);
     });
   }
 
   it("retries while the cluster refuses every command", async () => {
     const world = await formed(15);
     const machine = world.client("runner");
-    const runner = world.come({}, machine);
+    const runner = world.call({}, machine);
     const run = await world.run(1);
     const { transaction } = machine.store;
     machine.store.transaction = () => Promise.reject(new RefusedError("No disk space", []));
     run.end("here");
     await world.pass(2_500);
     machine.store.transaction = transaction;
-    assert.deepEqual(await world.told([runner, world.come()]), ["done", "here"]);
+    assert.deepEqual(await world.ended([runner, world.call()]), ["done", "here"]);
   });
 
   it("ignores its markers after an older version has started another attempt", async () => {
     const world = await formed(16);
-    const first = world.come();
+    const first = world.call();
     (await world.run(1)).end("here");
-    await world.told([first]);
+    await world.ended([first]);
     const record = { state: "running", by: "old", attempts: 1, failures: 0 };
     await world.result(world.client("old").store.put("job.once", JSON.stringify(record)));
-    void world.come();
+    void world.call();
     assert.equal((await world.run(2)).attempt, 2);
   });
 });

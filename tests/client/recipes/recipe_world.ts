@@ -38,7 +38,7 @@ export class RecipeWorld extends ClusterWorld {
   }
 
   /** Kills all nodes and restarts them after `milliseconds`. */
-  async standStill(milliseconds: number): Promise<void> {
+  async outageFor(milliseconds: number): Promise<void> {
     const { nodes } = this.cluster;
     for (const node of nodes) this.cluster.crash(node, "kill");
     await this.pass(milliseconds);

@@ -59,14 +59,14 @@ describe("BlackBox", () => {
   it("stops writing while the node is idle and catches up on the next command", async () => {
     const { world, node } = await loneWorld();
     await world.pass(61_000);
-    const atRest = node.machine.disk.content(PATH)!.slice();
+    const whenIdle = node.machine.disk.content(PATH)!.slice();
     await world.pass(40_000);
-    assert.deepEqual(node.machine.disk.content(PATH), atRest);
+    assert.deepEqual(node.machine.disk.content(PATH), whenIdle);
     await world.propose(COMMAND);
     await world.pass(400);
     assert.equal(savedIndex(node), node.running!.status().commitIndex);
-    const stretches = sectionsOf(node.machine.disk.content(PATH)!);
-    assert.deepEqual(stretches.map(({ isFollowed }) => isFollowed), [true, true, false]);
+    const sections = sectionsOf(node.machine.disk.content(PATH)!);
+    assert.deepEqual(sections.map(({ isFollowed }) => isFollowed), [true, true, false]);
   });
 
   it("keeps the node running if writes fail, and saves the records later", async () => {

@@ -10,7 +10,7 @@ const NOTHING = new Uint8Array(0);
 function add(
   pages: Pages,
   number: number,
-  { count = 1, atMs = number, isTroubled: hasFault = false } = {},
+  { count = 1, atMs = number, hasFault = false } = {},
 ) {
   pages.begin(atMs);
   pages.append(new Uint8Array(count * 4_000).fill(number), atMs);
@@ -33,9 +33,9 @@ describe("Pages", () => {
     const bytes = readAll(pages);
     assert.equal(bytes.length, 200 * PAGE_BYTES);
     assert.deepEqual(numbersIn(bytes), Array.from({ length: 20 }, (_, i) => 31 + i));
-    for (const stretch of findSections(bytes).sections) {
-      assert.deepEqual(contentOf(bytes, stretch), new Uint8Array(40_000).fill(stretch.number));
-      assert.equal(stretch.isFollowed, stretch.number < 50);
+    for (const section of findSections(bytes).sections) {
+      assert.deepEqual(contentOf(bytes, section), new Uint8Array(40_000).fill(section.number));
+      assert.equal(section.isFollowed, section.number < 50);
     }
     assert.ok(Math.max(...pages.dirty) < 200);
   });
@@ -43,14 +43,14 @@ describe("Pages", () => {
   it("retains fault sections and their neighbours, but only recent normal ones", () => {
     const pages = new Pages(100 * PAGE_BYTES, NOTHING);
     for (let number = 1; number <= 200; number += 1) {
-      add(pages, number, { atMs: number * BLACK_BOX_CALM_MS / 2, isTroubled: number === 7 });
+      add(pages, number, { atMs: number * BLACK_BOX_CALM_MS / 2, hasFault: number === 7 });
     }
     assert.deepEqual(numbersIn(readAll(pages)), [6, 7, 8, 198, 199, 200]);
   });
 
   it("reserves half of the pages for recent sections despite many faults", () => {
     const pages = new Pages(12 * PAGE_BYTES, NOTHING);
-    for (let number = 1; number <= 60; number += 1) add(pages, number, { isTroubled: number < 30 });
+    for (let number = 1; number <= 60; number += 1) add(pages, number, { hasFault: number < 30 });
     assert.deepEqual(numbersIn(readAll(pages)), [25, 26, 27, 28, 29, 30, 55, 56, 57, 58, 59, 60]);
   });
 
@@ -68,7 +68,7 @@ describe("Pages", () => {
     for (const number of [1, 2, 3]) add(before, number, { count: 3 });
     const left = readAll(before);
     // Corrupt the second page of section 2 and the first page of section 3.
-    for (const place of [4, 6]) left[place * PAGE_BYTES + 100]! ^= 1;
+    for (const slot of [4, 6]) left[slot * PAGE_BYTES + 100]! ^= 1;
     const pages = new Pages(20 * PAGE_BYTES, left);
     add(pages, 4);
     const { sections } = findSections(readAll(pages));

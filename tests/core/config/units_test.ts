@@ -9,7 +9,7 @@ import {
 import { UsageError } from "../../../src/core/config/usage_error.ts";
 import { thrownBy } from "../../kit/thrown_by.ts";
 
-function refusal(run: () => unknown): UsageError {
+function errorOf(run: () => unknown): UsageError {
   return thrownBy(run, UsageError);
 }
 
@@ -22,14 +22,14 @@ describe("parseDuration", () => {
   });
 
   it("suggests units for a number without one", () => {
-    const { message, fix } = refusal(() => parseDuration("5"));
+    const { message, fix } = errorOf(() => parseDuration("5"));
     assert.match(message, /the unit is missing/);
     assert.match(fix.join("\n"), /write 5ms or 5s; .*500ms/);
   });
 
   it("rejects malformed input and shows the accepted forms", () => {
     for (const text of ["", "s", "5 years", "-5s", "1e3s", "5S"]) {
-      assert.match(refusal(() => parseDuration(text)).fix.join("\n"), /500ms, 5s/);
+      assert.match(errorOf(() => parseDuration(text)).fix.join("\n"), /500ms, 5s/);
     }
   });
 });
@@ -43,24 +43,24 @@ describe("parseSize", () => {
   });
 
   it("suggests units for a number without one", () => {
-    assert.match(refusal(() => parseSize("64")).fix.join("\n"), /^write 64B or 64MiB; accepted/);
-    assert.match(refusal(() => parseSize("5000")).fix.join("\n"), /^write 5000B, which is 4.9KiB;/);
+    assert.match(errorOf(() => parseSize("64")).fix.join("\n"), /^write 64B or 64MiB; accepted/);
+    assert.match(errorOf(() => parseSize("5000")).fix.join("\n"), /^write 5000B, which is 4.9KiB;/);
   });
 
   it("does not suggest a size that is not a multiple of the step", () => {
     const range = { min: 4096, step: 512 };
     assert.match(
-      refusal(() => parseSize("5000", range)).fix.join("\n"),
+      errorOf(() => parseSize("5000", range)).fix.join("\n"),
       /^expected a multiple of 512B$/,
     );
-    assert.match(refusal(() => parseSize("5120", range)).fix.join("\n"), /^write 5120B, which/);
+    assert.match(errorOf(() => parseSize("5120", range)).fix.join("\n"), /^write 5120B, which/);
   });
 
   it("does not suggest a size that is out of range", () => {
     const range = { min: 4096, max: 2 ** 30 };
-    assert.match(refusal(() => parseSize("64", range)).fix.join("\n"), /^write 64MiB; accepted/);
-    assert.match(refusal(() => parseSize("1500", range)).fix.join("\n"), /^expected 4KiB to 1GiB$/);
-    assert.match(refusal(() => parseSize("2GiB", range)).message, /: expected 4KiB to 1GiB$/);
+    assert.match(errorOf(() => parseSize("64", range)).fix.join("\n"), /^write 64MiB; accepted/);
+    assert.match(errorOf(() => parseSize("1500", range)).fix.join("\n"), /^expected 4KiB to 1GiB$/);
+    assert.match(errorOf(() => parseSize("2GiB", range)).message, /: expected 4KiB to 1GiB$/);
   });
 });
 

@@ -6,7 +6,7 @@ import {
   loneLeader,
   loneNode,
   nodesOfEveryRole,
-  onlyAnswer,
+  onlySent,
   roleOf,
   sentTo,
 } from "../../kit/core_lone_node.ts";
@@ -14,15 +14,15 @@ import { appendEntries } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 
 /** Delivers a request from node 2 and returns the only response. */
-function answerTo(node: CoreNode, fields: Parameters<typeof appendEntries>[0]) {
+function responseTo(node: CoreNode, fields: Parameters<typeof appendEntries>[0]) {
   node.receive(2, appendEntries(fields));
-  const answer = onlyAnswer(node, "appendEntriesResponse");
+  const answer = onlySent(node, "appendEntriesResponse");
   return answer;
 }
 
 /** Delivers a request from node 2, expects success and returns the match index. */
 function matchOf(node: CoreNode, fields: Parameters<typeof appendEntries>[0]): number {
-  const answer = answerTo(node, fields);
+  const answer = responseTo(node, fields);
   assert.ok(answer.accepted, "the request was rejected");
   return answer.matchIndex;
 }
@@ -32,7 +32,7 @@ describe("append_entries", () => {
     for (const node of nodesOfEveryRole()) {
       const before = [roleOf(node), node.core.leaderId];
       const armed = node.timers.get("election");
-      const answer = answerTo(node, { term: 0, terms: [0] });
+      const answer = responseTo(node, { term: 0, terms: [0] });
       assert.deepEqual([answer.accepted, answer.term], [false, 1]);
       assert.deepEqual([roleOf(node), node.core.leaderId], before);
       assert.equal(node.timers.get("election"), armed, "a stale leader must not reset the timer");
@@ -43,7 +43,7 @@ describe("append_entries", () => {
     for (const [prevLogIndex, prevLogTerm] of [[1, 2], [2, 1], [3, 2]] as const) {
       const node = loneNode({ terms: [1, 2] });
       const armed = node.timers.get("election");
-      const answer = answerTo(node, { term: 2, prevLogIndex, prevLogTerm, terms: [2] });
+      const answer = responseTo(node, { term: 2, prevLogIndex, prevLogTerm, terms: [2] });
       assert.equal(answer.accepted, false);
       assert.deepEqual(node.terms, [1, 2]);
       assert.equal(node.core.leaderId, 2);
@@ -53,11 +53,11 @@ describe("append_entries", () => {
 
   it("returns the highest read sequence to the current leader only", () => {
     const node = loneNode({ currentTerm: 2 });
-    assert.equal(answerTo(node, { term: 2, readSequence: 7 }).readSequence, 7);
-    const refused = answerTo(node, { term: 2, readSequence: 8, prevLogIndex: 5, prevLogTerm: 2 });
+    assert.equal(responseTo(node, { term: 2, readSequence: 7 }).readSequence, 7);
+    const refused = responseTo(node, { term: 2, readSequence: 8, prevLogIndex: 5, prevLogTerm: 2 });
     assert.deepEqual([refused.accepted, refused.readSequence], [false, 8]);
-    assert.equal(answerTo(node, { term: 2, readSequence: 6 }).readSequence, 8);
-    assert.equal(answerTo(node, { term: 1, readSequence: 9 }).readSequence, 0);
+    assert.equal(responseTo(node, { term: 2, readSequence: 6 }).readSequence, 8);
+    assert.equal(responseTo(node, { term: 1, readSequence: 9 }).readSequence, 0);
   });
 
   it("trap 23: acknowledges only what is durable, also for an empty or repeated request", () => {
@@ -68,7 +68,7 @@ describe("append_entries", () => {
     assert.equal(matchOf(node, entries), 1, "a repeated request");
     assert.equal(matchOf(node, { prevLogIndex: 3, prevLogTerm: 1 }), 1, "a heartbeat");
     node.sync();
-    const answer = onlyAnswer(node, "appendEntriesResponse");
+    const answer = onlySent(node, "appendEntriesResponse");
     assert.ok(answer.accepted && answer.matchIndex === 3);
   });
 
@@ -78,7 +78,7 @@ describe("append_entries", () => {
     node.receive(2, appendEntries({ prevLogIndex: 1, prevLogTerm: 1, terms: [1] }));
     for (const index of [1, 2]) {
       node.sync(1);
-      const answer = onlyAnswer(node, "appendEntriesResponse");
+      const answer = onlySent(node, "appendEntriesResponse");
       assert.ok(answer.accepted);
       assert.equal(answer.matchIndex, index);
     }
@@ -88,7 +88,7 @@ describe("append_entries", () => {
     const node = loneNode({ syncsAtOnce: false });
     node.receive(2, appendEntries({ terms: [1] }));
     node.receive(3, appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1 }));
-    const early = onlyAnswer(node, "appendEntriesResponse");
+    const early = onlySent(node, "appendEntriesResponse");
     assert.ok(early.accepted && early.matchIndex === 0);
     node.sync();
     const [late] = sentTo(node, 3);
@@ -122,7 +122,7 @@ describe("append_entries", () => {
     const node = loneNode({ terms: [1, 1, 1], currentTerm: 1 });
     assert.equal(matchOf(node, { prevLogIndex: 3, prevLogTerm: 1 }), 3);
     node.receive(3, appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1 }));
-    const answer = onlyAnswer(node, "appendEntriesResponse");
+    const answer = onlySent(node, "appendEntriesResponse");
     assert.ok(answer.accepted && answer.matchIndex === 1);
   });
 
@@ -195,7 +195,7 @@ describe("append_entries", () => {
 
   it("trap 29: the rejection hint skips all terms above prevLogTerm", () => {
     const node = loneNode({ terms: [1, 1, 3, 3, 3], currentTerm: 4 });
-    const answer = answerTo(node, { term: 4, prevLogIndex: 5, prevLogTerm: 2 });
+    const answer = responseTo(node, { term: 4, prevLogIndex: 5, prevLogTerm: 2 });
     assert.ok(!answer.accepted);
     assert.deepEqual([answer.hintIndex, answer.hintTerm], [2, 1]);
     assert.equal(answer.prevLogIndex, 5);

@@ -361,8 +361,8 @@ describe("planChange", () => {
         assert.deepEqual(listed([`${action} 2`]), [], action);
       }
       const { address, instanceId } = membersOf([2])[0]!;
-      const anew = { address, instanceId: "f".repeat(32) };
-      const back = { ...memberChange({ action: "rejoin", id: 2 }), ...anew };
+      const newDir = { address, instanceId: "f".repeat(32) };
+      const back = { ...memberChange({ action: "rejoin", id: 2 }), ...newDir };
       const isUp = (id: NodeId) => id !== 2;
       const { target } = planChange(drained, [back], { ...allUp, isUp, replaces: [instanceId] });
       assert.deepEqual([target!.drained, show(target!)], [[], "1 3 | 2+ 4"]);
@@ -482,7 +482,7 @@ describe("planChange with a witness", () => {
 const latest: Configuration = { ...voters123, format: SPARE_FORMAT };
 
 /** A request for an automatically assigned id. By default, the address is an unused one. */
-function asking(directory: number, given: Partial<MemberChange> = {}): MemberChange {
+function anyIdJoin(directory: number, given: Partial<MemberChange> = {}): MemberChange {
   const instanceId = directory.toString(16).padStart(32, "d");
   return { action: "addSpare", id: ANY_ID, address: `new${directory}:1`, instanceId, ...given };
 }
@@ -498,25 +498,25 @@ function after(
 }
 
 describe("planChange with automatic id assignment", () => {
-  const four = after(latest, [asking(1)]);
+  const four = after(latest, [anyIdJoin(1)]);
 
   it("assigns the next id and the requested role", () => {
     assert.deepEqual([show(four), four.spares, four.lastId], ["1 2 3 | 4", [4], undefined]);
-    const as = (action: MemberAction) => after(latest, [asking(1, { action })]);
+    const as = (action: MemberAction) => after(latest, [anyIdJoin(1, { action })]);
     assert.equal(show(as("add")), "1 2 3 | 4+");
     assert.deepEqual([show(as("addLearner")), as("addLearner").spares], ["1 2 3 | 4", undefined]);
     assert.equal(as("addWitness").witness, 4);
   });
 
   it("assigns the same id on a retry, even from another address", () => {
-    assert.deepEqual(after(four, [asking(1)], facts({ down: [4] })), four);
-    const moved = after(four, [asking(1, { address: "other:1" })], facts({ down: [4] }));
+    assert.deepEqual(after(four, [anyIdJoin(1)], facts({ down: [4] })), four);
+    const moved = after(four, [anyIdJoin(1, { address: "other:1" })], facts({ down: [4] }));
     assert.deepEqual(moved.learners, [{ ...four.learners[0]!, address: "other:1" }]);
   });
 
   it("rejects a copy of a running member's data directory", () => {
     assert.match(
-      outcome(four, [asking(1, { address: "other:1" })]),
+      outcome(four, [anyIdJoin(1, { address: "other:1" })]),
       /^refused: .* to a copy of the data directory of node 4, which runs at new1:1$/,
     );
   });
@@ -525,9 +525,9 @@ describe("planChange with automatic id assignment", () => {
     const left = after(four, changes("remove 4"));
     assert.deepEqual([left.lastId, left.spares], [4, undefined]);
     assert.equal(after(left, changes("remove 3")).lastId, 4);
-    const five = after(left, [asking(1)]);
+    const five = after(left, [anyIdJoin(1)]);
     assert.deepEqual([show(five), five.lastId], ["1 2 3 | 5", undefined]);
-    assert.equal(show(after(after(left, changes("add 9")), [asking(2)])), "1 2 3 | 9+ 10");
+    assert.equal(show(after(after(left, changes("add 9")), [anyIdJoin(2)])), "1 2 3 | 9+ 10");
   });
 
   it("keeps the highest id through joint consensus, demotion and promotion", () => {
@@ -541,7 +541,7 @@ describe("planChange with automatic id assignment", () => {
     const earlier = { ...latest, format: SPARE_FORMAT - 1 };
     assert.equal(after(earlier, changes("remove 3")).lastId, undefined);
     assert.equal(
-      outcome(earlier, [asking(1)], { formatWaits: [{ id: 2, cause: "older_release" }] }),
+      outcome(earlier, [anyIdJoin(1)], { formatWaits: [{ id: 2, cause: "older_release" }] }),
       "in_progress: Cannot assign an id until the cluster is upgraded to format 8; node 2: " +
         "it runs an older raft release: upgrade it",
     );
@@ -549,22 +549,22 @@ describe("planChange with automatic id assignment", () => {
   });
 
   it("assigns ids up to the largest safe integer", () => {
-    const last = after({ ...latest, lastId: INTEGER_MAX - 1 }, [asking(1)]);
+    const last = after({ ...latest, lastId: INTEGER_MAX - 1 }, [anyIdJoin(1)]);
     assert.deepEqual(last.spares, [INTEGER_MAX]);
-    assert.deepEqual(after(last, [asking(1)], facts({ down: [INTEGER_MAX] })), last);
+    assert.deepEqual(after(last, [anyIdJoin(1)], facts({ down: [INTEGER_MAX] })), last);
     assert.match(
-      outcome(last, [asking(2)]),
+      outcome(last, [anyIdJoin(2)]),
       /^refused: Cannot assign an id: the highest possible id, 9007199254740991/,
     );
   });
 
   it("is invalid without a data directory, for other actions, or with a second change", () => {
     const wrong = [
-      [asking(1, { instanceId: "" })],
-      [asking(1, { action: "remove" })],
-      [asking(1, { action: "rejoin" })],
-      [asking(1), asking(2)],
-      [asking(1), ...changes("remove 3")],
+      [anyIdJoin(1, { instanceId: "" })],
+      [anyIdJoin(1, { action: "remove" })],
+      [anyIdJoin(1, { action: "rejoin" })],
+      [anyIdJoin(1), anyIdJoin(2)],
+      [anyIdJoin(1), ...changes("remove 3")],
     ];
     for (const wanted of wrong) {
       assert.match(outcome(latest, wanted), /^invalid: Cannot assign an id: the request /);
@@ -584,7 +584,7 @@ describe("planChange with automatic id assignment", () => {
         for (const [action, number] of steps) {
           const members = allMembers(current);
           const change = action.startsWith("add")
-            ? asking(number, { action })
+            ? anyIdJoin(number, { action })
             : { ...members.at(-1 - number % members.length)!, action };
           const own = ({ instanceId }: { instanceId: string }) => instanceId === change.instanceId;
           const known = members.find(own)?.id;
@@ -746,13 +746,13 @@ describe("planChange with an address that another member uses", () => {
   });
 
   it("lets a node with an automatic id take the address once the other member is down", () => {
-    const heir = [asking(1, { address })];
+    const joiner = [anyIdJoin(1, { address })];
     assert.match(
-      outcome(latest, heir),
+      outcome(latest, joiner),
       /^in_progress: Nodes 3 and 4 cannot both use the address node3/,
     );
     const down = facts({ down: [3] });
-    const shared = after(latest, heir, down);
+    const shared = after(latest, joiner, down);
     assert.equal(outcome(shared, changes("add 5"), down), "1 2 3 | 4 5+", "not blocked");
     assert.equal(outcome(shared, changes("promote 4", "remove 3"), down), "1 2 4 |");
   });

@@ -12,12 +12,12 @@ function leader(): CoreNode {
   return node;
 }
 
-function answer(node: CoreNode, from: number, readSequence: number, ageToken = 0): void {
+function respond(node: CoreNode, from: number, readSequence: number, ageToken = 0): void {
   node.receive(from, accepted({ matchIndex: 1, readSequence, ageToken }));
 }
 
 /** Sends a heartbeat and returns the proven tokens that it carries to node `to`. */
-function toldTo(node: CoreNode, to: number): number[] {
+function tokensTo(node: CoreNode, to: number): number[] {
   node.fire("heartbeat");
   return sentTo(node, to).map((message) => {
     assert.ok(message.type === "appendEntriesRequest");
@@ -28,46 +28,46 @@ function toldTo(node: CoreNode, to: number): number[] {
 describe("confirmation of age tokens", () => {
   it("proves a token once a quorum acknowledges a round that started after it arrived", () => {
     const node = leader();
-    answer(node, 2, 0, 71);
-    assert.deepEqual(toldTo(node, 2), [0], "round 1 starts");
-    answer(node, 3, 0);
-    assert.deepEqual(toldTo(node, 2), [0], "a response to an older round proves nothing");
-    answer(node, 3, 1);
-    assert.deepEqual(toldTo(node, 2), [71]);
+    respond(node, 2, 0, 71);
+    assert.deepEqual(tokensTo(node, 2), [0], "round 1 starts");
+    respond(node, 3, 0);
+    assert.deepEqual(tokensTo(node, 2), [0], "a response to an older round proves nothing");
+    respond(node, 3, 1);
+    assert.deepEqual(tokensTo(node, 2), [71]);
   });
 
   it("does not prove a token with the round whose response carried it", () => {
     const node = leader();
-    assert.deepEqual(toldTo(node, 2), [0]);
-    answer(node, 2, 1, 71);
-    assert.deepEqual(toldTo(node, 2), [0], "round 1 is older than the token");
-    answer(node, 2, 2, 72);
-    assert.deepEqual(toldTo(node, 2), [71]);
-    answer(node, 2, 3, 73);
-    assert.deepEqual(toldTo(node, 2), [72]);
+    assert.deepEqual(tokensTo(node, 2), [0]);
+    respond(node, 2, 1, 71);
+    assert.deepEqual(tokensTo(node, 2), [0], "round 1 is older than the token");
+    respond(node, 2, 2, 72);
+    assert.deepEqual(tokensTo(node, 2), [71]);
+    respond(node, 2, 3, 73);
+    assert.deepEqual(tokensTo(node, 2), [72]);
   });
 
   it("keeps a round's tokens until that round or a later one is acknowledged", () => {
     const node = leader();
-    answer(node, 2, 0, 71);
+    respond(node, 2, 0, 71);
     node.fire("heartbeat");
-    answer(node, 2, 0, 72);
+    respond(node, 2, 0, 72);
     node.fire("heartbeat");
     node.takeOutgoing();
-    answer(node, 3, 2);
-    assert.deepEqual(toldTo(node, 2), [71], "72 came after that round");
-    answer(node, 3, 3);
-    assert.deepEqual(toldTo(node, 2), [72]);
+    respond(node, 3, 2);
+    assert.deepEqual(tokensTo(node, 2), [71], "72 came after that round");
+    respond(node, 3, 3);
+    assert.deepEqual(tokensTo(node, 2), [72]);
   });
 
   it("discards a node's tokens on connection loss, because it may have restarted", () => {
     const node = leader();
-    answer(node, 2, 0, 71);
+    respond(node, 2, 0, 71);
     node.fire("heartbeat");
     node.run({ type: "connectionLost", peer: 2 });
     node.takeOutgoing();
-    answer(node, 3, 1);
-    assert.deepEqual(toldTo(node, 2), [0]);
+    respond(node, 3, 1);
+    assert.deepEqual(tokensTo(node, 2), [0]);
   });
 
   it("proves the leader's own token, and clears it when the leader steps down", () => {
@@ -76,7 +76,7 @@ describe("confirmation of age tokens", () => {
     node.fire("heartbeat");
     assert.equal(node.core.provenToken, 0);
     node.run({ type: "ageToken", token: 6 });
-    answer(node, 3, 1);
+    respond(node, 3, 1);
     assert.equal(node.core.provenToken, 5);
     node.receive(2, appendEntries({ term: 2 }));
     assert.equal(node.core.provenToken, 0, "a follower proves nothing");

@@ -6,7 +6,7 @@ import {
   acknowledgeAll,
   loneLeader,
   loneNode,
-  onlyAnswer,
+  onlySent,
   roleOf,
 } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected, requestVote, vote } from "../../kit/core_messages.ts";
@@ -125,14 +125,14 @@ describe("promise", () => {
 
   it("is included in every response to the current leader, even a rejection", () => {
     const node = promised();
-    const answer = onlyAnswer(node, "appendEntriesResponse");
+    const answer = onlySent(node, "appendEntriesResponse");
     assert.deepEqual([answer.readSequence, answer.promiseMs], [7, PROMISE_MS]);
     node.receive(2, appendEntries({ prevLogIndex: 9, prevLogTerm: 1 }));
-    assert.equal(onlyAnswer(node, "appendEntriesResponse").promiseMs, PROMISE_MS);
+    assert.equal(onlySent(node, "appendEntriesResponse").promiseMs, PROMISE_MS);
     node.receive(2, appendEntries({ term: 0 }));
-    assert.equal(onlyAnswer(node, "appendEntriesResponse").promiseMs, 0, "not to an old leader");
+    assert.equal(onlySent(node, "appendEntriesResponse").promiseMs, 0, "not to an old leader");
     const off = promised({ promiseMs: 0 });
-    assert.equal(onlyAnswer(off, "appendEntriesResponse").promiseMs, 0);
+    assert.equal(onlySent(off, "appendEntriesResponse").promiseMs, 0);
   });
 
   it("trap 42: blocks votes, pre-votes and campaigns even after the leader id is cleared", () => {
@@ -142,14 +142,14 @@ describe("promise", () => {
     node.takeOutgoing();
     for (const preVote of [true, false]) {
       node.receive(3, requestVote({ term: 9, preVote }));
-      assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
+      assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
     }
     assert.equal(node.core.term, 5, "the candidate's term is not adopted");
     node.fire("election");
     assert.deepEqual([node.takeOutgoing(), roleOf(node)], [[], "follower"]);
     node.fire("promise");
     node.receive(3, requestVote({ term: 9 }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
   });
 
   it("trap 42: ignores a stale timer expiry that arrives after a renewal", () => {
@@ -162,7 +162,7 @@ describe("promise", () => {
     assert.equal(roleOf(node), "follower");
     node.takeOutgoing();
     node.receive(3, requestVote({ term: 9 }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
   });
 
   it("trap 42: is assumed after a restart, so the node does not vote or campaign at first", () => {
@@ -171,7 +171,7 @@ describe("promise", () => {
     node.restart();
     node.takeOutgoing();
     node.receive(3, requestVote({ term: 9 }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
     node.fire("election");
     assert.equal(roleOf(node), "follower");
     node.fire("promise");
@@ -183,7 +183,7 @@ describe("promise", () => {
     const node = promised();
     node.takeOutgoing();
     node.receive(3, requestVote({ term: 2, leadershipTransfer: true }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
     const target = promised();
     target.receive(2, { type: "timeoutNow", term: 1 });
     target.receive(3, vote({ term: 2 }));

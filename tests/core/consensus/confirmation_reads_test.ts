@@ -15,7 +15,7 @@ import {
 import { accepted, appendEntries, rejected, vote } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 
-function ask(node: CoreNode, readId: number): void {
+function read(node: CoreNode, readId: number): void {
   node.run({ type: "readIndex", readId });
 }
 
@@ -27,14 +27,14 @@ function roundsTo2(node: CoreNode): number[] {
   });
 }
 
-function readAnswer(fields: { term: number; readId: number; readIndex: number | null }): Message {
+function readReply(fields: { term: number; readId: number; readIndex: number | null }): Message {
   return { type: "readIndexResponse", ...fields };
 }
 
 describe("read_index", () => {
   it("serves a read once a quorum acknowledges a message sent after the read arrived", () => {
     const node = readyLeader();
-    ask(node, 1);
+    read(node, 1);
     assert.deepEqual(node.reads, []);
     assert.deepEqual(roundsTo2(node), [1], "the round starts at once");
     node.receive(2, accepted({ matchIndex: 1, readSequence: 1 }));
@@ -43,13 +43,13 @@ describe("read_index", () => {
 
   it("a single voter serves reads immediately", () => {
     const node = loneLeader({ configuration: configurationOf([1], { learners: [2] }) });
-    ask(node, 1);
+    read(node, 1);
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: 1 }]);
   });
 
   it("ancestor A4: a leader serves no reads without confirmation from a quorum", () => {
     const node = readyLeader();
-    ask(node, 1);
+    read(node, 1);
     node.fire("heartbeat");
     node.fire("quorum");
     assert.deepEqual(node.reads, []);
@@ -59,7 +59,7 @@ describe("read_index", () => {
 
   it("trap 39: a new leader delays reads until its no-op is committed", () => {
     const node = loneLeader({ terms: [1, 1] });
-    ask(node, 1);
+    read(node, 1);
     node.fire("heartbeat");
     for (const from of [2, 3]) node.receive(from, accepted({ term: 2, readSequence: 0 }));
     for (const from of [2, 3]) node.receive(from, accepted({ term: 2, readSequence: 1 }));
@@ -91,16 +91,16 @@ describe("read_index", () => {
 
   it("trap 40: a response to an older round does not confirm a read", () => {
     const node = readyLeader();
-    ask(node, 1);
+    read(node, 1);
     for (const from of [2, 3]) node.receive(from, accepted({ matchIndex: 1, readSequence: 0 }));
     assert.deepEqual(node.reads, []);
   });
 
   it("trap 40: reads that arrive during a round wait for the next round", () => {
     const node = readyLeader();
-    ask(node, 1);
-    ask(node, 2);
-    ask(node, 3);
+    read(node, 1);
+    read(node, 2);
+    read(node, 3);
     assert.deepEqual(roundsTo2(node), [1]);
     node.receive(2, accepted({ matchIndex: 1, readSequence: 1 }));
     assert.deepEqual(node.reads.map(({ readId }) => readId), [1]);
@@ -112,7 +112,7 @@ describe("read_index", () => {
   it("trap 40: rounds from an earlier term do not confirm a read", () => {
     const node = readyLeader();
     for (let readId = 1; readId <= 3; readId += 1) {
-      ask(node, readId);
+      read(node, readId);
       node.receive(2, accepted({ matchIndex: 1, readSequence: readId }));
     }
     node.receive(3, rejected({ term: 2 }));
@@ -120,7 +120,7 @@ describe("read_index", () => {
     node.receive(2, vote({ term: 3, preVote: true }));
     node.receive(2, vote({ term: 3 }));
     acknowledgeAll(node, [2]);
-    ask(node, 4);
+    read(node, 4);
     node.receive(2, accepted({ term: 1, matchIndex: 1, readSequence: 3 }));
     assert.equal(node.reads.length, 3);
     node.receive(2, accepted({ term: 3, matchIndex: 2, readSequence: 1 }));
@@ -148,7 +148,7 @@ describe("read_index", () => {
 
   it("trap 41: uses the commit index from the start of the round, not a later one", () => {
     const node = readyLeader();
-    ask(node, 1);
+    read(node, 1);
     node.run({ type: "propose", kind: 2, count: 1, bytes: 1, source: ["a"] });
     node.receive(3, accepted({ matchIndex: 2, readSequence: 0 }));
     assert.equal(node.core.commitIndex, 2);
@@ -158,14 +158,14 @@ describe("read_index", () => {
 
   it("trap 12: learners do not count towards confirming a read", () => {
     const node = readyLeader({ configuration: configurationOf([1, 2, 3], { learners: [4, 5] }) });
-    ask(node, 1);
+    read(node, 1);
     for (const from of [4, 5]) node.receive(from, accepted({ matchIndex: 1, readSequence: 1 }));
     assert.deepEqual(node.reads, []);
   });
 
   it("an AppendEntries rejection in the current term also confirms leadership", () => {
     const node = readyLeader();
-    ask(node, 1);
+    read(node, 1);
     node.receive(2, rejected({ prevLogIndex: 1, readSequence: 1 }));
     assert.equal(node.reads.length, 1);
   });
@@ -217,37 +217,37 @@ describe("read_index", () => {
 
   it("reads fail immediately if no leader is known", () => {
     const node = loneNode();
-    ask(node, 1);
+    read(node, 1);
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: null, reason: "no_leader" }]);
   });
 
   it("pending reads fail if the leader changes", () => {
     const follower = loneNode();
     follower.receive(2, appendEntries());
-    ask(follower, 1);
+    read(follower, 1);
     follower.receive(3, appendEntries({ term: 2 }));
-    ask(follower, 2);
+    read(follower, 2);
     follower.fire("election");
     const lost = (readId: number) => ({ readId, readIndex: null, reason: "lost" });
     assert.deepEqual(follower.reads, [lost(1), lost(2)]);
     const leader = readyLeader();
-    ask(leader, 1);
+    read(leader, 1);
     leader.receive(2, { type: "readIndexRequest", term: 1, readId: 7 });
     leader.takeOutgoing();
     leader.receive(3, vote({ term: 9, voteGranted: false }));
     assert.deepEqual(leader.reads, [lost(1)]);
-    assert.deepEqual(sentTo(leader, 2), [readAnswer({ term: 9, readId: 7, readIndex: null })]);
+    assert.deepEqual(sentTo(leader, 2), [readReply({ term: 9, readId: 7, readIndex: null })]);
   });
 
   it("a follower accepts a refusal from any term, but a read index only from its own", () => {
     const node = loneNode();
     node.receive(2, appendEntries({ term: 4 }));
-    ask(node, 1);
-    node.receive(2, readAnswer({ term: 3, readId: 1, readIndex: 9 }));
+    read(node, 1);
+    node.receive(2, readReply({ term: 3, readId: 1, readIndex: 9 }));
     assert.deepEqual(node.reads, []);
-    node.receive(2, readAnswer({ term: 5, readId: 1, readIndex: null }));
+    node.receive(2, readReply({ term: 5, readId: 1, readIndex: null }));
     assert.deepEqual(node.reads, [{ readId: 1, readIndex: null, reason: "lost" }]);
-    node.receive(2, readAnswer({ term: 4, readId: 1, readIndex: 9 }));
+    node.receive(2, readReply({ term: 4, readId: 1, readIndex: 9 }));
     assert.equal(node.reads.length, 1, "the read has ended");
   });
 
@@ -258,11 +258,11 @@ describe("read_index", () => {
       return sentTo(node, 2)[0];
     };
     const follower = loneNode({ currentTerm: 1 });
-    assert.deepEqual(refusalOf(follower, 1), readAnswer({ term: 1, readId: 7, readIndex: null }));
+    assert.deepEqual(refusalOf(follower, 1), readReply({ term: 1, readId: 7, readIndex: null }));
     for (const term of [0, 2]) {
       assert.deepEqual(
         refusalOf(readyLeader(), term),
-        readAnswer({ term: 1, readId: 7, readIndex: null }),
+        readReply({ term: 1, readId: 7, readIndex: null }),
       );
     }
   });
@@ -271,7 +271,7 @@ describe("read_index", () => {
     const node = readyLeader();
     node.receive(2, { type: "readIndexRequest", term: 1, readId: 7 });
     node.receive(2, { type: "readIndexRequest", term: 1, readId: 8 });
-    ask(node, 1);
+    read(node, 1);
     node.run({ type: "connectionLost", peer: 2 });
     for (const readSequence of [1, 2]) node.receive(3, accepted({ matchIndex: 1, readSequence }));
     assert.equal(node.reads.length, 1);

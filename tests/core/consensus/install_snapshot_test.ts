@@ -12,7 +12,7 @@ import {
   lead,
   loneLeader,
   loneNode,
-  onlyAnswer,
+  onlySent,
   roleOf,
   sentTo,
 } from "../../kit/core_lone_node.ts";
@@ -38,7 +38,7 @@ function compactedLeader(): CoreNode {
 }
 
 /** Delivers a rejection from node 3 that shows that it needs compacted entries. */
-function discover(node: CoreNode): void {
+function needSnapshot(node: CoreNode): void {
   node.receive(3, rejected({ term: 2, prevLogIndex: 5, hintIndex: 1, hintTerm: 1 }));
 }
 
@@ -49,7 +49,7 @@ function receive(node: CoreNode, message: ReturnType<typeof installSnapshot>): v
   node.perform();
 }
 
-const LEARNING = configurationOf([2, 3], { learners: [1] });
+const AS_LEARNER = configurationOf([2, 3], { learners: [1] });
 
 /** Creates a node that is still restoring `snapshot` and has received two more entries. */
 function restoring(snapshot: CoreSnapshot): { node: CoreNode; matchIndex: number } {
@@ -61,7 +61,7 @@ function restoring(snapshot: CoreSnapshot): { node: CoreNode; matchIndex: number
   node.perform();
   node.takeOutgoing();
   node.receive(2, appendEntries({ prevLogIndex: 2, prevLogTerm: 1, terms: [1, 1] }));
-  const answer = onlyAnswer(node, "appendEntriesResponse");
+  const answer = onlySent(node, "appendEntriesResponse");
   assert.ok(answer.accepted);
   return { node, matchIndex: answer.matchIndex };
 }
@@ -72,14 +72,14 @@ describe("install_snapshot at a follower", () => {
     node.receive(2, appendEntries({ prevLogIndex: 3, prevLogTerm: 1, leaderCommit: 3 }));
     node.takeOutgoing();
     receive(node, installSnapshot(snapshotOf([1, 1])));
-    assert.equal(onlyAnswer(node, "installSnapshotResponse").status, "installed");
+    assert.equal(onlySent(node, "installSnapshotResponse").status, "installed");
     assert.deepEqual([node.terms, node.baseIndex, node.core.commitIndex], [[1, 1, 1], 0, 3]);
   });
 
   it("trap 43: keeps a log that has the snapshot's last entry, and commits up to it", () => {
     const node = loneNode({ terms: [1, 1, 1, 1] });
     receive(node, installSnapshot(snapshotOf([1, 1, 1])));
-    assert.equal(onlyAnswer(node, "installSnapshotResponse").status, "installed");
+    assert.equal(onlySent(node, "installSnapshotResponse").status, "installed");
     assert.deepEqual([node.terms.length, node.baseIndex], [4, 0]);
     assert.deepEqual([node.core.commitIndex, node.appliedIndex], [3, 3]);
   });
@@ -87,7 +87,7 @@ describe("install_snapshot at a follower", () => {
   it("trap 43: discards a conflicting log, including entries after the snapshot", () => {
     const node = loneNode({ terms: [1, 1, 2, 2, 2], currentTerm: 3 });
     receive(node, installSnapshot(snapshotOf([1, 1, 3])));
-    const answer = onlyAnswer(node, "installSnapshotResponse");
+    const answer = onlySent(node, "installSnapshotResponse");
     assert.deepEqual([answer.status, answer.lastIncludedIndex], ["installed", 3]);
     assert.deepEqual([node.terms, node.baseIndex, node.appliedIndex], [[1, 1, 3], 3, 3]);
     assert.deepEqual([node.core.commitIndex, node.core.lastIndex], [3, 3]);
@@ -101,9 +101,9 @@ describe("install_snapshot at a follower", () => {
       node.takeOutgoing();
       const behind = { term: 3, prevLogIndex: 3, terms: [3, 3] };
       node.receive(2, appendEntries({ ...behind, prevLogTerm: 3 }));
-      assert.equal(onlyAnswer(node, "appendEntriesResponse").accepted, false, "term mismatch");
+      assert.equal(onlySent(node, "appendEntriesResponse").accepted, false, "term mismatch");
       node.receive(2, appendEntries({ ...behind, prevLogTerm: 2 }));
-      const answer = onlyAnswer(node, "appendEntriesResponse");
+      const answer = onlySent(node, "appendEntriesResponse");
       assert.ok(answer.accepted && answer.matchIndex === 5);
     }
   });
@@ -111,7 +111,7 @@ describe("install_snapshot at a follower", () => {
   it("rejects a snapshot from an older term and responds with the newer term", () => {
     const node = loneNode({ terms: [1], currentTerm: 4 });
     node.receive(2, installSnapshot(snapshotOf([1, 1]), { term: 3 }));
-    const answer = onlyAnswer(node, "installSnapshotResponse");
+    const answer = onlySent(node, "installSnapshotResponse");
     assert.deepEqual([answer.status, answer.term, node.receptions], ["refused", 4, []]);
   });
 
@@ -129,9 +129,9 @@ describe("install_snapshot at a follower", () => {
     node.receive(2, appendEntries({ terms: [1, 1] }));
     node.takeOutgoing();
     node.receive(2, installSnapshot(snapshotOf([1, 1])));
-    assert.equal(onlyAnswer(node, "installSnapshotResponse").status, "refused");
+    assert.equal(onlySent(node, "installSnapshotResponse").status, "refused");
     node.sync();
-    const answer = onlyAnswer(node, "appendEntriesResponse");
+    const answer = onlySent(node, "appendEntriesResponse");
     assert.ok(answer.accepted && answer.matchIndex === 2);
   });
 
@@ -165,21 +165,21 @@ describe("install_snapshot at a follower", () => {
   it("trap 44: restarts from the snapshot after a crash before the log was discarded", () => {
     const node = loneNode({ terms: [1, 1, 2, 2, 2], currentTerm: 3, syncsAtOnce: false });
     receive(node, installSnapshot(snapshotOf([1, 1, 3])));
-    assert.equal(onlyAnswer(node, "installSnapshotResponse").status, "installed");
+    assert.equal(onlySent(node, "installSnapshotResponse").status, "installed");
     node.crash();
     node.restart();
     assert.deepEqual([node.terms, node.appliedIndex], [[1, 1, 3], 3]);
   });
 
   it("a learner withholds later acknowledgements while restoring, to delay its promotion", () => {
-    const snapshot = snapshotOf([1, 1], { index: 1, configuration: LEARNING });
+    const snapshot = snapshotOf([1, 1], { index: 1, configuration: AS_LEARNER });
     const { node, matchIndex } = restoring(snapshot);
     assert.equal(matchIndex, 2);
     node.step({ type: "snapshotRestored", index: 1 });
     assert.deepEqual(sentTo(node, 2), [], "it was another snapshot");
     node.step({ type: "snapshotRestored", index: 2 });
     node.perform();
-    const answer = onlyAnswer(node, "appendEntriesResponse");
+    const answer = onlySent(node, "appendEntriesResponse");
     assert.ok(answer.accepted && answer.matchIndex === 4);
   });
 
@@ -219,7 +219,7 @@ describe("install_snapshot at a leader", () => {
   it("sends a snapshot and heartbeats to a follower that needs compacted entries", () => {
     const node = compactedLeader();
     node.fetchesAtOnce = false;
-    discover(node);
+    needSnapshot(node);
     assert.equal(node.snapshotSends.length, 1);
     node.fire("heartbeat");
     const [heartbeat, ...others] = sentTo(node, 3);
@@ -236,7 +236,7 @@ describe("install_snapshot at a leader", () => {
   it("retries a failed snapshot transfer after the next heartbeat", () => {
     const node = compactedLeader();
     node.fetchesAtOnce = false;
-    discover(node);
+    needSnapshot(node);
     node.stepSnapshotSend(true);
     node.perform();
     assert.equal(node.snapshotSends.length, 0);
@@ -246,7 +246,7 @@ describe("install_snapshot at a leader", () => {
 
   it("probes the follower again after a lost connection", () => {
     const node = compactedLeader();
-    discover(node);
+    needSnapshot(node);
     node.takeOutgoing();
     node.run({ type: "connectionLost", peer: 3 });
     const [probe] = sentTo(node, 3);
@@ -265,7 +265,7 @@ describe("install_snapshot at a leader", () => {
     for (const from of [2, 3]) node.receive(from, accepted({ term: 2, matchIndex: 6 }));
     assert.equal(node.core.compactableIndex, 6);
     const served = compactedLeader();
-    discover(served);
+    needSnapshot(served);
     assert.equal(served.core.compactableIndex, 5);
   });
 

@@ -80,7 +80,7 @@ function jointNode(): CoreNode {
 }
 
 /** Starts an election and delivers pre-votes and votes from `voters`. */
-function standWith(node: CoreNode, voters: readonly NodeId[]): void {
+function campaign(node: CoreNode, voters: readonly NodeId[]): void {
   node.fire("election");
   const term = node.core.term + 1;
   for (const from of voters) node.receive(from, vote({ term, preVote: true }));
@@ -91,7 +91,7 @@ describe("joint consensus", () => {
   it("any server of either configuration may lead", () => {
     for (const id of [1, 2, 3, 4, 5]) {
       const node = loneNode({ id, configuration: JOINT, terms: [1] });
-      standWith(node, [1, 2, 3, 4, 5].filter((other) => other !== id));
+      campaign(node, [1, 2, 3, 4, 5].filter((other) => other !== id));
       assert.equal(roleOf(node), "leader", `node ${id}`);
     }
   });
@@ -107,7 +107,7 @@ describe("joint consensus", () => {
     ];
     for (const { votes, role } of cases) {
       const node = jointNode();
-      standWith(node, votes);
+      campaign(node, votes);
       assert.equal(roleOf(node), role, `votes of 1 and ${votes}`);
     }
   });
@@ -134,7 +134,7 @@ describe("joint consensus", () => {
     node.receive(2, appendEntries({ prevLogIndex: 1, prevLogTerm: 1, slice, leaderCommit: 0 }));
     assert.deepEqual([votersAt(node), node.core.commitIndex], [[NEW, OLD], 0]);
     node.fire("leaderContact");
-    standWith(node, [2, 3]);
+    campaign(node, [2, 3]);
     assert.equal(roleOf(node), "preCandidate", "the old voters alone are no quorum");
   });
 

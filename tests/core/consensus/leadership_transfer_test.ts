@@ -7,7 +7,7 @@ import {
   loneLeader,
   loneNode,
   nodesOfEveryRole,
-  onlyAnswer,
+  onlySent,
   readyLeader,
   roleOf,
 } from "../../kit/core_lone_node.ts";
@@ -19,7 +19,7 @@ function transfer(node: CoreNode, target: number | null = 2, source: unknown = "
 }
 
 /** Takes the outgoing messages and returns the recipients of TimeoutNow. */
-function asked(node: CoreNode): number[] {
+function timeoutNowTo(node: CoreNode): number[] {
   return node.takeOutgoing().filter(({ message }) => message.type === "timeoutNow")
     .map(({ to }) => to);
 }
@@ -42,13 +42,13 @@ describe("leadership_transfer", () => {
     node.run(proposalOf(["a"]));
     node.receive(3, accepted({ matchIndex: 2 }));
     transfer(node);
-    assert.deepEqual(asked(node), [], "node 2 lacks an entry");
+    assert.deepEqual(timeoutNowTo(node), [], "node 2 lacks an entry");
     node.receive(2, accepted({ matchIndex: 1 }));
-    assert.deepEqual(asked(node), []);
+    assert.deepEqual(timeoutNowTo(node), []);
     node.receive(2, accepted({ matchIndex: 2 }));
-    assert.deepEqual(asked(node), [2]);
+    assert.deepEqual(timeoutNowTo(node), [2]);
     node.fire("heartbeat");
-    assert.deepEqual(asked(node), [], "sent only once");
+    assert.deepEqual(timeoutNowTo(node), [], "sent only once");
   });
 
   it("fails immediately if the target is down, and keeps accepting proposals", () => {
@@ -73,9 +73,9 @@ describe("leadership_transfer", () => {
     node.run(proposalOf(["a"]));
     acknowledgeAll(node, [2, 3]);
     transfer(node);
-    assert.deepEqual(asked(node), [], "entry 2 is not durable here");
+    assert.deepEqual(timeoutNowTo(node), [], "entry 2 is not durable here");
     node.sync();
-    assert.deepEqual(asked(node), [2]);
+    assert.deepEqual(timeoutNowTo(node), [2]);
   });
 
   it("trap 9: rejects proposals during a transfer and accepts them after it times out", () => {
@@ -97,9 +97,9 @@ describe("leadership_transfer", () => {
     follower.receive(2, appendEntries());
     follower.takeOutgoing();
     follower.receive(3, requestVote({ term: 2 }));
-    assert.equal(onlyAnswer(follower, "requestVoteResponse").voteGranted, false);
+    assert.equal(onlySent(follower, "requestVoteResponse").voteGranted, false);
     follower.receive(3, requestVote({ term: 2, leadershipTransfer: true }));
-    assert.equal(onlyAnswer(follower, "requestVoteResponse").voteGranted, true);
+    assert.equal(onlySent(follower, "requestVoteResponse").voteGranted, true);
     const leader = readyLeader();
     leader.receive(2, requestVote({ term: 2, lastLogIndex: 1, lastLogTerm: 1 }));
     assert.equal(leader.core.isLeader, true);
@@ -175,7 +175,7 @@ describe("leadership_transfer", () => {
     node.takeOutgoing();
     transfer(node, null);
     assert.equal(node.core.status().transferTarget, 3);
-    assert.deepEqual(asked(node), [3]);
+    assert.deepEqual(timeoutNowTo(node), [3]);
   });
 
   it("fails on a non-leader, for a non-voter target, or if there is no other voter", () => {
@@ -198,7 +198,7 @@ describe("leadership_transfer", () => {
     const node = readyLeader();
     transfer(node, 1);
     assert.deepEqual(node.transfers, [{ source: "asked", failure: null, leaderId: 1, term: 1 }]);
-    assert.deepEqual(asked(node), []);
+    assert.deepEqual(timeoutNowTo(node), []);
   });
 
   it("rejects a target that is being removed", () => {
@@ -215,7 +215,7 @@ describe("leadership_transfer", () => {
     assert.deepEqual(node.transfers, [{ source: "first", failure: "replaced" }]);
     assert.equal(node.core.status().transferTarget, 3);
     acknowledgeAll(node, [2, 3]);
-    assert.deepEqual(asked(node), [3]);
+    assert.deepEqual(timeoutNowTo(node), [3]);
   });
 
   it("reports the new leader even if it is not the target", () => {

@@ -20,7 +20,7 @@ function timed(
 }
 
 /** Runs until all running nodes follow the same leader, and returns that leader. */
-function untilLed({ cluster, clock }: Timed): CoreNode {
+function untilLeader({ cluster, clock }: Timed): CoreNode {
   clock.runUntil(() => {
     const { leader } = cluster;
     return leader !== null && cluster.nodesUp.every((node) => node.core.leaderId === leader.id);
@@ -41,7 +41,7 @@ describe("liveness", () => {
   it("a new cluster of any size elects a leader and commits", () => {
     for (const nodes of [1, 2, 3, 4, 5, 7]) {
       const all = timed({ nodes });
-      untilApplied(all, untilLed(all));
+      untilApplied(all, untilLeader(all));
     }
   });
 
@@ -50,7 +50,7 @@ describe("liveness", () => {
       const ticks: number[] = [];
       for (let seed = 1; seed <= 200; seed += 1) {
         const all = timed({ nodes }, seed);
-        untilLed(all);
+        untilLeader(all);
         ticks.push(all.clock.now);
       }
       ticks.sort((a, b) => a - b);
@@ -64,11 +64,11 @@ describe("liveness", () => {
     const ticks: number[] = [];
     for (let seed = 1; seed <= 200; seed += 1) {
       const all = timed({ nodes: 3 }, seed);
-      const first = untilLed(all);
+      const first = untilLeader(all);
       all.clock.run(seed % 7);
       all.cluster.crash(first.id);
       const start = all.clock.now;
-      const second = untilLed(all);
+      const second = untilLeader(all);
       ticks.push(all.clock.now - start);
       untilApplied(all, second);
     }
@@ -79,7 +79,7 @@ describe("liveness", () => {
 
   it("a stable cluster keeps its leader and its term", () => {
     const all = timed({ nodes: 5 });
-    const leader = untilLed(all);
+    const leader = untilLeader(all);
     const { term } = leader.core;
     all.clock.run(100 * ELECTION_TIMEOUT_TICKS);
     assert.equal(all.cluster.leader, leader);
@@ -88,7 +88,7 @@ describe("liveness", () => {
 
   it("an isolated leader steps down within two timeouts and later rejoins as a follower", () => {
     const all = timed({ nodes: 3 });
-    const old = untilLed(all);
+    const old = untilLeader(all);
     all.cluster.isolate(old.id);
     all.clock.run(2 * ELECTION_TIMEOUT_TICKS + 1);
     assert.equal(old.core.isLeader, false);
@@ -104,7 +104,7 @@ describe("liveness", () => {
 
   it("trap 38: an isolated follower does not disrupt the leader when it returns", () => {
     const all = timed({ nodes: 5 });
-    const leader = untilLed(all);
+    const leader = untilLeader(all);
     const { term } = leader.core;
     const away = all.cluster.nodesUp.find((node) => node !== leader)!;
     for (let round = 0; round < 10; round += 1) {
@@ -119,31 +119,31 @@ describe("liveness", () => {
 
   it("replaces a leader that can send but not receive", () => {
     const all = timed({ nodes: 3 });
-    const deaf = untilLed(all);
+    const deaf = untilLeader(all);
     for (const node of all.cluster.nodesUp) all.cluster.cuts.add(`${node.id}>${deaf.id}`);
     all.clock.runUntil(() => all.cluster.leader !== null && all.cluster.leader !== deaf, {
       ticksMax: 10 * ELECTION_TIMEOUT_TICKS,
       what: "another leads",
     });
     all.cluster.heal();
-    untilApplied(all, untilLed(all));
+    untilApplied(all, untilLeader(all));
   });
 
   it("a leader that can receive but not send is replaced and steps down", () => {
     const all = timed({ nodes: 3 });
-    const mute = untilLed(all);
+    const mute = untilLeader(all);
     for (const node of all.cluster.nodesUp) all.cluster.cuts.add(`${mute.id}>${node.id}`);
     all.clock.runUntil(() => !mute.core.isLeader && all.cluster.leader !== null, {
       ticksMax: 10 * ELECTION_TIMEOUT_TICKS,
       what: "another leads",
     });
     all.cluster.heal();
-    untilApplied(all, untilLed(all));
+    untilApplied(all, untilLeader(all));
   });
 
   it("a partition between two followers does not affect the cluster", () => {
     const all = timed({ nodes: 3 });
-    const leader = untilLed(all);
+    const leader = untilLeader(all);
     const [a, b] = all.cluster.nodesUp.filter((node) => node !== leader);
     all.cluster.cut(a!.id, b!.id);
     all.clock.run(20 * ELECTION_TIMEOUT_TICKS);
@@ -159,26 +159,26 @@ describe("liveness", () => {
       for (const id of [2, 3, 4]) all.cluster.crash(id);
       for (const id of [3, 4]) all.cluster.restart(id);
       all.cluster.crash(5);
-      assert.equal(untilLed(all).id, 1);
+      assert.equal(untilLeader(all).id, 1);
     }
   });
 
   it("loses no entries and resumes after all nodes restart at the same time", () => {
     const all = timed({ nodes: 3 });
-    const leader = untilLed(all);
+    const leader = untilLeader(all);
     untilApplied(all, leader);
     const index = leader.appliedIndex;
     for (const node of all.cluster.nodesUp) all.cluster.crash(node.id);
     all.cluster.drop();
     for (const id of all.cluster.nodes.keys()) all.cluster.restart(id);
-    untilApplied(all, untilLed(all));
+    untilApplied(all, untilLeader(all));
     assert.ok(all.cluster.nodesUp.every((node) => node.appliedIndex > index));
   });
 
   it("a single node becomes leader again after every restart", () => {
     const all = timed({ nodes: 1 });
     for (let round = 1; round <= 5; round += 1) {
-      untilApplied(all, untilLed(all));
+      untilApplied(all, untilLeader(all));
       assert.equal(all.cluster.node(1).core.term, round);
       all.cluster.crash(1, { changesKept: round % 2 });
       all.cluster.restart(1);
@@ -187,7 +187,7 @@ describe("liveness", () => {
 
   it("a follower with a slow disk does not delay commits, and catches up", () => {
     const all = timed({ nodes: 3, entriesPerMessageMax: 2 });
-    const leader = untilLed(all);
+    const leader = untilLeader(all);
     const slow = all.cluster.nodesUp.find((node) => node !== leader)!;
     all.clock.diskTicks.set(slow.id, 50);
     for (let round = 0; round < 20; round += 1) {
@@ -201,7 +201,7 @@ describe("liveness", () => {
 
   it("a leader with a slow disk commits once the followers have synced", () => {
     const all = timed({ nodes: 3 });
-    const leader = untilLed(all);
+    const leader = untilLeader(all);
     all.clock.diskTicks.set(leader.id, 1000);
     const index = all.cluster.propose(leader.id, "a");
     const ticks = all.clock.runUntil(() => leader.core.commitIndex >= index, {
@@ -214,7 +214,7 @@ describe("liveness", () => {
 
   it("a proposal commits in two message delays and two syncs, without a heartbeat", () => {
     const all = timed({ nodes: 3 });
-    const leader = untilLed(all);
+    const leader = untilLeader(all);
     all.clock.run(3);
     const index = all.cluster.propose(leader.id, "a");
     const ticks = all.clock.runUntil(() => leader.appliedIndex >= index, {
@@ -229,19 +229,19 @@ describe("liveness", () => {
       const all = timed({ nodes: 3 }, seed);
       const { cluster, clock } = all;
       for (let round = 0; round < 3; round += 1) {
-        const leader = untilLed(all);
+        const leader = untilLeader(all);
         for (const node of cluster.nodesUp) cluster.read(node.id);
         clock.run(seed % 3);
         cluster.crash(leader.id);
         for (const node of cluster.nodesUp) cluster.disconnect(node.id, leader.id);
         for (const node of cluster.nodesUp) cluster.read(node.id);
-        untilLed(all);
+        untilLeader(all);
         cluster.restart(leader.id);
         for (const node of cluster.nodesUp) {
           if (node !== leader) cluster.disconnect(node.id, leader.id);
         }
       }
-      untilApplied(all, untilLed(all));
+      untilApplied(all, untilLeader(all));
       assert.deepEqual(cluster.checker.readNames, []);
     }
   });

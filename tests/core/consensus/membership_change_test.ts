@@ -8,7 +8,7 @@ import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { loneLeader } from "../../kit/core_lone_node.ts";
 
 /** Voters 1 to `voters` of `nodes` nodes; node 1 leads and has committed its no-op. */
-function ledCluster(voters: number, nodes: number): CoreCluster {
+function newCluster(voters: number, nodes: number): CoreCluster {
   const ids = Array.from({ length: voters }, (_, i) => i + 1);
   const cluster = new CoreCluster({ nodes, configuration: configurationOf(ids) });
   cluster.elect(1);
@@ -44,7 +44,7 @@ function checkQuorums(cluster: CoreCluster, id: NodeId, times = 2): void {
 
 describe("membership change", () => {
   it("a new node joins as a learner, catches up and is promoted automatically", () => {
-    const cluster = ledCluster(1, 2);
+    const cluster = newCluster(1, 2);
     cluster.propose(1, "a", "b");
     assert.equal(cluster.change(1, [{ action: "add", id: 2 }])?.type, "done");
     assert.equal(seenBy(cluster, 1), "1 | 2");
@@ -56,7 +56,7 @@ describe("membership change", () => {
   });
 
   it("trap 34: a configuration is in effect at the leader when it is appended", () => {
-    const cluster = ledCluster(3, 5);
+    const cluster = newCluster(3, 5);
     const { core } = cluster.node(1);
     const before = core.membershipVersion;
     cluster.isolate(core.nodeId);
@@ -67,7 +67,7 @@ describe("membership change", () => {
   });
 
   it("reports the outcome and index once the last entry of the change is committed", () => {
-    const cluster = ledCluster(3, 3);
+    const cluster = newCluster(3, 3);
     const node = cluster.node(1);
     assert.equal(cluster.change(1, [{ action: "demote", id: 3 }]), undefined);
     cluster.stabilize();
@@ -89,7 +89,7 @@ describe("membership change", () => {
   });
 
   it("trap 32: allows only one change at a time", () => {
-    const cluster = ledCluster(3, 5);
+    const cluster = newCluster(3, 5);
     cluster.isolate(1);
     cluster.change(1, [{ action: "addLearner", id: 4 }]);
     const outcome = cluster.change(1, [{ action: "addLearner", id: 5 }], true);
@@ -107,7 +107,7 @@ describe("membership change", () => {
 
   it("trap 32: concurrent changes by two leaders never both commit", () => {
     // The scenario from the raft-dev mailing list: two leaders each add a different voter.
-    const cluster = ledCluster(4, 6);
+    const cluster = newCluster(4, 6);
     cluster.change(1, [{ action: "addLearner", id: 5 }, { action: "addLearner", id: 6 }]);
     cluster.stabilize();
     cluster.cut(1, 2);
@@ -132,7 +132,7 @@ describe("membership change", () => {
   });
 
   it("trap 33: a change overwritten by a new leader is rolled back and reported as lost", () => {
-    const cluster = ledCluster(3, 4);
+    const cluster = newCluster(3, 4);
     cluster.isolate(1);
     cluster.change(1, [{ action: "addLearner", id: 4 }]);
     assert.equal(seenBy(cluster, 1), "1 2 3 | 4");
@@ -145,7 +145,7 @@ describe("membership change", () => {
   });
 
   it("trap 36: a new leader completes a joint configuration that it finds in its log", () => {
-    const cluster = ledCluster(4, 4);
+    const cluster = newCluster(4, 4);
     cluster.change(1, [{ action: "remove", id: 4 }], true);
     cluster.deliver();
     assert.equal(seenBy(cluster, 2), "1 2 3 < 1 2 3 4");
@@ -157,7 +157,7 @@ describe("membership change", () => {
   });
 
   it("trap 36: a removed node campaigns while only it has the new configuration", () => {
-    const cluster = ledCluster(2, 2);
+    const cluster = newCluster(2, 2);
     cluster.change(1, [{ action: "remove", id: 1 }]);
     cluster.deliver();
     cluster.deliver();
@@ -179,7 +179,7 @@ describe("membership change", () => {
   });
 
   it("trap 36: back-pressure does not block the entry that ends joint consensus", () => {
-    const cluster = ledCluster(3, 3);
+    const cluster = newCluster(3, 3);
     const full = { ...proposalOf(["a"]), bytes: 1e12 } as ReturnType<typeof proposalOf>;
     cluster.change(1, [{ action: "demote", id: 3 }]);
     cluster.node(1).run(full);
@@ -190,7 +190,7 @@ describe("membership change", () => {
   });
 
   it("trap 37: a removed leader does not count itself, and steps down after the commit", () => {
-    const cluster = ledCluster(3, 3);
+    const cluster = newCluster(3, 3);
     cluster.change(1, [{ action: "remove", id: 1 }]);
     // The joint configuration needs two of three and both of 2 and 3.
     cluster.cut(1, 3);
@@ -209,7 +209,7 @@ describe("membership change", () => {
   });
 
   it("trap 37: a demoted leader transfers leadership to a voter and becomes a learner", () => {
-    const cluster = ledCluster(3, 3);
+    const cluster = newCluster(3, 3);
     const sent: string[] = [];
     cluster.change(1, [{ action: "demote", id: 1 }]);
     while (cluster.inFlight.length > 0) {
@@ -222,7 +222,7 @@ describe("membership change", () => {
   });
 
   it("replicates to a removed voter until it learns of its removal", () => {
-    const cluster = ledCluster(3, 3);
+    const cluster = newCluster(3, 3);
     cluster.cut(1, 3);
     cluster.change(1, [{ action: "remove", id: 3 }]);
     cluster.stabilize();
@@ -239,7 +239,7 @@ describe("membership change", () => {
   });
 
   it("drops an unreachable removed voter after two quorum checks", () => {
-    const cluster = ledCluster(3, 3);
+    const cluster = newCluster(3, 3);
     cluster.crash(3);
     checkQuorums(cluster, 1);
     cluster.change(1, [{ action: "remove", id: 3 }]);
@@ -249,7 +249,7 @@ describe("membership change", () => {
   });
 
   it("promotes a learner once it has the entries from one election timeout ago", () => {
-    const cluster = ledCluster(3, 4);
+    const cluster = newCluster(3, 4);
     cluster.propose(1, "a", "b", "c");
     cluster.stabilize();
     checkQuorums(cluster, 1);
@@ -272,7 +272,7 @@ describe("membership change", () => {
   });
 
   it("a learner is not promoted before it has the entry that made it a member", () => {
-    const cluster = ledCluster(3, 4);
+    const cluster = newCluster(3, 4);
     cluster.propose(1, "a", "b", "c");
     cluster.stabilize();
     cluster.node(1).entriesPerMessageMax = 1;
@@ -284,7 +284,7 @@ describe("membership change", () => {
   });
 
   it("trap 14: promotes a reserved slot only after a node has joined it and caught up", () => {
-    const cluster = ledCluster(3, 4);
+    const cluster = newCluster(3, 4);
     cluster.propose(1, "a", "b", "c");
     cluster.change(1, [{ action: "add", id: 4, instanceId: "" }]);
     checkQuorums(cluster, 1, 4);
@@ -302,7 +302,7 @@ describe("membership change", () => {
   });
 
   it("rejects a removal that would lose the quorum while a voter is down", () => {
-    const cluster = ledCluster(3, 3);
+    const cluster = newCluster(3, 3);
     cluster.crash(3);
     checkQuorums(cluster, 1);
     const outcome = cluster.change(1, [{ action: "remove", id: 2 }]);
@@ -317,7 +317,7 @@ describe("membership change", () => {
   });
 
   it("a voter counts as down after a lost connection, until it responds", () => {
-    const cluster = ledCluster(3, 3);
+    const cluster = newCluster(3, 3);
     cluster.node(1).run({ type: "connectionLost", peer: 3 });
     assert.equal(reasonOf(cluster.change(1, [{ action: "remove", id: 2 }])), "refused");
     cluster.heartbeat(1);
@@ -345,12 +345,12 @@ describe("membership change", () => {
   });
 
   it("rejects a change at a follower", () => {
-    const cluster = ledCluster(3, 3);
+    const cluster = newCluster(3, 3);
     assert.equal(reasonOf(cluster.change(2, [{ action: "remove", id: 3 }])), "not_leader");
   });
 
   it("resets the progress of a node that is removed and added again", () => {
-    const cluster = ledCluster(3, 3);
+    const cluster = newCluster(3, 3);
     cluster.propose(1, "a", "b");
     cluster.stabilize();
     cluster.change(1, [{ action: "remove", id: 3 }]);
@@ -363,7 +363,7 @@ describe("membership change", () => {
   });
 
   it("trap 11, trap 38: a node votes even if it does not know yet that it is a voter", () => {
-    const cluster = ledCluster(3, 4);
+    const cluster = newCluster(3, 4);
     cluster.change(1, [{ action: "addLearner", id: 4 }]);
     cluster.stabilize();
     cluster.cut(1, 4);

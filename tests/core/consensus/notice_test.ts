@@ -15,7 +15,7 @@ function leader(): CoreNode {
 }
 
 /** Asserts that every follower was sent a request, and returns those that must respond. */
-function askedBy(node: CoreNode, followers = [2, 3, 4, 5]): number[] {
+function responders(node: CoreNode, followers = [2, 3, 4, 5]): number[] {
   const sent = node.takeOutgoing();
   assert.deepEqual(sent.map(({ to }) => to), followers);
   return sent.flatMap(({ to, message }) => {
@@ -25,17 +25,17 @@ function askedBy(node: CoreNode, followers = [2, 3, 4, 5]): number[] {
 }
 
 /** Returns the responders for each of the next two heartbeats, the group with node 2 first. */
-function askedInTurn(node: CoreNode, followers?: number[]): number[][] {
+function rotation(node: CoreNode, followers?: number[]): number[][] {
   const [one, other] = [1, 2].map(() => {
     node.fire("heartbeat");
-    return askedBy(node, followers);
+    return responders(node, followers);
   }) as [number[], number[]];
   return one.includes(2) ? [one, other] : [other, one];
 }
 
 describe("notices", () => {
   it("half of the followers respond to each heartbeat, forming a quorum with the leader", () => {
-    assert.deepEqual(askedInTurn(leader()), [[2, 4], [3, 5]]);
+    assert.deepEqual(rotation(leader()), [[2, 4], [3, 5]]);
   });
 
   it("a quorum responds to each heartbeat at any cluster size, even if a voter is down", () => {
@@ -45,7 +45,7 @@ describe("notices", () => {
       const node = loneLeader({ voters, heartbeatsPerAnswer: 2 });
       acknowledgeAll(node, others);
       node.takeOutgoing();
-      for (const asked of askedInTurn(node, others)) {
+      for (const asked of rotation(node, others)) {
         assert.ok(1 + asked.length > count / 2, `${asked} of ${voters}`);
       }
     }
@@ -56,7 +56,7 @@ describe("notices", () => {
       acknowledgeAll(node, [2, 4, 5]);
     }
     node.takeOutgoing();
-    for (const asked of askedInTurn(node)) {
+    for (const asked of rotation(node)) {
       assert.ok(asked.filter((id) => id !== 3).length >= 2, String(asked));
     }
   });
@@ -65,7 +65,7 @@ describe("notices", () => {
     const node = loneLeader({ voters: [1, 2, 3, 4, 5] });
     acknowledgeAll(node, [2, 3, 4, 5]);
     node.takeOutgoing();
-    assert.deepEqual(askedInTurn(node), [[2, 3, 4, 5], [2, 3, 4, 5]]);
+    assert.deepEqual(rotation(node), [[2, 3, 4, 5], [2, 3, 4, 5]]);
   });
 
   it("a lagging or disconnected follower must respond to every heartbeat", () => {
@@ -73,26 +73,26 @@ describe("notices", () => {
     node.run(proposalOf(["a"]));
     acknowledgeAll(node, [2, 3, 4]);
     node.takeOutgoing();
-    for (const asked of askedInTurn(node)) assert.ok(asked.includes(5), String(asked));
+    for (const asked of rotation(node)) assert.ok(asked.includes(5), String(asked));
     acknowledgeAll(node, [5]);
     node.run({ type: "connectionLost", peer: 3 });
     node.takeOutgoing();
-    for (const asked of askedInTurn(node)) assert.ok(asked.includes(3), String(asked));
+    for (const asked of rotation(node)) assert.ok(asked.includes(3), String(asked));
     acknowledgeAll(node, [3]);
-    assert.deepEqual(askedInTurn(node), [[2, 4], [3, 5]]);
+    assert.deepEqual(rotation(node), [[2, 4], [3, 5]]);
   });
 
   it("a follower with a full disk must respond to every heartbeat", () => {
     const node = leader();
     node.receive(4, accepted({ matchIndex: 1, storageFull: true }));
-    for (const asked of askedInTurn(node)) assert.ok(asked.includes(4), String(asked));
+    for (const asked of rotation(node)) assert.ok(asked.includes(4), String(asked));
   });
 
   it("all followers must respond to every heartbeat while a read is pending", () => {
     const node = leader();
     node.run({ type: "readIndex", readId: 1 });
-    assert.deepEqual(askedBy(node), [2, 3, 4, 5]);
-    assert.deepEqual(askedInTurn(node), [[2, 3, 4, 5], [2, 3, 4, 5]]);
+    assert.deepEqual(responders(node), [2, 3, 4, 5]);
+    assert.deepEqual(rotation(node), [[2, 3, 4, 5], [2, 3, 4, 5]]);
   });
 
   it("a message that only updates the commit index needs no response", () => {
@@ -101,7 +101,7 @@ describe("notices", () => {
     acknowledgeAll(node, [2, 3, 4, 5]);
     node.takeOutgoing();
     node.fire("commitNotice");
-    assert.deepEqual(askedBy(node), []);
+    assert.deepEqual(responders(node), []);
   });
 
   it("a follower responds to a notice only to reject a log mismatch", () => {

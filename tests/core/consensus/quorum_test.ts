@@ -22,7 +22,7 @@ const indexes = fc.array(fc.constantFrom(0, 1, 2, 9, 10, 11, 99, 100, 1000), {
   minLength: 10,
   maxLength: 10,
 });
-const answers = fc.array(fc.constantFrom(true, false, undefined), {
+const ballots = fc.array(fc.constantFrom(true, false, undefined), {
   minLength: 10,
   maxLength: 10,
 });
@@ -57,7 +57,7 @@ describe("quorum", () => {
   });
 
   it("voteResult agrees with the best and worst cases for the missing votes", () => {
-    fc.assert(fc.property(configurations, answers, (one, given) => {
+    fc.assert(fc.property(configurations, ballots, (one, given) => {
       const votes = new Map<NodeId, boolean>();
       given.forEach((answer, id) => answer === undefined || votes.set(id, answer));
       const worst = naiveQuorum(one, (id) => given[id] ?? false);

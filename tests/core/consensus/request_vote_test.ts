@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Consensus } from "../../../src/core/consensus/consensus.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
-import { loneLeader, loneNode, nodesOfEveryRole, onlyAnswer } from "../../kit/core_lone_node.ts";
+import { loneLeader, loneNode, nodesOfEveryRole, onlySent } from "../../kit/core_lone_node.ts";
 import { appendEntries, requestVote, vote } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 
@@ -40,19 +40,19 @@ describe("request_vote", () => {
   it("votes for only one candidate per term and persists the vote", () => {
     const node = loneNode();
     node.receive(2, requestVote());
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
     const { currentTerm, votedFor, entries } = node.storage;
     assert.deepEqual([currentTerm, votedFor, entries], [1, 2, []]);
     node.receive(3, requestVote());
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
     node.receive(2, requestVote());
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true, "asked again");
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true, "asked again");
   });
 
   it("rejects an older term and responds with its own term", () => {
     const node = loneNode({ currentTerm: 3 });
     node.receive(2, requestVote({ term: 2, lastLogTerm: 2, lastLogIndex: 9 }));
-    const answer = onlyAnswer(node, "requestVoteResponse");
+    const answer = onlySent(node, "requestVoteResponse");
     assert.deepEqual([answer.voteGranted, answer.term], [false, 3]);
   });
 
@@ -72,7 +72,7 @@ describe("request_vote", () => {
     node.restart();
     node.takeOutgoing();
     node.receive(3, requestVote({ term: 7 }));
-    const answer = onlyAnswer(node, "requestVoteResponse");
+    const answer = onlySent(node, "requestVoteResponse");
     assert.deepEqual([answer.voteGranted, answer.term], [false, 7]);
   });
 
@@ -83,7 +83,7 @@ describe("request_vote", () => {
     node.crash();
     node.restart();
     node.receive(3, requestVote({ term: 7 }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
   });
 
   it("trap 5, ancestor A3: compares the last terms first, then the indexes", () => {
@@ -98,7 +98,7 @@ describe("request_vote", () => {
       for (const preVote of [true, false]) {
         const node = loneNode({ terms: [1, 2, 2], currentTerm: 5 });
         node.receive(2, requestVote({ term: 6, preVote, ...log }));
-        const answer = onlyAnswer(node, "requestVoteResponse");
+        const answer = onlySent(node, "requestVoteResponse");
         assert.equal(answer.voteGranted, granted, JSON.stringify({ ...log, preVote }));
       }
     }
@@ -115,10 +115,10 @@ describe("request_vote", () => {
     const node = loneNode({ terms: [2], currentTerm: 2, votedFor: 3 });
     // The candidate's log is behind, so the node adopts the term but does not vote.
     node.receive(2, requestVote({ term: 3 }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
     assert.deepEqual([node.storage.currentTerm, node.storage.votedFor], [3, 0]);
     node.receive(3, requestVote({ term: 3, lastLogTerm: 2, lastLogIndex: 1 }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
     node.receive(2, appendEntries({ term: 3 }));
     assert.equal(node.storage.votedFor, 3, "following a leader of the term keeps the vote");
   });
@@ -129,7 +129,7 @@ describe("request_vote", () => {
       const before = observable(node);
       node.receive(2, requestVote({ term: 5, preVote: true, lastLogIndex, lastLogTerm: 1 }));
       assert.deepEqual(observable(node), before);
-      const answer = onlyAnswer(node, "requestVoteResponse");
+      const answer = onlySent(node, "requestVoteResponse");
       assert.deepEqual([answer.preVote, answer.voteGranted], [true, lastLogIndex === 9]);
       assert.equal(answer.term, lastLogIndex === 9 ? 5 : 4);
     }
@@ -139,7 +139,7 @@ describe("request_vote", () => {
     for (const term of [3, 4]) {
       const node = loneNode({ currentTerm: 4 });
       node.receive(2, requestVote({ term, preVote: true }));
-      const answer = onlyAnswer(node, "requestVoteResponse");
+      const answer = onlySent(node, "requestVoteResponse");
       assert.deepEqual([answer.voteGranted, answer.term], [false, 4]);
     }
   });
@@ -148,7 +148,7 @@ describe("request_vote", () => {
     const node = loneNode();
     for (const from of [2, 3]) {
       node.receive(from, requestVote({ preVote: true }));
-      assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+      assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
     }
   });
 
@@ -167,7 +167,7 @@ describe("request_vote", () => {
   it("trap 11: a learner votes, because the candidate may have a newer configuration", () => {
     const node = loneNode({ voters: [2, 3, 4] });
     node.receive(2, requestVote());
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
   });
 
   it("trap 38: a follower with a live leader rejects the request and keeps its term", () => {
@@ -177,18 +177,18 @@ describe("request_vote", () => {
       node.takeOutgoing();
       const before = observable(node);
       node.receive(3, requestVote({ term: 9, preVote }));
-      assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
+      assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
       assert.deepEqual(observable(node), before);
       node.fire("leaderContact");
       node.receive(3, requestVote({ term: 9, preVote }));
-      assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+      assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
     }
   });
 
   it("trap 38: a leader rejects the request and keeps its term", () => {
     const node = loneLeader();
     node.receive(3, requestVote({ term: 9, lastLogIndex: 9, lastLogTerm: 8 }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
     assert.equal(node.core.isLeader, true);
     assert.equal(node.core.term, 1);
   });
@@ -198,18 +198,18 @@ describe("request_vote", () => {
     node.receive(2, appendEntries());
     node.takeOutgoing();
     node.receive(3, requestVote({ term: 2, leadershipTransfer: true }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
     const leader = loneLeader();
     const log = { lastLogIndex: 1, lastLogTerm: 1 };
     leader.receive(3, requestVote({ term: 2, leadershipTransfer: true, ...log }));
-    assert.equal(onlyAnswer(leader, "requestVoteResponse").voteGranted, true);
+    assert.equal(onlySent(leader, "requestVoteResponse").voteGranted, true);
     assert.equal(leader.core.isLeader, false);
   });
 
   it("trap 9: rejects a transfer target whose log is behind", () => {
     const node = loneNode({ terms: [1, 1] });
     node.receive(3, requestVote({ term: 2, leadershipTransfer: true, lastLogIndex: 1 }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
   });
 
   it("a candidate counts each voter once", () => {
@@ -227,7 +227,7 @@ describe("request_vote", () => {
   it("a candidate does not vote for another candidate in its term", () => {
     const [, , candidate] = nodesOfEveryRole();
     candidate!.receive(3, requestVote());
-    assert.equal(onlyAnswer(candidate!, "requestVoteResponse").voteGranted, false);
+    assert.equal(onlySent(candidate!, "requestVoteResponse").voteGranted, false);
   });
 
   it("a candidate ignores votes of another term", () => {

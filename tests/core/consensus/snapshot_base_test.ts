@@ -5,7 +5,7 @@ import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { appendEntries } from "../../kit/core_messages.ts";
 
 /** Entries 1 to 5 are in a snapshot, 6 and 7 in the log. */
-function coreBehindSnapshot(): Consensus {
+function compactedCore(): Consensus {
   return new Consensus({
     nodeId: 1,
     currentTerm: 3,
@@ -30,7 +30,7 @@ describe("a log that starts after a snapshot", () => {
     ] as const
   ) {
     it(`trap 21: accepts ${terms.length} entries after compacted index ${prevLogIndex}`, () => {
-      const core = coreBehindSnapshot();
+      const core = compactedCore();
       const message = appendEntries({ term: 3, prevLogIndex, prevLogTerm, terms });
       core.step({ type: "message", from: 2, message });
       const effects = core.takeEffects();
@@ -47,7 +47,7 @@ describe("a log that starts after a snapshot", () => {
   }
 
   it("trap 21: a rejection hint is never below the snapshot index", () => {
-    const core = coreBehindSnapshot();
+    const core = compactedCore();
     const message = appendEntries({ term: 3, prevLogIndex: 7, prevLogTerm: 1 });
     core.step({ type: "message", from: 2, message });
     const [send] = core.takeEffects().messagesNow;

@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
-import { loneLeader, loneNode, onlyAnswer, roleOf } from "../../kit/core_lone_node.ts";
+import { loneLeader, loneNode, onlySent, roleOf } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, requestVote, vote } from "../../kit/core_messages.ts";
 
 const FULL = { type: "storageRoom", isFull: true } as const;
-const ROOM = { type: "storageRoom", isFull: false } as const;
+const FREE = { type: "storageRoom", isFull: false } as const;
 
 describe("a node whose disk is full", () => {
   it("as leader, rejects commands until space is freed, but still appends ticks", () => {
@@ -18,7 +18,7 @@ describe("a node whose disk is full", () => {
     assert.equal(node.core.lastIndex, lastIndex, "nothing is appended");
     node.run({ type: "propose", kind: 4, count: 1, bytes: 40, source: null });
     assert.equal(node.core.lastIndex, lastIndex + 1, "ticks must not wait for free space");
-    node.run(ROOM);
+    node.run(FREE);
     node.run(proposalOf(["b"]));
     assert.equal(node.core.lastIndex, lastIndex + 2);
   });
@@ -30,7 +30,7 @@ describe("a node whose disk is full", () => {
     for (const id of [2, 3]) cluster.node(id).run(FULL);
     cluster.stabilize();
     assert.deepEqual(cluster.node(1).core.status().withoutRoom, [2, 3]);
-    cluster.node(2).run(ROOM);
+    cluster.node(2).run(FREE);
     cluster.stabilize();
     assert.deepEqual(cluster.node(1).core.status().withoutRoom, [3]);
   });
@@ -56,7 +56,7 @@ describe("a node whose disk is full", () => {
     cluster.node(1).run(FULL);
     cluster.stabilize();
     assert.equal(cluster.leader?.id, 1);
-    cluster.node(3).run(ROOM);
+    cluster.node(3).run(FREE);
     cluster.heartbeat(1);
     cluster.node(1).fire("quorum");
     cluster.stabilize();
@@ -90,9 +90,9 @@ describe("a node whose disk is full", () => {
     node.run(FULL);
     node.run({ type: "storageStalled" });
     node.receive(2, requestVote({ preVote: true }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
     node.receive(2, requestVote({}));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, true);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, true);
     node.fire("election");
     assert.equal(roleOf(node), "follower", "it could not lead");
   });
@@ -101,13 +101,13 @@ describe("a node whose disk is full", () => {
     const node = loneNode();
     node.run(FULL);
     node.receive(2, appendEntries());
-    assert.equal(onlyAnswer(node, "appendEntriesResponse").storageFull, true);
+    assert.equal(onlySent(node, "appendEntriesResponse").storageFull, true);
     node.receive(2, appendEntries({ prevLogIndex: 9, prevLogTerm: 1 }));
-    assert.equal(onlyAnswer(node, "appendEntriesResponse").storageFull, true);
-    node.run(ROOM);
-    assert.equal(onlyAnswer(node, "appendEntriesResponse").storageFull, false);
+    assert.equal(onlySent(node, "appendEntriesResponse").storageFull, true);
+    node.run(FREE);
+    assert.equal(onlySent(node, "appendEntriesResponse").storageFull, false);
     node.receive(2, appendEntries());
-    assert.equal(onlyAnswer(node, "appendEntriesResponse").storageFull, false);
+    assert.equal(onlySent(node, "appendEntriesResponse").storageFull, false);
   });
 
   it("as a stalled leader, prefers a target with free space to one with a longer log", () => {
@@ -160,7 +160,7 @@ describe("a node whose storage stalls", () => {
     const node = loneNode();
     node.run({ type: "storageStalled" });
     node.receive(2, requestVote({ preVote: true }));
-    assert.equal(onlyAnswer(node, "requestVoteResponse").voteGranted, false);
+    assert.equal(onlySent(node, "requestVoteResponse").voteGranted, false);
   });
 
   it("abandons its campaign", () => {

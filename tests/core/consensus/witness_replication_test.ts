@@ -10,17 +10,17 @@ import {
 import { configurationWithWitness } from "../../../src/tools/simulator/cores/log.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import {
-  calledWitness,
+  activeWitness,
   heldBy,
+  idleWitness,
   passTimeout,
-  restingWitness,
   stop,
   votersSoFar,
   write,
 } from "../../kit/core_witness_cluster.ts";
 import { describeRefusal } from "../../../src/core/driver/requests/change_advice.ts";
 
-function isCalled(cluster: CoreCluster): boolean | undefined {
+function isActive(cluster: CoreCluster): boolean | undefined {
   return cluster.leader!.core.status().witness?.isCalled;
 }
 
@@ -30,7 +30,7 @@ function settleWithout(cluster: CoreCluster, id: NodeId): void {
   while (cluster.inFlight.some(isOther)) cluster.deliver(isOther);
 }
 
-function wordsOf(outcome: ChangeOutcome | undefined): string | undefined {
+function textOf(outcome: ChangeOutcome | undefined): string | undefined {
   if (outcome?.type !== "refused") return outcome?.type;
   return `${outcome.refusal.reason}: ${describeRefusal(outcome.refusal).message}`;
 }
@@ -43,11 +43,11 @@ describe("steerWitness", () => {
     write(cluster, "a");
     assert.deepEqual(heldBy(cluster, 3), ["noop@1", "a"]);
     passTimeout(cluster);
-    assert.deepEqual([isCalled(cluster), heldBy(cluster, 3)], [false, []]);
+    assert.deepEqual([isActive(cluster), heldBy(cluster, 3)], [false, []]);
   });
 
   it("an idle witness writes nothing, even if the leader compacts its log", () => {
-    const cluster = restingWitness();
+    const cluster = idleWitness();
     const before = structuredClone(cluster.node(3).storage);
     write(cluster, "a", "b");
     const leader = cluster.node(1);
@@ -60,13 +60,13 @@ describe("steerWitness", () => {
   });
 
   it("does not send read confirmation rounds to an idle witness", () => {
-    const cluster = restingWitness();
+    const cluster = idleWitness();
     cluster.read(1);
     assert.deepEqual(cluster.inFlight.map(({ to }) => to), [2]);
   });
 
   it("activates the witness from a committed base if a needed server is lost", () => {
-    const cluster = restingWitness();
+    const cluster = idleWitness();
     write(cluster, "committed");
     const index = cluster.propose(1, "open");
     stop(cluster, 2);
@@ -76,26 +76,26 @@ describe("steerWitness", () => {
   });
 
   it("activates the witness only after two of four servers are down", () => {
-    const cluster = restingWitness(4);
+    const cluster = idleWitness(4);
     stop(cluster, 4);
     passTimeout(cluster);
-    assert.equal(isCalled(cluster), false);
+    assert.equal(isActive(cluster), false);
     stop(cluster, 3);
-    assert.equal(isCalled(cluster), true);
+    assert.equal(isActive(cluster), true);
   });
 
   it("activates the witness if an entry stays uncommitted between two heartbeats", () => {
-    const cluster = restingWitness();
+    const cluster = idleWitness();
     cluster.isolate(2);
     assert.equal(write(cluster, "a"), false);
     cluster.heartbeat(1);
-    assert.equal(isCalled(cluster), false);
+    assert.equal(isActive(cluster), false);
     cluster.heartbeat(1);
     assert.equal(cluster.checker.committed.at(-1)?.payload, "a");
   });
 
   it("gives a slow server one election timeout to store the no-op that idles the witness", () => {
-    const cluster = calledWitness();
+    const cluster = activeWitness();
     const leader = cluster.node(1);
     cluster.restart(2);
     passTimeout(cluster);
@@ -103,14 +103,14 @@ describe("steerWitness", () => {
     cluster.isolate(2);
     leader.fire("quorum");
     for (let beat = 0; beat < 3; beat += 1) cluster.heartbeat(1);
-    assert.equal(isCalled(cluster), false);
+    assert.equal(isActive(cluster), false);
     passTimeout(cluster);
     cluster.heartbeat(1);
-    assert.deepEqual([isCalled(cluster), leader.core.commitIndex], [true, leader.core.lastIndex]);
+    assert.deepEqual([isActive(cluster), leader.core.commitIndex], [true, leader.core.lastIndex]);
   });
 
   it("resends a lost base with the next heartbeat", () => {
-    const cluster = restingWitness();
+    const cluster = idleWitness();
     write(cluster, "a");
     cluster.crash(2);
     cluster.disconnect(1, 2);
@@ -121,17 +121,17 @@ describe("steerWitness", () => {
   });
 
   it("keeps the witness active until the server has been back for a full election timeout", () => {
-    const cluster = calledWitness();
+    const cluster = activeWitness();
     for (let passed = 0; passed < 3; passed += 1) passTimeout(cluster);
     cluster.restart(2);
     passTimeout(cluster);
-    assert.deepEqual([isCalled(cluster), heldBy(cluster, 3)], [true, ["a"]]);
+    assert.deepEqual([isActive(cluster), heldBy(cluster, 3)], [true, ["a"]]);
     passTimeout(cluster);
-    assert.deepEqual([isCalled(cluster), heldBy(cluster, 3)], [false, []]);
+    assert.deepEqual([isActive(cluster), heldBy(cluster, 3)], [false, []]);
   });
 
   it("sends each new configuration to an idle witness", () => {
-    const cluster = restingWitness(2, 1);
+    const cluster = idleWitness(2, 1);
     cluster.change(1, [{ action: "addLearner", id: 4 }]);
     cluster.stabilize();
     assert.deepEqual(cluster.node(3).core.configuration, cluster.node(1).core.configuration);
@@ -139,7 +139,7 @@ describe("steerWitness", () => {
   });
 
   it("demotes a full witness and the lost server, and later promotes both in one change", () => {
-    const cluster = calledWitness();
+    const cluster = activeWitness();
     cluster.node(3).run({ type: "storageRoom", isFull: true });
     cluster.stabilize();
     assert.ok(write(cluster, "it still stores"));
@@ -157,7 +157,7 @@ describe("steerWitness", () => {
   });
 
   it("a new leader moves a full witness's base to its no-op, even after a rejection", () => {
-    const cluster = calledWitness();
+    const cluster = activeWitness();
     cluster.restart(2);
     cluster.heartbeat(1);
     cluster.isolate(3);
@@ -174,13 +174,13 @@ describe("steerWitness", () => {
   });
 
   it("idles a full witness immediately, without a demotion, if the server is back", () => {
-    const cluster = calledWitness();
+    const cluster = activeWitness();
     cluster.restart(2);
     cluster.heartbeat(1);
     cluster.node(3).run({ type: "storageRoom", isFull: true });
     cluster.stabilize();
     cluster.heartbeat(1);
-    assert.deepEqual([isCalled(cluster), heldBy(cluster, 3), votersSoFar(cluster)], [
+    assert.deepEqual([isActive(cluster), heldBy(cluster, 3), votersSoFar(cluster)], [
       false,
       [],
       [],
@@ -193,7 +193,7 @@ describe("stepChangeMembership with a witness", () => {
    * Three servers and witness 4. The removal of node 3 waits for node 2, which is a batch behind.
    */
   function waiting(): CoreCluster {
-    const cluster = restingWitness(3);
+    const cluster = idleWitness(3);
     const index = cluster.propose(1, "a");
     settleWithout(cluster, 2);
     assert.equal(cluster.change(1, [{ action: "remove", id: 3 }], true), undefined);
@@ -207,19 +207,19 @@ describe("stepChangeMembership with a witness", () => {
   it("holds back the commit index until a lagging server catches up, then proceeds", () => {
     const cluster = waiting();
     cluster.stabilize();
-    assert.deepEqual(cluster.node(1).changes.map(wordsOf), ["done"]);
+    assert.deepEqual(cluster.node(1).changes.map(textOf), ["done"]);
     assert.deepEqual(votersSoFar(cluster), ["1 2 and the witness"]);
   });
 
   it("rejects another change while one is waiting", () => {
     const outcome = waiting().change(1, [{ action: "remove", id: 4 }]);
-    assert.match(wordsOf(outcome)!, /^in_progress: Another membership change is in progress/);
+    assert.match(textOf(outcome)!, /^in_progress: Another membership change is in progress/);
   });
 
   it("stops waiting after one heartbeat and commits the entries that it held back", () => {
     const leader = waiting().node(1);
     leader.fire("heartbeat");
-    assert.match(wordsOf(leader.changes[0])!, /^in_progress: .* node 2 lacks committed entries/);
+    assert.match(textOf(leader.changes[0])!, /^in_progress: .* node 2 lacks committed entries/);
     assert.equal(leader.core.commitIndex, leader.core.lastIndex);
     assert.equal(leader.core.configuration.voters.length, 3);
   });
@@ -244,14 +244,14 @@ describe("stepChangeMembership with a witness", () => {
     cluster.crash(2);
     cluster.disconnect(1, 2);
     cluster.node(1).fire("heartbeat");
-    assert.match(wordsOf(cluster.node(1).changes[1])!, /^refused: .* start it first$/);
+    assert.match(textOf(cluster.node(1).changes[1])!, /^refused: .* start it first$/);
   });
 
   it("fails a waiting change on step-down, and does not hold back later commits", () => {
     const cluster = waiting();
     cluster.node(1).fire("quorum");
     cluster.node(1).fire("quorum");
-    assert.match(wordsOf(cluster.node(1).changes[0])!, /^not_leader: /);
+    assert.match(textOf(cluster.node(1).changes[0])!, /^not_leader: /);
     cluster.stabilize();
     cluster.elect(1);
     assert.ok(write(cluster, "c"));
@@ -259,16 +259,16 @@ describe("stepChangeMembership with a witness", () => {
   });
 
   it("rejects a change immediately, even with force, if the lagging server is down", () => {
-    const cluster = restingWitness(3);
+    const cluster = idleWitness(3);
     stop(cluster, 2);
     write(cluster, "a");
     const outcome = cluster.change(1, [{ action: "remove", id: 3 }], true);
-    assert.match(wordsOf(outcome)!, /^refused: .* node 2 lacks committed .*: start it first$/);
+    assert.match(textOf(outcome)!, /^refused: .* node 2 lacks committed .*: start it first$/);
     assert.ok(write(cluster, "b"));
   });
 
   it("rejects a change until the new leader has committed an entry in its term", () => {
-    const cluster = restingWitness(3);
+    const cluster = idleWitness(3);
     stop(cluster, 2);
     write(cluster, "a");
     cluster.crash(1);
@@ -279,11 +279,11 @@ describe("stepChangeMembership with a witness", () => {
     settleWithout(cluster, 3);
     assert.equal(cluster.node(1).core.commitIndex, 0);
     const outcome = cluster.change(1, [{ action: "remove", id: 3 }], true);
-    assert.match(wordsOf(outcome)!, /^in_progress: The new leader has not committed/);
+    assert.match(textOf(outcome)!, /^in_progress: The new leader has not committed/);
   });
 
   it("promotes the witness with a joining server, without waiting for the witness", () => {
-    const cluster = restingWitness(1, 1);
+    const cluster = idleWitness(1, 1);
     write(cluster, "a");
     passTimeout(cluster);
     cluster.change(1, [{ action: "add", id: 3 }]);
@@ -292,7 +292,7 @@ describe("stepChangeMembership with a witness", () => {
   });
 
   it("promotes a witness that joins two servers once it knows that it is a member", () => {
-    const cluster = restingWitness();
+    const cluster = idleWitness();
     cluster.change(1, [{ action: "remove", id: 3 }]);
     cluster.stabilize();
     cluster.startEmpty(3);
@@ -305,24 +305,24 @@ describe("stepChangeMembership with a witness", () => {
   });
 
   it("drains one of two servers without appending an entry", () => {
-    const cluster = restingWitness();
+    const cluster = idleWitness();
     const leader = cluster.node(1);
     const { lastIndex } = leader.core;
     const changes = [memberChange({ action: "demote", id: 2 })];
     leader.run({ type: "changeMembership", changes, force: false, isDrain: true, source: null });
-    assert.deepEqual([leader.changes.map(wordsOf), leader.core.lastIndex], [["done"], lastIndex]);
+    assert.deepEqual([leader.changes.map(textOf), leader.core.lastIndex], [["done"], lastIndex]);
     stop(cluster, 2);
     assert.ok(write(cluster, "a"));
   });
 
   it("rejects draining one of two servers while the witness is down", () => {
-    const cluster = restingWitness();
+    const cluster = idleWitness();
     const leader = cluster.node(1);
     stop(cluster, 3);
     const changes = [memberChange({ action: "demote", id: 2 })];
     leader.run({ type: "changeMembership", changes, force: false, isDrain: true, source: null });
     assert.match(
-      leader.changes.map(wordsOf).join(),
+      leader.changes.map(textOf).join(),
       /Cannot drain node 2 because node 3 is unreachable/,
     );
   });

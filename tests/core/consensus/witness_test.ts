@@ -5,15 +5,9 @@ import type { CoreCluster, InFlight } from "../../../src/tools/simulator/cores/c
 import { configurationWithWitness, snapshotOf } from "../../../src/tools/simulator/cores/log.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
 import type { NodeId, Term } from "../../../src/base/types.ts";
-import { loneNode, onlyAnswer, roleOf } from "../../kit/core_lone_node.ts";
+import { loneNode, onlySent, roleOf } from "../../kit/core_lone_node.ts";
 import { appendEntries, installSnapshot, requestVote } from "../../kit/core_messages.ts";
-import {
-  calledWitness,
-  heldBy,
-  restingWitness,
-  stop,
-  write,
-} from "../../kit/core_witness_cluster.ts";
+import { activeWitness, heldBy, idleWitness, stop, write } from "../../kit/core_witness_cluster.ts";
 
 const configuration = configurationWithWitness([1, 2], 3);
 
@@ -30,7 +24,7 @@ function sendBase(witness: CoreNode, terms: readonly Term[]): void {
 }
 
 /** Starts an election at server `id` and delivers all messages except TimeoutNow. */
-function standWithoutHandOver(cluster: CoreCluster, id: NodeId): void {
+function campaignWithoutTransfer(cluster: CoreCluster, id: NodeId): void {
   for (const node of cluster.nodesUp) node.fire("leaderContact");
   cluster.node(id).fire("election");
   const isOther = ({ message }: InFlight): boolean => message.type !== "timeoutNow";
@@ -39,10 +33,10 @@ function standWithoutHandOver(cluster: CoreCluster, id: NodeId): void {
 
 /** Witness 3 leads, because only it had "a" after node 1 was lost. Its TimeoutNow is in flight. */
 function leadingWitness(): CoreCluster {
-  const cluster = calledWitness();
+  const cluster = activeWitness();
   cluster.destroy(1);
   cluster.restart(2);
-  standWithoutHandOver(cluster, 2);
+  campaignWithoutTransfer(cluster, 2);
   assert.equal(cluster.leader?.id, 3);
   return cluster;
 }
@@ -53,14 +47,14 @@ describe("witness", () => {
       const witness = loneWitness(terms);
       sendBase(witness, [1, 2, 2]);
       assert.deepEqual([witness.baseIndex, witness.core.lastIndex], [3, 3]);
-      assert.equal(onlyAnswer(witness, "installSnapshotResponse").status, "installed");
+      assert.equal(onlySent(witness, "installSnapshotResponse").status, "installed");
     }
   });
 
   it("does not store a new base if it already has the base entry", () => {
     const witness = loneWitness([1, 1, 1]);
     sendBase(witness, [1, 1]);
-    assert.equal(onlyAnswer(witness, "installSnapshotResponse").status, "installed");
+    assert.equal(onlySent(witness, "installSnapshotResponse").status, "installed");
     witness.crash();
     witness.restart();
     assert.deepEqual([witness.baseIndex, witness.core.lastIndex], [0, 3]);
@@ -73,7 +67,7 @@ describe("witness", () => {
   });
 
   it("counts towards a commit only after its sync, and keeps the entry across a crash", () => {
-    const cluster = calledWitness();
+    const cluster = activeWitness();
     cluster.node(3).syncsAtOnce = false;
     const index = cluster.propose(1, "b");
     cluster.node(1).fire("heartbeat");
@@ -111,7 +105,7 @@ describe("witness", () => {
   });
 
   it("does not campaign early after the leader's process exits", () => {
-    const cluster = restingWitness();
+    const cluster = idleWitness();
     stop(cluster, 1);
     cluster.notifyGone(1, [3]);
     cluster.node(3).fire("succession");
@@ -149,20 +143,20 @@ describe("witness", () => {
   });
 
   it("fails a local read without contacting the leader", () => {
-    const cluster = restingWitness();
+    const cluster = idleWitness();
     assert.equal(cluster.outcome(3, cluster.read(3))?.readIndex, null);
     assert.deepEqual(cluster.inFlight, []);
   });
 
   it("transfers leadership without a commit if one of two remaining servers lacks its base", () => {
-    const cluster = restingWitness(4);
+    const cluster = idleWitness(4);
     stop(cluster, 4);
     write(cluster, "without 4");
     stop(cluster, 3);
     assert.ok(write(cluster, "without 3 and 4"));
     for (const id of [1, 2]) cluster.destroy(id);
     for (const id of [3, 4]) cluster.restart(id);
-    standWithoutHandOver(cluster, 3);
+    campaignWithoutTransfer(cluster, 3);
     const { core } = cluster.node(5);
     assert.ok(core.isLeader && core.commitIndex < core.lastIndex);
     assert.deepEqual(cluster.inFlight.map(({ to }) => to), [3]);
@@ -172,7 +166,7 @@ describe("witness", () => {
   });
 
   it("is never the target of a leadership transfer", () => {
-    const cluster = calledWitness();
+    const cluster = activeWitness();
     const leader = cluster.node(1);
     for (const target of [3, null]) {
       leader.run({ type: "transferLeadership", target, source: null });

@@ -31,7 +31,7 @@ import { type Configuration, EntryKind, type Index } from "../../../src/base/typ
 import type { ProposalOutcome } from "../../../src/core/wire/messages/client_messages.ts";
 import { encodeConfiguration } from "../../../src/core/wire/messages/storage_codec.ts";
 import { CounterMachine } from "../state_machine/counter_machine.ts";
-import { HandClock } from "../../kit/hand_clock.ts";
+import { ManualClock } from "../../kit/hand_clock.ts";
 import { configurationWith } from "../../kit/configurations.ts";
 
 export const ELECTION_TIMEOUT_MS = 1_000;
@@ -40,7 +40,7 @@ export const ELECTION_TIMEOUT_MS = 1_000;
 const HOPS = 50;
 
 /** A clock that runs deferred callbacks and timers only when the test requests it. */
-export class DriverClock extends HandClock {
+export class DriverClock extends ManualClock {
   override atMs = 1_000;
   #deferred: (() => void)[] = [];
 
@@ -70,7 +70,7 @@ export class DriverClock extends HandClock {
 }
 
 /** A hard state store whose saves stay pending until the test completes them. */
-class HandHardState implements HardStateStore {
+class ManualHardState implements HardStateStore {
   state: HardState;
   #saving: {
     readonly state: HardState;
@@ -106,7 +106,7 @@ class HandHardState implements HardStateStore {
   close = () => Promise.resolve();
 }
 
-export type Ending = { readonly outcome: ProposalOutcome } | { readonly error: RaftError };
+export type RequestResult = { readonly outcome: ProposalOutcome } | { readonly error: RaftError };
 
 export interface DriverWorldOptions {
   /** The number of voters. The node under test has id 1. */
@@ -119,7 +119,7 @@ export interface DriverWorldOptions {
 }
 
 /** A fake driver for testing one component. It records calls, and the test sets its state. */
-export class NotingDriver implements Inbox, DriverView {
+export class FakeDriver implements Inbox, DriverView {
   readonly inputs: Input[] = [];
   readonly failures: Error[] = [];
   wakeCount = 0;
@@ -159,11 +159,11 @@ export class DriverWorld {
   readonly events: string[] = [];
   readonly failures: Error[] = [];
   /** The result of each proposal, by request id. */
-  readonly endings = new Map<number, Ending>();
-  readonly queryEndings = new Map<number, "answered" | RaftError>();
+  readonly results = new Map<number, RequestResult>();
+  readonly queryResults = new Map<number, "answered" | RaftError>();
   readonly clock = new DriverClock();
   readonly log: MemoryLog;
-  readonly hardState: HandHardState;
+  readonly hardState: ManualHardState;
   readonly machine = new CounterMachine();
   readonly consensus: Consensus;
   readonly driver: DriverLoop;
@@ -172,7 +172,7 @@ export class DriverWorld {
   /** Supplies the chunks of any snapshot that the driver restores. */
   snapshotState: () => AsyncIterable<Uint8Array> = () => assert.fail("no snapshot was expected");
   /** Called when the log is read. */
-  reading: () => void = () => {};
+  onRead: () => void = () => {};
   #nextProposal = 0;
   #nextQuery = 0;
 
@@ -181,7 +181,7 @@ export class DriverWorld {
     this.log = logWith(this.clock, { configuration: configurationOf(voters), oldTerm });
     const write = (event: string) => void this.events.push(event);
     const state = options.hardState ?? { currentTerm: oldTerm ?? 1, votedFor: 0 };
-    this.hardState = new HandHardState(state, write);
+    this.hardState = new ManualHardState(state, write);
     const { recovery } = this.log;
     this.consensus = new Consensus({
       nodeId: 1,
@@ -265,9 +265,9 @@ export class DriverWorld {
     const commandId = new Uint8Array(16);
     commandId[7] = 1;
     commandId[15] = requestId;
-    const end = (id: number, ending: Ending) => {
-      assert.ok(!this.endings.has(id), `proposal ${id} was answered twice`);
-      this.endings.set(id, ending);
+    const end = (id: number, result: RequestResult) => {
+      assert.ok(!this.results.has(id), `proposal ${id} was answered twice`);
+      this.results.set(id, result);
     };
     this.driver.propose({
       commandId,
@@ -285,9 +285,9 @@ export class DriverWorld {
   query(consistency: "linearizable" | "lease" | "stale" = "linearizable"): number {
     const requestId = this.#nextQuery;
     this.#nextQuery += 1;
-    const end = (id: number, ending: "answered" | RaftError) => {
-      assert.ok(!this.queryEndings.has(id), `query ${id} was answered twice`);
-      this.queryEndings.set(id, ending);
+    const end = (id: number, result: "answered" | RaftError) => {
+      assert.ok(!this.queryResults.has(id), `query ${id} was answered twice`);
+      this.queryResults.set(id, result);
     };
     const query: Query = {
       query: READ_POINT,
@@ -303,10 +303,10 @@ export class DriverWorld {
   }
 
   errorOf(proposal: number): RaftError {
-    const ending = this.endings.get(proposal);
-    assert.ok(ending !== undefined, `proposal ${proposal} was not answered`);
-    assert.ok("error" in ending, `proposal ${proposal} was applied`);
-    return ending.error;
+    const result = this.results.get(proposal);
+    assert.ok(result !== undefined, `proposal ${proposal} was not answered`);
+    assert.ok("error" in result, `proposal ${proposal} was applied`);
+    return result.error;
   }
 
   /** A read-only store is enough, because the tests write too few entries to trigger a snapshot. */
@@ -332,7 +332,7 @@ export class DriverWorld {
             this.unflushedAtSync = this.#unflushed;
             events.push("sync");
           } else if (name === "read") {
-            this.reading();
+            this.onRead();
           }
           return value.apply(target, parameters);
         };

@@ -114,7 +114,7 @@ describe("effect order", () => {
     const proposal = world.propose();
     await world.clock.settle();
     assert.deepEqual(world.takeEvents(), []);
-    assert.equal(world.endings.size, 0);
+    assert.equal(world.results.size, 0);
     await world.saved();
     const [first, second, ...others] = world.takeEvents();
     assert.equal(first, "send requestVoteResponse of term 5 to 2");
@@ -162,9 +162,9 @@ describe("effect order", () => {
     assert.ok(sentAt > 0 && sentAt < events.indexOf("sync"), events.join(", "));
     assert.equal(world.unflushedAtSync, 0, "entries are sent before the log is synced");
     await world.receive(2, accepted({ term: 2, matchIndex: 3, session: 1 }));
-    assert.equal(world.endings.size, 0, "trap 24: the leader's own copy is not durable");
+    assert.equal(world.results.size, 0, "trap 24: the leader's own copy is not durable");
     await world.synced();
-    const ending = world.endings.get(proposal)!;
+    const ending = world.results.get(proposal)!;
     assert.ok("outcome" in ending);
     assert.deepEqual([ending.outcome.index, ending.outcome.term], [3, 2]);
   });
@@ -180,13 +180,13 @@ describe("effect order", () => {
     await world.clock.settle();
     world.takeEvents();
     await acknowledge(1);
-    assert.deepEqual([...world.queryEndings], [[first, "answered"]]);
+    assert.deepEqual([...world.queryResults], [[first, "answered"]]);
     assert.deepEqual(world.takeEvents(), [
       "send appendEntriesRequest of term 2 to 2",
       "send appendEntriesRequest of term 2 to 3",
     ]);
     await acknowledge(2);
-    assert.equal(world.queryEndings.get(second), "answered");
+    assert.equal(world.queryResults.get(second), "answered");
   });
 
   it("ends a queued query even if a hard state save starts and then hangs", async () => {
@@ -200,7 +200,7 @@ describe("effect order", () => {
     await world.clock.settle();
     assert.equal(world.hardState.isSaving, true);
     await world.clock.pass(10 * ELECTION_TIMEOUT_MS);
-    assert.ok(world.queryEndings.has(query), "it never ended");
+    assert.ok(world.queryResults.has(query), "it never ended");
   });
 
   it("trap 24: a single-node cluster applies entries only after its sync", async () => {
@@ -213,7 +213,7 @@ describe("effect order", () => {
     assert.equal(world.machine.contexts.length, 0);
     await world.synced();
     await world.synced();
-    assert.ok("outcome" in world.endings.get(early)!);
+    assert.ok("outcome" in world.results.get(early)!);
     assert.deepEqual(world.machine.contexts.map(({ index }) => index), [3]);
   });
 });
@@ -225,7 +225,7 @@ describe("a driver loop that fails or stops", () => {
     assert.ok(world.hardState.isSaving);
     const query = world.query();
     await world.clock.pass(2 * ELECTION_TIMEOUT_MS);
-    const ending = world.queryEndings.get(query);
+    const ending = world.queryResults.get(query);
     assert.ok(ending instanceof NoQuorumError, `the query ended with ${ending}`);
     await world.saved();
   });
@@ -243,7 +243,7 @@ describe("a driver loop that fails or stops", () => {
     assert.deepEqual(world.failures.map(({ message }) => message), ["Cannot write the hard state"]);
     assert.equal(world.errorOf(refused).applied, "no");
     assert.equal(world.errorOf(waiting).code, "shutdown");
-    assert.ok(world.queryEndings.has(query));
+    assert.ok(world.queryResults.has(query));
     await world.receive(2, voteRequest(6));
     assert.deepEqual(world.takeEvents(), []);
   });
@@ -307,13 +307,13 @@ describe("a driver loop that fails or stops", () => {
     const proposal = world.propose();
     const query = world.query();
     assert.equal(world.errorOf(proposal).code, "shutdown");
-    assert.ok(world.queryEndings.has(query));
+    assert.ok(world.queryResults.has(query));
     assert.equal(world.clock.waiting, 0, "a timer is left");
   });
 
   it("applies no entries if it is stopped while reading them", async () => {
     const world = await start(2);
-    world.reading = () => world.driver.stop();
+    world.onRead = () => world.driver.stop();
     const message = appendEntries(2, { prevLogIndex: 4, prevLogTerm: 2, count: 0 });
     await world.receive(2, { ...message, leaderCommit: 4 });
     assert.equal(world.driver.appliedIndex, 0);
@@ -327,7 +327,7 @@ describe("a driver loop that loses leadership", () => {
     const proposal = world.propose();
     await world.clock.settle();
     await world.receive(3, appendEntries(3, { prevLogIndex: 2, prevLogTerm: 2, count: 1 }));
-    assert.equal(world.endings.size, 0);
+    assert.equal(world.results.size, 0);
     await world.saved();
     assert.equal(world.errorOf(proposal).code, "leadership_lost");
     assert.equal(world.errorOf(proposal).applied, "unknown");

@@ -6,7 +6,7 @@ import { EntrySender } from "../../../src/core/driver/entry_sender.ts";
 import { TailCache } from "../../../src/core/driver/tail_cache.ts";
 import type { Log, RecordBatch } from "../../../src/core/storage/log/log.ts";
 import type { Transport } from "../../../src/core/transport/transport.ts";
-import { NotingDriver } from "./driver_world.ts";
+import { FakeDriver } from "./driver_world.ts";
 import { appendEntries } from "../../kit/core_messages.ts";
 
 const BATCH: RecordBatch = { firstIndex: 3, lastIndex: 4, bytes: new Uint8Array(96) };
@@ -20,7 +20,7 @@ const EFFECT: SendEntries = {
 /** A sender on a leader of term 7. Its cache is empty, so it waits for a log read. */
 class SenderWorld {
   readonly messages: Message[] = [];
-  readonly driver = new NotingDriver();
+  readonly driver = new FakeDriver();
   readonly #read: Promise<RecordBatch>;
   #settle: (error: Error | undefined) => void = () => {};
 

@@ -8,7 +8,7 @@ import { accepted, appendEntries, vote } from "../../kit/core_messages.ts";
 import { CounterMachine } from "../state_machine/counter_machine.ts";
 import { metaOf } from "../storage/snapshots/snapshot_world.ts";
 import { DriverWorld, ELECTION_TIMEOUT_MS } from "./driver_world.ts";
-import { drawAll } from "../state_machine/async_chunks.ts";
+import { allChunks } from "../state_machine/async_chunks.ts";
 
 /** The replication session of members that were added by the first configuration (entry 1). */
 const SESSION = 1;
@@ -97,7 +97,7 @@ describe("leadership transfer by a driver", () => {
     assert.deepEqual([isDrained, codeOf(world.errorOf(late))], [false, "shutdown no"]);
     await world.synced();
     await acknowledge(world);
-    assert.deepEqual([isDrained, "outcome" in world.endings.get(taken)!], [true, true]);
+    assert.deepEqual([isDrained, "outcome" in world.results.get(taken)!], [true, true]);
   });
 
   it("drain resolves if the last request is a query waiting for a snapshot", async () => {
@@ -106,7 +106,7 @@ describe("leadership transfer by a driver", () => {
     const allowed = new Promise<void>((resolve) => restore = resolve);
     world.snapshotState = async function* () {
       await allowed;
-      yield* drawAll(new CommandGate(new CounterMachine()).takeSnapshot());
+      yield* allChunks(new CommandGate(new CounterMachine()).takeSnapshot());
     };
     const meta = {
       ...metaOf(9),
@@ -121,11 +121,11 @@ describe("leadership transfer by a driver", () => {
     let isDrained = false;
     void world.driver.drain().then(() => isDrained = true);
     await world.clock.settle();
-    assert.deepEqual([isDrained, world.queryEndings.has(query)], [false, false]);
+    assert.deepEqual([isDrained, world.queryResults.has(query)], [false, false]);
     restore();
     await world.clock.settle();
     assert.equal(isDrained, true);
-    assert.ok(world.queryEndings.get(query) instanceof StaleReadError, "the state age is unknown");
+    assert.ok(world.queryResults.get(query) instanceof StaleReadError, "the state age is unknown");
     assert.equal(world.driver.appliedIndex, 9);
   });
 });
@@ -135,13 +135,13 @@ describe("lease reads by a driver", () => {
     const world = await startLeaderWithLease();
     world.takeEvents();
     const first = world.query("lease");
-    assert.equal(world.queryEndings.get(first), "answered", "synchronously");
+    assert.equal(world.queryResults.get(first), "answered", "synchronously");
     await world.clock.settle();
     assert.deepEqual(world.takeEvents(), []);
     // Advance time without firing timers, as in a paused process.
     world.clock.atMs += ELECTION_TIMEOUT_MS;
     const late = world.query("lease");
-    assert.equal(world.queryEndings.has(late), false);
+    assert.equal(world.queryResults.has(late), false);
     await world.clock.settle();
     const confirmation = [2, 3].map((to) => `send appendEntriesRequest of term 2 to ${to}`);
     assert.deepEqual(world.takeEvents(), confirmation);
@@ -154,9 +154,9 @@ describe("lease reads by a driver", () => {
     await acknowledge(world, 1, ELECTION_TIMEOUT_MS);
     assert.deepEqual([world.consensus.commitIndex, world.driver.appliedIndex], [3, 2]);
     const query = world.query("lease");
-    assert.equal(world.queryEndings.has(query), false, "entry 3 is not durable here");
+    assert.equal(world.queryResults.has(query), false, "entry 3 is not durable here");
     await world.synced();
-    assert.equal(world.queryEndings.get(query), "answered");
+    assert.equal(world.queryResults.get(query), "answered");
   });
 
   it("trap 42: uses no lease during a transfer", async () => {
@@ -164,7 +164,7 @@ describe("lease reads by a driver", () => {
     void world.driver.transferLeadership(2);
     await world.clock.settle();
     const query = world.query("lease");
-    assert.equal(world.queryEndings.has(query), false);
+    assert.equal(world.queryResults.has(query), false);
   });
 });
 

@@ -6,7 +6,7 @@ import type { Log } from "../../../src/core/storage/log/log.ts";
 import type { SnapshotMeta } from "../../../src/core/storage/snapshots/snapshot_format.ts";
 import { discardStaleLog } from "../../../src/core/storage/stores.ts";
 import { batchTimestampMs } from "../../../src/tools/testing/log_batches.ts";
-import { configurationAt, foundLog, snapshotAt } from "../storage/found_log.ts";
+import { configurationAt, recoveredLog, snapshotAt } from "../storage/found_log.ts";
 
 /** Returns the core's initial log state on an existing member. */
 function contentsOf(log: Log, snapshot: SnapshotMeta | null): LogContents {
@@ -15,7 +15,7 @@ function contentsOf(log: Log, snapshot: SnapshotMeta | null): LogContents {
 
 describe("logContents", () => {
   it("returns the entire log if there is no snapshot", async () => {
-    const log = await foundLog(1, [1, 1, 2], [1, 3]);
+    const log = await recoveredLog(1, [1, 1, 2], [1, 3]);
     assert.deepEqual(contentsOf(log, null), {
       baseIndex: 0,
       baseTerm: 0,
@@ -28,7 +28,7 @@ describe("logContents", () => {
   });
 
   it("uses the first retained entry as the base if the log was compacted", async () => {
-    const log = await foundLog(5, [2, 2, 3, 3, 3, 4]);
+    const log = await recoveredLog(5, [2, 2, 3, 3, 3, 4]);
     const { baseIndex, baseTerm, commitIndex, termRuns } = contentsOf(log, snapshotAt(8));
     assert.deepEqual({ baseIndex, baseTerm, commitIndex }, {
       baseIndex: 5,
@@ -43,7 +43,7 @@ describe("logContents", () => {
   });
 
   it("uses the only entry as the base if the log has just one", async () => {
-    const log = await foundLog(8, [3]);
+    const log = await recoveredLog(8, [3]);
     const { baseIndex, baseTerm, lastIndex, termRuns } = contentsOf(log, snapshotAt(8));
     assert.deepEqual({ baseIndex, baseTerm, lastIndex, termRuns }, {
       baseIndex: 8,
@@ -54,7 +54,7 @@ describe("logContents", () => {
   });
 
   it("uses the snapshot as the base if the log starts right after it", async () => {
-    const log = await foundLog(9, [3, 5]);
+    const log = await recoveredLog(9, [3, 5]);
     const { baseIndex, baseTerm, termRuns } = contentsOf(log, snapshotAt(8));
     assert.deepEqual({ baseIndex, baseTerm, termRuns }, {
       baseIndex: 8,
@@ -64,14 +64,14 @@ describe("logContents", () => {
   });
 
   it("keeps base index 0 if the log still starts at index 1", async () => {
-    const log = await foundLog(1, [1, 1, 3, 3], [1]);
+    const log = await recoveredLog(1, [1, 1, 3, 3], [1]);
     const { baseIndex, baseTerm, termRuns } = contentsOf(log, snapshotAt(3));
     assert.deepEqual({ baseIndex, baseTerm }, { baseIndex: 0, baseTerm: 0 });
     assert.equal(termRuns[0]!.firstIndex, 1);
   });
 
   it("takes all values from the snapshot if the log was discarded", async () => {
-    const log = await foundLog(1, [1, 1], [1, 2]);
+    const log = await recoveredLog(1, [1, 1], [1, 2]);
     const snapshot = snapshotAt(8, 6);
     await discardStaleLog(log, snapshot);
     assert.deepEqual(contentsOf(log, snapshot), {
@@ -86,7 +86,7 @@ describe("logContents", () => {
   });
 
   it("rejects a log without a configuration, with a fix for its storage type", async () => {
-    const log = await foundLog(1, []);
+    const log = await recoveredLog(1, []);
     for (const [isOnDisk, fix] of [[true, /raft recover rejoin/], [false, /in-memory/]] as const) {
       assert.throws(
         () => logContents(log, { snapshot: null, isJoining: false, isOnDisk }),
@@ -96,7 +96,7 @@ describe("logContents", () => {
   });
 
   it("trap 35: returns the snapshot's configuration and only later ones of the log", async () => {
-    const log = await foundLog(4, [2, 2, 3, 3, 4, 4], [5, 8]);
+    const log = await recoveredLog(4, [2, 2, 3, 3, 4, 4], [5, 8]);
     const { configurations } = contentsOf(log, snapshotAt(6, 5));
     assert.deepEqual(configurations.map(({ index }) => index), [5, 8]);
     assert.deepEqual(configurations[0]!.configuration, configurationAt(5));

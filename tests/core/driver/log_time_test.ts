@@ -4,9 +4,9 @@ import { AssertionError } from "../../../src/base/assert.ts";
 import { LogTime, TickTimer } from "../../../src/core/driver/log_time.ts";
 import { TICK_INTERVAL_MS_MIN, TIME_LOSS_MS_MAX } from "../../../src/base/limits.ts";
 import type { Clock } from "../../../src/base/runtime/runtime.ts";
-import { DriverClock, NotingDriver } from "./driver_world.ts";
+import { DriverClock, FakeDriver } from "./driver_world.ts";
 
-class HandClock implements Clock {
+class ManualClock implements Clock {
   atMs = 500_000;
   nowMs = () => this.atMs;
   wallMs = () => assert.fail("log time never looks at the time of the day");
@@ -17,12 +17,12 @@ class HandClock implements Clock {
 
 describe("LogTime", () => {
   it("starts at 1 for an empty log, regardless of the system clocks", () => {
-    const logTime = new LogTime(new HandClock(), 0);
+    const logTime = new LogTime(new ManualClock(), 0);
     assert.equal(logTime.now(), 1);
   });
 
   it("advances on a follower only with entries from the leader", () => {
-    const clock = new HandClock();
+    const clock = new ManualClock();
     const logTime = new LogTime(clock, 1_000);
     clock.atMs += 60_000;
     assert.equal(logTime.now(), 1_000);
@@ -31,7 +31,7 @@ describe("LogTime", () => {
   });
 
   it("advances on a leader from the last entry's time, in whole milliseconds", () => {
-    const clock = new HandClock();
+    const clock = new ManualClock();
     const logTime = new LogTime(clock, 1_000);
     clock.atMs += 60_000;
     logTime.elected();
@@ -43,7 +43,7 @@ describe("LogTime", () => {
   });
 
   it("never decreases across a step-down and a new election", () => {
-    const clock = new HandClock();
+    const clock = new ManualClock();
     const logTime = new LogTime(clock, 1_000);
     logTime.elected();
     clock.atMs += 500;
@@ -58,7 +58,7 @@ describe("LogTime", () => {
   });
 
   it("returns to the last entry's time after the leader steps down", () => {
-    const clock = new HandClock();
+    const clock = new ManualClock();
     const logTime = new LogTime(clock, 1_000);
     logTime.elected();
     clock.atMs += 700;
@@ -68,7 +68,7 @@ describe("LogTime", () => {
   });
 
   it("throws if elected twice without stepping down", () => {
-    const logTime = new LogTime(new HandClock(), 0);
+    const logTime = new LogTime(new ManualClock(), 0);
     logTime.elected();
     assert.throws(() => logTime.elected(), AssertionError);
   });
@@ -78,7 +78,7 @@ class TickWorld {
   readonly clock = new DriverClock();
   readonly logTime = new LogTime(this.clock, 5_000);
   deadlineMs: number | null = null;
-  readonly driver = new NotingDriver();
+  readonly driver = new FakeDriver();
   /** The log times at which ticks were appended. */
   readonly ticks: number[] = [];
   readonly timer = new TickTimer(

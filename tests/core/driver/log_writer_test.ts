@@ -7,14 +7,14 @@ import { LogWriter } from "../../../src/core/driver/log_writer.ts";
 import { Proposals } from "../../../src/core/driver/requests/proposals.ts";
 import { TailCache } from "../../../src/core/driver/tail_cache.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
-import { DriverClock, NotingDriver } from "./driver_world.ts";
+import { DriverClock, FakeDriver } from "./driver_world.ts";
 
 const STALL_MS = 2_000;
 
 /** A log writer whose syncs stay pending until the test completes them. */
-class Watched {
+class WriterWorld {
   readonly clock = new DriverClock();
-  readonly #driver = new NotingDriver();
+  readonly #driver = new FakeDriver();
   readonly #syncs: ((error: Error | null) => void)[] = [];
   readonly writer = new LogWriter(
     {
@@ -55,29 +55,29 @@ class Watched {
 
 describe("LogWriter", () => {
   it("trap 50: repeatedly reports a sync that does not complete", async () => {
-    const watched = new Watched();
-    watched.started();
-    await watched.clock.pass(STALL_MS - 1);
-    assert.equal(watched.stalls, 0);
-    await watched.clock.pass(1);
-    assert.equal(watched.stalls, 1);
-    await watched.clock.pass(STALL_MS);
-    assert.equal(watched.stalls, 2);
+    const world = new WriterWorld();
+    world.started();
+    await world.clock.pass(STALL_MS - 1);
+    assert.equal(world.stalls, 0);
+    await world.clock.pass(1);
+    assert.equal(world.stalls, 1);
+    await world.clock.pass(STALL_MS);
+    assert.equal(world.stalls, 2);
   });
 
   it("exposes whether it is stalled and how long each sync took", async () => {
-    const watched = new Watched();
-    const { clock, writer } = watched;
-    watched.started();
+    const world = new WriterWorld();
+    const { clock, writer } = world;
+    world.started();
     await clock.pass(STALL_MS - 1);
     assert.equal(writer.isStalled, false);
     await clock.pass(1);
     assert.equal(writer.isStalled, true);
-    watched.started();
-    watched.completed();
+    world.started();
+    world.completed();
     assert.equal(writer.isStalled, false, "one is pending, but one just completed");
     await clock.pass(3);
-    watched.completed();
+    world.completed();
     await clock.pass(2 * STALL_MS);
     assert.equal(writer.isStalled, false, "no sync is pending");
     const { count, totalSeconds, buckets } = writer.durations.read();
@@ -88,64 +88,64 @@ describe("LogWriter", () => {
   });
 
   it("reports no stall while overlapping syncs keep completing", async () => {
-    const watched = new Watched();
-    watched.started();
+    const world = new WriterWorld();
+    world.started();
     for (let i = 0; i < 20; i += 1) {
-      await watched.clock.pass(STALL_MS - 100);
-      watched.started();
-      watched.completed();
-      assert.equal(watched.writer.isSyncing, true);
+      await world.clock.pass(STALL_MS - 100);
+      world.started();
+      world.completed();
+      assert.equal(world.writer.isSyncing, true);
     }
-    assert.equal(watched.stalls, 0);
-    await watched.clock.pass(STALL_MS);
-    assert.equal(watched.stalls, 1);
+    assert.equal(world.stalls, 0);
+    await world.clock.pass(STALL_MS);
+    assert.equal(world.stalls, 1);
   });
 
   it("times each sync from its own start, and has no timer when idle", async () => {
-    const watched = new Watched();
-    watched.started();
-    watched.completed();
-    await watched.clock.pass(STALL_MS - 100);
-    watched.started();
-    await watched.clock.pass(STALL_MS - 100);
-    assert.equal(watched.stalls, 0);
-    watched.completed();
-    await watched.clock.pass(2 * STALL_MS);
-    assert.deepEqual([watched.stalls, watched.clock.waiting], [0, 0]);
+    const world = new WriterWorld();
+    world.started();
+    world.completed();
+    await world.clock.pass(STALL_MS - 100);
+    world.started();
+    await world.clock.pass(STALL_MS - 100);
+    assert.equal(world.stalls, 0);
+    world.completed();
+    await world.clock.pass(2 * STALL_MS);
+    assert.deepEqual([world.stalls, world.clock.waiting], [0, 0]);
   });
 
   it("trap 13: does not report a process pause as a stall", async () => {
-    const watched = new Watched();
-    watched.started();
-    watched.clock.atMs += 10 * STALL_MS;
-    await watched.clock.pass(0);
-    assert.equal(watched.stalls, 0, "the completion may still be queued");
-    await watched.clock.pass(STALL_MS);
-    assert.equal(watched.stalls, 1);
+    const world = new WriterWorld();
+    world.started();
+    world.clock.atMs += 10 * STALL_MS;
+    await world.clock.pass(0);
+    assert.equal(world.stalls, 0, "the completion may still be queued");
+    await world.clock.pass(STALL_MS);
+    assert.equal(world.stalls, 1);
   });
 
   it("does not spin if floating-point rounding shortens the elapsed time", async () => {
-    const watched = new Watched();
+    const world = new WriterWorld();
     const startMs = 1_000 + 1 / 7;
     assert.ok(startMs + STALL_MS - startMs < STALL_MS, "the span is not rounded down");
-    watched.clock.atMs = startMs;
-    watched.started();
-    await watched.clock.pass(STALL_MS + 1);
-    assert.equal(watched.stalls, 1);
+    world.clock.atMs = startMs;
+    world.started();
+    await world.clock.pass(STALL_MS + 1);
+    assert.equal(world.stalls, 1);
   });
 
   it("fails the node and reports nothing as durable if a sync fails", () => {
-    const watched = new Watched();
-    watched.started();
-    watched.completed(new Error("The disk is gone"));
-    assert.deepEqual(watched.failures.map(({ message }) => message), ["The disk is gone"]);
-    assert.deepEqual(watched.inputs, []);
+    const world = new WriterWorld();
+    world.started();
+    world.completed(new Error("The disk is gone"));
+    assert.deepEqual(world.failures.map(({ message }) => message), ["The disk is gone"]);
+    assert.deepEqual(world.inputs, []);
   });
 
   it("cancels its timer when closed", () => {
-    const watched = new Watched();
-    watched.started();
-    watched.writer.close();
-    assert.equal(watched.clock.waiting, 0);
+    const world = new WriterWorld();
+    world.started();
+    world.writer.close();
+    assert.equal(world.clock.waiting, 0);
   });
 });

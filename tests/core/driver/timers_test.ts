@@ -5,13 +5,13 @@ import { SuccessionTurns, Timers } from "../../../src/core/driver/timers.ts";
 import type { Random } from "../../../src/base/runtime/runtime.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { MembershipWorld } from "../../server/node/cluster/membership_world.ts";
-import { HandClock } from "../../kit/hand_clock.ts";
+import { ManualClock } from "../../kit/hand_clock.ts";
 import { configurationWith } from "../../kit/configurations.ts";
 
 const OPTIONS = { heartbeatMs: 100, electionTimeoutMs: 1_000 };
 
 /** A clock that can fire timers early and simulate a process pause. */
-class UnevenClock extends HandClock {
+class UnevenClock extends ManualClock {
   override defer = () => assert.fail("timers defer nothing");
 
   /** Fires the only pending timer `byMs` before it is due. */
@@ -72,14 +72,14 @@ class TimersWorld {
   }
 
   /** Simulates a message from the leader at `atMs`. */
-  hear(atMs: number): void {
+  heartbeatAt(atMs: number): void {
     this.clock.advance(atMs);
     this.arm("election");
     this.arm("leaderContact");
   }
 
   /** Advances five seconds and returns each expiry with its delay in milliseconds. */
-  rest(): string[] {
+  nextExpiries(): string[] {
     const { atMs } = this.clock;
     this.expired.length = 0;
     this.clock.advance(atMs + 5_000);
@@ -264,50 +264,50 @@ describe("Timers of a node whose leader is unreachable", () => {
     for (const [nodeId, turn] of [[1, "turn 1050"], [3, "turn 1100"]] as const) {
       const world = new TimersWorld(0, factsOf({ ...FOLLOWER, nodeId }));
       world.fraction = 0.1;
-      world.hear(0);
-      assert.deepEqual(world.rest(), ["leaderContact 1000", turn, "election 1235"]);
+      world.heartbeatAt(0);
+      assert.deepEqual(world.nextExpiries(), ["leaderContact 1000", turn, "election 1235"]);
     }
   });
 
   it("give a witness no campaign turn", () => {
     const world = new TimersWorld(0, factsOf({ ...FOLLOWER, witness: 3 }));
-    world.hear(0);
-    assert.deepEqual(world.rest(), ["leaderContact 1000", "election 2500"]);
+    world.heartbeatAt(0);
+    assert.deepEqual(world.nextExpiries(), ["leaderContact 1000", "election 2500"]);
   });
 
   it("skip the turn and use a later timeout if a heartbeat was recently late", () => {
     for (const [untilMs, hasTurn] of [[29_000, false], [31_000, true]] as const) {
       const world = new TimersWorld(0, factsOf(FOLLOWER));
-      world.hear(0);
-      for (let atMs = 300; atMs < untilMs; atMs += 100) world.hear(atMs);
+      world.heartbeatAt(0);
+      for (let atMs = 300; atMs < untilMs; atMs += 100) world.heartbeatAt(atMs);
       const wanted = hasTurn ? ["turn 1100", "election 1575"] : ["election 1750"];
-      assert.deepEqual(world.rest(), ["leaderContact 1000", ...wanted]);
+      assert.deepEqual(world.nextExpiries(), ["leaderContact 1000", ...wanted]);
     }
   });
 
   it("do not count time without a leader as a late heartbeat of the next one", () => {
     const facts = factsOf(FOLLOWER);
     const world = new TimersWorld(0, facts);
-    world.hear(0);
+    world.heartbeatAt(0);
     facts.term += 1;
-    world.hear(1_060);
-    assert.deepEqual(world.rest(), ["leaderContact 1000", "turn 1100", "election 1575"]);
+    world.heartbeatAt(1_060);
+    assert.deepEqual(world.nextExpiries(), ["leaderContact 1000", "turn 1100", "election 1575"]);
   });
 
   it("trap 13: give no campaign turn if this process was paused", () => {
     for (const fromMs of [0, 1_050]) {
       const world = new TimersWorld(0, factsOf(FOLLOWER));
-      world.hear(0);
+      world.heartbeatAt(0);
       world.clock.advance(fromMs);
       world.clock.pause(1_300 - fromMs);
       assert.deepEqual(world.names(), ["leaderContact"]);
-      assert.match(world.rest().join(), /^election \d+$/);
+      assert.match(world.nextExpiries().join(), /^election \d+$/);
     }
   });
 });
 
 /** Waits until a node other than `id` is the leader, and returns the elapsed milliseconds. */
-async function untilSucceeded(world: MembershipWorld, id: number): Promise<number> {
+async function untilNewLeader(world: MembershipWorld, id: number): Promise<number> {
   const startMs = world.world.scheduler.nowMs;
   await world.until(() => world.leader !== null && world.leader.id !== id);
   return world.world.scheduler.nowMs - startMs;
@@ -339,7 +339,7 @@ describe("succession", () => {
       await world.pass(2_000);
       const { id } = world.leader!;
       world.kill(id);
-      const tookMs = await untilSucceeded(world, id);
+      const tookMs = await untilNewLeader(world, id);
       assert.ok(tookMs < 250, `it took ${tookMs} ms with ${count} nodes`);
       const others = [1, 2, 3, 4, 5].slice(0, count).filter((other) => other !== id);
       await world.works(others);
@@ -351,7 +351,7 @@ describe("succession", () => {
     await world.pass(2_000);
     const { id } = world.leader!;
     world.cut(id, [1, 2, 3].filter((other) => other !== id));
-    const tookMs = await untilSucceeded(world, id);
+    const tookMs = await untilNewLeader(world, id);
     assert.ok(tookMs >= 900, `it took ${tookMs} ms`);
   });
 

@@ -35,7 +35,7 @@ class GatheringWorld {
   }
 
   /** Completes all commands that are in the log. */
-  answer(): void {
+  complete(): void {
     this.#inLogCount = 0;
   }
 
@@ -62,12 +62,12 @@ describe("Gathering", () => {
     const world = new GatheringWorld();
     world.arrive(8);
     world.arrive(56);
-    world.answer();
+    world.complete();
     world.arrive(8);
-    world.answer();
+    world.complete();
     for (let round = 0; round < 3; round += 1) {
       for (let group = 0; group < 8; group += 1) world.arrive(8);
-      world.answer();
+      world.complete();
     }
     assert.deepEqual(world.batches, [8, 64, 64, 64, 64]);
     assert.equal(world.timersFired, 0);
@@ -78,13 +78,13 @@ describe("Gathering", () => {
     const seen: number[] = [];
     for (let round = 0; round < 20; round += 1) {
       world.arrive(10);
-      world.answer();
+      world.complete();
       // Only half of the clients return in time, so waiting for the rest is useless.
       world.arrive(5);
       const before = world.timersFired;
       world.pass();
       if (world.timersFired > before) seen.push(round);
-      world.answer();
+      world.complete();
     }
     assert.equal(world.batches.reduce((sum, size) => sum + size), 20 * 15);
     assert.ok(seen.length >= 2 && seen.length <= 5, `it timed out in rounds ${seen}`);
@@ -94,10 +94,10 @@ describe("Gathering", () => {
     const world = new GatheringWorld();
     for (const count of [1, 2, 1, 1]) {
       world.arrive(count);
-      world.answer();
+      world.complete();
     }
     world.arrive(2_000);
-    world.answer();
+    world.complete();
     world.arrive(300);
     assert.deepEqual(world.batches, [1, 2, 1, 1, 2_000, 300]);
   });

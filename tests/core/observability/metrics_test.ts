@@ -171,8 +171,8 @@ describe("loadPrometheusMetrics", () => {
         assert.equal(sampleOf(text, alarm(name)), Number(name === about), `${name} of ${about}`);
       }
     }
-    const well = await textOf(nodeReadings());
-    for (const name of alarmNames) assert.equal(sampleOf(well, alarm(name)), 0, name);
+    const healthy = await textOf(nodeReadings());
+    for (const name of alarmNames) assert.equal(sampleOf(healthy, alarm(name)), 0, name);
   });
 
   it("exports durations as cumulative histogram buckets", async () => {

@@ -62,14 +62,14 @@ function linesOfChanges(seed: number): Promise<Transition[]> {
 }
 
 /** Returns the lines where a node's voters change without a configuration event. */
-function sudden(lines: readonly Transition[]): Transition[] {
+function suddenChanges(lines: readonly Transition[]): Transition[] {
   const last = new Map<string, string>();
   return lines.filter(({ nid, name, conf }) => {
     const shown = JSON.stringify(conf);
     const before = last.get(nid);
     last.set(nid, shown);
-    const says = ["InitState", "ChangeConf", "ApplyConfChange"].includes(name);
-    return before !== undefined && before !== shown && !says;
+    const isExplained = ["InitState", "ChangeConf", "ApplyConfChange"].includes(name);
+    return before !== undefined && before !== shown && !isExplained;
   });
 }
 
@@ -90,7 +90,7 @@ function unexplained(lines: readonly Transition[]): Transition[] {
 }
 
 /** Returns acknowledgements sent to other nodes before the entries were durable. */
-function early(lines: readonly Transition[]): Transition[] {
+function earlyAcks(lines: readonly Transition[]): Transition[] {
   const durable = new Map<string, number>();
   const snapshots = new Map<string, number>();
   return lines.filter(({ name, nid, log, msg, prop }) => {
@@ -120,8 +120,8 @@ describe("the trace of a simulated cluster", () => {
       const lines = await linesOfChanges(seed);
       for (const { name } of lines) names.add(name);
       assert.deepEqual(unexplained(lines), []);
-      assert.deepEqual(sudden(lines), []);
-      assert.deepEqual(early(lines), []);
+      assert.deepEqual(suddenChanges(lines), []);
+      assert.deepEqual(earlyAcks(lines), []);
     }
     assert.equal(names.size, NAMES.length);
     const { lines } = await run;
@@ -129,7 +129,11 @@ describe("the trace of a simulated cluster", () => {
     const late = [lines[first]!, ...lines.slice(0, first), ...lines.slice(first + 1)];
     assert.equal(unexplained(late)[0], lines[first], "the check finds a receive before its send");
     const unsynced = lines.filter(({ name }) => name !== "Sync");
-    assert.notDeepEqual(early(unsynced), [], "the check finds an acknowledgement before its sync");
+    assert.notDeepEqual(
+      earlyAcks(unsynced),
+      [],
+      "the check finds an acknowledgement before its sync",
+    );
   });
 
   it("shows a joint change in order: proposed, applied, committed, left", async () => {

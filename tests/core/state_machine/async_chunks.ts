@@ -6,6 +6,6 @@ export async function* asyncChunks(chunks: Iterable<Uint8Array>): AsyncGenerator
 }
 
 /** Reads all remaining chunks of a snapshot. */
-export function drawAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
+export function allChunks(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
   return [...{ [Symbol.iterator]: () => chunks }];
 }

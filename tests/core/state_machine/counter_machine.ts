@@ -11,9 +11,9 @@ function encodeSum(sum: number): Uint8Array {
 }
 
 /** Decodes a result of {@linkcode CounterMachine}. Returns NaN for a rejection. */
-export function decodeSum(answer: Uint8Array): number {
-  if (answer.length !== 8) return Number.NaN;
-  return new DataView(answer.buffer, answer.byteOffset, 8).getFloat64(0);
+export function decodeSum(result: Uint8Array): number {
+  if (result.length !== 8) return Number.NaN;
+  return new DataView(result.buffer, result.byteOffset, 8).getFloat64(0);
 }
 
 export class CounterMachine implements StateMachine {

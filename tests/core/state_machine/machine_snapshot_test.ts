@@ -17,7 +17,7 @@ import {
 import type { ApplyContext, StateMachine } from "../../../src/core/state_machine/state_machine.ts";
 import { encodeKvCommand } from "../../../src/core/wire/messages/kv_codec.ts";
 import type { KvCommand } from "../../../src/core/wire/messages/kv_messages.ts";
-import { drawAll } from "./async_chunks.ts";
+import { allChunks } from "./async_chunks.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
 
@@ -59,7 +59,7 @@ class RegisterWorld {
   }
 
   snapshot(): Uint8Array[] {
-    return drawAll(this.gate.takeSnapshot());
+    return allChunks(this.gate.takeSnapshot());
   }
 }
 
@@ -75,7 +75,7 @@ describe("the snapshot of a state machine", () => {
     const chunks = world.gate.takeSnapshot();
     world.apply("after!!");
     const restored = new RegisterWorld();
-    await restored.gate.restoreSnapshot(each(drawAll(chunks)));
+    await restored.gate.restoreSnapshot(each(allChunks(chunks)));
     assert.deepEqual(restored.register.value, encode("before!"));
   });
 
@@ -139,7 +139,7 @@ describe("the snapshot of a state machine", () => {
   });
 
   it("comes from takeSnapshot if a key-value store subclass overrides it", async () => {
-    class Noting extends KeyValueStore {
+    class CountingStore extends KeyValueStore {
       takenCount = 0;
 
       override takeSnapshot(): Iterator<Uint8Array, void> {
@@ -147,10 +147,10 @@ describe("the snapshot of a state machine", () => {
         return super.takeSnapshot();
       }
     }
-    const store = new Noting();
+    const store = new CountingStore();
     const chunks = new CommandGate(store).takeSnapshot();
     const restored = new CommandGate(new KeyValueStore());
-    await restored.restoreSnapshot(each(drawAll(chunks)));
+    await restored.restoreSnapshot(each(allChunks(chunks)));
     assert.equal(store.takenCount, 1);
   });
 

@@ -21,18 +21,18 @@ import { MemoryFiles } from "./memory_files.ts";
 import { joinHex, openStore, SNAPSHOTS_PATH, writeSnapshot } from "./snapshots/snapshot_world.ts";
 
 /** Counts how often each outcome occurred. */
-class Ends {
+class Outcomes {
   "the same state" = 0;
   "torn tails cut" = 0;
   "refusals" = 0;
 }
 
 /** Opens a damaged log, checks the outcome and counts it. */
-async function judge(
+async function checkOpen(
   files: MemoryFiles,
   { shape, ends, place, mayLose }: {
     readonly shape: BuiltShape;
-    readonly ends: Ends;
+    readonly ends: Outcomes;
     readonly place: string;
     /** True if a crash while writing the last unit could cause this damage. */
     readonly mayLose: boolean;
@@ -94,9 +94,9 @@ const shapes = await buildShapes();
 describe("a log with every kind of damage", () => {
   for (const shape of sliceOf(shapes, { oneIn: 7 })) {
     it(`trap 48: loses nothing silently: ${shape.name}`, async () => {
-      const flips = new Ends();
-      const cuts = new Ends();
-      const tears = new Ends();
+      const flips = new Outcomes();
+      const cuts = new Outcomes();
+      const tears = new Outcomes();
       await flipEveryByte(shape, flips);
       await cutAtEveryByte(shape, cuts);
       await tearEverySet(shape, tears);
@@ -109,7 +109,7 @@ describe("a log with every kind of damage", () => {
   }
 });
 
-async function flipEveryByte(shape: BuiltShape, ends: Ends): Promise<void> {
+async function flipEveryByte(shape: BuiltShape, ends: Outcomes): Promise<void> {
   for (const { path, end } of shape.segments) {
     const file = shape.files.contents.get(path)!;
     // The extra 192 bytes cover the next unit header or the seal.
@@ -121,7 +121,7 @@ async function flipEveryByte(shape: BuiltShape, ends: Ends): Promise<void> {
       await withBytes(
         file,
         { offset, bytes },
-        () => judge(shape.files, { shape, ends, place, mayLose: false }),
+        () => checkOpen(shape.files, { shape, ends, place, mayLose: false }),
       );
       const isUnnoticed = ends["the same state"] > same;
       assert.ok(offset >= end || !isUnnoticed, `${place} was not noticed`);
@@ -129,7 +129,7 @@ async function flipEveryByte(shape: BuiltShape, ends: Ends): Promise<void> {
   }
 }
 
-async function cutAtEveryByte(shape: BuiltShape, ends: Ends): Promise<void> {
+async function cutAtEveryByte(shape: BuiltShape, ends: Outcomes): Promise<void> {
   const { path, end } = shape.segments.at(-1)!;
   const whole = shape.files.contents.get(path)!;
   const { start } = shape.lastUnit;
@@ -137,13 +137,13 @@ async function cutAtEveryByte(shape: BuiltShape, ends: Ends): Promise<void> {
   for (let size = from; size < end + 70; size += 1) {
     shape.files.contents.set(path, whole.subarray(0, size));
     const place = `cut at ${size}`;
-    await judge(shape.files, { shape, ends, place, mayLose: false });
+    await checkOpen(shape.files, { shape, ends, place, mayLose: false });
   }
   shape.files.contents.set(path, whole);
 }
 
 /** Zeroes every subset of the last unit's sectors (of its first 4 and last 3 at most). */
-async function tearEverySet(shape: BuiltShape, ends: Ends): Promise<void> {
+async function tearEverySet(shape: BuiltShape, ends: Outcomes): Promise<void> {
   const { path, end } = shape.segments.at(-1)!;
   const { start } = shape.lastUnit;
   const file = shape.files.contents.get(path)!;
@@ -161,7 +161,7 @@ async function tearEverySet(shape: BuiltShape, ends: Ends): Promise<void> {
     await withBytes(
       file,
       { offset: start, bytes },
-      () => judge(shape.files, { shape, ends, place, mayLose: true }),
+      () => checkOpen(shape.files, { shape, ends, place, mayLose: true }),
     );
   }
 }
@@ -176,16 +176,18 @@ describe("the other files with every kind of damage", () => {
     await file.close();
     const whole = files.contents.get(path)!.slice();
     const ends = { "the same state": 0, "copies mended": 0, "refusals": 0 };
-    const judgeState = async (damaged: Uint8Array, place: string): Promise<void> => {
+    const checkState = async (damaged: Uint8Array, place: string): Promise<void> => {
       files.contents.set(path, damaged);
       try {
         const { state, note } = await HardStateFile.open(files.runtime, path);
         assert.deepEqual(state, { currentTerm: 7, votedFor: 2 }, place);
         ends[note === null ? "the same state" : "copies mended"] += 1;
         if (note === null) return;
-        const mended = files.contents.get(path)!;
+        const repaired = files.contents.get(path)!;
         for (const copy of [0, 4096]) {
-          for (let at = copy; at < copy + 512; at += 1) assert.equal(mended[at], whole[at], place);
+          for (let at = copy; at < copy + 512; at += 1) {
+            assert.equal(repaired[at], whole[at], place);
+          }
         }
       } catch (error) {
         checkRefusal(error, place);
@@ -198,13 +200,13 @@ describe("the other files with every kind of damage", () => {
         for (const mask of [0x01, 0x80, 0xff]) {
           const damaged = whole.slice();
           for (const copy of copies) damaged[copy + offset]! ^= mask;
-          await judgeState(damaged, `byte ${offset} of copies at ${copies.join()}, mask ${mask}`);
+          await checkState(damaged, `byte ${offset} of copies at ${copies.join()}, mask ${mask}`);
         }
       }
     }
     const sizes = [...whole.keys()].filter((size) => size < 5_000 || size % 97 === 0);
     for (const size of sliceOf(sizes, { oneIn: 7 })) {
-      await judgeState(whole.slice(0, size), `cut at ${size}`);
+      await checkState(whole.slice(0, size), `cut at ${size}`);
     }
     printCounts("damaged hard states", ends);
     assert.ok(ends["copies mended"] > 50 && ends.refusals > 20);

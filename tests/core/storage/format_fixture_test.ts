@@ -161,9 +161,9 @@ describe("the formats on disk", () => {
           describeDirectory(await detectRuntime(), path),
           BadDataError,
         );
-        const said =
+        const pattern =
           `format version is ${NEWER}, but this program supports only versions up to [1-${FORMAT_MAX}]$`;
-        assert.match(error.message, new RegExp(said));
+        assert.match(error.message, new RegExp(pattern));
         assert.deepEqual(error.fix, [
           "run the newer version of the program that wrote this file",
         ]);

@@ -20,7 +20,7 @@ export function configurationAt(index: Index): Configuration {
  * A recovered log with one entry per element of `terms`, starting at `firstIndex`. The entries at
  * the indexes in `configurations` are configuration entries.
  */
-export async function foundLog(
+export async function recoveredLog(
   firstIndex: Index,
   terms: readonly Term[],
   configurations: readonly Index[] = [],

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import { type File, FileError, type Runtime } from "../../../src/base/runtime/runtime.ts";
-import { fileWith, openingBy } from "../../kit/altered_runtime.ts";
+import { fileWith, wrapFiles } from "../../kit/altered_runtime.ts";
 
 /** The files that `failNextSync` affects. */
 const SYNCED = /\.(segment|hard_state)$/;
@@ -41,7 +41,7 @@ export async function createRealDirectory(): Promise<RealDirectory> {
     network: system.network,
     clock: system.clock,
     random: system.random,
-    files: openingBy(system.files, failing),
+    files: wrapFiles(system.files, failing),
   };
   return {
     path,

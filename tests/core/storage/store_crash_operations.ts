@@ -58,7 +58,7 @@ const hardState: CrashOperation = {
     return () => Promise.resolve(`${file.state.currentTerm} ${file.state.votedFor}`);
   },
   check: checkOneOf,
-  goOn: async (runtime) => {
+  resume: async (runtime) => {
     const file = await HardStateFile.open(runtime, HARD_STATE_PATH);
     const currentTerm = file.state.currentTerm + 1;
     await file.save({ currentTerm, votedFor: 5 });
@@ -81,7 +81,7 @@ async function recoverDirectory(runtime: Runtime): Promise<() => Promise<string>
 }
 
 /** Writes to the identity, the hard state and the log. */
-async function goOnInDirectory(runtime: Runtime): Promise<string> {
+async function updateDirectory(runtime: Runtime): Promise<string> {
   const directory = await openDataDirectory(runtime, DIRECTORY);
   const identity = { ...directory.identity, clusterName: "renamed" };
   await directory.saveIdentity(identity);
@@ -112,7 +112,7 @@ const creation: CrashOperation = {
     assert.equal(currentTerm, 0);
     assert.equal(last, 0);
   },
-  goOn: goOnInDirectory,
+  resume: updateDirectory,
 };
 
 /** A node learns its cluster id, is initialized, and is then removed. */
@@ -146,7 +146,7 @@ const identityChanges: CrashOperation = {
     const { identity } = JSON.parse(found);
     checkOneOf(describeIdentity(identity), promise);
   },
-  goOn: goOnInDirectory,
+  resume: updateDirectory,
 };
 
 function describeIdentity(identity: object): string {
@@ -223,7 +223,7 @@ const snapshotOperations: readonly CrashOperation[] = Object.entries(snapshotScr
     },
     check: (found, reported) =>
       assert.ok(Number(found) >= Number(reported), `found ${found}, ${reported} was reported`),
-    goOn: async (runtime) => {
+    resume: async (runtime) => {
       const store = await openStore(runtime);
       // Resume a partial transfer if there is one, then write a newer snapshot.
       if (await readStore(store) < 30) await receiveSnapshot(store);
@@ -259,7 +259,7 @@ async function describeBoth(store: SnapshotDirectory, log: SegmentedLog): Promis
   return JSON.stringify({ snapshot: await readStore(store), firstIndex, lastIndex, terms });
 }
 
-async function goOnInLog(runtime: Runtime): Promise<string> {
+async function appendToLog(runtime: Runtime): Promise<string> {
   const log = await openLog(runtime);
   const store = await openStore(runtime);
   await appendTestEntries(log, { firstIndex: log.lastIndex + 1, count: 1, term: 99 });
@@ -294,7 +294,7 @@ const compaction: CrashOperation = {
     assert.equal(both.lastIndex, 4);
     assert.ok(both.firstIndex <= both.snapshot + 1, `the log starts at ${both.firstIndex}`);
   },
-  goOn: goOnInLog,
+  resume: appendToLog,
 };
 
 /** A snapshot from the leader replaces a log that lags or conflicts. */
@@ -324,7 +324,7 @@ const install: CrashOperation = {
     const terms = both.snapshot === 30 ? /^(31:3( 32:3)?)?$/ : /^1:1 2:1 3:1 4:1$/;
     assert.match(both.terms, terms);
   },
-  goOn: goOnInLog,
+  resume: appendToLog,
 };
 
 export const storeOperations: readonly CrashOperation[] = [

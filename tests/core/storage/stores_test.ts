@@ -6,7 +6,7 @@ import type { Log } from "../../../src/core/storage/log/log.ts";
 import type { MemoryLog } from "../../../src/core/storage/log/memory_log.ts";
 import type { SnapshotMeta } from "../../../src/core/storage/snapshots/snapshot_format.ts";
 import { checkNoGap, checkTerm, discardStaleLog } from "../../../src/core/storage/stores.ts";
-import { foundLog, snapshotAt } from "./found_log.ts";
+import { recoveredLog, snapshotAt } from "./found_log.ts";
 
 /** Runs `discardStaleLog`, and checks that a log that is kept still has the same first index. */
 async function isDiscarded(log: MemoryLog, snapshot: SnapshotMeta): Promise<boolean> {
@@ -18,16 +18,16 @@ async function isDiscarded(log: MemoryLog, snapshot: SnapshotMeta): Promise<bool
 
 describe("checkNoGap", () => {
   it("accepts a log that starts at index 1 or has no gap after the snapshot", async () => {
-    checkNoGap(await foundLog(1, [1, 1]), null);
-    checkNoGap(await foundLog(1, [1, 1]), snapshotAt(2));
-    checkNoGap(await foundLog(11, [3]), snapshotAt(10));
-    checkNoGap(await foundLog(5, [3]), snapshotAt(10));
+    checkNoGap(await recoveredLog(1, [1, 1]), null);
+    checkNoGap(await recoveredLog(1, [1, 1]), snapshotAt(2));
+    checkNoGap(await recoveredLog(11, [3]), snapshotAt(10));
+    checkNoGap(await recoveredLog(5, [3]), snapshotAt(10));
   });
 
   it("rejects a log that starts after a gap", async () => {
     const cases: [Log, SnapshotMeta | null][] = [
-      [await foundLog(2, [1]), null],
-      [await foundLog(12, [3]), snapshotAt(10)],
+      [await recoveredLog(2, [1]), null],
+      [await recoveredLog(12, [3]), snapshotAt(10)],
     ];
     for (const [log, snapshot] of cases) {
       assert.throws(() => checkNoGap(log, snapshot), BadDataError);
@@ -37,15 +37,19 @@ describe("checkNoGap", () => {
 
 describe("discardStaleLog", () => {
   it("keeps a log that holds the snapshot's last entry or starts right after it", async () => {
-    assert.equal(await isDiscarded(await foundLog(1, [1, 2, 3]), snapshotAt(3)), false);
-    assert.equal(await isDiscarded(await foundLog(2, [3, 3, 4]), snapshotAt(3)), false);
-    assert.equal(await isDiscarded(await foundLog(4, [3, 4]), snapshotAt(3)), false);
-    assert.equal(await isDiscarded(await foundLog(4, []), snapshotAt(3)), false);
+    assert.equal(await isDiscarded(await recoveredLog(1, [1, 2, 3]), snapshotAt(3)), false);
+    assert.equal(await isDiscarded(await recoveredLog(2, [3, 3, 4]), snapshotAt(3)), false);
+    assert.equal(await isDiscarded(await recoveredLog(4, [3, 4]), snapshotAt(3)), false);
+    assert.equal(await isDiscarded(await recoveredLog(4, []), snapshotAt(3)), false);
   });
 
   it("trap 44: empties a log that ends before the snapshot", async () => {
     for (
-      const found of [await foundLog(1, [1, 1]), await foundLog(1, []), await foundLog(5, [3])]
+      const found of [
+        await recoveredLog(1, [1, 1]),
+        await recoveredLog(1, []),
+        await recoveredLog(5, [3]),
+      ]
     ) {
       const log = found as MemoryLog;
       assert.equal(await isDiscarded(log, snapshotAt(9)), true);
@@ -57,7 +61,7 @@ describe("discardStaleLog", () => {
 
   it("trap 43, trap 44: empties a log that conflicts with the snapshot's end", async () => {
     for (const terms of [[1, 1, 2, 2, 2], [1, 1, 4, 4], [1, 1, 2]]) {
-      const log = await foundLog(1, terms);
+      const log = await recoveredLog(1, terms);
       assert.equal(await isDiscarded(log, snapshotAt(3)), true, terms.join(" "));
       assert.deepEqual([log.firstIndex, log.lastIndex], [4, 3]);
     }
@@ -66,9 +70,9 @@ describe("discardStaleLog", () => {
 
 describe("checkTerm", () => {
   it("rejects a term lower than that of the last entry", async () => {
-    const log = await foundLog(1, [1, 3]);
+    const log = await recoveredLog(1, [1, 3]);
     checkTerm({ currentTerm: 3, votedFor: 0 }, log, null);
-    checkTerm({ currentTerm: 0, votedFor: 0 }, await foundLog(1, []), null);
+    checkTerm({ currentTerm: 0, votedFor: 0 }, await recoveredLog(1, []), null);
     assert.throws(() => checkTerm({ currentTerm: 2, votedFor: 0 }, log, null), {
       name: "BadDataError",
       message:
@@ -77,7 +81,7 @@ describe("checkTerm", () => {
   });
 
   it("rejects a term lower than that of the snapshot", async () => {
-    const log = await foundLog(11, []);
+    const log = await recoveredLog(11, []);
     checkTerm({ currentTerm: 3, votedFor: 0 }, log, snapshotAt(10));
     assert.throws(() => checkTerm({ currentTerm: 2, votedFor: 0 }, log, snapshotAt(10)), {
       message:

@@ -7,9 +7,9 @@ import { Dial, type DialedConnection } from "../../../src/core/transport/dial.ts
 import { writeTlsRefusal } from "../../../src/core/transport/tls_refusal.ts";
 import { encodePeerMessage } from "../../../src/core/wire/messages/peer_codec.ts";
 import {
-  HandListener,
   helloFrom,
   PORT,
+  RawListener,
   replyBytes,
   replyOf,
   TransportWorld,
@@ -18,7 +18,7 @@ import {
 /** Node 1 dials node 2, which the test simulates. */
 class DialWorld extends TransportWorld {
   readonly node: SimulatedRuntime = this.boot(1);
-  readonly peer: HandListener = new HandListener();
+  readonly peer: RawListener = new RawListener();
 
   /** Makes node 2 respond to each connection with these bytes. */
   async listen(answer: Uint8Array): Promise<void> {

@@ -33,15 +33,15 @@ describe("a node certificate", () => {
   it("is valid for any node at one of its hosts if it names no node", () => {
     const hosts = ["*.raft.example", "10.0.0.3", "2001:db8::3"];
     const other = certificate("web", { hosts });
-    const speaksAt = (address: string): boolean =>
+    const isValidAt = (address: string): boolean =>
       dialerProblem(other, { id: 3, address }) === null;
     for (const host of ["c.raft.example", "C.Raft.Example.", "10.0.0.3", "[2001:DB8:0:0::0003]"]) {
-      assert.ok(speaksAt(`${host}:7238`), host);
+      assert.ok(isValidAt(`${host}:7238`), host);
     }
     for (const host of ["raft.example", "a.c.raft.example", "10.0.0.30", "[2001:db8::4]"]) {
-      assert.ok(!speaksAt(`${host}:7238`), host);
+      assert.ok(!isValidAt(`${host}:7238`), host);
     }
-    assert.ok(!speaksAt(""));
+    assert.ok(!isValidAt(""));
   });
 
   it("is rejected if it is for clients only", () => {
@@ -51,11 +51,11 @@ describe("a node certificate", () => {
 
   it("is rejected if both certificates name a cluster and the names differ", () => {
     const own = certificate("node-1", { organization: "orders" });
-    const judge = (name: string, organization: string): boolean =>
+    const accepts = (name: string, organization: string): boolean =>
       clusterProblem(own, certificate(name, { organization })) === null;
-    assert.ok(judge("node-2", "orders"));
-    assert.ok(judge("node-2", ""));
-    assert.ok(judge("alice", "billing"), "e.g. a company name");
-    assert.ok(!judge("node-2", "billing"));
+    assert.ok(accepts("node-2", "orders"));
+    assert.ok(accepts("node-2", ""));
+    assert.ok(accepts("alice", "billing"), "e.g. a company name");
+    assert.ok(!accepts("node-2", "billing"));
   });
 });

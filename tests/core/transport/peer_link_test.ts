@@ -14,10 +14,10 @@ import { PeerLink } from "../../../src/core/transport/peer_link.ts";
 import { type HelloReply, KEEPALIVE_PROTOCOL } from "../../../src/core/wire/messages/hello.ts";
 import { encodePeerMessage } from "../../../src/core/wire/messages/peer_codec.ts";
 import {
-  type HandEnd,
-  HandListener,
   helloFrom,
   PORT,
+  type RawEnd,
+  RawListener,
   readRequest,
   replyBytes,
   replyOf,
@@ -36,7 +36,7 @@ class LinkWorld extends TransportWorld {
   readonly errors: Error[] = [];
   readonly failedAtMs: number[] = [];
   readonly replies: HelloReply[] = [];
-  readonly peer: HandListener = new HandListener();
+  readonly peer: RawListener = new RawListener();
   readonly node: SimulatedRuntime;
   readonly peerRuntime: SimulatedRuntime;
 
@@ -75,10 +75,10 @@ class LinkWorld extends TransportWorld {
 
   /** Makes node 2 listen and send `answer` on each connection. If it is null, sends nothing. */
   async listen(answer: Uint8Array | null = replyBytes(replyOf(2))): Promise<void> {
-    const greeting = this.peer.listen(this, this.peerRuntime, (end) => {
+    const listening = this.peer.listen(this, this.peerRuntime, (end) => {
       if (answer !== null) end.write(answer);
     });
-    await this.result(greeting);
+    await this.result(listening);
   }
 
   /** Returns a link that has completed its handshake. */
@@ -288,12 +288,12 @@ describe("PeerLink", () => {
   for (const how of ["refuses", "does not answer"] as const) {
     it(`sends large messages on the first connection if the peer ${how} a second`, async () => {
       const world = new LinkWorld(how);
-      const greeting = world.peer.listen(world, world.peerRuntime, (end) => {
+      const listening = world.peer.listen(world, world.peerRuntime, (end) => {
         const isFirst = world.peer.ends.length === 1;
         if (isFirst) end.write(KEEPALIVE_REPLY);
         else if (how === "refuses") end.write(replyBytes(replyOf(2, "tooManyConnections")));
       });
-      await world.result(greeting);
+      await world.result(listening);
       const link = world.link();
       await world.until(() => link.isConnected);
       for (const index of [1, 2]) {
@@ -316,8 +316,8 @@ describe("PeerLink", () => {
     const link = await world.connected(KEEPALIVE_REPLY);
     sendEntry(link, 200_000, 1);
     await world.pass(60);
-    const sign = { type: "signOfLife", receivedBytes: 200_000, intervalMs: 500 } as const;
-    world.peer.last.write(encodePeerMessage(sign));
+    const keepalive = { type: "signOfLife", receivedBytes: 200_000, intervalMs: 500 } as const;
+    world.peer.last.write(encodePeerMessage(keepalive));
     await world.pass(10);
     sendEntry(link, 500_000, 2);
     await world.pass(100);
@@ -369,7 +369,7 @@ describe("PeerLink", () => {
   it("drops a connection without keepalives, even if the peer is otherwise active", async () => {
     const world = new LinkWorld("signs");
     const link = await world.connected(KEEPALIVE_REPLY);
-    const sign = (receivedBytes: number) =>
+    const keepalive = (receivedBytes: number) =>
       world.peer.last.write(
         encodePeerMessage({ type: "signOfLife", receivedBytes, intervalMs: 500 }),
       );
@@ -381,7 +381,7 @@ describe("PeerLink", () => {
       }
     };
     for (let round = 0; round < 10; round += 1) {
-      sign(0);
+      keepalive(0);
       await spend(2_500);
     }
     assert.deepEqual(world.events, ["connected"], "idle, but still open");
@@ -394,7 +394,7 @@ describe("PeerLink", () => {
     sendRead(link, 1);
     for (let round = 0; round < 2; round += 1) {
       await spend(1_000);
-      sign(0);
+      keepalive(0);
     }
     assert.equal(world.events.length, 3);
     await spend(1_100);
@@ -421,8 +421,8 @@ describe("PeerLink", () => {
     machine.crash("power_loss");
     const link = world.link();
     await world.pass(1_000);
-    const greet = (end: HandEnd) => end.write(replyBytes(replyOf(2)));
-    await world.result(world.peer.listen(world, machine.boot(), greet));
+    const respond = (end: RawEnd) => end.write(replyBytes(replyOf(2)));
+    await world.result(world.peer.listen(world, machine.boot(), respond));
     const atMs = world.nowMs;
     link.redialNow();
     await world.until(() => link.isConnected);
@@ -487,9 +487,9 @@ describe("PeerLink", () => {
     assert.equal(dialing.isConnected, false);
     assert.ok(world.peer.ends.every((end) => end.isClosed));
 
-    const standing = world.link();
-    await world.until(() => standing.isConnected);
-    standing.close();
+    const connectedLink = world.link();
+    await world.until(() => connectedLink.isConnected);
+    connectedLink.close();
     await world.until(() => world.peer.last.isClosed);
     const dials = world.peer.ends.length;
     await world.pass(10_000);

@@ -5,14 +5,14 @@ import { SEND_WINDOW_BYTES_FIRST, SEND_WINDOW_BYTES_MIN } from "../../../src/bas
 import type { Clock } from "../../../src/base/runtime/runtime.ts";
 import { SendWindow } from "../../../src/core/transport/send_window.ts";
 
-const WAY_MS = 40;
+const RTT_MS = 40;
 const DELAY_MS_MAX = 250;
 
 /** Sends one full window per round at `bytesPerMs`, and returns the queueing delays. */
 function sendOn(bytesPerMs: number, rounds: number): { window: SendWindow; delaysMs: number[] } {
   let nowMs = 0;
   const window = new SendWindow({ nowMs: () => nowMs } as Clock, {
-    rttMs: WAY_MS,
+    rttMs: RTT_MS,
     delayMsMax: DELAY_MS_MAX,
   });
   const delaysMs: number[] = [];
@@ -23,7 +23,7 @@ function sendOn(bytesPerMs: number, rounds: number): { window: SendWindow; delay
     window.sent(sentBytes, bytes);
     const delayMs = bytes / bytesPerMs;
     delaysMs.push(delayMs);
-    nowMs += WAY_MS + delayMs;
+    nowMs += RTT_MS + delayMs;
     window.received(sentBytes, true);
   }
   return { window, delaysMs };

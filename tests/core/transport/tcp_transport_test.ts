@@ -14,10 +14,10 @@ import { encodePeerMessage, type PeerFrame } from "../../../src/core/wire/messag
 import { appendEntries } from "../../kit/core_messages.ts";
 import {
   dial,
-  type HandEnd,
-  HandListener,
   helloFrom,
   PORT,
+  type RawEnd,
+  RawListener,
   readRequest,
   replyBytes,
   replyOf,
@@ -110,7 +110,7 @@ class NodesWorld extends TransportWorld {
   }
 
   /** Opens a raw connection to node 1 and completes the handshake as node `from`. */
-  async dialAs(from: number): Promise<HandEnd> {
+  async dialAs(from: number): Promise<RawEnd> {
     const runtime = this.runtimes.get(from) ?? this.#boot(from);
     const end = await this.result(dial(runtime, "node-1"));
     end.write(encodePeerMessage({ type: "hello", hello: helloFrom(from, 1) }));
@@ -330,9 +330,9 @@ describe("TcpTransport", () => {
     // Simulates a large message that has only partly arrived.
     end.write(request.subarray(0, 10));
     await world.pass(SILENCE_MS + 10);
-    const sign = { type: "signOfLife", receivedBytes: request.length + 10, intervalMs: 500 };
-    const first = { ...sign, receivedBytes: 0 };
-    assert.deepEqual(end.received.slice(1), [first, ...Array.from({ length: 6 }, () => sign)]);
+    const keepalive = { type: "signOfLife", receivedBytes: request.length + 10, intervalMs: 500 };
+    const first = { ...keepalive, receivedBytes: 0 };
+    assert.deepEqual(end.received.slice(1), [first, ...Array.from({ length: 6 }, () => keepalive)]);
     assert.deepEqual(old.types, ["helloReply"], "an older peer would close the connection");
   });
 
@@ -398,7 +398,7 @@ describe("TcpTransport", () => {
 
   it("setPeers dials a peer at its new address", async () => {
     const { world, one } = await startNodeOne("moved", [2]);
-    const old = new HandListener();
+    const old = new RawListener();
     await world.result(
       old.listen(world, world.boot(2), (end) => end.write(replyBytes(replyOf(2)))),
     );

@@ -104,7 +104,7 @@ export class TransportWorld {
 }
 
 /** One end of a connection, controlled by the test. */
-export class HandEnd {
+export class RawEnd {
   readonly stream: ByteStream;
   readonly received: (PeerFrame | Handshake | Keepalive)[] = [];
   receivedBytes = 0;
@@ -135,34 +135,34 @@ export class HandEnd {
 }
 
 /** Opens a raw connection, without a handshake. */
-export async function dial(runtime: SimulatedRuntime, host: string): Promise<HandEnd> {
-  return new HandEnd(await runtime.network.connect({ host, port: PORT, timeoutMs: 10_000 }));
+export async function dial(runtime: SimulatedRuntime, host: string): Promise<RawEnd> {
+  return new RawEnd(await runtime.network.connect({ host, port: PORT, timeoutMs: 10_000 }));
 }
 
 /** Records the accepted connections in order, and calls `onAccept` with each. */
-export class HandListener {
-  readonly ends: HandEnd[] = [];
+export class RawListener {
+  readonly ends: RawEnd[] = [];
   /** The time at which each connection was accepted. */
   readonly dialedAtMs: number[] = [];
   close: () => Promise<void> = () => Promise.resolve();
 
-  get last(): HandEnd {
+  get last(): RawEnd {
     return this.ends[this.ends.length - 1]!;
   }
 
   async listen(
     world: TransportWorld,
     runtime: SimulatedRuntime,
-    greet: (end: HandEnd) => void = () => {},
+    onAccept: (end: RawEnd) => void = () => {},
   ): Promise<void> {
     const listener = await runtime.network.listen({
       host: "0.0.0.0",
       port: PORT,
       onConnection: (stream) => {
-        const end = new HandEnd(stream);
+        const end = new RawEnd(stream);
         this.ends.push(end);
         this.dialedAtMs.push(world.nowMs);
-        greet(end);
+        onAccept(end);
       },
     });
     this.close = () => listener.close();

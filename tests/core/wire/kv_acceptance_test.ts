@@ -128,9 +128,9 @@ function* strangeMessages(isQuery: boolean, tag: number): Generator<Uint8Array, 
       if (below(2) === 0) put(word, below(6) + 65536 * below(6), below(8) === 0 ? below(65536) : 0);
     }
     // Half of the structs have the full size from the schema.
-    const isWhole = below(2) === 0;
-    const dataWords = isWhole ? size : 1 + below(size);
-    const pointers = isWhole ? size : below(size + 1);
+    const isFullSize = below(2) === 0;
+    const dataWords = isFullSize ? size : 1 + below(size);
+    const pointers = isFullSize ? size : below(size + 1);
     put(0, 0, dataWords + 65536 * pointers);
     put(1, isQuery ? tag + 65536 * below(2) : below(2) + 65536 * tag, 0);
     for (let word = 1 + dataWords; word < 1 + dataWords + pointers; word += 1) {

@@ -273,7 +273,7 @@ const frames: readonly (readonly [Uint8Array, (frame: Uint8Array) => unknown])[]
 ];
 
 /** True if the input decodes, false on a ProtocolError. Any other error fails the test. */
-function survives(decode: (bytes: Uint8Array) => unknown, input: Uint8Array): boolean {
+function decodes(decode: (bytes: Uint8Array) => unknown, input: Uint8Array): boolean {
   try {
     decode(input);
     return true;
@@ -288,10 +288,10 @@ test("every flipped bit of every frame is detected", () => {
     const copy = frame.slice();
     for (let bit = 0; bit < frame.length * 8; bit += 1) {
       copy[bit >>> 3]! ^= 1 << (bit & 7);
-      assert.equal(survives(decode, copy), false, `bit ${bit} of ${frame.length} bytes`);
+      assert.equal(decodes(decode, copy), false, `bit ${bit} of ${frame.length} bytes`);
       copy[bit >>> 3]! ^= 1 << (bit & 7);
     }
     assert.deepEqual(copy, frame, "decoding must not modify the frame");
-    assert.equal(survives(decode, copy), true);
+    assert.equal(decodes(decode, copy), true);
   }
 });

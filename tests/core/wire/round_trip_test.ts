@@ -114,12 +114,12 @@ test("AppendEntries carries records of any count and size, in one part or in man
       const payloads = Array.from({ length: count }, () => countingBytes(payloadBytes));
       const bytes = records(42, payloads);
       const cut = Math.min(bytes.length, 48);
-      const pieces = [bytes.subarray(0, cut), bytes.subarray(cut)];
+      const chunks = [bytes.subarray(0, cut), bytes.subarray(cut)];
       const message = appendEntries(count);
-      const parts = encodeAppendEntries({ message, records: pieces });
+      const parts = encodeAppendEntries({ message, records: chunks });
       assert.equal(parts.length, bytes.length <= 65_536 ? 1 : 3);
       const frame = joinBytes(parts);
-      assert.deepEqual(encodePeerMessage(message, pieces), frame);
+      assert.deepEqual(encodePeerMessage(message, chunks), frame);
       const decoded = decodePeerFrame(frame);
       assert.deepEqual(decoded, received(message, bytes));
       assert(decoded.type === "appendEntriesRequest");
@@ -279,9 +279,9 @@ test("stored state round-trips", () => {
 test("stored witness state round-trips, and the witness must be a member", () => {
   const bytes = storage.encodeConfiguration(witnessConfiguration);
   assert.deepEqual(storage.decodeConfiguration(bytes), witnessConfiguration);
-  const stranger = storage.encodeConfiguration({ ...witnessConfiguration, witness: 9 });
+  const nonMember = storage.encodeConfiguration({ ...witnessConfiguration, witness: 9 });
   assert.throws(
-    () => storage.decodeConfiguration(stranger),
+    () => storage.decodeConfiguration(nonMember),
     /witness 9: expected the id of a member/,
   );
   const tooEarly = { ...witnessConfiguration, format: 6 };
@@ -318,7 +318,7 @@ test("witness fields in requests and status responses round-trip", () => {
 
 test("the health fields of a status round-trip", () => {
   const status = clientMessages.find((message) => message.type === "statusAnswer")!;
-  const through = (message: typeof status) => decodeClientMessage(encodeClient(message));
+  const roundTrip = (message: typeof status) => decodeClientMessage(encodeClient(message));
   for (const ageMs of [null, 0, 2 ** 40]) {
     const message = {
       ...status,
@@ -329,26 +329,26 @@ test("the health fields of a status round-trip", () => {
       replacements: [{ id: 2, dueInMs: 0, hasSpare: true }, { id: 3, dueInMs: 7, hasSpare: false }],
       backup: { ageMs, everyMs: 60_000 },
     };
-    assert.deepEqual(through(message), message);
+    assert.deepEqual(roundTrip(message), message);
   }
   assert.deepEqual(
-    through({ ...status, noteCodes: ["of_a_newer_version" as NoteCode, "disk_full"] }),
+    roundTrip({ ...status, noteCodes: ["of_a_newer_version" as NoteCode, "disk_full"] }),
     { ...status, noteCodes: ["other", "disk_full"] },
   );
 });
 
 test("spares and the last id round-trip, and a spare must be a learner", () => {
-  const through = (configuration: typeof spareConfiguration) =>
+  const roundTrip = (configuration: typeof spareConfiguration) =>
     storage.decodeConfiguration(storage.encodeConfiguration(configuration));
   const { spares: _spares, ...withoutSpares } = spareConfiguration;
   const { lastId: _lastId, ...withoutLastId } = spareConfiguration;
   for (const one of [spareConfiguration, withoutSpares, withoutLastId]) {
-    assert.deepEqual(through(one), one);
-    assert.throws(() => through({ ...one, format: 7 }), AssertionError);
+    assert.deepEqual(roundTrip(one), one);
+    assert.throws(() => roundTrip({ ...one, format: 7 }), AssertionError);
     assertBaseHeaderRoundTrips(one);
   }
   assert.throws(
-    () => through({ ...spareConfiguration, spares: [1] }),
+    () => roundTrip({ ...spareConfiguration, spares: [1] }),
     /expected the id of a learner/,
   );
   const agreed = { ...identity, isAgreed: true, keepsDrain: true } as const;
@@ -363,11 +363,11 @@ test("messages about spares round-trip, and member id 0 requires an instance id"
 });
 
 test("an uninitialized node's initial members are validated and fit into a reply", () => {
-  const through = (founders: typeof newcomer.founders) =>
+  const roundTrip = (founders: typeof newcomer.founders) =>
     storage.decodeStartupState(storage.encodeStartupState({ ...newcomer, founders }));
-  assert.deepEqual(through(newcomer.founders), newcomer);
-  assert.throws(() => through(newcomer.founders.toReversed()), ProtocolError);
-  assert.throws(() => through([{ ...newcomer.founders[0]!, id: 0 }]), ProtocolError);
+  assert.deepEqual(roundTrip(newcomer.founders), newcomer);
+  assert.throws(() => roundTrip(newcomer.founders.toReversed()), ProtocolError);
+  assert.throws(() => roundTrip([{ ...newcomer.founders[0]!, id: 0 }]), ProtocolError);
   // The longest valid DNS name.
   const address = `${"h".repeat(253)}:65535`;
   const founders = Array.from(

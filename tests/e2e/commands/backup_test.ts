@@ -48,8 +48,8 @@ describe("raft snapshot save", () => {
 });
 
 describe("raft snapshot restore", () => {
-  itWithKeys("creates a new cluster with exactly the backup's keys", async (place) => {
-    const { cluster, prefix, folder } = place;
+  itWithKeys("creates a new cluster with exactly the backup's keys", async (context) => {
+    const { cluster, prefix, folder } = context;
     const { store } = await cluster.client();
     const writer = new KeyWriter(store, { prefix, count: 8 });
     const isWritten = () => writer.acknowledged.size > 50 || null;

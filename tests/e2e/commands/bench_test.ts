@@ -10,8 +10,8 @@ const FIELDS = [
 ];
 
 describe("raft bench", () => {
-  itWithKeys("reports all documented fields, and --verify finds no loss", async (place) => {
-    const { cluster, folder } = place;
+  itWithKeys("reports all documented fields, and --verify finds no loss", async (context) => {
+    const { cluster, folder } = context;
     const file = join(folder, "acknowledged");
     const words = ["--for", "5m", "--count", "50", "--in-flight", "16", "--clients", "4"];
     const put = await cluster.document(["bench", "put", ...words, "--acknowledged", file]);

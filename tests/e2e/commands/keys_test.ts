@@ -22,8 +22,8 @@ describe("raft put, get, incr", () => {
     assert.equal(Buffer.compare(value, LARGE), 0);
   });
 
-  itWithKeys("preserve arguments and input lines that are not UTF-8", async (place) => {
-    const { cluster, prefix } = place;
+  itWithKeys("preserve arguments and input lines that are not UTF-8", async (context) => {
+    const { cluster, prefix } = context;
     // The argument "start" makes the binary re-execute itself. Other arguments must not change.
     const answer = await cluster.shell(
       `e=$(printf '${prefix}caf\\351') && raft -q put "$e" "$e" && ` +
@@ -45,14 +45,14 @@ describe("raft put, get, incr", () => {
     assert.equal((await cluster.run(["get", `${prefix}n`])).stdout, "1");
   });
 
-  itWithKeys("reject a wrong --cluster, and ignore RAFT_CLUSTER", async (place) => {
-    const { cluster, prefix } = place;
+  itWithKeys("reject a wrong --cluster, and ignore RAFT_CLUSTER", async (context) => {
+    const { cluster, prefix } = context;
     const key = `${prefix}name`;
     for (const words of [`put ${key} first`, "status", "bench put --count 1", "snapshot save no"]) {
       const refused = await cluster.run([...words.split(" "), "--cluster", "other", "-o", "json"]);
       assertExit(refused, 8);
-      const said = refused.stdout + refused.stderr;
-      assert.match(said, /belongs to cluster \\"e2e\\", not \\"other\\"/);
+      const output = refused.stdout + refused.stderr;
+      assert.match(output, /belongs to cluster \\"e2e\\", not \\"other\\"/);
     }
     // A user may have exported RAFT_CLUSTER only to start nodes from this shell.
     const environment = { ...cluster.variables, RAFT_CLUSTER: "other" };

@@ -21,7 +21,7 @@ import { join } from "node:path";
 const CURVE = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const DAY_MS = 86_400_000;
 
-export interface CertificateOrder {
+export interface CertificateSpec {
   /** The common name. */
   readonly name: string;
   /** The cluster name. Default: none. */
@@ -38,7 +38,7 @@ export interface CertificateOrder {
   readonly toDays?: number;
 }
 
-export interface AuthorityOrder {
+export interface AuthoritySpec {
   readonly name?: string;
   /** Days from now. Default: ten years. */
   readonly toDays?: number;
@@ -46,7 +46,7 @@ export interface AuthorityOrder {
   readonly renews?: TestAuthority;
 }
 
-export interface IntermediateOrder {
+export interface IntermediateSpec {
   readonly name?: string;
   /** Days from now. Default: -1. */
   readonly fromDays?: number;
@@ -85,7 +85,7 @@ export class TestAuthority {
   }
 
   static async create(
-    { name = "test CA", toDays = 3650, renews }: AuthorityOrder = {},
+    { name = "test CA", toDays = 3650, renews }: AuthoritySpec = {},
   ): Promise<TestAuthority> {
     const keys = renews === undefined ? await newKeys() : renews.#keys;
     const certificate = await X509CertificateGenerator.createSelfSigned({
@@ -105,9 +105,9 @@ export class TestAuthority {
   }
 
   /** Creates an intermediate CA that expires in `toDays` days. */
-  async intermediate(toDays: number, order: IntermediateOrder = {}): Promise<TestAuthority> {
-    const { name = "test intermediate", fromDays = -1 } = order;
-    const { extensions = [new BasicConstraintsExtension(true, undefined, true)] } = order;
+  async intermediate(toDays: number, spec: IntermediateSpec = {}): Promise<TestAuthority> {
+    const { name = "test intermediate", fromDays = -1 } = spec;
+    const { extensions = [new BasicConstraintsExtension(true, undefined, true)] } = spec;
     const keys = await newKeys();
     const certificate = await this.#sign(keys, {
       subject: `CN=${name}`,
@@ -118,9 +118,9 @@ export class TestAuthority {
     return new TestAuthority(keys, certificate, this);
   }
 
-  async issue(order: CertificateOrder): Promise<CertificateTexts> {
-    const { name, organization, hosts = ["localhost", "127.0.0.1"], isForServers = false } = order;
-    const { fromDays = -1, toDays = 365, units = [], isForClients = true } = order;
+  async issue(spec: CertificateSpec): Promise<CertificateTexts> {
+    const { name, organization, hosts = ["localhost", "127.0.0.1"], isForServers = false } = spec;
+    const { fromDays = -1, toDays = 365, units = [], isForClients = true } = spec;
     const keys = await newKeys();
     const { clientAuth, serverAuth } = ExtendedKeyUsage;
     const uses = isForServers ? [serverAuth, clientAuth] : [clientAuth];
@@ -162,13 +162,13 @@ export class TestAuthority {
   }
 
   /** Writes a node's TLS directory. The common name defaults to `node-ID`. */
-  async node(path: string, id: number, order: Partial<CertificateOrder> = {}): Promise<string> {
-    const texts = await this.issue({ name: `node-${id}`, isForServers: true, ...order });
+  async node(path: string, id: number, spec: Partial<CertificateSpec> = {}): Promise<string> {
+    const texts = await this.issue({ name: `node-${id}`, isForServers: true, ...spec });
     return writeCredentials(path, "node", texts);
   }
 
-  async client(path: string, name: string, order: Partial<CertificateOrder> = {}): Promise<string> {
-    return writeCredentials(path, "client", await this.issue({ name, ...order }));
+  async client(path: string, name: string, spec: Partial<CertificateSpec> = {}): Promise<string> {
+    return writeCredentials(path, "client", await this.issue({ name, ...spec }));
   }
 }
 

@@ -2,7 +2,7 @@ import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { findFreePorts } from "./free_ports.ts";
-import { type Answer, documentOf, type Json, runRaft } from "./run_raft.ts";
+import { documentOf, type Json, runRaft, type RunResult } from "./run_raft.ts";
 import { TestNode } from "./test_node.ts";
 
 /** Short heartbeats update followers quickly. run_raft.ts sets the election timeout. */
@@ -56,13 +56,13 @@ export class ChangingNodes {
   }
 
   /** Runs a command against all nodes, with JSON output. */
-  run(words: readonly string[]): Promise<Answer> {
-    return runRaft([...words, "--endpoints", this.endpoints.join(","), "-o", "json"]);
+  run(args: readonly string[]): Promise<RunResult> {
+    return runRaft([...args, "--endpoints", this.endpoints.join(","), "-o", "json"]);
   }
 
   /** Runs a command that must succeed and returns its parsed output. */
-  async document(words: readonly string[]): Promise<Json> {
-    return documentOf(await this.run(words));
+  async document(args: readonly string[]): Promise<Json> {
+    return documentOf(await this.run(args));
   }
 
   /** Counts the occurrences of this text in the logs of all nodes. */

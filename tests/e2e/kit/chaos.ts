@@ -12,16 +12,16 @@ import { detectRuntime, KeyValueClient, RaftClient } from "../../../mod.ts";
 import { Prng } from "../../../src/tools/simulator/prng.ts";
 import { ChangingNodes } from "./changing_nodes.ts";
 import { ChaosClients, type Outcomes } from "./chaos_clients.ts";
-import { elapse, eventually, PATIENCE_MS } from "./eventually.ts";
-import { type Answer, describeAnswer, type Json } from "./run_raft.ts";
+import { elapse, eventually, WAIT_MAX_MS } from "./eventually.ts";
+import { describeRun, type Json, type RunResult } from "./run_raft.ts";
 import { tlsOption } from "./tls_everywhere.ts";
 
 const VOTERS = 3;
 const RETRY_PAUSE_MS = 250;
 /** A short timeout, because a request lost with a killed node is not resent automatically. */
-const TRIED = ["--timeout", "10s"];
+const TIMEOUT = ["--timeout", "10s"];
 /** The minimum number of acknowledged writes between two crashes. */
-const WRITES_A_CRASH = 20;
+const WRITES_PER_CRASH = 20;
 /**
  * Keeps the log short, so that restarted and joining nodes need a snapshot. Segments are small
  * because compaction deletes only whole segments.
@@ -52,7 +52,7 @@ export interface ChaosOptions {
   readonly pauseMs: number;
   /** A folder to copy the node logs to. Without it, the logs are deleted. */
   readonly logsPath?: string;
-  readonly say?: (line: string) => void;
+  readonly log?: (line: string) => void;
 }
 
 export interface ChaosReport {
@@ -83,7 +83,7 @@ class Chaos {
   readonly #killDraws: Prng;
   readonly #draws: Prng;
   /** The nodes that may be killed. */
-  readonly #mortal = new Set<number>();
+  readonly #targets = new Set<number>();
   /** Resolves when the most recently killed node has restarted. */
   #restart: Promise<void> = Promise.resolve();
   readonly #repeated: Record<string, number> = {};
@@ -98,11 +98,11 @@ class Chaos {
     const draws = new Prng(options.seed);
     this.#killDraws = draws.fork("kills");
     this.#draws = draws.fork("steps");
-    for (let id = 1; id <= VOTERS; id += 1) this.#mortal.add(id);
+    for (let id = 1; id <= VOTERS; id += 1) this.#targets.add(id);
   }
 
   async run(): Promise<ChaosReport> {
-    await Promise.all([...this.#mortal].map((id) => this.#cluster.node(id).start()));
+    await Promise.all([...this.#targets].map((id) => this.#cluster.node(id).start()));
     const { endpoints } = this.#cluster;
     const client = new RaftClient(await detectRuntime(), {
       endpoints,
@@ -140,9 +140,9 @@ class Chaos {
     };
   }
 
-  #say(line: string): void {
+  #log(line: string): void {
     const seconds = ((performance.now() - this.#startMs) / 1000).toFixed(1);
-    this.#options.say?.(`${seconds.padStart(6)} s  ${line}`);
+    this.#options.log?.(`${seconds.padStart(6)} s  ${line}`);
   }
 
   async #takeSteps(): Promise<void> {
@@ -174,21 +174,21 @@ class Chaos {
 
   async #join(id: number): Promise<void> {
     const node = this.#cluster.node(id);
-    this.#say(`node ${id} joins`);
+    this.#log(`node ${id} joins`);
     await node.start();
-    this.#mortal.add(id);
+    this.#targets.add(id);
     await this.#repeat(["wait", "member", String(id), "voter"], [0]);
-    this.#say(`node ${id} votes`);
+    this.#log(`node ${id} votes`);
   }
 
   /** Removes a random initial member, which may be the leader. */
   async #remove(): Promise<void> {
-    const first = [...this.#mortal].filter((id) => id <= VOTERS);
+    const first = [...this.#targets].filter((id) => id <= VOTERS);
     const id = first[this.#draws.range(0, first.length - 1)]!;
     // Stop killing and restarting this node. It exits when it learns of its removal.
-    this.#mortal.delete(id);
+    this.#targets.delete(id);
     await this.#restart;
-    this.#say(`node ${id} is to leave`);
+    this.#log(`node ${id} is to leave`);
     await this.#repeat(["member", "remove", String(id)], [0, NOT_FOUND_EXIT]);
     await this.#repeat(["wait", "member", String(id), "gone"], [0]);
     const node = this.#cluster.node(id);
@@ -197,51 +197,51 @@ class Chaos {
       look: () => node.isRunning ? null : true,
     });
     assert.equal((await node.process.ended).code, REMOVED_EXIT, `Exit of node ${id}`);
-    this.#say(`node ${id} has left`);
+    this.#log(`node ${id} has left`);
   }
 
   async #transfer(): Promise<void> {
-    const deadlineMs = performance.now() + PATIENCE_MS;
+    const deadlineMs = performance.now() + WAIT_MAX_MS;
     for (;;) {
       const { id: leader } = await this.#repeat(["leader"], [0]);
-      const others = [...this.#mortal].filter((id) => id !== leader);
+      const others = [...this.#targets].filter((id) => id !== leader);
       const target = others[this.#draws.range(0, others.length - 1)]!;
-      const answer = await this.#cluster.run(["transfer", String(target), ...TRIED]);
+      const answer = await this.#cluster.run(["transfer", String(target), ...TIMEOUT]);
       if (answer.exit === 0) {
         this.#transfers += 1;
-        this.#say(`node ${target} leads after node ${leader}`);
+        this.#log(`node ${target} leads after node ${leader}`);
         return;
       }
       this.#noteRepeated(answer);
-      assert(performance.now() < deadlineMs, `Transfer timed out: ${describeAnswer(answer)}`);
+      assert(performance.now() < deadlineMs, `Transfer timed out: ${describeRun(answer)}`);
       await elapse(RETRY_PAUSE_MS);
     }
   }
 
   /** Retries a command until it exits with one of these codes. Returns its JSON output. */
-  async #repeat(words: readonly string[], exits: readonly number[]): Promise<Json> {
-    const deadlineMs = performance.now() + PATIENCE_MS;
+  async #repeat(args: readonly string[], exits: readonly number[]): Promise<Json> {
+    const deadlineMs = performance.now() + WAIT_MAX_MS;
     for (;;) {
-      const answer = await this.#cluster.run([...words, ...TRIED]);
+      const answer = await this.#cluster.run([...args, ...TIMEOUT]);
       if (exits.includes(answer.exit ?? -1)) {
         return answer.exit === 0 ? JSON.parse(answer.stdout) : null;
       }
       this.#noteRepeated(answer);
-      assert(performance.now() < deadlineMs, `Timed out: ${describeAnswer(answer)}`);
+      assert(performance.now() < deadlineMs, `Timed out: ${describeRun(answer)}`);
       await elapse(RETRY_PAUSE_MS);
     }
   }
 
-  #noteRepeated({ words, exit, stderr, ...rest }: Answer): void {
+  #noteRepeated({ args, exit, stderr, ...rest }: RunResult): void {
     assert(
       RETRIED_EXITS.includes(exit ?? -1),
-      describeAnswer({ words, exit, stderr, ...rest }),
+      describeRun({ args, exit, stderr, ...rest }),
     );
-    const options = words.indexOf(TRIED[0]!);
-    const command = words.slice(0, options === -1 ? words.length : options).join(" ");
+    const options = args.indexOf(TIMEOUT[0]!);
+    const command = args.slice(0, options === -1 ? args.length : options).join(" ");
     const name = `${command.replace(/ \d+/, "")}: exit ${exit}`;
     this.#repeated[name] = (this.#repeated[name] ?? 0) + 1;
-    this.#say(`again: ${command}: ${JSON.parse(stderr).error.message}`);
+    this.#log(`again: ${command}: ${JSON.parse(stderr).error.message}`);
   }
 
   /**
@@ -250,17 +250,17 @@ class Chaos {
    */
   async #crash(clients: ChaosClients): Promise<void> {
     const { killEveryMs, leastMs } = this.#options;
-    const deadlineMs = this.#startMs + leastMs + PATIENCE_MS;
+    const deadlineMs = this.#startMs + leastMs + WAIT_MAX_MS;
     while (!this.#isOver && !this.#isEnough) {
       assert(performance.now() < deadlineMs, `Timed out after ${this.#kills} crashes`);
       const dueMs = performance.now() + killEveryMs;
-      const ids = [...this.#mortal].sort((a, b) => a - b);
+      const ids = [...this.#targets].sort((a, b) => a - b);
       const node = this.#cluster.node(ids[this.#killDraws.range(0, ids.length - 1)]!);
       const downMs = this.#killDraws.range(0, 1) * this.#killDraws.range(0, killEveryMs);
       this.#restart = this.#killAndStart(node.id, downMs);
       await this.#restart;
       await elapse(Math.max(0, dueMs - performance.now()));
-      const goal = clients.acknowledged + WRITES_A_CRASH;
+      const goal = clients.acknowledged + WRITES_PER_CRASH;
       await eventually({
         what: "writes after a crash",
         look: () => this.#isOver || clients.acknowledged >= goal || null,
@@ -270,7 +270,7 @@ class Chaos {
 
   async #killAndStart(id: number, downMs: number): Promise<void> {
     const node = this.#cluster.node(id);
-    this.#say(`node ${id} is killed, for ${downMs} ms`);
+    this.#log(`node ${id} is killed, for ${downMs} ms`);
     await node.kill();
     assert.equal((await node.process.ended).signal, "SIGKILL", `Exit of node ${id}`);
     this.#kills += 1;
@@ -285,9 +285,9 @@ class Chaos {
   }
 
   async #check(clients: ChaosClients): Promise<void> {
-    const ids = [...this.#mortal].sort((a, b) => a - b);
-    const words = ["wait", "healthy", "--voters", String(ids.length)];
-    await this.#repeat(words, [0]);
+    const ids = [...this.#targets].sort((a, b) => a - b);
+    const args = ["wait", "healthy", "--voters", String(ids.length)];
+    await this.#repeat(args, [0]);
     const { members } = await this.#cluster.document(["status"]);
     const voters = members.filter(({ voter }: Json) => voter).map(({ id }: Json) => id);
     assert.deepEqual(voters.sort((a: number, b: number) => a - b), ids, "The final voters");

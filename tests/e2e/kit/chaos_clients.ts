@@ -10,7 +10,7 @@ import { type KeyValueClient, RaftError } from "../../../mod.ts";
 import type { ChangingNodes } from "./changing_nodes.ts";
 import { elapse } from "./eventually.ts";
 import { KeyWriter } from "./key_writer.ts";
-import { describeAnswer } from "./run_raft.ts";
+import { describeRun } from "./run_raft.ts";
 
 const WRITER_PREFIX = "writer/";
 const COMMAND_PREFIX = "command/";
@@ -140,7 +140,7 @@ export class ChaosClients {
       const key = `${COMMAND_PREFIX}${number}`;
       const answer = await this.#cluster.run(["put", key, key]);
       const exit = answer.exit ?? -1;
-      assert(PUT_EXITS.includes(exit), describeAnswer(answer));
+      assert(PUT_EXITS.includes(exit), describeRun(answer));
       this.exits[exit] = (this.exits[exit] ?? 0) + 1;
       if (exit === 0) this.#put.set(key, JSON.parse(answer.stdout).revision);
       else if (exit !== 7) this.#refused.add(key);

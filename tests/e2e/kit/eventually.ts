@@ -1,5 +1,5 @@
 /** The default timeout of a wait. It is long because the machine may be busy. */
-export const PATIENCE_MS = 300_000;
+export const WAIT_MAX_MS = 300_000;
 
 /** The timeout of a whole test. A wait expires first, because its error is more specific. */
 export const TEST_TIMEOUT_MS = 590_000;
@@ -11,7 +11,7 @@ export interface Wait<T> {
   readonly what: string;
   /** Checks once and returns null for "not yet". An exception fails the test. */
   readonly look: () => Promise<T | null> | T | null;
-  /** Default: `PATIENCE_MS`. */
+  /** Default: `WAIT_MAX_MS`. */
   readonly withinMs?: number;
 }
 
@@ -22,7 +22,7 @@ export function elapse(milliseconds: number): Promise<void> {
 
 /** Polls until the result is not null. Throws on timeout. */
 export async function eventually<T>({ what, look, withinMs }: Wait<T>): Promise<T> {
-  const limitMs = withinMs ?? PATIENCE_MS;
+  const limitMs = withinMs ?? WAIT_MAX_MS;
   const deadlineMs = performance.now() + limitMs;
   for (;;) {
     const seen = await look();

@@ -6,7 +6,7 @@ import process from "node:process";
  * that is restarting.
  */
 const PORT_FIRST = 20_000;
-const PORTS_A_BLOCK = 100;
+const BLOCK_SIZE = 100;
 const BLOCKS = 120;
 
 /** The first block to try. The test runner gives each file a different number. */
@@ -33,11 +33,11 @@ function listenOn(port: number): Promise<Server | null> {
  */
 async function claimBlock(): Promise<number[]> {
   for (let tried = 0; tried < BLOCKS; tried += 1) {
-    const first = PORT_FIRST + nextBlock * PORTS_A_BLOCK;
+    const first = PORT_FIRST + nextBlock * BLOCK_SIZE;
     nextBlock = (nextBlock + 1) % BLOCKS;
     const claim = await listenOn(first);
     claim?.unref();
-    if (claim !== null) return Array.from({ length: PORTS_A_BLOCK - 1 }, (_, i) => first + 1 + i);
+    if (claim !== null) return Array.from({ length: BLOCK_SIZE - 1 }, (_, i) => first + 1 + i);
   }
   throw new Error(`Each of ${BLOCKS} blocks of ports is taken by another process`);
 }

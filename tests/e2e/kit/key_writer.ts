@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type KeyValueClient, RaftError } from "../../../mod.ts";
-import { elapse, PATIENCE_MS } from "./eventually.ts";
+import { elapse, WAIT_MAX_MS } from "./eventually.ts";
 
 interface Acknowledged {
   readonly value: string;
@@ -73,7 +73,7 @@ export class KeyWriter {
       const key = `${this.#prefix}${worker}/${number}`;
       const value = `${key} ${crypto.randomUUID()}`;
       try {
-        const { revision } = await this.#store.put(key, value, { timeoutMs: PATIENCE_MS });
+        const { revision } = await this.#store.put(key, value, { timeoutMs: WAIT_MAX_MS });
         this.acknowledged.set(key, { value, revision });
       } catch (error) {
         if (!(error instanceof RaftError)) throw error;

@@ -23,7 +23,7 @@ export interface KillAllOptions {
   readonly writes: number;
   /** Upper bound on the acknowledged writes that a round waits for before the kill. */
   readonly acknowledgedMax: number;
-  readonly say?: (line: string) => void;
+  readonly log?: (line: string) => void;
 }
 
 /** Totals over all rounds. */
@@ -39,7 +39,7 @@ export interface KillAllReport {
 }
 
 export async function runKillAll(options: KillAllOptions): Promise<KillAllReport> {
-  const { seed, rounds, writes, acknowledgedMax, say } = options;
+  const { seed, rounds, writes, acknowledgedMax, log } = options;
   const cluster = await TestCluster.create({ flags: FLAGS });
   const draws = new Prng(seed);
   const sums = { acknowledged: 0, refused: 0, unknown: 0 };
@@ -66,7 +66,7 @@ export async function runKillAll(options: KillAllOptions): Promise<KillAllReport
       sums.acknowledged += writer.acknowledged.size;
       sums.refused += writer.refused.size;
       sums.unknown += writer.unknown.size;
-      say?.(`round ${round}: ${writer.acknowledged.size} acknowledged, start ${startMs.at(-1)} ms`);
+      log?.(`round ${round}: ${writer.acknowledged.size} acknowledged, start ${startMs.at(-1)} ms`);
       if (round % KEPT_EVERY_ROUNDS === 0) kept.push(writer);
       else await store.deletePrefix(prefix);
     }

@@ -52,9 +52,9 @@ export class OwnProcess {
 
   /** Starts the process, with its standard input left open. */
   constructor({ command, logPath, environment, folder }: SpawnOptions) {
-    const [program, ...words] = command;
+    const [program, ...args] = command;
     const log = logPath === undefined ? "pipe" : openSync(logPath, "a");
-    const child = spawn(program!, words, {
+    const child = spawn(program!, args, {
       stdio: ["pipe", log, log],
       env: { ...(environment ?? process.env) },
       cwd: folder,

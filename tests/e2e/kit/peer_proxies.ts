@@ -123,7 +123,7 @@ export class PeerProxies {
       const connection = new ProxiedConnection(socket, target);
       this.#connections.add(connection);
       socket.once("close", () => this.#connections.delete(connection));
-      connection.start((greeted) => this.#isolatedId !== null && greeted.isOf(this.#isolatedId));
+      connection.start((proxied) => this.#isolatedId !== null && proxied.isOf(this.#isolatedId));
     });
     this.#servers.push(server);
     return new Promise((resolve, reject) => {

@@ -8,7 +8,7 @@ import { Buffer } from "node:buffer";
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { PATIENCE_MS } from "./eventually.ts";
+import { WAIT_MAX_MS } from "./eventually.ts";
 import { OwnProcess } from "./own_process.ts";
 import { tlsVariables } from "./tls_everywhere.ts";
 
@@ -25,7 +25,7 @@ export const raftCommand: readonly string[] = process.env["E2E_RAFT_COMMAND"]?.s
  * delay failover after a leader exits or transfers leadership. The long stop timeout lets every
  * shutdown finish.
  */
-const timing = { RAFT_ELECTION_TIMEOUT: "10s", RAFT_STOP_TIMEOUT: `${PATIENCE_MS}ms` };
+const timing = { RAFT_ELECTION_TIMEOUT: "10s", RAFT_STOP_TIMEOUT: `${WAIT_MAX_MS}ms` };
 
 /** Returns the test environment, without inherited variables that would affect `raft`. */
 export function cleanEnvironment(): Record<string, string | undefined> {
@@ -34,8 +34,8 @@ export function cleanEnvironment(): Record<string, string | undefined> {
   return { ...Object.fromEntries(kept), NO_COLOR: "1", ...timing, ...tlsVariables };
 }
 
-export interface Answer {
-  readonly words: readonly string[];
+export interface RunResult {
+  readonly args: readonly string[];
   readonly exit: number | null;
   readonly signal: string | null;
   readonly stdout: string;
@@ -61,24 +61,24 @@ export interface RunOptions {
 }
 
 /** Commands that wait for a response. They get a long timeout, as the machine may be busy. */
-const PATIENT = new RegExp(
+const LONG_TIMEOUT = new RegExp(
   "^(?:put|get|del|incr|ls|txn|import|export|shell|bench|propose|query|quota|history|access|" +
     "lease|wait|transfer|member|drain|undrain|snapshot|leader|status|health)$",
 );
 
 /** The long timeout, also for shells that run these commands. */
-export const patientVariables = { RAFT_TIMEOUT: `${PATIENCE_MS}ms` };
+export const timeoutVariables = { RAFT_TIMEOUT: `${WAIT_MAX_MS}ms` };
 
 /** Starts a command without waiting for it. Its standard input stays open. */
 export function startRaft(
-  words: readonly string[],
+  args: readonly string[],
   { folder, environment, command = raftCommand }: Omit<RunOptions, "input"> = {},
 ): OwnProcess {
   return new OwnProcess({
-    command: [...command, ...words],
+    command: [...command, ...args],
     environment: {
       ...cleanEnvironment(),
-      ...(PATIENT.test(words[0] ?? "") ? patientVariables : {}),
+      ...(LONG_TIMEOUT.test(args[0] ?? "") ? timeoutVariables : {}),
       ...environment,
     },
     ...(folder === undefined ? {} : { folder }),
@@ -86,19 +86,19 @@ export function startRaft(
 }
 
 /** Runs a command until it exits, with any exit code. */
-export function runRaft(words: readonly string[], options: RunOptions = {}): Promise<Answer> {
-  const child = startRaft(words, options);
+export function runRaft(args: readonly string[], options: RunOptions = {}): Promise<RunResult> {
+  const child = startRaft(args, options);
   child.endInput(options.input);
-  return answerOf(child, words);
+  return resultOf(child, args);
 }
 
 /** Waits until the process exits and returns its result. */
-export async function answerOf(child: OwnProcess, words: readonly string[]): Promise<Answer> {
+export async function resultOf(child: OwnProcess, args: readonly string[]): Promise<RunResult> {
   const startMs = performance.now();
   const { code, signal } = await child.ended;
   const text = (chunks: readonly Uint8Array[]): string => Buffer.concat(chunks).toString();
   return {
-    words,
+    args,
     exit: code,
     signal,
     stdout: text(child.output.stdout),
@@ -108,24 +108,24 @@ export async function answerOf(child: OwnProcess, words: readonly string[]): Pro
   };
 }
 
-export function describeAnswer({ words, exit, signal, stdout, stderr, elapsedMs }: Answer): string {
+export function describeRun({ args, exit, signal, stdout, stderr, elapsedMs }: RunResult): string {
   const ended = `exit ${exit ?? signal} after ${Math.round(elapsedMs)} ms`;
-  return `raft ${words.join(" ")}: ${ended}\n${stdout}${stderr}`;
+  return `raft ${args.join(" ")}: ${ended}\n${stdout}${stderr}`;
 }
 
-export function assertExit(answer: Answer, exit: number): void {
-  assert.equal(answer.exit, exit, describeAnswer(answer));
+export function assertExit(result: RunResult, exit: number): void {
+  assert.equal(result.exit, exit, describeRun(result));
 }
 
 /** Asserts that the command succeeded and returns its parsed standard output. */
-export function documentOf(answer: Answer): Json {
-  assertExit(answer, 0);
-  return JSON.parse(answer.stdout);
+export function documentOf(result: RunResult): Json {
+  assertExit(result, 0);
+  return JSON.parse(result.stdout);
 }
 
 /** Asserts that the command failed and returns the JSON `error` from standard error. */
-export function errorOf(answer: Answer): Json {
-  assert.notEqual(answer.exit, 0, describeAnswer(answer));
-  assert.equal(answer.stdout, "", `Unexpected stdout:\n${describeAnswer(answer)}`);
-  return JSON.parse(answer.stderr.trimEnd().split("\n").at(-1) ?? "").error;
+export function errorOf(result: RunResult): Json {
+  assert.notEqual(result.exit, 0, describeRun(result));
+  assert.equal(result.stdout, "", `Unexpected stdout:\n${describeRun(result)}`);
+  return JSON.parse(result.stderr.trimEnd().split("\n").at(-1) ?? "").error;
 }

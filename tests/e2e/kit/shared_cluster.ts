@@ -18,7 +18,7 @@ type SharedCluster = Pick<
   "client" | "document" | "endpoints" | "feed" | "run" | "shell" | "variables"
 >;
 
-export interface KeyPlace {
+export interface KeyContext {
   readonly cluster: SharedCluster;
   /** Keys and lock names with this prefix belong to this test only. */
   readonly prefix: string;
@@ -56,7 +56,7 @@ function removeAtEnd(folder: string): void {
  * Defines a test on the shared cluster. The test may use keys, leases and locks, but must not
  * change nodes, membership or anything that affects all keys.
  */
-export function itWithKeys(name: string, body: (place: KeyPlace) => Promise<void>): void {
+export function itWithKeys(name: string, body: (context: KeyContext) => Promise<void>): void {
   it(name, { timeout: TEST_TIMEOUT_MS }, async () => {
     shared ??= startCluster();
     const cluster = await shared;

@@ -21,15 +21,15 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { needsTool, sayNeed } from "../../kit/tools.ts";
+import { needsTool, skipReason } from "../../kit/tools.ts";
 
 /** The disk is filled with ever smaller writes, so that no space is left. */
-const PIECES_BYTES = [1024 * 1024, 64 * 1024, 4096, 512];
+const CHUNK_SIZES = [1024 * 1024, 64 * 1024, 4096, 512];
 
-function run(command: string, ...words: string[]): string | null {
-  const { status, stderr, error } = spawnSync(command, words, { encoding: "utf8" });
+function run(command: string, ...args: string[]): string | null {
+  const { status, stderr, error } = spawnSync(command, args, { encoding: "utf8" });
   if (error) return `${command}: ${error.message}`;
-  return status === 0 ? null : `${command} ${words.join(" ")}: ${stderr}`;
+  return status === 0 ? null : `${command} ${args.join(" ")}: ${stderr}`;
 }
 
 function check(failure: string | null): void {
@@ -84,9 +84,9 @@ export class SmallDisk {
   fill(): void {
     const ballast = openSync(this.#ballast, "a");
     try {
-      for (const bytes of PIECES_BYTES) {
-        const piece = Buffer.alloc(bytes, 1);
-        while (isWritten(ballast, piece));
+      for (const bytes of CHUNK_SIZES) {
+        const chunk = Buffer.alloc(bytes, 1);
+        while (isWritten(ballast, chunk));
       }
     } finally {
       closeSync(ballast);
@@ -120,9 +120,9 @@ export class SmallDisk {
 }
 
 /** Returns false if `chunk` did not fit completely. */
-function isWritten(descriptor: number, piece: Uint8Array): boolean {
+function isWritten(descriptor: number, chunk: Uint8Array): boolean {
   try {
-    return writeSync(descriptor, piece) === piece.length;
+    return writeSync(descriptor, chunk) === chunk.length;
   } catch (error) {
     assert.equal((error as { code?: unknown }).code, "ENOSPC");
     return false;
@@ -136,7 +136,7 @@ export const mountSkip: string | false = (() => {
   const folder = mkdtempSync(join(tmpdir(), "raft-mount-"));
   try {
     const disk = SmallDisk.tryMount(join(folder, "disk"), { mebibytes: 4 });
-    if (typeof disk === "string") return sayNeed("permission to mount a disk");
+    if (typeof disk === "string") return skipReason("permission to mount a disk");
     disk.unmount();
     return false;
   } finally {

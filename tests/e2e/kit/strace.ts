@@ -10,7 +10,7 @@ import { Buffer } from "node:buffer";
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { needsTool, sayNeed } from "../../kit/tools.ts";
+import { needsTool, skipReason } from "../../kit/tools.ts";
 import { eventually } from "./eventually.ts";
 import { OwnProcess } from "./own_process.ts";
 import type { TestNode } from "./test_node.ts";
@@ -20,7 +20,7 @@ export const straceSkip: string | false = (() => {
   const missing = needsTool("strace");
   if (missing !== false) return missing;
   const probe = spawnSync("strace", ["-o", "/dev/null", "true"]);
-  return probe.status === 0 ? false : sayNeed("permission to trace processes");
+  return probe.status === 0 ? false : skipReason("permission to trace processes");
 })();
 
 /** A system call that returned. */
@@ -102,11 +102,11 @@ export class Strace {
 }
 
 function parseCall(line: string): SystemCall | null {
-  const [, start, name, words, result, duration] = callPattern.exec(line) ?? [];
+  const [, start, name, args, result, duration] = callPattern.exec(line) ?? [];
   if (name === undefined) return null;
   return {
     name,
-    arguments: words ?? "",
+    arguments: args ?? "",
     result: Number(result),
     startSeconds: Number(start),
     endSeconds: Number(start) + Number(duration),

@@ -11,16 +11,16 @@ import { join } from "node:path";
 import process from "node:process";
 import { after, before, describe, it } from "node:test";
 import { detectRuntime, KeyValueClient, RaftClient } from "../../../mod.ts";
-import { eventually, PATIENCE_MS, TEST_TIMEOUT_MS } from "./eventually.ts";
+import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./eventually.ts";
 import { findFreePorts } from "./free_ports.ts";
 import { PeerProxies } from "./peer_proxies.ts";
 import {
-  type Answer,
   documentOf,
   type Json,
-  patientVariables,
   raftCommand,
   runRaft,
+  type RunResult,
+  timeoutVariables,
 } from "./run_raft.ts";
 import { TestNode } from "./test_node.ts";
 import { plainVariables, tlsOption } from "./tls_everywhere.ts";
@@ -28,10 +28,10 @@ import { plainVariables, tlsOption } from "./tls_everywhere.ts";
 const LOG_LINES_SHOWN_MAX = 30;
 
 /** The timeout of each attempt while polling the cluster. */
-const ASK_MS = 30_000;
+const ATTEMPT_MS = 30_000;
 
 /** Slow heartbeats, which reduce the CPU use of idle nodes. */
-const calmVariables = { RAFT_HEARTBEAT: "300ms" };
+const slowHeartbeat = { RAFT_HEARTBEAT: "300ms" };
 
 export interface ClusterOptions {
   /** Default: 3. */
@@ -129,15 +129,15 @@ export class TestCluster {
   }
 
   /** Runs a command against the given endpoints, by default all nodes. */
-  run(words: readonly string[], endpoints = this.endpoints): Promise<Answer> {
-    return runRaft([...words, "--endpoints", endpoints.join(",")], {
+  run(args: readonly string[], endpoints = this.endpoints): Promise<RunResult> {
+    return runRaft([...args, "--endpoints", endpoints.join(",")], {
       environment: this.variables,
     });
   }
 
   /** Runs a command against all nodes, with `input` as standard input. */
-  feed(input: string | Uint8Array, words: readonly string[]): Promise<Answer> {
-    return runRaft([...words, "--endpoints", this.endpoints.join(",")], {
+  feed(input: string | Uint8Array, args: readonly string[]): Promise<RunResult> {
+    return runRaft([...args, "--endpoints", this.endpoints.join(",")], {
       input,
       environment: this.variables,
     });
@@ -148,7 +148,7 @@ export class TestCluster {
    *
    * @param folder The working directory. Default: that of the tests.
    */
-  shell(script: string, folder?: string): Promise<Answer> {
+  shell(script: string, folder?: string): Promise<RunResult> {
     const programs = join(this.folder, "bin");
     if (!existsSync(programs)) {
       mkdirSync(programs);
@@ -158,16 +158,16 @@ export class TestCluster {
     const environment = {
       PATH: `${programs}:${process.env["PATH"]}`,
       RAFT_ENDPOINTS: this.endpoints.join(","),
-      ...patientVariables,
+      ...timeoutVariables,
       ...this.variables,
     };
-    const place = folder === undefined ? {} : { folder };
-    return runRaft(["-c", script], { command: ["bash"], environment, ...place });
+    const cwd = folder === undefined ? {} : { folder };
+    return runRaft(["-c", script], { command: ["bash"], environment, ...cwd });
   }
 
   /** Runs a command that must succeed and returns its parsed JSON output. */
-  async document(words: readonly string[]): Promise<Json> {
-    return documentOf(await this.run([...words, "-o", "json"]));
+  async document(args: readonly string[]): Promise<Json> {
+    return documentOf(await this.run([...args, "-o", "json"]));
   }
 
   status(): Promise<Json> {
@@ -180,7 +180,7 @@ export class TestCluster {
    * @param former A previous leader to ignore.
    */
   async leader(former?: TestNode): Promise<TestNode> {
-    const id = await this.#ask(
+    const id = await this.#poll(
       former === undefined ? "a leader" : `a leader other than node ${former.id}`,
       async ({ raft, store }) => {
         const leader = await raft.leader();
@@ -198,7 +198,7 @@ export class TestCluster {
    * test must still pass if the node loses leadership later.
    */
   async lead(node: TestNode): Promise<void> {
-    await this.#ask(`node ${node.id} to lead`, async ({ raft }) => {
+    await this.#poll(`node ${node.id} to lead`, async ({ raft }) => {
       if ((await this.leader()) === node) return true;
       await raft.transferLeadership({ target: node.id, timeoutMs: 5_000 });
       return null;
@@ -207,7 +207,7 @@ export class TestCluster {
 
   /** Waits until all nodes are reachable and have all committed entries. */
   async caughtUp(): Promise<void> {
-    await this.#ask("every node to have what is committed", async ({ raft }) => {
+    await this.#poll("every node to have what is committed", async ({ raft }) => {
       const { address } = await raft.leader();
       const { commitIndex, members } = await raft.status({ endpoint: address });
       return members.every(({ reachable, matchIndex }) => reachable && matchIndex >= commitIndex) ||
@@ -216,11 +216,11 @@ export class TestCluster {
   }
 
   /** Polls with an in-process client, because CLI commands would use more CPU than the nodes. */
-  async #ask<T>(what: string, question: (client: TestClient) => Promise<T | null>): Promise<T> {
-    const client = await this.#connect(this.endpoints, ASK_MS);
+  async #poll<T>(what: string, attempt: (client: TestClient) => Promise<T | null>): Promise<T> {
+    const client = await this.#connect(this.endpoints, ATTEMPT_MS);
     try {
       // Retry on errors, because the cluster may be temporarily unavailable.
-      return await eventually({ what, look: () => question(client).catch(() => null) });
+      return await eventually({ what, look: () => attempt(client).catch(() => null) });
     } finally {
       client.raft.close();
     }
@@ -228,7 +228,7 @@ export class TestCluster {
 
   /** Returns an in-process client, which is closed with the cluster. */
   async client(endpoints = this.endpoints): Promise<TestClient> {
-    const client = await this.#connect(endpoints, PATIENCE_MS);
+    const client = await this.#connect(endpoints, WAIT_MAX_MS);
     this.#clients.push(client.raft);
     return client;
   }
@@ -285,7 +285,7 @@ export function describeCluster(
 
     before(async () => {
       if (skip !== false) return;
-      const created = await TestCluster.create({ variables: calmVariables, ...options });
+      const created = await TestCluster.create({ variables: slowHeartbeat, ...options });
       try {
         await showingLogs(created, () => created.start());
         // If the start fails, `cluster` stays null and the tests fail immediately.
@@ -321,7 +321,7 @@ export function itWithCluster(
 ): void {
   const { name, skip = false } = options;
   it(name, { timeout: TEST_TIMEOUT_MS, skip }, async () => {
-    const cluster = await TestCluster.create({ variables: calmVariables, ...options });
+    const cluster = await TestCluster.create({ variables: slowHeartbeat, ...options });
     try {
       await showingLogs(cluster, body);
     } finally {

@@ -16,11 +16,11 @@ export class Workbench {
   /** Runs `raft start` in the folder, with its log in `NAME.log`. */
   start(
     name: string,
-    words: readonly string[],
+    args: readonly string[],
     variables: Readonly<Record<string, string>> = {},
   ): OwnProcess {
     const process = new OwnProcess({
-      command: [...raftCommand, "start", "--log-format", "text", ...words],
+      command: [...raftCommand, "start", "--log-format", "text", ...args],
       logPath: this.path(`${name}.log`),
       environment: { ...cleanEnvironment(), ...variables },
       folder: this.folder,

@@ -5,9 +5,9 @@ import { BOOTSTRAP_DELAY_MS, DISCOVERY_MS } from "../../../src/base/limits.ts";
 import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
 import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
 import { SPARE_FORMAT } from "../../../src/base/types.ts";
-import { asidesOf, commandWith, FleetWorld, idOf, stories } from "./fleet_world.ts";
+import { commandWith, FleetWorld, idOf, oldDirsOf, scenarios } from "./fleet_world.ts";
 
-const TEMPTATION_MS = 2 * BOOTSTRAP_DELAY_MS;
+const LONG_WAIT_MS = 2 * BOOTSTRAP_DELAY_MS;
 
 /** Restarts all machines on the given hosts, and checks that they keep their ids and data. */
 async function move(world: FleetWorld, hosts: readonly string[]): Promise<void> {
@@ -20,18 +20,18 @@ async function move(world: FleetWorld, hosts: readonly string[]): Promise<void> 
     machine.start();
   }
   await world.healthy();
-  assert.deepEqual([machines.map(idOf), machines.flatMap(asidesOf)], [ids, []]);
-  assert.ok(await world.isKept());
+  assert.deepEqual([machines.map(idOf), machines.flatMap(oldDirsOf)], [ids, []]);
+  assert.ok(await world.hasData());
 }
 
 describe("runAutopilot", () => {
-  stories({
+  scenarios({
     "reports which initial members it waits for, and stops on request": async () => {
       const world = new FleetWorld();
       const [one, two, three] = [world.add(), world.add(), world.add()];
       one.start();
       two.start();
-      await world.runFor(TEMPTATION_MS);
+      await world.runFor(LONG_WAIT_MS);
       assert.match(one.waits!, /^host-3:7238 is unreachable, and may be a member/);
       world.retire(three);
       await world.until(() => /found 2 nodes of 3: host-1.*host-2/.test(one.waits!), "it says so");
@@ -45,7 +45,7 @@ describe("runAutopilot", () => {
       const witness = world.add({ command: commandWith({ expect: 1, joinsAs: "addWitness" }) });
       const founder = world.add({ command: commandWith({ expect: 2, voters: 2 }) });
       for (const machine of world.machines) machine.start();
-      await world.runFor(TEMPTATION_MS);
+      await world.runFor(LONG_WAIT_MS);
       assert.equal(world.configuration, null);
       assert.match(founder.waits!, /found 1 node of 2/);
       world.add({ command: founder.command }).start();
@@ -64,7 +64,7 @@ describe("runAutopilot", () => {
       const hasBegun = ({ identity }: FleetMachine): boolean => identity !== null;
       // Each event belongs to one machine, so this stops before a second node starts.
       const { scheduler } = world.world;
-      await scheduler.run({ untilMs: TEMPTATION_MS, until: () => world.machines.some(hasBegun) });
+      await scheduler.run({ untilMs: LONG_WAIT_MS, until: () => world.machines.some(hasBegun) });
       assert.equal(world.machines.filter(hasBegun).length, 1);
       world.retire(world.machines.findLast((machine) => !hasBegun(machine))!);
       await world.join();
@@ -73,7 +73,7 @@ describe("runAutopilot", () => {
     },
 
     "rejects a joining node whose state machine version is incompatible": async () => {
-      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const world = await FleetWorld.create(1, { expect: 1, voters: 1 });
       const machineVersions = { oldest: 2, newest: 2 };
       const stateMachine = Object.assign(new KeyValueStore(), { machineVersions });
       const { command } = world.leader;
@@ -83,17 +83,17 @@ describe("runAutopilot", () => {
     },
 
     "finds its cluster again when all addresses have changed": async () => {
-      const world = await FleetWorld.found(4);
+      const world = await FleetWorld.create(4);
       await move(world, world.machines.map(() => world.newHost()));
     },
 
     "finds its cluster again when the addresses are swapped": async () => {
-      const world = await FleetWorld.found(3);
+      const world = await FleetWorld.create(3);
       await move(world, ["host-2", "host-3", "host-1"]);
     },
 
     "probes a new node on schedule even if another address is unreachable": async () => {
-      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const world = await FleetWorld.create(1, { expect: 1, voters: 1 });
       const [member] = world.machines;
       const silent = world.add();
       silent.start();
@@ -107,7 +107,7 @@ describe("runAutopilot", () => {
     },
 
     "clears the fork alarm after the address that linked two clusters is gone": async () => {
-      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const world = await FleetWorld.create(1, { expect: 1, voters: 1 });
       const first = world.leader;
       const second = world.add();
       first.resolver.list = [first.address];
@@ -126,7 +126,7 @@ describe("runAutopilot", () => {
     },
 
     "takes over a cluster created with --peers and replaces its machines": async () => {
-      const world = await FleetWorld.listed();
+      const world = await FleetWorld.withPeers();
       for (const machine of world.machines) {
         machine.stop();
         await world.end(machine);
@@ -139,7 +139,7 @@ describe("runAutopilot", () => {
       await world.join();
       await world.healthy();
       assert.deepEqual(world.voterIds, [1, 2, 4]);
-      assert.ok(await world.isKept());
+      assert.ok(await world.hasData());
     },
   });
 });

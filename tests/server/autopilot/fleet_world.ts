@@ -32,8 +32,8 @@ export function commandWith(finding: Partial<FindOptions> = {}): FleetCommand {
 }
 
 /** Registers fleet tests. Each takes a few hundred milliseconds, so a slice runs a sample. */
-export function stories(all: Readonly<Record<string, () => Promise<void>>>): void {
-  for (const [name, story] of sliceOf(Object.entries(all), { oneIn: 11 })) it(name, story);
+export function scenarios(all: Readonly<Record<string, () => Promise<void>>>): void {
+  for (const [name, test] of sliceOf(Object.entries(all), { oneIn: 11 })) it(name, test);
 }
 
 export class FleetWorld extends SimulatedFleet {
@@ -42,7 +42,7 @@ export class FleetWorld extends SimulatedFleet {
   }
 
   /** Starts `count` machines, waits for a healthy cluster and writes to it. */
-  static async found(count: number, finding: Partial<FindOptions> = {}): Promise<FleetWorld> {
+  static async create(count: number, finding: Partial<FindOptions> = {}): Promise<FleetWorld> {
     const world = new FleetWorld(commandWith(finding));
     for (let at = 0; at < count; at += 1) world.add().start();
     await world.healthy(finding.expect ?? 3);
@@ -51,14 +51,14 @@ export class FleetWorld extends SimulatedFleet {
   }
 
   /** Three machines with `--id`, `--peers` and `--self-repair`. */
-  static async listed(): Promise<FleetWorld> {
+  static async withPeers(): Promise<FleetWorld> {
     const world = new FleetWorld();
     const peers = [1, 2, 3].map((id) => ({ id, address: world.add().address }));
     for (const [at, machine] of world.machines.entries()) {
       const named = { nodeId: at + 1, formation: { kind: "peers", peers } } as const;
       machine.command = { finding: null, repairs: true, node: { ...commandWith().node, ...named } };
       // Create the identity first, because the checkers only observe nodes that have one.
-      await world.work(machine, async (runtime) => {
+      await world.runOn(machine, async (runtime) => {
         const options = { path: FLEET_DATA_PATH, nodeId: at + 1, segmentBytes: 64 * 1024 };
         await (await openDataDirectory(runtime, { ...options, clusterName: "fleet" })).close();
       });
@@ -107,7 +107,7 @@ export class FleetWorld extends SimulatedFleet {
   }
 
   /** Runs a program on a machine that is down. */
-  async work<T>(
+  async runOn<T>(
     { machine, host }: FleetMachine,
     program: (runtime: SimulatedRuntime) => Promise<T>,
   ): Promise<T> {
@@ -123,7 +123,7 @@ export class FleetWorld extends SimulatedFleet {
   }
 
   /** True if the data from `write` can still be read. */
-  async isKept(): Promise<boolean> {
+  async hasData(): Promise<boolean> {
     const entry = await this.result(storeOf(this.leader.node!).get("key"));
     return entry !== null && new TextDecoder().decode(entry.value) === "kept";
   }
@@ -135,7 +135,7 @@ export class FleetWorld extends SimulatedFleet {
   }
 
   /** Kills a machine, corrupts one byte on its disk and restarts it. */
-  rot(machine: FleetMachine, what: "log" | "identity" = "log"): void {
+  bitRot(machine: FleetMachine, what: "log" | "identity" = "log"): void {
     machine.crash("kill");
     this.damage(machine, what);
     machine.start();
@@ -162,7 +162,7 @@ export function idOf({ identity }: FleetMachine): NodeId {
 }
 
 /** The machine's `replaced-…` directories that contain an identity file. */
-export function asidesOf({ machine: { disk } }: FleetMachine): string[] {
+export function oldDirsOf({ machine: { disk } }: FleetMachine): string[] {
   return disk.list(FLEET_DATA_PATH).filter((name) =>
     name.startsWith("replaced-") && disk.content(`${FLEET_DATA_PATH}/${name}/identity`) !== null
   );

@@ -12,7 +12,7 @@ import { commandWith, FleetWorld, idOf } from "./fleet_world.ts";
 /** The part of the default --stop-timeout that is available for leaving and stopping. */
 const STOP_MS = 4_500;
 
-const PATIENT = { replaceAfterMs: 600_000 };
+const NO_REPLACE = { replaceAfterMs: 600_000 };
 
 /** Stops the machines at the same instant. Their disks never come back. */
 async function stopTogether(world: FleetWorld, machines: FleetMachine[], timeoutMs = STOP_MS) {
@@ -71,12 +71,12 @@ async function isReady(world: FleetWorld, { node }: FleetMachine): Promise<boole
 async function assertTakenOver(world: FleetWorld, spares: FleetMachine[]): Promise<void> {
   assert.deepEqual(world.voterIds, spares.map(idOf).sort((a, b) => a - b));
   await world.until(() => spares.some(({ node }) => node?.isLeader), "a former spare leads");
-  assert.ok(await world.isKept());
+  assert.ok(await world.hasData());
 }
 
 describe("/readyz", () => {
   it("fails until a joining node has the data, also after a restart during the copy", async () => {
-    const world = await FleetWorld.found(3, PATIENT);
+    const world = await FleetWorld.create(3, NO_REPLACE);
     const spare = (await addSlowSpares(world, 1))[0]!;
     await world.runFor(4_000);
     assert.equal(await isReady(world, spare), false);
@@ -90,7 +90,7 @@ describe("/readyz", () => {
   });
 
   it("fails on a node with --join until it has the data", async () => {
-    const world = await FleetWorld.listed();
+    const world = await FleetWorld.withPeers();
     await fill(world);
     const endpoints = world.machines.map(({ address }) => address);
     const named = { nodeId: 4, formation: { kind: "join", endpoints, learner: false } } as const;
@@ -111,7 +111,7 @@ describe("/readyz", () => {
   });
 
   it("fails on a node with --join that cannot reach its cluster", async () => {
-    const world = await FleetWorld.listed();
+    const world = await FleetWorld.withPeers();
     const endpoints = world.machines.map(({ address }) => address);
     for (const machine of world.machines) machine.crash("kill");
     const named = { nodeId: 4, formation: { kind: "join", endpoints, learner: false } } as const;
@@ -124,8 +124,8 @@ describe("/readyz", () => {
   });
 
   it("succeeds on a witness, also after a restart without a leader", async () => {
-    const pair = { ...PATIENT, expect: 2, voters: 2 };
-    const world = await FleetWorld.found(2, pair);
+    const pair = { ...NO_REPLACE, expect: 2, voters: 2 };
+    const world = await FleetWorld.create(2, pair);
     const witness = await world.join(commandWith({ ...pair, joinsAs: "addWitness" }));
     assert.equal(await isReady(world, witness), true);
     for (const machine of world.machines) machine.crash("kill");
@@ -135,7 +135,7 @@ describe("/readyz", () => {
   });
 
   it("fails on a restarted voter until it has applied its log", async () => {
-    const world = await FleetWorld.found(3, PATIENT);
+    const world = await FleetWorld.create(3, NO_REPLACE);
     const voter = world.machines.find((machine) => machine !== world.leader)!;
     const others = world.machines.filter((machine) => machine !== voter).map(({ host }) => host);
     const links = { from: [voter.host], to: others, bothWays: true };
@@ -154,7 +154,7 @@ describe("/readyz", () => {
   });
 
   it("succeeds on restarted members that have data and no leader", async () => {
-    const world = await FleetWorld.found(3, PATIENT);
+    const world = await FleetWorld.create(3, NO_REPLACE);
     const restarted = [world.leader, ...await addSpares(world, 1)];
     for (const machine of world.machines) machine.crash("kill");
     for (const machine of restarted) machine.start();
@@ -166,7 +166,7 @@ describe("/readyz", () => {
 describe("leaveOnStop", () => {
   for (const count of sliceOf([3, 2, 1], { oneIn: 3 })) {
     it(`moves the votes to spares if all voters stop together (spares: ${count})`, async () => {
-      const world = await FleetWorld.found(3, PATIENT);
+      const world = await FleetWorld.create(3, NO_REPLACE);
       const voters = world.machines;
       const spares = await addSpares(world, count);
       await stopTogether(world, voters);
@@ -175,7 +175,7 @@ describe("leaveOnStop", () => {
   }
 
   it("gives no vote to a spare that is stopping too", async () => {
-    const world = await FleetWorld.found(3, PATIENT);
+    const world = await FleetWorld.create(3, NO_REPLACE);
     const voters = world.machines;
     const [stopping, ...spares] = await addSpares(world, 4);
     await stopTogether(world, [...voters, stopping!]);
@@ -183,7 +183,7 @@ describe("leaveOnStop", () => {
   });
 
   it("waits for spares that are catching up", async () => {
-    const world = await FleetWorld.found(3, PATIENT);
+    const world = await FleetWorld.create(3, NO_REPLACE);
     const voters = world.machines;
     const spares = await addSlowSpares(world, 3);
     await stopTogether(world, voters, 60_000);
@@ -191,7 +191,7 @@ describe("leaveOnStop", () => {
   });
 
   it("keeps all voters as members if no spare gets the data in time", async () => {
-    const world = await FleetWorld.found(3, PATIENT);
+    const world = await FleetWorld.create(3, NO_REPLACE);
     const voters = world.machines;
     await addSlowSpares(world, 3);
     await stopTogether(world, voters);
@@ -199,8 +199,8 @@ describe("leaveOnStop", () => {
   });
 
   it("moves the votes of two servers to spares in a cluster with a witness", async () => {
-    const pair = { ...PATIENT, expect: 2, voters: 2 };
-    const world = await FleetWorld.found(2, pair);
+    const pair = { ...NO_REPLACE, expect: 2, voters: 2 };
+    const world = await FleetWorld.create(2, pair);
     const servers = world.machines;
     const witness = await world.join(commandWith({ ...pair, joinsAs: "addWitness" }));
     const spares = [await world.join(), await world.join()];

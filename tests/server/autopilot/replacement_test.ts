@@ -5,13 +5,13 @@ import { DeniedError } from "../../../src/base/errors.ts";
 import { NodePages } from "../../../src/server/pages/node_pages.ts";
 import type { FleetMachine } from "../../../src/tools/simulator/fleet/fleet_machine.ts";
 import {
-  asidesOf,
   commandWith,
   FleetWorld,
   idOf,
   LONG_MS,
+  oldDirsOf,
   REPLACE_AFTER_MS,
-  stories,
+  scenarios,
 } from "./fleet_world.ts";
 
 /** Asserts that the learner neither replaces a dead voter nor is removed when unreachable. */
@@ -35,9 +35,9 @@ async function healthStatusOf(world: FleetWorld): Promise<string> {
 }
 
 describe("Replacement", () => {
-  stories({
+  scenarios({
     "reports a replaced voter, which rejoins as a spare with a new id": async () => {
-      const world = await FleetWorld.found(4);
+      const world = await FleetWorld.create(4);
       const [dead] = world.followers;
       const id = idOf(dead);
       dead.crash("kill");
@@ -50,12 +50,12 @@ describe("Replacement", () => {
       dead.start();
       await world.healthy();
       assert.deepEqual([idOf(dead), world.configuration!.spares], [5, [5]]);
-      assert.equal(asidesOf(dead).length, 1);
+      assert.equal(oldDirsOf(dead).length, 1);
       assert.match(await world.eventsOf(dead), /came_back/);
     },
 
     "gives a new member time to start, but removes it if it never does": async () => {
-      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const world = await FleetWorld.create(1, { expect: 1, voters: 1 });
       await world.runFor(REPLACE_AFTER_MS);
       const [slow, lost] = [world.add(), world.add()];
       for (const one of [slow, lost]) {
@@ -70,12 +70,12 @@ describe("Replacement", () => {
     },
 
     "neither promotes nor removes a node with --learner": async () => {
-      const world = await FleetWorld.found(3);
+      const world = await FleetWorld.create(3);
       await isLeftAlone(world, await world.join(commandWith({ joinsAs: "addLearner" })));
     },
 
     "keeps a manually demoted node as a learner and promotes a spare": async () => {
-      const world = await FleetWorld.found(4);
+      const world = await FleetWorld.create(4);
       const [demoted] = world.followers;
       await world.change("demote", demoted);
       await world.healthy();
@@ -84,7 +84,7 @@ describe("Replacement", () => {
     },
 
     "reserves the vote of a drained node however long it is down": async () => {
-      const world = await FleetWorld.found(4);
+      const world = await FleetWorld.create(4);
       const [drained] = world.followers;
       await world.change("drain", drained);
       drained.stop();
@@ -95,7 +95,7 @@ describe("Replacement", () => {
     },
 
     "replaces a dead server in a cluster with a witness": async () => {
-      const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
+      const world = await FleetWorld.create(2, { expect: 2, voters: 2 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       await world.until(() => world.hasVoters(3), "the witness votes");
       await world.join();
@@ -103,11 +103,11 @@ describe("Replacement", () => {
       await world.write();
       await world.healthy();
       assert.deepEqual(world.voterIds.slice(1), [3, 4]);
-      assert.ok(await world.isKept());
+      assert.ok(await world.hasData());
     },
 
     "replaces two of four servers that fail together, with a witness": async () => {
-      const world = await FleetWorld.found(6, { expect: 4, voters: 4 });
+      const world = await FleetWorld.create(6, { expect: 4, voters: 4 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       await world.healthy(5);
       for (const dead of world.followers.filter((one) => one !== witness).slice(0, 2)) {
@@ -116,14 +116,14 @@ describe("Replacement", () => {
       await world.write();
       await world.healthy(5);
       assert.deepEqual(world.voterIds.slice(2), [5, 6, 7]);
-      assert.ok(await world.isKept());
+      assert.ok(await world.hasData());
     },
 
     "replaces a dead witness with a new one": async () => {
       for (const isSameAddress of [true, false]) {
         // At the old address the new witness does not wait for the timeout.
         const replaceAfterMs = isSameAddress ? 3_600_000 : REPLACE_AFTER_MS;
-        const world = await FleetWorld.found(2, { expect: 2, voters: 2, replaceAfterMs });
+        const world = await FleetWorld.create(2, { expect: 2, voters: 2, replaceAfterMs });
         const command = commandWith({ joinsAs: "addWitness" });
         const old = await world.join(command);
         await world.healthy();
@@ -133,12 +133,12 @@ describe("Replacement", () => {
         world.add({ command, ...(isSameAddress && { host: old.host }) }).start();
         await world.healthy();
         assert.deepEqual([world.voterIds, world.configuration!.witness], [[1, 2, 4], 4]);
-        assert.ok(await world.isKept());
+        assert.ok(await world.hasData());
       }
     },
 
     "rejects a second witness while the first is reachable": async () => {
-      const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
+      const world = await FleetWorld.create(2, { expect: 2, voters: 2 });
       const command = commandWith({ joinsAs: "addWitness" });
       await world.join(command);
       await world.healthy();
@@ -150,7 +150,7 @@ describe("Replacement", () => {
     },
 
     "is degraded while it has too few servers, even if a witness makes up the count": async () => {
-      const world = await FleetWorld.found(2, { expect: 2, voters: 3 });
+      const world = await FleetWorld.create(2, { expect: 2, voters: 3 });
       await world.join(commandWith({ joinsAs: "addWitness" }));
       await world.healthy();
       assert.equal(await healthStatusOf(world), "degraded");
@@ -161,7 +161,7 @@ describe("Replacement", () => {
     },
 
     "neither replaces nor removes members without --voters": async () => {
-      const world = await FleetWorld.found(5, { replaceAfterMs: null });
+      const world = await FleetWorld.create(5, { replaceAfterMs: null });
       const before = world.configuration;
       world.followers[0].crash("kill");
       world.machineOf(before!.learners[0]!)!.crash("kill");
@@ -170,7 +170,7 @@ describe("Replacement", () => {
     },
 
     "waits and reports if there are fewer nodes than --voters": async () => {
-      const world = await FleetWorld.found(2, { expect: 2 });
+      const world = await FleetWorld.create(2, { expect: 2 });
       await world.runFor(REPLACE_AFTER_MS);
       const waits = /has 2 voters of 3: no spare is available/;
       assert.match(world.leader.node!.status().notes.join(), waits);
@@ -182,16 +182,16 @@ describe("Replacement", () => {
     },
 
     "replaces two of five voters that fail together, with one spare at first": async () => {
-      const world = await FleetWorld.found(6, { expect: 5, voters: 5 });
+      const world = await FleetWorld.create(6, { expect: 5, voters: 5 });
       for (const dead of world.followers.slice(0, 2)) world.retire(dead);
       await world.until(() => world.voterIds.includes(6), "the spare votes");
       await world.join();
       await world.healthy(5);
-      assert.ok(await world.isKept());
+      assert.ok(await world.hasData());
     },
 
     "restarts the replacement timeout after all machines were paused": async () => {
-      const world = await FleetWorld.found(6, { expect: 5, voters: 5 });
+      const world = await FleetWorld.create(6, { expect: 5, voters: 5 });
       const [dead, second] = world.followers;
       dead.crash("kill");
       await world.runFor(REPLACE_AFTER_MS / 2);
@@ -205,12 +205,12 @@ describe("Replacement", () => {
     },
 
     "does not re-add a manually removed node until it is restarted": async () => {
-      const world = await FleetWorld.found(4);
+      const world = await FleetWorld.create(4);
       await world.runFor(LONG_MS);
       const [removed] = world.followers;
       await world.change("remove", removed);
       assert.match(await world.end(removed), /was removed from cluster "fleet"/);
-      assert.deepEqual(asidesOf(removed), []);
+      assert.deepEqual(oldDirsOf(removed), []);
       await world.until(() => world.hasVoters(3), "the spare votes");
       removed.start();
       await world.healthy();
@@ -218,7 +218,7 @@ describe("Replacement", () => {
     },
 
     "does not re-add a node that is removed in its first second": async () => {
-      const world = await FleetWorld.found(1, { expect: 1, voters: 1, replaceAfterMs: 300_000 });
+      const world = await FleetWorld.create(1, { expect: 1, voters: 1, replaceAfterMs: 300_000 });
       const removed = await world.join();
       await world.runFor(400);
       await world.change("remove", removed);
@@ -226,7 +226,7 @@ describe("Replacement", () => {
     },
 
     "re-adds a node that was removed during a pause or a partition": async () => {
-      const world = await FleetWorld.found(4);
+      const world = await FleetWorld.create(4);
       await world.runFor(LONG_MS);
       const [paused] = world.followers;
       const id = idOf(paused);

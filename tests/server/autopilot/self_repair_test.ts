@@ -11,13 +11,13 @@ import { readIdentity, writeIdentity } from "../../../src/core/storage/directory
 import { rejoinDirectory } from "../../../src/core/storage/repair/rejoin_directory.ts";
 import { numbersOf } from "../../kit/slice.ts";
 import {
-  asidesOf,
   commandWith,
   FleetWorld,
   idOf,
   LONG_MS,
+  oldDirsOf,
   reasonsOf,
-  stories,
+  scenarios,
 } from "./fleet_world.ts";
 
 const REFUSAL = "Cannot repair the data directory";
@@ -29,91 +29,91 @@ function logOf({ machine: { disk } }: FleetMachine): unknown[] {
 
 /** Corrupts a machine and checks that it exits with its files intact. Returns the reason. */
 async function refusalOf(world: FleetWorld, machine: FleetMachine): Promise<string> {
-  world.rot(machine);
-  const before = [logOf(machine), asidesOf(machine)];
+  world.bitRot(machine);
+  const before = [logOf(machine), oldDirsOf(machine)];
   assert.match(await world.end(machine), /\/log\//);
-  assert.deepEqual([logOf(machine), asidesOf(machine)], before);
+  assert.deepEqual([logOf(machine), oldDirsOf(machine)], before);
   return reasonsOf(machine, REFUSAL);
 }
 
 /** Corrupts a machine and checks that it rejoins as a voter with the same id. */
 async function repair(world: FleetWorld, machine: FleetMachine): Promise<void> {
   const { nodeId, instanceId } = machine.identity!;
-  world.rot(machine);
+  world.bitRot(machine);
   await world.healthy();
   assert.ok(world.voterIds.includes(nodeId));
   assert.notEqual(machine.identity!.instanceId, instanceId);
-  assert.ok(asidesOf(machine).includes(`replaced-${instanceId}`));
+  assert.ok(oldDirsOf(machine).includes(`replaced-${instanceId}`));
 }
 
 describe("repairItself", () => {
-  stories({
+  scenarios({
     "repairs a node that was started with --id and records an event": async () => {
-      const world = await FleetWorld.listed();
+      const world = await FleetWorld.withPeers();
       const { leader } = world;
       await repair(world, leader);
-      assert.ok(await world.isKept());
+      assert.ok(await world.hasData());
       assert.match(await world.eventsOf(leader), /self_repair/);
     },
 
     "does not repair a node with --id whose identity file is corrupt": async () => {
-      const world = await FleetWorld.listed();
+      const world = await FleetWorld.withPeers();
       const [machine] = world.followers;
-      world.rot(machine, "identity");
+      world.bitRot(machine, "identity");
       assert.match(await world.end(machine), /identity/);
       assert.match(reasonsOf(machine, REFUSAL), /cannot get a new id without discovery/);
     },
 
     "replaces a voter that lost its id, even if its address changed": async () => {
-      const world = await FleetWorld.found(3);
+      const world = await FleetWorld.create(3);
       const [machine] = world.followers;
       world.retire(machine);
       machine.host = world.newHost();
       world.register(machine);
-      world.rot(machine, "identity");
+      world.bitRot(machine, "identity");
       await world.healthy();
       assert.equal(idOf(machine), 4);
     },
 
     "waits if a node that lost its id could be either of two voters": async () => {
-      const world = await FleetWorld.found(5, { expect: 5, voters: 5 });
+      const world = await FleetWorld.create(5, { expect: 5, voters: 5 });
       const [machine, other] = world.followers;
       other.crash("kill");
-      world.rot(machine, "identity");
+      world.bitRot(machine, "identity");
       await world.runFor(LONG_MS);
       assert.match(machine.waits!, /cannot determine whether it is .*\(nodes \d.* \d\): start/);
-      assert.deepEqual(asidesOf(machine), []);
+      assert.deepEqual(oldDirsOf(machine), []);
       other.start();
       await world.healthy(5);
     },
 
     "does not mistake a spare that lost its id for a voter that is down": async () => {
-      const world = await FleetWorld.found(3, { replaceAfterMs: 10 * LONG_MS });
+      const world = await FleetWorld.create(3, { replaceAfterMs: 10 * LONG_MS });
       const spare = await world.join();
       const [voter] = world.followers;
       voter.crash("kill");
-      world.rot(spare, "identity");
+      world.bitRot(spare, "identity");
       await world.runFor(LONG_MS);
-      assert.deepEqual([world.voterIds, asidesOf(spare)], [[1, 2, 3], []]);
+      assert.deepEqual([world.voterIds, oldDirsOf(spare)], [[1, 2, 3], []]);
       voter.start();
       await world.until(() => world.isMember(spare) && spare.hasLeader, "it is back");
       assert.deepEqual(world.voterIds, [1, 2, 3]);
     },
 
     "restores the lost id of a drained spare": async () => {
-      const world = await FleetWorld.found(3);
+      const world = await FleetWorld.create(3);
       const spare = await world.join();
       await world.change("drain", spare);
-      world.rot(spare, "identity");
+      world.bitRot(spare, "identity");
       await world.until(() => world.isMember(spare) && spare.hasLeader, "it is back");
       assert.deepEqual([idOf(spare), world.configuration!.drained], [4, [4]]);
     },
 
     "asks for --witness if a witness lost its identity and lacks the flag": async () => {
-      const world = await FleetWorld.found(2, { expect: 2 });
+      const world = await FleetWorld.create(2, { expect: 2 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       witness.command = commandWith();
-      world.rot(witness, "identity");
+      world.bitRot(witness, "identity");
       await world.runFor(LONG_MS);
       assert.match(
         witness.waits!,
@@ -122,77 +122,77 @@ describe("repairItself", () => {
     },
 
     "restores the lost id of a witness, but gives a server a new id": async () => {
-      const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
+      const world = await FleetWorld.create(2, { expect: 2, voters: 2 });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       await world.healthy();
-      world.rot(witness, "identity");
+      world.bitRot(witness, "identity");
       await world.healthy();
-      assert.deepEqual([world.voterIds, asidesOf(witness)], [[1, 2, 3], ["replaced-unknown1"]]);
+      assert.deepEqual([world.voterIds, oldDirsOf(witness)], [[1, 2, 3], ["replaced-unknown1"]]);
       const server = world.leader;
-      world.rot(server, "identity");
+      world.bitRot(server, "identity");
       await world.healthy();
       assert.deepEqual([world.voterIds.slice(1), idOf(server)], [[3, 4], 4]);
-      assert.ok(await world.isKept());
+      assert.ok(await world.hasData());
     },
 
     "restores the lost ids of a witness and a server without --voters": async () => {
-      const world = await FleetWorld.found(2, { expect: 2, replaceAfterMs: null });
+      const world = await FleetWorld.create(2, { expect: 2, replaceAfterMs: null });
       const witness = await world.join(commandWith({ joinsAs: "addWitness" }));
       for (const machine of [witness, world.leader]) {
         await world.until(() => world.hasVoters(3), "all vote");
-        world.rot(machine, "identity");
+        world.bitRot(machine, "identity");
         await world.until(() => world.hasVoters(3), "it votes again");
-        assert.deepEqual([world.voterIds, asidesOf(machine)], [[1, 2, 3], ["replaced-unknown1"]]);
+        assert.deepEqual([world.voterIds, oldDirsOf(machine)], [[1, 2, 3], ["replaced-unknown1"]]);
       }
-      assert.ok(await world.isKept());
+      assert.ok(await world.hasData());
     },
 
     "restores a drained node's id after a power loss at any point": async () => {
       for (const calls of numbersOf({ oneIn: 97 })) {
-        const world = await FleetWorld.found(2, { expect: 2 });
+        const world = await FleetWorld.create(2, { expect: 2 });
         const [machine] = world.followers;
         const id = idOf(machine);
         await world.change("drain", machine);
         machine.onStep = () => machine.crashAtCall ||= machine.machine.disk.callCount + calls;
-        world.rot(machine, "identity");
+        world.bitRot(machine, "identity");
         await world.until(() => !machine.isUp || machine.node !== null, "it crashes, or runs");
         const hasCrashed = !machine.isUp;
         machine.crashAtCall = -1;
         if (hasCrashed) machine.start();
         await world.until(() => world.isMember(machine) && machine.hasLeader, "it is back");
         assert.deepEqual([idOf(machine), world.configuration!.drained], [id, [id]]);
-        assert.deepEqual(asidesOf(machine), ["replaced-unknown1"]);
+        assert.deepEqual(oldDirsOf(machine), ["replaced-unknown1"]);
         if (!hasCrashed) break;
       }
     },
 
     "keeps a node drained after self-repair, but not after manual repair": async () => {
-      const world = await FleetWorld.found(3);
+      const world = await FleetWorld.create(3);
       const [machine] = world.followers;
       await world.change("drain", machine);
-      world.rot(machine);
+      world.bitRot(machine);
       await world.until(() => world.isMember(machine) && machine.hasLeader, "it is back");
       await world.runFor(LONG_MS);
       assert.deepEqual(world.configuration!.drained, [idOf(machine)]);
       machine.crash("kill");
       const options = { path: FLEET_DATA_PATH, isNeeded: true, segmentBytes: 64 * 1024 };
-      await world.work(machine, (runtime) => rejoinDirectory(runtime, options));
+      await world.runOn(machine, (runtime) => rejoinDirectory(runtime, options));
       machine.start();
       await world.healthy();
     },
 
     "does not repair if self-repair is disabled": async () => {
-      const world = await FleetWorld.found(3);
+      const world = await FleetWorld.create(3);
       const [machine] = world.followers;
       machine.command = { ...machine.command, repairs: false };
       assert.equal(await refusalOf(world, machine), "");
     },
 
     "does not repair unless a checksum failure proves corruption": async () => {
-      const world = await FleetWorld.found(3);
+      const world = await FleetWorld.create(3);
       const [machine] = world.followers;
       machine.crash("kill");
-      await world.work(machine, ({ files }) => files.remove(`${FLEET_DATA_PATH}/hard_state`));
+      await world.runOn(machine, ({ files }) => files.remove(`${FLEET_DATA_PATH}/hard_state`));
       machine.start();
       assert.match(await world.end(machine), /hard_state/);
       assert.match(
@@ -202,9 +202,9 @@ describe("repairItself", () => {
     },
 
     "moves nothing in an unrelated directory that has a file named identity": async () => {
-      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const world = await FleetWorld.create(1, { expect: 1, voters: 1 });
       const machine = world.add();
-      await world.work(machine, async ({ files }) => {
+      await world.runOn(machine, async ({ files }) => {
         await files.makeDirectory(`${FLEET_DATA_PATH}/log`);
         for (const name of ["identity", "log/syslog"]) await setMark(files, FLEET_DATA_PATH, name);
       });
@@ -215,12 +215,12 @@ describe("repairItself", () => {
     },
 
     "repairs at most once a day and limits the quarantined directories": async () => {
-      const world = await FleetWorld.found(3, { replaceAfterMs: null });
+      const world = await FleetWorld.create(3, { replaceAfterMs: null });
       const [machine] = world.followers;
       for (let day = 0; day <= QUARANTINES_MAX; day += 1) {
         machine.machine.clock.stepWall(SELF_REPAIR_PAUSE_MS);
         await repair(world, machine);
-        assert.equal(asidesOf(machine).length, Math.min(day + 1, QUARANTINES_MAX));
+        assert.equal(oldDirsOf(machine).length, Math.min(day + 1, QUARANTINES_MAX));
         await world.write();
         await world.healthy();
       }
@@ -229,26 +229,26 @@ describe("repairItself", () => {
     },
 
     "repairs one node at a time": async () => {
-      const world = await FleetWorld.found(5, { expect: 5, voters: 5, replaceAfterMs: null });
+      const world = await FleetWorld.create(5, { expect: 5, voters: 5, replaceAfterMs: null });
       const [first, second] = world.followers;
       // The first node crashes after giving up its vote, and stays down.
       first.onStep = () => first.crashAtCall = first.machine.disk.callCount + 1;
-      world.rot(first);
+      world.bitRot(first);
       await world.until(() => !first.isUp, "the first begins its repair");
-      world.rot(second);
+      world.bitRot(second);
       await world.runFor(LONG_MS);
       assert.match(second.waits!, new RegExp(`until node ${idOf(first)} has become a voter`));
-      assert.deepEqual([asidesOf(second), world.learnerIds], [[], [idOf(first)]]);
+      assert.deepEqual([oldDirsOf(second), world.learnerIds], [[], [idOf(first)]]);
       first.onStep = () => {};
       first.start();
       await world.healthy(5);
     },
 
     "rejoins with a new id if the node was removed during its repair": async () => {
-      const world = await FleetWorld.found(3);
+      const world = await FleetWorld.create(3);
       const [machine] = world.followers;
       const id = idOf(machine);
-      world.rot(machine);
+      world.bitRot(machine);
       await world.until(() => world.learnerIds.includes(id), "it has no vote", { everyMs: 1 });
       machine.machine.runtime!.process.pause();
       await world.until(() => !world.rules.isMember(id), "it is removed");
@@ -258,49 +258,49 @@ describe("repairItself", () => {
     },
 
     "does not repair a node whose state has diverged": async () => {
-      const world = await FleetWorld.found(3);
+      const world = await FleetWorld.create(3);
       const [machine] = world.followers;
       machine.crash("kill");
-      await world.work(machine, async (runtime) => {
+      await world.runOn(machine, async (runtime) => {
         const identity = await readIdentity(runtime, FLEET_DATA_PATH);
         await writeIdentity(runtime, FLEET_DATA_PATH, { ...identity, deviatesSince: 5 });
       });
       machine.start();
       await world.until(() => machine.node !== null, "it runs");
-      assert.deepEqual(asidesOf(machine), []);
+      assert.deepEqual(oldDirsOf(machine), []);
       assert.match(await refusalOf(world, machine), /state has diverged/);
     },
 
     "does not rejoin a removed node whose state has diverged": async () => {
-      const world = await FleetWorld.found(3);
+      const world = await FleetWorld.create(3);
       const [machine] = world.followers;
       machine.crash("kill");
-      await world.work(machine, async (runtime) => {
+      await world.runOn(machine, async (runtime) => {
         const identity = { ...await readIdentity(runtime, FLEET_DATA_PATH), removed: true };
         await writeIdentity(runtime, FLEET_DATA_PATH, { ...identity, deviatesSince: 5 });
       });
       machine.start();
       assert.match(await world.end(machine), /does not rejoin automatically/);
-      assert.deepEqual(asidesOf(machine), []);
+      assert.deepEqual(oldDirsOf(machine), []);
     },
 
     "does not repair the only copy of the data": async () => {
-      const world = await FleetWorld.found(1, { expect: 1, voters: 1 });
+      const world = await FleetWorld.create(1, { expect: 1, voters: 1 });
       assert.match(await refusalOf(world, world.leader), /may contain the only copy/);
     },
 
     "waits with its files untouched while the others have no quorum": async () => {
-      const world = await FleetWorld.found(3);
+      const world = await FleetWorld.create(3);
       const [machine, other] = world.followers;
       other.crash("kill");
-      world.rot(machine);
+      world.bitRot(machine);
       const before = logOf(machine);
       await world.runFor(LONG_MS);
       assert.match(machine.waits!, /the other members have no leader/);
-      assert.deepEqual([logOf(machine), asidesOf(machine)], [before, []]);
+      assert.deepEqual([logOf(machine), oldDirsOf(machine)], [before, []]);
       other.start();
       await world.healthy();
-      assert.ok(await world.isKept());
+      assert.ok(await world.hasData());
     },
   });
 });

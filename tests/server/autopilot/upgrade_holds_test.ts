@@ -32,7 +32,7 @@ function withOptions(command: FleetCommand, options: Partial<FleetCommand["node"
 
 /** Three voters and a spare that all support version 2. One voter holds version 1. */
 async function heldCluster(): Promise<{ world: FleetWorld; holder: FleetMachine }> {
-  const world = await FleetWorld.found(4);
+  const world = await FleetWorld.create(4);
   const [holder] = world.followers;
   await deploy(world, holder, true);
   for (const machine of world.machines) if (machine !== holder) await deploy(world, machine);
@@ -73,7 +73,7 @@ describe("an upgrade hold", () => {
   });
 
   it("is kept if its node fails before any other node is upgraded", async () => {
-    const world = await FleetWorld.found(4);
+    const world = await FleetWorld.create(4);
     const [holder] = world.followers;
     await deploy(world, holder, true);
     await world.healthy();
@@ -111,7 +111,7 @@ describe("an upgrade hold", () => {
   });
 
   it("is reported once if it has no effect, and the node starts", async () => {
-    const world = await FleetWorld.found(2, { expect: 2, voters: 2 });
+    const world = await FleetWorld.create(2, { expect: 2, voters: 2 });
     const machines = [
       await world.join(withOptions(commandWith(), { holdFormat: true })),
       await world.join(withOptions(commandWith(), { holdVersion: true })),

@@ -9,7 +9,7 @@ import { loadAutopilot } from "../../../src/tools/cli/commands/start/optional_pa
 
 await loadAutopilot();
 
-export const PLACE = "/backups";
+export const SHARE = "/backups";
 export const IDS: readonly number[] = [1, 2, 3];
 export const PEERS = `--peers ${IDS.map((id) => `${id}=${nodeAddress(id)}`).join(",")}`;
 
@@ -20,7 +20,7 @@ export class BackupWorld extends NodeLines {
   /** Creates a world with an empty backup destination. */
   static async create(seed: number): Promise<BackupWorld> {
     const world = new BackupWorld(seed);
-    await world.result(world.storeFiles.makeDirectory(PLACE));
+    await world.result(world.storeFiles.makeDirectory(SHARE));
     return world;
   }
 
@@ -34,7 +34,7 @@ export class BackupWorld extends NodeLines {
         get: (own, key) =>
           key in own
             ? (path: string, ...rest: unknown[]) =>
-              Reflect.get(path.startsWith(PLACE) ? shared : own, key)(path, ...rest)
+              Reflect.get(path.startsWith(SHARE) ? shared : own, key)(path, ...rest)
             : undefined,
       });
       return Object.assign(runtime, { files });
@@ -43,7 +43,7 @@ export class BackupWorld extends NodeLines {
   }
 
   get names(): string[] {
-    return this.store.disk.list(PLACE);
+    return this.store.disk.list(SHARE);
   }
 
   /** The verified backups, oldest first. */
@@ -77,8 +77,8 @@ export class BackupWorld extends NodeLines {
         await files.rename(`${from}/${name}`, `${to}/${name}`);
       }
     };
-    await this.result(move(PLACE, "/share"));
-    return () => this.result(move(PLACE, "/hidden").then(() => move("/share", PLACE)));
+    await this.result(move(SHARE, "/share"));
+    return () => this.result(move(SHARE, "/hidden").then(() => move("/share", SHARE)));
   }
 
   stopAll(): void {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { StateMachine } from "../../../mod.ts";
-import { BackupWorld, PLACE } from "./backup_world.ts";
+import { BackupWorld, SHARE } from "./backup_world.ts";
 
 const machine: StateMachine = {
   apply: () => new Uint8Array(),
@@ -20,12 +20,12 @@ describe("a restored custom state machine", () => {
       host.files.contents.set("m.ts", new Uint8Array());
       host.modules.set("m.ts", () => Promise.resolve({ default: () => ({ ...machine }) }));
       await world.document("wait leader");
-      const { file } = await world.document(`backup run ${PLACE}`);
+      const { file } = await world.document(`backup run ${SHARE}`);
       world.stopAll();
-      const source = kind === "backup" ? PLACE : `${PLACE}/${file}`;
-      const { output } = await world.run(`${kind} restore ${source} --data ${PLACE}-data --id 2`);
+      const source = kind === "backup" ? SHARE : `${SHARE}/${file}`;
+      const { output } = await world.run(`${kind} restore ${source} --data ${SHARE}-data --id 2`);
       assert.ok(output.includes("--state-machine"), output);
-      const { exit, errors } = await world.outcome(world.startNode(2, `--data ${PLACE}-data`));
+      const { exit, errors } = await world.outcome(world.startNode(2, `--data ${SHARE}-data`));
       assert.equal(exit, 9);
       assert.ok(errors.includes("--state-machine"), errors);
     });

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
-import { BackupWorld, IDS, PEERS, PLACE } from "./backup_world.ts";
+import { BackupWorld, IDS, PEERS, SHARE } from "./backup_world.ts";
 
-const CALM = "--heartbeat 1s --election-timeout 3s";
-const BACKUP = `${CALM} --backup ${PLACE} --backup-every 5s --backup-keep 5s`;
+const TIMING = "--heartbeat 1s --election-timeout 3s";
+const BACKUP = `${TIMING} --backup ${SHARE} --backup-every 5s --backup-keep 5s`;
 
 /** Node 3 has no `--backup`, so the list determines the cluster id. */
 async function startListed(
@@ -14,7 +14,7 @@ async function startListed(
   firstFlags = `${BACKUP} --restore latest --new`,
 ): Promise<string> {
   for (const id of IDS) {
-    const flags = id === 3 ? CALM : firstFlags;
+    const flags = id === 3 ? TIMING : firstFlags;
     world.startNode(id, `${PEERS} ${flags} --data ${data}`);
   }
   await world.document("wait leader --timeout 25s");
@@ -23,13 +23,13 @@ async function startListed(
 }
 
 /** Simulates a lost cluster and an empty one with its id. Returns the lost cluster's files. */
-async function accident(
+async function loseCluster(
   world: BackupWorld,
   whileUnmounted: () => Promise<void> = () => Promise.resolve(),
 ): Promise<string[]> {
   const realId = await startListed(world, "real");
   await world.document("put key saved");
-  await world.document(`backup run ${PLACE}`);
+  await world.document(`backup run ${SHARE}`);
   world.stopAll();
   const mount = await world.unmount();
   assert.equal(await startListed(world, "empty"), realId);
@@ -43,13 +43,13 @@ async function putMany(world: BackupWorld): Promise<void> {
 }
 
 async function remove(world: BackupWorld, names: readonly string[]): Promise<void> {
-  for (const name of names) await world.result(world.storeFiles.remove(`${PLACE}/${name}`));
+  for (const name of names) await world.result(world.storeFiles.remove(`${SHARE}/${name}`));
 }
 
 /** The backups are two seconds apart, so `--keep 3s` expires the oldest ones. */
 async function takeFiveBackups(world: BackupWorld): Promise<void> {
   for (let count = 0; count < 5; count += 1) {
-    await world.document(`backup run ${PLACE}`);
+    await world.document(`backup run ${SHARE}`);
     await world.pass(2_000);
   }
 }
@@ -66,14 +66,14 @@ async function hasConflict(world: BackupWorld): Promise<boolean> {
 async function assertProtected(world: BackupWorld, names: readonly string[]): Promise<void> {
   await world.pass(15_000);
   assert.deepEqual(world.names, names);
-  assert.equal((await world.run(`backup run ${PLACE} --keep 1s`)).exit, 8);
+  assert.equal((await world.run(`backup run ${SHARE} --keep 1s`)).exit, 8);
   assert.deepEqual(world.names, names);
   assert.ok(await hasConflict(world));
   assert.equal((await world.run("health")).exit, 4);
 }
 
 async function assertAccepted(world: BackupWorld): Promise<void> {
-  await world.document(`backup run ${PLACE}`);
+  await world.document(`backup run ${SHARE}`);
   await world.pass(6_000);
   await world.nextBackup();
   assert.equal(await hasConflict(world), false);
@@ -83,7 +83,7 @@ async function assertAccepted(world: BackupWorld): Promise<void> {
 describe("an empty cluster with the id of a lost one", () => {
   it("leaves the destination unchanged, so the real data can be restored", async () => {
     const world = await BackupWorld.create(1);
-    await assertProtected(world, await accident(world, () => putMany(world)));
+    await assertProtected(world, await loseCluster(world, () => putMany(world)));
     world.stopAll();
     await world.startAll(`${BACKUP} --restore latest --data restored`);
     assert.equal((await world.document("get key")).value, "saved");
@@ -92,7 +92,7 @@ describe("an empty cluster with the id of a lost one", () => {
 
   it("is detected without membership records, after a member removal and restart", async () => {
     const world = await BackupWorld.create(2);
-    await accident(world, async () => {
+    await loseCluster(world, async () => {
       await putMany(world);
       await world.document("member remove 3 --yes --force");
       world.stopAll();
@@ -106,16 +106,16 @@ describe("an empty cluster with the id of a lost one", () => {
   });
 
   describe("deletes nothing after a backup that failed", () => {
-    const run = `backup run ${PLACE} --keep 3s --timeout 5s`;
+    const run = `backup run ${SHARE} --keep 3s --timeout 5s`;
 
     /** The lost cluster has backups that the retention rule would delete. */
     async function withOldBackups(seed: number): Promise<[BackupWorld, string[]]> {
       const world = await BackupWorld.create(seed);
-      await startListed(world, "real", CALM);
+      await startListed(world, "real", TIMING);
       await takeFiveBackups(world);
       world.stopAll();
       const { names } = world;
-      await startListed(world, "empty", CALM);
+      await startListed(world, "empty", TIMING);
       return [world, names];
     }
 
@@ -136,7 +136,7 @@ describe("an empty cluster with the id of a lost one", () => {
 
   it("takes backups again after the operator has moved the other files away", async () => {
     const world = await BackupWorld.create(3);
-    const names = await accident(world);
+    const names = await loseCluster(world);
     await assertProtected(world, names);
     await remove(world, names);
     await world.nextBackup();
@@ -175,10 +175,10 @@ describe("a cluster with an id from a peer list accepts its own backups", () => 
 
   it("for retention, even if the new backup file cannot be created", async () => {
     const world = await BackupWorld.create(9);
-    await world.startAll(CALM);
+    await world.startAll(TIMING);
     await takeFiveBackups(world);
     refuseNewFiles(world);
-    assert.notEqual((await world.run(`backup run ${PLACE} --keep 3s`)).exit, 0);
+    assert.notEqual((await world.run(`backup run ${SHARE} --keep 3s`)).exit, 0);
     assert.ok(world.backups.length < 5);
   });
 

@@ -9,15 +9,15 @@ import {
 import { FolderDestination } from "../../../src/server/backup/folder_place.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
-import { BackupWorld, PLACE } from "./backup_world.ts";
+import { BackupWorld, SHARE } from "./backup_world.ts";
 
-const CALM = "--heartbeat 1s --election-timeout 3s";
-const BACKUP = `${CALM} --backup ${PLACE}`;
+const TIMING = "--heartbeat 1s --election-timeout 3s";
+const BACKUP = `${TIMING} --backup ${SHARE}`;
 const AUTOMATIC = `--bootstrap ${BACKUP} --restore latest --new --restore-after 1s`;
 
 function survey(world: BackupWorld): Promise<DestinationSurvey> {
   const runtime = world.store.runtime!;
-  const visit = new FolderDestination(runtime, PLACE).open(new AbortController().signal);
+  const visit = new FolderDestination(runtime, SHARE).open(new AbortController().signal);
   return world.result(surveyDestination(visit, { clusterName: "raft", runtime }));
 }
 
@@ -47,18 +47,18 @@ async function isHealthy(world: BackupWorld, id: number): Promise<boolean> {
 
 function damage(world: BackupWorld, suffix: string): void {
   for (const name of world.names.filter((one) => one.endsWith(suffix))) {
-    world.store.disk.corrupt({ path: `${PLACE}/${name}`, offset: 40, mask: 1 });
+    world.store.disk.corrupt({ path: `${SHARE}/${name}`, offset: 40, mask: 1 });
   }
 }
 
 async function removeAll(world: BackupWorld, suffix: string): Promise<void> {
   for (const name of world.names.filter((one) => one.endsWith(suffix))) {
-    await world.result(world.storeFiles.remove(`${PLACE}/${name}`));
+    await world.result(world.storeFiles.remove(`${SHARE}/${name}`));
   }
 }
 
 /** Loses a cluster, then starts node 2 as an empty cluster while the share is unmounted. */
-async function accident(seed: number): Promise<[BackupWorld, real: string, empty: string]> {
+async function loseCluster(seed: number): Promise<[BackupWorld, real: string, empty: string]> {
   const world = await BackupWorld.create(seed);
   const real = await backUpAndStop(world, 1);
   const mount = await world.unmount();
@@ -105,21 +105,21 @@ describe("histories at a backup destination", () => {
   });
 
   it("hold back the backups of a cluster that started on an unmounted share", async () => {
-    const [world, real, empty] = await accident(4);
+    const [world, real, empty] = await loseCluster(4);
     await world.pass(11_000);
     assert.equal(await isHealthy(world, 2), false);
-    await world.document(`backup run ${PLACE} --keep 1s`);
-    const { backups } = await world.document(`backup ls ${PLACE}`);
+    await world.document(`backup run ${SHARE} --keep 1s`);
+    const { backups } = await world.document(`backup ls ${SHARE}`);
     assert.deepEqual([backups[0].latest, backups[1].history], [true, "held"]);
     assert.equal(await latestId(world), real);
-    await world.document(`backup retire ${PLACE} ${real}`);
+    await world.document(`backup retire ${SHARE} ${real}`);
     await world.pass(11_000);
     assert.ok(await isHealthy(world, 2));
     assert.deepEqual([await latestId(world), world.backups.length], [empty, 2]);
   });
 
   it("raise the alarm even if the share is mounted read-only", async () => {
-    const [world] = await accident(12);
+    const [world] = await loseCluster(12);
     world.store.disk.faults.onCall = ({ kind, path }) =>
       kind === "open" && path.endsWith(".partial")
         ? new FileError("EACCES", path, "It is refused")
@@ -129,7 +129,7 @@ describe("histories at a backup destination", () => {
   });
 
   it("stay held after a restart or record damage, so the real data is restored", async () => {
-    const [world, real] = await accident(5);
+    const [world, real] = await loseCluster(5);
     world.stopAll();
     await backUpAndStop(world, 2);
     assert.equal(await latestId(world), real);
@@ -153,13 +153,13 @@ describe("histories at a backup destination", () => {
     await world.pass(25_000);
     assert.ok(await isHealthy(world, 2));
     assert.equal(await latestId(world), "ambiguous");
-    await world.document(`backup retire ${PLACE} ${old}`);
+    await world.document(`backup retire ${SHARE} ${old}`);
     assert.equal(await latestId(world), restored);
   });
 
   it("refuse to retire an unknown cluster id", async () => {
     const world = await BackupWorld.create(7);
-    assert.equal((await world.run(`backup retire ${PLACE} ${"0".repeat(32)}`)).exit, 3);
+    assert.equal((await world.run(`backup retire ${SHARE} ${"0".repeat(32)}`)).exit, 3);
     assert.deepEqual(world.names, []);
   });
 
@@ -168,7 +168,7 @@ describe("histories at a backup destination", () => {
     await backUpAndStop(world, 1);
     const second = await backUpAndStop(world, 2);
     for (const name of world.names.filter((one) => one.includes(second) && /members$/.test(one))) {
-      await world.result(world.storeFiles.remove(`${PLACE}/${name}`));
+      await world.result(world.storeFiles.remove(`${SHARE}/${name}`));
     }
     assert.equal(await latestId(world), second);
   });
@@ -176,11 +176,11 @@ describe("histories at a backup destination", () => {
   it("follow an operator's rollback to the backup of an earlier cluster", async () => {
     const world = await BackupWorld.create(22);
     await begin(world, 1);
-    const file = `${PLACE}/${world.backups[0]!.file}`;
+    const file = `${SHARE}/${world.backups[0]!.file}`;
     world.stopAll();
     await backUpAndStop(world, 2);
-    await world.document(`snapshot restore ${file} --data ${PLACE}-data --id 3`);
-    const third = await begin(world, 3, `${BACKUP} --data ${PLACE}-data`);
+    await world.document(`snapshot restore ${file} --data ${SHARE}-data --id 3`);
+    const third = await begin(world, 3, `${BACKUP} --data ${SHARE}-data`);
     assert.equal(await latestId(world), third);
   });
 
@@ -202,9 +202,9 @@ describe("snapshots without a .verified file", () => {
     const world = await BackupWorld.create(9);
     await begin(world, 1);
     await world.document("put key saved");
-    const { file } = await world.document(`backup run ${PLACE}`);
+    const { file } = await world.document(`backup run ${SHARE}`);
     await removeAll(world, ".verified");
-    for (const _ of [1, 2, 3]) await world.document(`backup run ${PLACE} --keep 1d`);
+    for (const _ of [1, 2, 3]) await world.document(`backup run ${SHARE} --keep 1d`);
     assert.ok(world.names.includes(file));
     world.stopAll();
     await removeAll(world, ".verified");
@@ -230,12 +230,12 @@ describe("a retention span that is shorter than the backup interval", () => {
     for (let number = 2; number <= 40; number += 1) {
       const name = { ...first!, number, timeMs: first!.timeMs - (41 - number) * 86_400_000 };
       for (const kind of ["snapshot", "verified"] as const) {
-        await world.result(world.storeFiles.open(`${PLACE}/${fileOf(name, kind)}`, "create"));
+        await world.result(world.storeFiles.open(`${SHARE}/${fileOf(name, kind)}`, "create"));
       }
     }
     await begin(world, 1, `${BACKUP} --backup-every 24h --backup-keep 6m`);
     assert.match((await world.run("events -o json")).output, /backup_not_removed/);
-    const { exit, errors } = await world.run(`backup run ${PLACE} --keep 6m`);
+    const { exit, errors } = await world.run(`backup run ${SHARE} --keep 6m`);
     assert.deepEqual([exit, errors !== "", world.backups.length], [0, true, 42]);
   });
 });

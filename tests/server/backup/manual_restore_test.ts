@@ -9,21 +9,23 @@ import { INDEX_LEAP } from "../../../src/base/limits.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import type { RanLine, RunningLine } from "../../tools/cli/line_world.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
-import { BackupWorld, PLACE } from "./backup_world.ts";
+import { BackupWorld, SHARE } from "./backup_world.ts";
 
 const SHOP = "--cluster shop --heartbeat 1s --election-timeout 3s";
-const BACKUP = `${SHOP} --backup ${PLACE} --backup-every 5s --backup-keep 5s`;
+const BACKUP = `${SHOP} --backup ${SHARE} --backup-every 5s --backup-keep 5s`;
 const AUTOMATIC = `--bootstrap ${BACKUP} --restore latest --restore-after 1s`;
 /** On the shared disk, so that the command and the node see the same directory. */
-const DATA = `${PLACE}-data`;
+const DATA = `${SHARE}-data`;
 
 async function backUp(world: BackupWorld, price: string): Promise<string> {
   await world.document(`put price ${price} --timeout 25s`);
-  return (await world.document(`backup run ${PLACE}`)).file;
+  return (await world.document(`backup run ${SHARE}`)).file;
 }
 
 /** A stopped cluster with two backups: the price is "good" in the first and "bad" in the second. */
-async function spoiled(seed: number): Promise<{ world: BackupWorld; good: string; bad: string }> {
+async function twoBackups(
+  seed: number,
+): Promise<{ world: BackupWorld; good: string; bad: string }> {
   const world = await BackupWorld.create(seed);
   world.startNode(1, `--bootstrap ${SHOP}`);
   const good = await backUp(world, "good");
@@ -33,7 +35,7 @@ async function spoiled(seed: number): Promise<{ world: BackupWorld; good: string
 }
 
 function restore(world: BackupWorld, flags = ""): Promise<RanLine> {
-  return world.run(`backup restore ${PLACE} --data ${DATA} --id 3 -o json ${flags}`.trim());
+  return world.run(`backup restore ${SHARE} --data ${DATA} --id 3 -o json ${flags}`.trim());
 }
 
 async function restored(world: BackupWorld, flags = ""): Promise<Record<string, unknown>> {
@@ -58,7 +60,7 @@ async function priceAfterNextLoss(world: BackupWorld): Promise<string> {
 
 describe("raft backup restore", () => {
   it("restores the latest backup and its cluster name, and only reads the destination", async () => {
-    const { world, bad } = await spoiled(1);
+    const { world, bad } = await twoBackups(1);
     const { names } = world;
     const { cluster, file } = await restored(world);
     assert.deepEqual([cluster, file, world.names], ["shop", bad, names]);
@@ -67,9 +69,9 @@ describe("raft backup restore", () => {
   });
 
   it("restores an older backup, and retention keeps the newer ones", async () => {
-    const { world, good } = await spoiled(2);
+    const { world, good } = await twoBackups(2);
     const { names } = world;
-    await restored(world, `--file ${PLACE}/${good}`);
+    await restored(world, `--file ${SHARE}/${good}`);
     world.startNode(3, `${AUTOMATIC} --data ${DATA}`);
     await world.nextBackup();
     const first = world.backups.at(-1)!.file;
@@ -84,7 +86,7 @@ describe("raft backup restore", () => {
   };
   for (const [name, starts] of Object.entries(successors)) {
     it(`rolls back across ${name}, and the next automatic restore keeps the rollback`, async () => {
-      const { world, good } = await spoiled(3);
+      const { world, good } = await twoBackups(3);
       for (const [at, flags] of starts.entries()) {
         world.startNode(2, `${flags} --data d${at}`);
         await world.nextBackup();
@@ -97,13 +99,13 @@ describe("raft backup restore", () => {
   }
 
   it("names the cluster to retire if the restored one will not replace it", async () => {
-    const { world, good } = await spoiled(4);
-    await world.document(`backup retire ${PLACE} ${world.backups[0]!.clusterId}`);
+    const { world, good } = await twoBackups(4);
+    await world.document(`backup retire ${SHARE} ${world.backups[0]!.clusterId}`);
     assert.equal((await restore(world)).exit, 3);
     world.startNode(2, `--bootstrap ${BACKUP}`);
     await world.nextBackup();
     world.stopAll();
-    const retire = `backup retire ${PLACE} ${world.backups.at(-1)!.clusterId}`;
+    const retire = `backup retire ${SHARE} ${world.backups.at(-1)!.clusterId}`;
     assert.ok((await restore(world, `--file ${good} -q`)).errors.includes(retire));
     await world.document(retire);
     assert.equal(await priceAfterNextLoss(world), "good");
@@ -113,17 +115,17 @@ describe("raft backup restore", () => {
     const world = await BackupWorld.create(5);
     world.startNode(1, `--bootstrap ${SHOP}`);
     await world.document("wait leader");
-    const { file } = await world.document(`backup run ${PLACE}`);
+    const { file } = await world.document(`backup run ${SHARE}`);
     await world.document(`import - --above ${3 * INDEX_LEAP} --yes`);
     const { revision } = await world.document("put key value");
-    await world.document(`backup run ${PLACE}`);
+    await world.document(`backup run ${SHARE}`);
     assert.ok(Number((await restored(world, `--file ${file}`)).revision) > revision);
-    const line = `backup restore ${PLACE} --data other --id 1 --above ${2 * revision}`;
+    const line = `backup restore ${SHARE} --data other --id 1 --above ${2 * revision}`;
     assert.ok((await world.document(line)).revision > 2 * revision);
   });
 
   it("fails if the cluster name is ambiguous or does not match the backup", async () => {
-    const { world, good, bad } = await spoiled(6);
+    const { world, good, bad } = await twoBackups(6);
     world.startNode(2, "--bootstrap --cluster blog");
     await backUp(world, "none");
     assert.equal((await restore(world)).exit, 10);
@@ -142,24 +144,24 @@ describe("raft backup restore", () => {
     for (const id of [1, 3]) {
       assert.notEqual((await world.run(`health -e ${nodeAddress(id)}`)).exit, 0);
     }
-    assert.equal((await world.run(`backup restore ${PLACE} --data other --id 1`)).exit, 10);
+    assert.equal((await world.run(`backup restore ${SHARE} --data other --id 1`)).exit, 10);
   });
 
   it("fails on a damaged latest backup, and can still restore the one before it", async () => {
-    const { world, good, bad } = await spoiled(8);
-    world.store.disk.corrupt({ path: `${PLACE}/${bad}`, offset: 300, mask: 1 });
+    const { world, good, bad } = await twoBackups(8);
+    world.store.disk.corrupt({ path: `${SHARE}/${bad}`, offset: 300, mask: 1 });
     assert.equal((await restore(world)).exit, 9);
     await restored(world, `--file ${good}`);
   });
 
   it("quotes the paths in the commands that it suggests", async () => {
-    const { world } = await spoiled(13);
-    const place = `${PLACE}/old site`;
+    const { world } = await twoBackups(13);
+    const place = `${SHARE}/old site`;
     await world.result(world.storeFiles.makeDirectory(place));
     const options = ["--data", "new node", "--id", "1", "-o", "text"];
     const { errors } = await world.run(["backup", "restore", place, ...options]);
     assert.ok(errors.includes(`raft backup ls '${place}'`), errors);
-    const { output } = await world.run(["backup", "restore", PLACE, ...options]);
+    const { output } = await world.run(["backup", "restore", SHARE, ...options]);
     assert.ok(output.includes("--data 'new node'"), output);
     const ids = [world.backups[0]!.clusterId];
     for (const advise of [heldAdvice, rivalsAdvice, ambiguityAdvice]) {
@@ -168,7 +170,7 @@ describe("raft backup restore", () => {
   });
 
   it("refuses a directory with data, and leaves it unchanged", async () => {
-    const { world, good } = await spoiled(9);
+    const { world, good } = await twoBackups(9);
     await restored(world, `--file ${good}`);
     assert.equal((await restore(world)).exit, 10);
     world.startNode(3, `${SHOP} --data ${DATA}`);
@@ -176,7 +178,7 @@ describe("raft backup restore", () => {
   });
 
   it("can be rerun after an interruption, which --restore latest does not resume", async () => {
-    const { world, good } = await spoiled(10);
+    const { world, good } = await twoBackups(10);
     const { faults } = world.store.disk;
     faults.onCall = ({ kind, path }) =>
       kind === "open" && path.startsWith(`${DATA}/snapshots/`)
@@ -202,7 +204,7 @@ describe("raft backup restore", () => {
           `--advertise ${addresses[at]} --log-level error ${flags}`,
         machines[at],
       );
-    const server = `--expect 2 ${SHOP} --backup ${PLACE} --restore latest --new`;
+    const server = `--expect 2 ${SHOP} --backup ${SHARE} --restore latest --new`;
     for (const at of [0, 1]) start(at, server);
     const witness = start(2, `--witness ${SHOP}`);
     world.endpoints = addresses.slice(0, 2);
@@ -222,8 +224,8 @@ describe("raft backup restore", () => {
 
 describe("raft snapshot restore", () => {
   it("keeps the default name, and warns that the backup has another one", async () => {
-    const { world, good } = await spoiled(12);
-    const line = `snapshot restore ${PLACE}/${good} --data new --id 1 -q --field cluster`;
+    const { world, good } = await twoBackups(12);
+    const line = `snapshot restore ${SHARE}/${good} --data new --id 1 -q --field cluster`;
     const { output, errors } = await world.run(line);
     assert.deepEqual([output.trim(), errors.includes("--cluster shop")], ["raft", true]);
     assert.equal((await world.run(`${line} --cluster shop`)).errors, "");

@@ -5,26 +5,26 @@ import { FolderDestination } from "../../../src/server/backup/folder_place.ts";
 import { restoreBackup } from "../../../src/server/backup/restore_backup.ts";
 import { BadDataError } from "../../../src/base/errors.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
-import { BackupWorld, PLACE } from "./backup_world.ts";
+import { BackupWorld, SHARE } from "./backup_world.ts";
 import { rejectionOf } from "../../kit/rejection_of.ts";
 
 describe("restoreBackup", () => {
   it("explains how to skip a backup with a damaged header or state", async () => {
     const world = await BackupWorld.create(1);
-    world.startNode(1, `--bootstrap --backup ${PLACE}`);
+    world.startNode(1, `--bootstrap --backup ${SHARE}`);
     await world.nextBackup();
     world.stopAll();
     const backup = world.backups.at(-1)!;
     const runtime = world.store.runtime!;
     const target = {
       runtime,
-      place: new FolderDestination(runtime, PLACE),
+      place: new FolderDestination(runtime, SHARE),
       dataPath: "/restored",
       logger: silentLogger,
       signal: new AbortController().signal,
     };
     for (const offset of [40, backup.bytes - 100]) {
-      const flip = { path: `${PLACE}/${backup.file}`, offset, mask: 1 };
+      const flip = { path: `${SHARE}/${backup.file}`, offset, mask: 1 };
       world.store.disk.corrupt(flip);
       const error = await rejectionOf(
         world.result(restoreBackup(target, { backup, nodeId: 1 })),

@@ -39,7 +39,7 @@ function kept(backups: readonly Backup[], rule: string): Backup[] {
 }
 
 /** Takes a backup and applies retention at each time. Returns the times of the kept backups. */
-function leftOf(timesMs: readonly number[], rule: string): number[] {
+function keptTimes(timesMs: readonly number[], rule: string): number[] {
   const add = (left: Backup[], timeMs: number, at: number): Backup[] =>
     kept([...left, backupAt(at + 1, { timeMs })], rule);
   return timesMs.reduce(add, []).map(({ timeMs }) => timeMs);
@@ -61,7 +61,7 @@ const listings = fc.array(
 
 describe("expiredBackups", () => {
   it("keeps all backups for a day, one per day for a week, and one per week for four", () => {
-    const ages = leftOf(hours(42 * 24), "24h,7d,4w")
+    const ages = keptTimes(hours(42 * 24), "24h,7d,4w")
       .map((timeMs) => (START_MS + 42 * DAY_MS - timeMs) / HOUR_MS - 1).reverse();
     const days = [2, 3, 4, 5, 6, 7, 14, 21, 28].map((day) => day * 24);
     assert.deepEqual(ages, [...Array.from({ length: 25 }, (_, hour) => hour), ...days]);
@@ -69,13 +69,13 @@ describe("expiredBackups", () => {
 
   it("keeps every backup within the first span, however frequent", () => {
     const minutes = Array.from({ length: 100 }, (_, at) => START_MS + at * 60_000);
-    assert.deepEqual(leftOf(minutes, "1h"), minutes.slice(-61));
+    assert.deepEqual(keptTimes(minutes, "1h"), minutes.slice(-61));
   });
 
   for (const jumpMs of [3_650 * DAY_MS, -3_650 * DAY_MS]) {
     it(`deletes no more than usual if the clock jumps by ${jumpMs / DAY_MS} days`, () => {
-      const before = leftOf(hours(240), "24h,7d");
-      const after = leftOf([...hours(240), START_MS + jumpMs], "24h,7d");
+      const before = keptTimes(hours(240), "24h,7d");
+      const after = keptTimes([...hours(240), START_MS + jumpMs], "24h,7d");
       assert.equal(after.at(-1), START_MS + jumpMs);
       assert.deepEqual(after.slice(-25, -1), before.slice(-24));
       assert.ok(after.length >= before.length - 1, `${after.length} of ${before.length}`);

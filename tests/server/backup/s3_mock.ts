@@ -20,7 +20,7 @@ const PAGE_ITEMS = 2;
 export class S3Mock {
   readonly objects = new Map<string, Buffer>();
   readonly uploads = new Map<string, { readonly key: string; readonly parts: Buffer[] }>();
-  readonly asked: string[] = [];
+  readonly calls: string[] = [];
   fault: Fault = () => undefined;
   readonly #server = createServer((request, response) => {
     const chunks: Buffer[] = [];
@@ -50,7 +50,7 @@ export class S3Mock {
     const key = decodeURIComponent(pathname).replace("/bucket/", "");
     const what = ["partNumber", "uploadId", "uploads", "list-type"].find((one) => query.has(one));
     const kind = `${method} ${what ?? "file"}`;
-    this.asked.push(kind);
+    this.calls.push(kind);
     const fault = this.fault(kind, request);
     if (fault !== undefined) return fault;
     const sum = createHash("sha256").update(body).digest("hex");
@@ -60,7 +60,7 @@ export class S3Mock {
       // A bucket with Object Lock requires a checksum.
       if (headers["content-md5"] !== createHash("md5").update(body).digest("base64")) return [400];
     }
-    const id = query.get("uploadId") ?? String(this.asked.length);
+    const id = query.get("uploadId") ?? String(this.calls.length);
     switch (kind) {
       case "GET list-type":
         return [200, this.#page(query)];

@@ -11,7 +11,7 @@ import {
   type EnvironmentProxy,
   streamsWithLength,
 } from "../../../src/base/runtime/fetch_behavior.ts";
-import { HandClock } from "../../kit/hand_clock.ts";
+import { ManualClock } from "../../kit/hand_clock.ts";
 import { type Reply, S3Mock } from "./s3_mock.ts";
 import { rejectionOf } from "../../kit/rejection_of.ts";
 
@@ -21,7 +21,7 @@ const PREFIX = "a b&c's+/";
 interface World {
   readonly mock: S3Mock;
   readonly place: DestinationIo;
-  readonly clock: HandClock;
+  readonly clock: ManualClock;
   readonly stopping: AbortController;
   /** The delays between attempts. */
   readonly pausesMs: number[];
@@ -37,7 +37,7 @@ function itWithStore(
   { proxy = null }: { readonly proxy?: EnvironmentProxy | null } = {},
 ): void {
   it(name, async () => {
-    const [mock, clock, stopping] = [new S3Mock(), new HandClock(), new AbortController()];
+    const [mock, clock, stopping] = [new S3Mock(), new ManualClock(), new AbortController()];
     const { setTimer } = clock;
     const pausesMs: number[] = [];
     const credentials = { ...CREDENTIALS };
@@ -71,8 +71,8 @@ function itWithStore(
 const large = Buffer.alloc(S3_PART_BYTES + 5, "0123456");
 const LARGE = { totalBytes: large.length, chunks: [large.subarray(0, 9), large.subarray(9)] };
 const SMALL = { totalBytes: 3, chunks: [Uint8Array.of(1, 2, 3)] };
-const failure = (code: string, words = ""): string =>
-  `<Error><Code>${code}</Code><Message>${words}</Message></Error>`;
+const failure = (code: string, text = ""): string =>
+  `<Error><Code>${code}</Code><Message>${text}</Message></Error>`;
 
 describe("s3Place", () => {
   itWithStore("writes, lists with pagination, reads and removes files", async ({ place }) => {
@@ -86,10 +86,10 @@ describe("s3Place", () => {
   itWithStore(
     "uploads a large file in parts, and retries a failed part",
     async ({ mock, place }) => {
-      mock.fault = () => mock.asked.length === 3 ? [503, failure("SlowDown")] : undefined;
+      mock.fault = () => mock.calls.length === 3 ? [503, failure("SlowDown")] : undefined;
       await place.write("large", LARGE);
       const parts = Array(3).fill("PUT partNumber");
-      assert.deepEqual(mock.asked, ["POST uploads", ...parts, "POST uploadId"]);
+      assert.deepEqual(mock.calls, ["POST uploads", ...parts, "POST uploadId"]);
       assert.ok(mock.objects.get(`${PREFIX}large`)!.equals(large));
     },
   );
@@ -122,19 +122,19 @@ describe("s3Place", () => {
   itWithStore("times out if the store never responds", async ({ mock, place, clock }) => {
     mock.fault = () => (clock.advance(clock.atMs + S3_TIMEOUT_MS), "silent");
     await assert.rejects(place.list(""), { code: "ETIMEDOUT" });
-    assert.equal(mock.asked.length, 3);
+    assert.equal(mock.calls.length, 3);
   });
 
   itWithStore("redacts credentials in an error response", async ({ mock, place }) => {
     mock.fault = () => [403, failure("AccessDenied", "not KEY-ID with very/secret=")];
     await assert.rejects(place.list(""), /returned 403 AccessDenied: not \*\*\* with \*\*\*$/);
-    assert.equal(mock.asked.length, 1);
+    assert.equal(mock.calls.length, 1);
   });
 
   itWithStore("does not follow redirects", async ({ mock, place }) => {
     mock.fault = () => [307];
     await assert.rejects(place.list(""), /returned 307/);
-    assert.equal(mock.asked.length, 1);
+    assert.equal(mock.calls.length, 1);
   });
 
   itWithStore("does not treat an HTML page as an empty listing", async ({ mock, place }) => {
@@ -215,7 +215,7 @@ describe("retries of S3 calls", () => {
       return headers.authorization!.includes("RENEWED") ? undefined : [503];
     };
     await place.list("");
-    assert.equal(mock.asked.length, 2);
+    assert.equal(mock.calls.length, 2);
   });
 
   for (const isStored of [true, false]) {

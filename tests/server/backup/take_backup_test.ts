@@ -7,7 +7,7 @@ import { FolderDestination } from "../../../src/server/backup/folder_place.ts";
 import { type LogFields, silentLogger } from "../../../src/core/observability/logger.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
-import { BackupWorld, PLACE } from "./backup_world.ts";
+import { BackupWorld, SHARE } from "./backup_world.ts";
 
 const LISTED = `--peers 1=${nodeAddress(1)},2=${nodeAddress(2)} --heartbeat 1s ` +
   "--election-timeout 3s";
@@ -17,7 +17,7 @@ async function backUpListed(world: BackupWorld, data: string, count: number): Pr
   for (const id of [1, 2]) world.startNode(id, `${LISTED} --data ${data}`);
   await world.document("wait leader --timeout 25s");
   for (let at = 0; at < count; at += 1) {
-    await world.document(`backup run ${PLACE}`);
+    await world.document(`backup run ${SHARE}`);
     await world.pass(2_000);
   }
 }
@@ -34,16 +34,16 @@ describe("takeBackup", () => {
     const runtime = world.store.runtime!;
     const { files } = runtime;
     const stopping = new AbortController();
-    const folder = new FolderDestination(runtime, PLACE).open(stopping.signal);
+    const folder = new FolderDestination(runtime, SHARE).open(stopping.signal);
     const bytes = await world.result(folder.read(file, { offset: 0, bytes: 100_000 }));
     const place: Destination = {
-      name: PLACE,
+      name: SHARE,
       open: () => ({
         ...folder,
         write: async (name, content) => {
           await folder.write(name, content);
           if (!name.endsWith(".verified")) return;
-          for (const one of names) await files.rename(`/share/${one}`, `${PLACE}/${one}`);
+          for (const one of names) await files.rename(`/share/${one}`, `${SHARE}/${one}`);
         },
       }),
     };
@@ -84,7 +84,7 @@ describe("takeBackup", () => {
       const fails = isWritten && kind === "readDirectory";
       return fails ? new FileError("EIO", path, "injected fault") : "ok";
     };
-    const { exit, errors } = await world.run(`backup run ${PLACE} --keep 3s -q`);
+    const { exit, errors } = await world.run(`backup run ${SHARE} --keep 3s -q`);
     assert.deepEqual([exit, errors.includes("injected fault"), world.backups.length], [0, true, 5]);
   });
 });

@@ -181,13 +181,13 @@ describe("RaftPort", () => {
     const shared = sharedPortOf(world.ports[0]!);
     const [blue, green, former] = ["b", "c", "d"].map((digit) => digit.repeat(32));
     const reply = replyOf(1);
-    const greeted: string[] = [];
+    const accepted: string[] = [];
     const offer = (clusterName: string, clusterId: string, formerId = ""): Promise<void> => {
       const node = { stopped: Promise.resolve(), stop: () => Promise.resolve() };
       const options = { ...shared.options, dataPath: "/none", clusterName };
       const started = shared.start(options, async (group) => {
         group.offer(clientService(({ stream }) => {
-          greeted.push(clusterName);
+          accepted.push(clusterName);
           stream.close();
         }));
         await group.listen((hello) => ({
@@ -205,22 +205,22 @@ describe("RaftPort", () => {
     await assert.rejects(offer("green", ""), InvalidRequestError);
 
     const dialer = world.boot(2);
-    const greet = async (clusterId: string, clusterName: string): Promise<unknown> => {
+    const route = async (clusterId: string, clusterName: string): Promise<unknown> => {
       const end = await world.result(dial(dialer, "node-1"));
       const hello: Hello = { ...helloFrom(2, 1), role: "client", clusterId, clusterName };
       end.write(encodePeerMessage({ type: "hello", hello }));
       await world.until(() => end.isClosed);
       const [answer] = end.received;
-      return answer?.type === "helloReply" ? answer.reply.refusal : greeted.pop();
+      return answer?.type === "helloReply" ? answer.reply.refusal : accepted.pop();
     };
-    assert.equal(await greet(blue!, "renamed"), "blue");
-    assert.equal(await greet(blue!, "green"), "blue");
-    assert.equal(await greet(former!, "blue"), "green");
-    assert.equal(await greet("", "green"), "green");
-    assert.equal(await greet("e".repeat(32), "green"), "green");
+    assert.equal(await route(blue!, "renamed"), "blue");
+    assert.equal(await route(blue!, "green"), "blue");
+    assert.equal(await route(former!, "blue"), "green");
+    assert.equal(await route("", "green"), "green");
+    assert.equal(await route("e".repeat(32), "green"), "green");
     // The group may still be starting, and any other rejection would stop the client's retries.
-    assert.equal(await greet("e".repeat(32), "red"), "notReady");
-    assert.equal(await greet("", ""), "notReady");
+    assert.equal(await route("e".repeat(32), "red"), "notReady");
+    assert.equal(await route("", ""), "notReady");
     await world.result(world.ports[0]!.stop());
   });
 

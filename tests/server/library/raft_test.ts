@@ -119,7 +119,7 @@ describe("Raft", () => {
   });
 
   it("catches up a follower even if the state machine modifies command buffers", async () => {
-    class Scribbler extends CounterMachine {
+    class Mutator extends CounterMachine {
       override apply(command: Uint8Array, context: ApplyContext): Uint8Array {
         const answer = super.apply(command, context);
         command.fill(0);
@@ -127,10 +127,10 @@ describe("Raft", () => {
       }
     }
     const world = new ProgramWorld("scribbler");
-    const [leader, follower] = await world.three(() => new Scribbler());
+    const [leader, follower] = await world.three(() => new Mutator());
     await world.result(follower.stop());
     await world.result(leader.propose(ONE));
-    const again = await world.start(follower.nodeId, 3, { stateMachine: new Scribbler() });
+    const again = await world.start(follower.nodeId, 3, { stateMachine: new Mutator() });
     await world.result(again.ready());
     const { result } = await world.result(again.query(new Uint8Array(0), { timeoutMs: 5_000 }));
     assert.equal(decodeSum(result), 1);

@@ -24,7 +24,7 @@ import { drain } from "../../kit/microtask_drain.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 /** Base class for simulated cluster tests. The constructor starts all nodes. */
 export class ClusterWorld {
@@ -66,9 +66,9 @@ export class ClusterWorld {
   /** Runs until the condition holds, and fails on a timeout. */
   async until(until: () => boolean, what: string): Promise<void> {
     const { scheduler } = this.world;
-    await scheduler.run({ untilMs: scheduler.nowMs + PATIENCE_MS, until });
+    await scheduler.run({ untilMs: scheduler.nowMs + TIMEOUT_MS, until });
     assert.deepEqual(this.cluster.defects, []);
-    assert.ok(until(), `timeout (${PATIENCE_MS} ms): ${what}`);
+    assert.ok(until(), `timeout (${TIMEOUT_MS} ms): ${what}`);
   }
 
   /** Runs until the promise settles, and returns its value or its error. */

@@ -6,7 +6,7 @@ import type {
   Network,
   Runtime,
 } from "../../../src/base/runtime/runtime.ts";
-import { fileWith, openingBy } from "../../kit/altered_runtime.ts";
+import { fileWith, wrapFiles } from "../../kit/altered_runtime.ts";
 
 export interface Work {
   socketWrites: number;
@@ -41,7 +41,7 @@ export function countedRuntime(runtime: Runtime, work: Work): Runtime {
     version,
     random,
     network: countedNetwork(runtime.network, work),
-    files: openingBy(runtime.files, (file) => countedFile(file, work)),
+    files: wrapFiles(runtime.files, (file) => countedFile(file, work)),
     clock: countedClock(runtime.clock, work),
   };
 }

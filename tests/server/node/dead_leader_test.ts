@@ -28,7 +28,7 @@ type Write = () => Promise<unknown>;
 class DeathWorld extends ClusterWorld {
   readonly #runtime = this.world.addMachine("client").boot();
 
-  static async calm(seed: number, shape: Shape): Promise<DeathWorld> {
+  static async stable(seed: number, shape: Shape): Promise<DeathWorld> {
     const timers = { heartbeatMs: HEARTBEAT_MS, electionTimeoutMs: ELECTION_TIMEOUT_MS };
     const world = new DeathWorld(seed, { ...timers, ...shape });
     const { cluster } = world;
@@ -47,7 +47,7 @@ class DeathWorld extends ClusterWorld {
   }
 
   /** The other servers, in the order in which they campaign. */
-  get heirs(): SimulatedNode[] {
+  get followers(): SimulatedNode[] {
     return this.cluster.servers.filter((node) => node !== this.leader);
   }
 
@@ -95,7 +95,7 @@ class DeathWorld extends ClusterWorld {
   }
 
   /** The lower bound is the election timeout, for which followers promise not to vote. */
-  async goesOn(write: Write, afterMs = 0): Promise<void> {
+  async resumes(write: Write, afterMs = 0): Promise<void> {
     const tookMs = await this.outageMs(write, afterMs);
     const isInTime = tookMs >= ELECTION_TIMEOUT_MS && tookMs <= BOUND_MS;
     assert.ok(isInTime, `it took ${tookMs} ms with seed ${this.world.prng.seed}`);
@@ -111,7 +111,7 @@ class DeathWorld extends ClusterWorld {
 /** Defines a test that runs once per seed. */
 function itWith(name: string, shape: Shape, test: (world: DeathWorld) => Promise<void>): void {
   it(name, async () => {
-    for (const seed of SEEDS) await test(await DeathWorld.calm(seed, shape));
+    for (const seed of SEEDS) await test(await DeathWorld.stable(seed, shape));
   });
 }
 
@@ -119,21 +119,21 @@ const THREE: Shape = { nodeCount: 3 };
 const FIVE: Shape = { nodeCount: 5, leaseReads: true };
 
 describe("writes resume within 1.3 s after the leader's machine dies", () => {
-  itWith("with three voters", THREE, (world) => world.goesOn(world.writer()));
+  itWith("with three voters", THREE, (world) => world.resumes(world.writer()));
 
   itWith("with two servers and a witness", { ...THREE, witness: true }, (world) => {
-    return world.goesOn(world.writer());
+    return world.resumes(world.writer());
   });
 
   itWith("with five voters if only the last to campaign can win", FIVE, async (world) => {
-    const { leader, heirs: [first, second, third, last] } = world;
+    const { leader, followers: [first, second, third, last] } = world;
     const write = world.writer();
     await world.result(write());
     world.cluster.crash(first!, "power_loss");
     await world.result(write());
     // Only the last follower receives the leader's final entry.
-    for (const heir of [second!, third!]) {
-      world.world.network.cut({ from: [leader.machine.name], to: [heir.machine.name] });
+    for (const follower of [second!, third!]) {
+      world.world.network.cut({ from: [leader.machine.name], to: [follower.machine.name] });
     }
     const { lastIndex } = leader.watch;
     const written = write();
@@ -149,27 +149,27 @@ describe("writes resume within 1.3 s after the leader's machine dies", () => {
     "if follower leases expire at different times",
     { ...THREE, leaseReads: true },
     (world) => {
-      world.delay(world.leader, world.heirs[1]!, 30);
-      return world.goesOn(world.writer());
+      world.delay(world.leader, world.followers[1]!, 30);
+      return world.resumes(world.writer());
     },
   );
 
   itWith("for a write that begins just before the election", THREE, (world) => {
-    return world.goesOn(world.writer(), 1_000);
+    return world.resumes(world.writer(), 1_000);
   });
 
   itWith("for a client that can reach only one follower", THREE, (world) => {
-    return world.goesOn(world.writer(world.heirs[1]));
+    return world.resumes(world.writer(world.followers[1]));
   });
 
   itWith("for an etcd API client", { ...THREE, answersEtcd: true }, (world) => {
-    return world.goesOn(world.etcdWriter(world.heirs[1]!));
+    return world.resumes(world.etcdWriter(world.followers[1]!));
   });
 });
 
 describe("clients that wait for a paused leader", () => {
   itWith("dial other nodes only after 0.5 s, and with jitter", THREE, async (world) => {
-    const { leader, heirs: [heir] } = world;
+    const { leader, followers: [follower] } = world;
     const endpoints = [world.cluster.addressOf(leader.id)];
     const runtime = world.world.addMachine("crowd").boot();
     const stores = Array.from(
@@ -179,7 +179,7 @@ describe("clients that wait for a paused leader", () => {
     const putAll = () => Promise.all(stores.map((store) => store.put("key", "value")));
     await world.result(putAll());
     await world.result(putAll());
-    const connected = (): number => heir!.running!.readings().clientConnections;
+    const connected = (): number => follower!.running!.readings().clientConnections;
     assert.equal(connected(), 0);
     const { process } = leader.machine.runtime!;
     process.pause();
@@ -198,7 +198,7 @@ describe("clients that wait for a paused leader", () => {
 
 describe("staggered elections after the leader's machine dies", () => {
   itWith("do not split the vote if latency exceeds the stagger", THREE, async (world) => {
-    const { leader, heirs: [first, second] } = world;
+    const { leader, followers: [first, second] } = world;
     const { term } = leader.running!.status();
     world.delay(first!, second!, 80);
     world.delay(second!, first!, 80);

@@ -20,10 +20,10 @@ import { ClusterWorld } from "./cluster_world.ts";
 /** A store whose restore blocks until the test releases it. */
 class HeldStore extends KeyValueStore {
   override dropsState = true;
-  held: { readonly goOn: () => void; readonly fail: (error: Error) => void } | null = null;
+  held: { readonly resume: () => void; readonly fail: (error: Error) => void } | null = null;
 
   override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    await new Promise<void>((goOn, fail) => this.held = { goOn, fail });
+    await new Promise<void>((resume, fail) => this.held = { resume, fail });
     await super.restoreSnapshot(chunks);
   }
 }
@@ -86,7 +86,7 @@ async function restoring() {
 }
 
 /** Reads a snapshot to its end. */
-function drawn(snapshot: Iterator<Uint8Array, void>): number[] {
+function readAll(snapshot: Iterator<Uint8Array, void>): number[] {
   return [...{ [Symbol.iterator]: () => snapshot }].flatMap((chunk) => [...chunk]);
 }
 
@@ -121,7 +121,7 @@ describe("a node that restores a snapshot from the leader", () => {
     await world.pass(1_500);
     assert.equal(isAnswered, false);
     assert.deepEqual(figures(), before);
-    store.held!.goOn();
+    store.held!.resume();
     const [item, change] = await world.result(Promise.all(asked));
     assert.deepEqual([textOf(item!.value), textOf(change.value!.value)], ["new", "new"]);
     assert.equal(figures().keys, 2);
@@ -176,9 +176,9 @@ describe("KeyValueStore.dropState", () => {
     const replica = new Replica();
     const { store } = replica;
     replica.apply(put("a"), put("b"), put("a", "w"));
-    const wanted = drawn(store.takeSnapshot());
+    const wanted = readAll(store.takeSnapshot());
     const begun = store.takeSnapshot();
     store.dropState();
-    assert.deepEqual(drawn(begun), wanted);
+    assert.deepEqual(readAll(begun), wanted);
   });
 });

@@ -13,15 +13,15 @@ import {
 import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const PEERS = [1, 2, 3].map((id) => ({ id, address: addressOf(id) }));
-const FOUNDING: MemberStart = { formation: { kind: "peers", peers: PEERS } };
+const INITIAL: MemberStart = { formation: { kind: "peers", peers: PEERS } };
 /** Emulates release 0.1.0. */
 const OLDER: MemberStart = { formatMax: 1 };
 const NEWEST_TWICE = `${FORMAT_MAX},${FORMAT_MAX}`;
 
 /** Bootstraps three nodes, each with its own options. */
-async function founded(seed: string, ...ways: readonly MemberStart[]): Promise<MembershipWorld> {
+async function formed(seed: string, ...ways: readonly MemberStart[]): Promise<MembershipWorld> {
   const world = new MembershipWorld(seed);
-  for (const { id } of PEERS) world.start(id, { ...FOUNDING, ...ways[id - 1] });
+  for (const { id } of PEERS) world.start(id, { ...INITIAL, ...ways[id - 1] });
   await world.settled([1, 2, 3]);
   await world.pass(1_000);
   return world;
@@ -46,7 +46,7 @@ function waits(world: MembershipWorld): [NodeId, string][] {
 
 describe("the format of a cluster", () => {
   it("is the newest from the first election if all initial members support it", async () => {
-    const world = await founded("new");
+    const world = await formed("new");
     assert.deepEqual(formatsOf(world), [FORMAT_MAX, FORMAT_MAX, FORMAT_MAX]);
     const { configurationIndex, commitIndex } = world.leader!.raft!.status();
     assert.equal(configurationIndex, 2, "it replaces the first no-op");
@@ -63,7 +63,7 @@ describe("the format of a cluster", () => {
   });
 
   it("is upgraded only after the last member has been upgraded", async () => {
-    const world = await founded("upgrade", OLDER, OLDER, OLDER);
+    const world = await formed("upgrade", OLDER, OLDER, OLDER);
     await restart(world, 1);
     await restart(world, 2);
     assert.deepEqual(formatsOf(world), [1, 1, 1]);
@@ -76,7 +76,7 @@ describe("the format of a cluster", () => {
   });
 
   it("is not upgraded while a member is unreachable or a learner is too old", async () => {
-    const world = await founded("away", {}, OLDER, OLDER);
+    const world = await formed("away", {}, OLDER, OLDER);
     await restart(world, 2);
     world.kill(3);
     await world.pass(10_000);
@@ -93,7 +93,7 @@ describe("the format of a cluster", () => {
   });
 
   it("is stored in the data directory before the log contains entries in it", async () => {
-    const world = await founded("order", {}, {}, { holdFormat: true });
+    const world = await formed("order", {}, {}, { holdFormat: true });
     const { disk } = world.start(3).machine;
     const calm = disk.faults.metadataLatency;
     disk.faults.onCall = ({ kind, path }) => {
@@ -111,7 +111,7 @@ describe("the format of a cluster", () => {
   });
 
   it("is not upgraded while one node sets holdFormat, so nodes can roll back", async () => {
-    const world = await founded("hold", OLDER, OLDER, OLDER);
+    const world = await formed("hold", OLDER, OLDER, OLDER);
     await restart(world, 1, { holdFormat: true });
     await restart(world, 2);
     await restart(world, 3);
@@ -124,7 +124,7 @@ describe("the format of a cluster", () => {
   });
 
   it("locks out older releases after the upgrade, and suggests a fix", async () => {
-    const world = await founded("after");
+    const world = await formed("after");
     const older = await world.startUntilEnded(3, OLDER);
     assert.ok(older.ended!.error instanceof BadDataError);
     assert.match(
@@ -143,7 +143,7 @@ describe("the format of a cluster", () => {
   });
 
   it("is not replicated to a node that rolled back during the upgrade", async () => {
-    const world = await founded("went back", {}, {}, { holdFormat: true });
+    const world = await formed("went back", {}, {}, { holdFormat: true });
     if (world.leader!.id !== 1) await world.result(world.leader!.raft!.transferLeadership(1));
     await world.until(() => world.leader?.id === 1);
     await world.pass(1_000);
@@ -163,7 +163,7 @@ describe("the format of a cluster", () => {
   });
 
   it("is upgraded after the last old member has learned of its removal", async () => {
-    const world = await founded("removed", {}, {}, OLDER);
+    const world = await formed("removed", {}, {}, OLDER);
     if (world.leader!.id === 3) await world.result(world.leader!.raft!.transferLeadership(1));
     await world.until(() => world.leader !== null && world.leader.id !== 3);
     await world.change(change("remove", 3));
@@ -173,7 +173,7 @@ describe("the format of a cluster", () => {
   });
 
   it("rejects requests that need a newer format, naming the blocking node", async () => {
-    const world = await founded("command", {}, {}, { holdFormat: true });
+    const world = await formed("command", {}, {}, { holdFormat: true });
     const { machine } = world.leader!.counter;
     const formatOf = ([first]: Uint8Array) => first === 7 ? 2 : 1;
     Object.assign(machine, { formatOf, formatOfQuery: formatOf });
@@ -187,7 +187,7 @@ describe("the format of a cluster", () => {
   });
 
   it("reaches the state machine at the same entry on all nodes, also by snapshot", async () => {
-    const world = await founded("machine", {}, {}, OLDER);
+    const world = await formed("machine", {}, {}, OLDER);
     const told = new Map<NodeId, string[]>();
     const listen = (id: NodeId) => {
       const { machine } = world.node(id).counter;

@@ -37,7 +37,7 @@ class SlowWorld extends ClusterWorld {
   }
 
   /** True if the node is partway through deleting the keys. */
-  isWithin(id: NodeId, changesBefore: number): boolean {
+  isMidway(id: NodeId, changesBefore: number): boolean {
     const deleted = this.stores.get(id)!.history.end - changesBefore;
     return deleted > KEYS / 4 && deleted < KEYS / 2;
   }
@@ -58,12 +58,12 @@ describe("a command that is applied in parts", () => {
     const startMs = world.world.scheduler.nowMs;
     const { end } = world.stores.get(leader.id)!.history;
     const deleted = store.deletePrefix("key/");
-    await world.until(() => world.isWithin(leader.id, end), "half of the work");
+    await world.until(() => world.isMidway(leader.id, end), "half of the work");
     // A reader now sees the state either before or after the whole command.
     assert.equal(raft.readings().keys, KEYS);
     const stale = store.list("key/", { consistency: "stale" });
     const snapshot = raft.triggerSnapshot();
-    await world.until(() => world.isWithin(first!.id, end), "half of it at a follower");
+    await world.until(() => world.isMidway(first!.id, end), "half of it at a follower");
     world.cluster.crash(first!, "kill");
     world.cluster.start(first!);
 
@@ -101,13 +101,13 @@ describe("a watch", () => {
     }, "all is told");
     assert.ok(mostAtOnce < count / 2, `${mostAtOnce} changes in one turn`);
     await world.settle(written);
-    const heard = new Set<string>();
-    while (!heard.has("put key/last")) {
+    const received = new Set<string>();
+    while (!received.has("put key/last")) {
       const next = await world.settle(watch.next());
       assert.ok(!(next instanceof Error), `${next}`);
-      heard.add(`${next.value!.op} ${textOf(next.value!.key)}`);
+      received.add(`${next.value!.op} ${textOf(next.value!.key)}`);
     }
-    assert.equal(heard.size, count + 1);
+    assert.equal(received.size, count + 1);
     watch.close();
   });
 });

@@ -15,7 +15,7 @@ import { simulatedOptions } from "./simulated_options.ts";
 
 const PEERS = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));
 const VALUE = new Uint8Array(128).fill(118);
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /**
  * With independent clients, the cost depends on how often the leader holds a batch back. A run that
@@ -75,7 +75,7 @@ async function measure(load: Load, seed = 1): Promise<Work> {
   const runtime = countedRuntime(world.addMachine("client").boot(), work);
   const clients = Array.from(
     { length: load.clients },
-    () => new RaftClient(runtime, { endpoints: ["n1:7238"], timeoutMs: PATIENCE_MS }),
+    () => new RaftClient(runtime, { endpoints: ["n1:7238"], timeoutMs: TIMEOUT_MS }),
   );
   const stores = clients.map((client) => new KeyValueClient(client));
   const put = () => load.clients === 1 ? putAll(stores[0]!, load) : putSteadily(stores, load);

@@ -50,7 +50,7 @@ export function release(oldest: number, newest: number): VersionedStateMachine {
 }
 
 /** Like `release`, but it runs one version and does not declare it. */
-export function silentRelease(version: number): StateMachine {
+export function unversioned(version: number): StateMachine {
   const machine = release(version, version);
   return {
     apply: (command, context) => machine.apply(command, { ...context, version }),
@@ -62,7 +62,7 @@ export function silentRelease(version: number): StateMachine {
 
 export class ReleaseWorld extends MembershipWorld {
   /** Bootstraps three nodes. */
-  static async founded(seed: string, make: () => StateMachine): Promise<ReleaseWorld> {
+  static async formed(seed: string, make: () => StateMachine): Promise<ReleaseWorld> {
     const world = new ReleaseWorld(seed);
     for (const id of IDS) {
       world.start(id, { formation: { kind: "peers", peers: PEERS }, stateMachine: make() });

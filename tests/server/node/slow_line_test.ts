@@ -15,7 +15,7 @@ const BYTES_PER_MS = 2_500;
 const GET = encodeKvQuery({ type: "get", key: new TextEncoder().encode("before") });
 
 /** Three nodes with slow links between them. */
-class SlowLineWorld extends ClusterWorld {
+class SlowLinkWorld extends ClusterWorld {
   constructor(seed: number) {
     super(seed, { nodeCount: 3, electionTimeoutMs: ELECTION_TIMEOUT_MS });
   }
@@ -38,7 +38,7 @@ function put(key: string, bytes: number): Uint8Array {
 
 describe("a slow link", () => {
   it("carries an 8 MB value while the leader keeps its term and serves reads", async () => {
-    const world = new SlowLineWorld(1);
+    const world = new SlowLinkWorld(1);
     await world.slowed();
     const leader = world.cluster.leader!.running!.raft;
     const { term } = leader.status();

@@ -22,12 +22,12 @@ const KEYS = 10;
 async function write(
   capacityBytes: number,
   send: (store: KeyValueClient, clock: Clock) => Promise<void>,
-  spoil: (faults: DiskFaults) => void = () => {},
+  setFaults: (faults: DiskFaults) => void = () => {},
 ): Promise<void> {
   const world = new SimulatedWorld({ seed: 1, drain });
   const machine = world.addMachine("n1");
   machine.disk.faults.capacityBytes = capacityBytes;
-  spoil(machine.disk.faults);
+  setFaults(machine.disk.faults);
   await settle(world, startNode(machine.boot(), simulatedOptions(1)));
   const runtime = world.addMachine("client").boot();
   const client = new RaftClient(runtime, { endpoints: ["n1:7238"] });

@@ -39,7 +39,7 @@ function countedSignal(): { readonly signal: AbortSignal; count: number } {
 }
 
 /** Polls every 10 ms, so a leaked file is reported after one minute. */
-const LOOKS_MAX = 6_000;
+const POLLS_MAX = 6_000;
 
 const skip = process.platform === "linux" ? false : "needs /proc/self/fd";
 
@@ -69,7 +69,7 @@ it("ten start and stop cycles leak nothing", { skip }, async () => {
   const before = count();
   for (let done = 0; done < CYCLES; done += 1) await cycle();
   // The operating system may take a while to close a file.
-  for (let looks = 0; count().files > before.files && looks < LOOKS_MAX; looks += 1) {
+  for (let polls = 0; count().files > before.files && polls < POLLS_MAX; polls += 1) {
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
   const after = count();

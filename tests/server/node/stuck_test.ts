@@ -5,7 +5,7 @@ import { RefusedError, StateMachineError } from "../../../src/base/errors.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import { legacyErrorArgs } from "../../../src/core/wire/messages/legacy_text.ts";
 import { change } from "./cluster/membership_world.ts";
-import { IDS, release, ReleaseWorld, silentRelease } from "./release_world.ts";
+import { IDS, release, ReleaseWorld, unversioned } from "./release_world.ts";
 import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const alarmsAt = (world: ReleaseWorld, id: NodeId) => world.node(id).raft!.status().alarms;
@@ -15,7 +15,7 @@ const ownAlarm = (world: ReleaseWorld, id: NodeId): string =>
 
 /** Creates three nodes that have applied "add 5" and are all stuck at the next entry. */
 async function allStuck(seed: string): Promise<ReleaseWorld> {
-  const world = await ReleaseWorld.founded(seed, () => silentRelease(1));
+  const world = await ReleaseWorld.formed(seed, () => unversioned(1));
   await world.lead(1);
   await world.send(5);
   await assert.rejects(world.send("double", 2), {
@@ -45,13 +45,13 @@ describe("a node that cannot apply an entry", () => {
   });
 
   it("delivers each alarm once to each listener, including late listeners", async () => {
-    const world = await ReleaseWorld.founded("listens", () => silentRelease(1));
+    const world = await ReleaseWorld.formed("listens", () => unversioned(1));
     const listen = (): string[] => {
-      const heard: string[] = [];
+      const received: string[] = [];
       world.node(2).raft!.addEventListener("alarm", ({ alarm, isOwn, isStuck }) => {
-        heard.push(`${alarm.node} ${isOwn} ${isStuck}`);
+        received.push(`${alarm.node} ${isOwn} ${isStuck}`);
       });
-      return heard;
+      return received;
     };
     const early = listen();
     await assert.rejects(world.send("double"));
@@ -79,14 +79,14 @@ describe("a node that cannot apply an entry", () => {
   for (const first of IDS) {
     it(`still votes and stores entries for node ${first}, which is fixed first`, async () => {
       const world = await allStuck(`mend ${first}`);
-      await world.deploy(first, silentRelease(2));
+      await world.deploy(first, unversioned(2));
       assert.equal(await world.send(1, first), 11);
       const others = IDS.filter((id) => id !== first);
       for (const id of others) {
         assert.match(ownAlarm(world, id), new RegExp(`Node ${first} has got past that entry`));
       }
       assert.equal(await world.send(1, others[0]), 12, "the client must fail over");
-      for (const id of others) await world.deploy(id, silentRelease(2));
+      for (const id of others) await world.deploy(id, unversioned(2));
       for (const id of IDS) {
         assert.deepEqual(await world.read(id), { total: 12, upgrades: [], version: 2 });
         assert.deepEqual(alarmsAt(world, id), []);
@@ -99,14 +99,14 @@ describe("a node that cannot apply an entry", () => {
     world.kill(3);
     await world.change(change("addLearner", 4));
     world.kill(1);
-    await world.deploy(3, silentRelease(2));
+    await world.deploy(3, unversioned(2));
     await world.until(() => world.leader?.id === 3);
     assert.equal(await world.send(1, 3), 11);
   });
 
   it("stores the leader's snapshot and restores it at the next start", async () => {
     const world = await allStuck("snapshot");
-    for (const id of [1, 2]) await world.deploy(id, silentRelease(2));
+    for (const id of [1, 2]) await world.deploy(id, unversioned(2));
     world.cut(3, [1, 2]);
     await world.pass(5_000);
     for (let count = 0; count < 2_000; count += 100) {
@@ -122,19 +122,19 @@ describe("a node that cannot apply an entry", () => {
     await world.pass(5_000);
     assert.equal(await world.send(1), 2_011, "it must count towards the quorum");
     assert.match(ownAlarm(world, 3), /is stuck/);
-    await world.deploy(3, silentRelease(2));
+    await world.deploy(3, unversioned(2));
     assert.deepEqual(await world.read(3), { total: 2_011, upgrades: [], version: 2 });
   });
 
   it("warns that a client may have the result if an earlier release applied it", async () => {
-    const world = await ReleaseWorld.founded("forgets", () => silentRelease(2));
+    const world = await ReleaseWorld.formed("forgets", () => unversioned(2));
     await world.send("double");
-    for (const id of [...IDS, ...IDS]) await world.deploy(id, silentRelease(1));
+    for (const id of [...IDS, ...IDS]) await world.deploy(id, unversioned(1));
     for (const id of IDS) assert.match(ownAlarm(world, id), /may have been returned to a client/);
   });
 
   it("gets stuck at a version upgrade whose hook throws", async () => {
-    const world = await ReleaseWorld.founded("upgrade", () => release(1, 1));
+    const world = await ReleaseWorld.formed("upgrade", () => release(1, 1));
     const upgrade = () => assert.fail("no such field");
     for (const id of IDS) await world.deploy(id, Object.assign(release(1, 2), { upgrade }));
     assert.match(
@@ -146,20 +146,20 @@ describe("a node that cannot apply an entry", () => {
   });
 
   it("is not advised to rejoin if the nodes that applied the entry are now stuck", async () => {
-    const world = await ReleaseWorld.founded("all replay", () => silentRelease(2));
+    const world = await ReleaseWorld.formed("all replay", () => unversioned(2));
     await world.send("double");
     await world.pass(5_000);
-    await world.deploy(1, silentRelease(1));
+    await world.deploy(1, unversioned(1));
     assert.match(ownAlarm(world, 1), /have got past that entry.*rejoin/);
-    for (const id of [2, 3]) await world.deploy(id, silentRelease(1));
+    for (const id of [2, 3]) await world.deploy(id, unversioned(1));
     assert.match(ownAlarm(world, 1), /have got past that entry.*in the same way$/);
   });
 
   it("warns that a fix must give the same result if all nodes restarted at once", async () => {
-    const world = await ReleaseWorld.founded("forgotten", () => silentRelease(2));
+    const world = await ReleaseWorld.formed("forgotten", () => unversioned(2));
     await world.send("double");
     for (const id of IDS) world.kill(id);
-    for (const id of IDS) await world.deploy(id, silentRelease(1));
+    for (const id of IDS) await world.deploy(id, unversioned(1));
     assert.match(
       ownAlarm(world, 1),
       /If the nodes applied the entry before their last restart, .* the same result/,
@@ -168,7 +168,7 @@ describe("a node that cannot apply an entry", () => {
 
   it("stops if it is the only member", async () => {
     const world = new ReleaseWorld("alone");
-    await world.deploy(1, silentRelease(1), { formation: { kind: "bootstrap" } });
+    await world.deploy(1, unversioned(1), { formation: { kind: "bootstrap" } });
     await assert.rejects(world.send("double"));
     await world.until(() => world.node(1).ended !== null);
     assert.ok(world.node(1).ended?.error instanceof StateMachineError);

@@ -11,7 +11,7 @@ import { recoverDirectory } from "../../../src/core/storage/repair/recover_direc
 import { restoreDirectory } from "../../../src/core/storage/repair/restore_directory.ts";
 import type { NodeId } from "../../../src/base/types.ts";
 import { addressOf, change } from "./cluster/membership_world.ts";
-import { encode, IDS, release, ReleaseWorld, silentRelease } from "./release_world.ts";
+import { encode, IDS, release, ReleaseWorld, unversioned } from "./release_world.ts";
 
 const machineAt = (world: ReleaseWorld, id: NodeId) => world.node(id).raft!.status().machine;
 
@@ -19,19 +19,19 @@ const waitsAt = (world: ReleaseWorld, id: NodeId) =>
   machineAt(world, id)?.waits.map((wait) => `${wait.id}: ${wait.reason}`);
 
 /** Creates a cluster that has added 50 under version 1 and 10 under version 2. */
-async function raised(seed: string): Promise<ReleaseWorld> {
-  const world = await ReleaseWorld.founded(seed, () => silentRelease(1));
+async function upgraded(seed: string): Promise<ReleaseWorld> {
+  const world = await ReleaseWorld.formed(seed, () => unversioned(1));
   await world.send(50);
   for (const id of IDS) await world.deploy(id, release(1, 2));
   assert.equal(await world.send(50), 60);
   return world;
 }
 
-const RAISED = { total: 60, upgrades: [2], version: 2 };
+const UPGRADED = { total: 60, upgrades: [2], version: 2 };
 
 describe("state machine versioning", () => {
   it("upgrades once all members are ready, and replays old entries with old rules", async () => {
-    const world = await ReleaseWorld.founded("rises", () => silentRelease(1));
+    const world = await ReleaseWorld.formed("rises", () => unversioned(1));
     assert.equal(machineAt(world, 1), undefined);
     for (const id of IDS) {
       await world.send(50);
@@ -39,19 +39,19 @@ describe("state machine versioning", () => {
     }
     assert.equal(await world.send(50), 160);
     for (const id of IDS) await world.deploy(id, release(1, 2));
-    for (const id of IDS) assert.deepEqual(await world.read(id), { ...RAISED, total: 160 });
+    for (const id of IDS) assert.deepEqual(await world.read(id), { ...UPGRADED, total: 160 });
     const status = { version: 2, oldest: 1, newest: 2, needed: 1, waits: [] };
     assert.deepEqual(machineAt(world, 2), status);
   });
 
   it("runs each upgrade in order if a release skips a version", async () => {
-    const world = await ReleaseWorld.founded("skips", () => release(1, 1));
+    const world = await ReleaseWorld.formed("skips", () => release(1, 1));
     for (const id of IDS) await world.deploy(id, release(1, 3));
     assert.deepEqual(await world.read(1), { total: 0, upgrades: [2, 3], version: 3 });
   });
 
   it("rejects new commands before the upgrade, under a new or an old leader", async () => {
-    const world = await ReleaseWorld.founded("early", () => silentRelease(1));
+    const world = await ReleaseWorld.formed("early", () => unversioned(1));
     await world.deploy(3, release(1, 2));
     const isEarly = (error: Error) =>
       error instanceof RefusedError &&
@@ -77,7 +77,7 @@ describe("state machine versioning", () => {
   });
 
   it("holds a new command until the upgrade, because a member may still roll back", async () => {
-    const world = await ReleaseWorld.founded("ready", () => release(1, 1));
+    const world = await ReleaseWorld.formed("ready", () => release(1, 1));
     for (const id of [1, 3]) await world.deploy(id, release(1, 2));
     await world.lead(1);
     world.cut(1, [2]);
@@ -90,7 +90,7 @@ describe("state machine versioning", () => {
   });
 
   it("reports an unknown outcome if a retry times out waiting for an upgrade", async () => {
-    const world = await ReleaseWorld.founded("retry", () => release(1, 1));
+    const world = await ReleaseWorld.formed("retry", () => release(1, 1));
     await world.deploy(3, release(1, 2));
     const commandId = new Uint8Array(16).fill(7, 6);
     const sent = world.node(3).raft!.client.propose(encode("double"), { commandId });
@@ -98,7 +98,7 @@ describe("state machine versioning", () => {
   });
 
   it("fails a waiting command with ShutdownError if its node stops", async () => {
-    const world = await ReleaseWorld.founded("stops", () => release(1, 1));
+    const world = await ReleaseWorld.formed("stops", () => release(1, 1));
     for (const id of [1, 2]) world.kill(id);
     await world.deploy(3, release(1, 2));
     const { client } = world.node(3).raft!;
@@ -109,8 +109,8 @@ describe("state machine versioning", () => {
   });
 
   it("names the members that are not ready if an old leader rejects a new command", async () => {
-    const older = () => ({ ...silentRelease(1), refusal: () => "Unknown" });
-    const world = await ReleaseWorld.founded("unknown", older);
+    const older = () => ({ ...unversioned(1), refusal: () => "Unknown" });
+    const world = await ReleaseWorld.formed("unknown", older);
     await assert.rejects(world.send("double"), { message: "Unknown" });
     await world.deploy(3, release(1, 2));
     await world.lead(1);
@@ -120,7 +120,7 @@ describe("state machine versioning", () => {
   });
 
   it("waits for a learner, and for an unreachable member until it is removed", async () => {
-    const world = await ReleaseWorld.founded("away", () => release(1, 1));
+    const world = await ReleaseWorld.formed("away", () => release(1, 1));
     const formation = { kind: "join", endpoints: [addressOf(1)], learner: true } as const;
     await world.deploy(4, release(1, 1), { formation });
     for (const id of IDS) await world.deploy(id, release(1, 2));
@@ -145,18 +145,18 @@ describe("state machine versioning", () => {
   });
 
   it("does not upgrade while one node holds the version, which allows a rollback", async () => {
-    const world = await ReleaseWorld.founded("held", () => silentRelease(1));
+    const world = await ReleaseWorld.formed("held", () => unversioned(1));
     for (const id of IDS) await world.deploy(id, release(1, 2), { holdVersion: id === 1 });
     await world.send(50);
     assert.match(String(waitsAt(world, 2)), /^1: it was started with --hold-version \(holdVersion/);
     for (const id of IDS) await world.result(world.node(id).raft!.triggerSnapshot());
-    for (const id of [3, 2, 1]) await world.deploy(id, silentRelease(1));
+    for (const id of [3, 2, 1]) await world.deploy(id, unversioned(1));
     assert.equal(await world.send(50), 100);
   });
 
   it("rejects an older release after the upgrade, on restart and on join", async () => {
-    const world = await raised("older");
-    await world.deploy(2, silentRelease(1));
+    const world = await upgraded("older");
+    await world.deploy(2, unversioned(1));
     const { error } = world.node(2).ended!;
     assert.ok(error instanceof BadDataError);
     assert.match(error.message, /requires versions 1 to 2 .* this program has version 1$/);
@@ -165,11 +165,11 @@ describe("state machine versioning", () => {
     assert.ok(world.node(4).ended?.error instanceof DeniedError);
     assert.match(world.node(4).failure, /Node 4 supports version 1 .* requires versions 1 to 2/);
     await world.deploy(2, release(1, 2));
-    assert.deepEqual(await world.read(2), RAISED);
+    assert.deepEqual(await world.read(2), UPGRADED);
   });
 
   it("does not replicate to a member that rolled back before it saw the upgrade", async () => {
-    const world = await ReleaseWorld.founded("back", () => release(1, 1));
+    const world = await ReleaseWorld.formed("back", () => release(1, 1));
     for (const id of [3, 2]) await world.deploy(id, release(1, 2));
     await world.lead(2);
     const { configurationIndex } = world.node(2).raft!.status();
@@ -186,7 +186,7 @@ describe("state machine versioning", () => {
   for (const isRestarted of [false, true]) {
     const when = isRestarted ? "that were restarted" : "that run";
     it(`lets a release without version 1 join nodes ${when} after a snapshot`, async () => {
-      const world = await raised("delete");
+      const world = await upgraded("delete");
       await world.deploy(2, release(2, 2));
       assert.match(
         world.node(2).failure,
@@ -200,12 +200,12 @@ describe("state machine versioning", () => {
       for (const id of isRestarted ? IDS : []) await world.deploy(id, release(2, 2));
       assert.equal(world.leader!.raft!.status().firstIndex, 1, "the log must be complete");
       await world.deploy(4, release(2, 2));
-      assert.deepEqual(await world.read(4), RAISED);
+      assert.deepEqual(await world.read(4), UPGRADED);
     });
   }
 
   it("starts a new cluster at the newest version, even without version 1", async () => {
-    const world = await ReleaseWorld.founded("new", () => release(3, 4));
+    const world = await ReleaseWorld.formed("new", () => release(3, 4));
     assert.equal(await world.send(50), 10);
     await world.deploy(2, release(3, 4));
     await world.deploy(4, release(3, 4));
@@ -216,7 +216,7 @@ describe("state machine versioning", () => {
   });
 
   it("still requires the version that a new cluster was first upgraded from", async () => {
-    const world = await ReleaseWorld.founded("began", () => release(1, 2));
+    const world = await ReleaseWorld.formed("began", () => release(1, 2));
     await world.send(50);
     assert.equal(machineAt(world, 2)?.needed, 1);
     for (const id of [2, 4]) {
@@ -234,7 +234,7 @@ describe("state machine versioning", () => {
   });
 
   it("keeps the version of each snapshot and entry after a recovery or restore", async () => {
-    const world = await ReleaseWorld.founded("recover", () => release(1, 1));
+    const world = await ReleaseWorld.formed("recover", () => release(1, 1));
     await world.send(50);
     await world.result(world.node(1).raft!.triggerSnapshot());
     for (const id of IDS) await world.deploy(id, release(1, 2));
@@ -251,27 +251,27 @@ describe("state machine versioning", () => {
     await world.result(restoreDirectory(boot(2), restored));
     await world.deploy(1, release(1, 2), { isForeign: true });
     await world.deploy(2, release(2, 2), { isForeign: true, dataPath: "/new" });
-    for (const id of [1, 2]) assert.deepEqual(await world.read(id), RAISED);
+    for (const id of [1, 2]) assert.deepEqual(await world.read(id), UPGRADED);
   });
 
   it("passes no version to a state machine that declares none", async () => {
     const world = new ReleaseWorld("silent");
-    const told: unknown[] = [];
+    const contextKeys: unknown[] = [];
     const note = (...given: unknown[]) => {
-      told.push(given.slice(1).map((context) => Object.keys(context!)));
+      contextKeys.push(given.slice(1).map((context) => Object.keys(context!)));
       return encode(0);
     };
-    const stateMachine = { ...silentRelease(1), apply: note, query: note };
+    const stateMachine = { ...unversioned(1), apply: note, query: note };
     await world.deploy(1, stateMachine, { formation: { kind: "bootstrap" } });
     await world.send(1);
     await world.read(1);
-    assert.deepEqual(told, [[["index", "term", "logTimeMs"]], [["logTimeMs"]]]);
+    assert.deepEqual(contextKeys, [[["index", "term", "logTimeMs"]], [["logTimeMs"]]]);
   });
 
   it("rejects an invalid version range", () => {
     const wrong = [2, null, [1, 2], { oldest: 0, newest: 1 }, { oldest: 2, newest: 1 }];
     for (const machineVersions of [...wrong, { oldest: 1, newest: 20261226 }]) {
-      const machine = { ...silentRelease(1), machineVersions };
+      const machine = { ...unversioned(1), machineVersions };
       assert.throws(() => versionsOf(machine), InvalidRequestError);
     }
   });

@@ -17,7 +17,7 @@ export class WaitingWorld {
   }
 
   /** Diagnostic text for the failure message of a wait that timed out. */
-  get story(): string {
+  get timeline(): string {
     return "";
   }
 
@@ -30,7 +30,7 @@ export class WaitingWorld {
    * Like `until`, but checks once per millisecond instead of after each event. Use it for an
    * expensive condition that stays true once it holds.
    */
-  async untilAtRest(condition: () => boolean): Promise<void> {
+  async untilStable(condition: () => boolean): Promise<void> {
     await this.#run(condition, { withinMs: 60_000, everyMs: 1 });
   }
 
@@ -40,15 +40,15 @@ export class WaitingWorld {
   ): Promise<void> {
     const { scheduler } = this.world;
     let nextMs = scheduler.nowMs;
-    const look = (): boolean => {
+    const check = (): boolean => {
       if (scheduler.nowMs < nextMs) return false;
       nextMs = scheduler.nowMs + everyMs;
       return condition();
     };
-    const until = () => look() || this.errors.length > 0;
+    const until = () => check() || this.errors.length > 0;
     await scheduler.run({ untilMs: scheduler.nowMs + withinMs, until });
     if (this.errors.length > 0) throw this.errors[0];
-    assert.ok(condition(), `Timed out waiting for ${condition}\n${this.story}`);
+    assert.ok(condition(), `Timed out waiting for ${condition}\n${this.timeline}`);
   }
 
   /** Runs the simulation until the promise settles. */

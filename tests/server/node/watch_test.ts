@@ -39,19 +39,19 @@ class WatchWorld extends ClusterWorld {
   }
 
   /** Waits until the watch is established, so that it misses no later change. */
-  async begun(watch: KeyValueWatch): Promise<KeyValueWatch> {
+  async established(watch: KeyValueWatch): Promise<KeyValueWatch> {
     await this.result(watch.ready());
     return watch;
   }
 
   /** Asserts that the watch delivers every written value, in order. */
-  async hearAll(watch: KeyValueWatch): Promise<void> {
-    const heard: string[] = [];
-    while (heard.length < this.#written.length) {
+  async receiveAll(watch: KeyValueWatch): Promise<void> {
+    const received: string[] = [];
+    while (received.length < this.#written.length) {
       const next = await this.result(watch.next());
-      heard.push(new TextDecoder().decode(next.value!.value).replace(/ +$/, " "));
+      received.push(new TextDecoder().decode(next.value!.value).replace(/ +$/, " "));
     }
-    assert.deepEqual(heard, this.#written);
+    assert.deepEqual(received, this.#written);
   }
 
   get follower(): SimulatedNode {
@@ -75,15 +75,15 @@ describe("a watch", () => {
       const inside = new KeyValueClient(node.running!.raft);
       for (const store of [outside, inside]) {
         watches.push(
-          await world.begun(store.watch("key")),
-          await world.begun(store.watchPrefix("")),
+          await world.established(store.watch("key")),
+          await world.established(store.watchPrefix("")),
         );
       }
       assert.equal(node.running!.readings().watches?.count, 4);
     }
     await world.put(3);
     for (const watch of watches) {
-      await world.hearAll(watch);
+      await world.receiveAll(watch);
       watch.close();
     }
     const counts = () => world.cluster.nodes.map((node) => node.running!.readings().watches!.count);
@@ -95,12 +95,12 @@ describe("a watch", () => {
     await world.put(1);
     const { follower } = world;
     const client = world.clientOf("watcher", [follower]);
-    const watch = await world.begun(new KeyValueClient(client).watch("key", { from: 1 }));
+    const watch = await world.established(new KeyValueClient(client).watch("key", { from: 1 }));
     assert.equal(follower.running!.readings().watches?.count, 1);
     world.isolate(follower);
     await world.put(5);
     const cutOffMs = world.world.scheduler.nowMs;
-    await world.hearAll(watch);
+    await world.receiveAll(watch);
     assert.ok(world.world.scheduler.nowMs - cutOffMs < 4 * ELECTION_TIMEOUT_MS);
   });
 
@@ -109,7 +109,7 @@ describe("a watch", () => {
     await world.put(1);
     const { follower } = world;
     const store = world.storeAt(follower);
-    const watch = await world.begun(store.watch("key", { from: 1, consistency: "stale" }));
+    const watch = await world.established(store.watch("key", { from: 1, consistency: "stale" }));
     const isServed = () => follower.running!.readings().watches!.count === 1;
     assert.ok(isServed());
     world.isolate(follower);
@@ -121,7 +121,7 @@ describe("a watch", () => {
     const received = () => follower.running!.readings().raft!.snapshots.received;
     assert.equal(received(), 0);
     world.world.network.mendAll();
-    await world.hearAll(watch);
+    await world.receiveAll(watch);
     assert.equal(received(), 1);
     assert.ok(isServed(), "by the same node");
   });
@@ -129,13 +129,13 @@ describe("a watch", () => {
   it("survives the crash of each node in turn", async () => {
     const world = new WatchWorld(4);
     const client = world.clientOf("watcher", world.cluster.nodes);
-    const watch = await world.begun(new KeyValueClient(client).watch("key"));
+    const watch = await world.established(new KeyValueClient(client).watch("key"));
     for (const node of world.cluster.nodes) {
       await world.put(3);
       world.cluster.crash(node, "kill");
       await world.put(3);
       world.cluster.start(node);
     }
-    await world.hearAll(watch);
+    await world.receiveAll(watch);
   });
 });

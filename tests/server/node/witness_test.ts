@@ -19,7 +19,7 @@ import { encodeKvQuery } from "../../../src/core/wire/messages/kv_codec.ts";
 import { bytesOf, configuration, identity } from "../../core/wire/wire_samples.ts";
 import { addressOf, MembershipWorld, type MemberStart } from "./cluster/membership_world.ts";
 import { ClusterWorld } from "./cluster_world.ts";
-import { release, ReleaseWorld, silentRelease } from "./release_world.ts";
+import { release, ReleaseWorld, unversioned } from "./release_world.ts";
 import { WaitingWorld } from "./waiting_world.ts";
 import { encodePut } from "../../kit/plain_put.ts";
 
@@ -51,13 +51,13 @@ class WitnessWorld extends ClusterWorld {
       ...options,
     });
     await world.write();
-    await world.rests();
+    await world.untilIdle();
     const leader = world.cluster.leader!;
     return { world, leader, other: world.node(3 - leader.id) };
   }
 
   /** Waits until all three nodes are voters and the witness stores no entries. */
-  async rests(): Promise<void> {
+  async untilIdle(): Promise<void> {
     await this.until(
       () =>
         this.cluster.nodes.every(({ running, watch: { configuration } }) =>
@@ -79,7 +79,7 @@ class WitnessWorld extends ClusterWorld {
     return index;
   }
 
-  end(node: SimulatedNode): void {
+  powerOff(node: SimulatedNode): void {
     this.cluster.crash(node, "power_loss");
   }
 
@@ -98,7 +98,7 @@ class WitnessWorld extends ClusterWorld {
 describe("two servers and a witness", () => {
   it("elect the other server and activate the witness if the leader fails", async () => {
     const { world, leader, other } = await WitnessWorld.settled();
-    world.end(leader);
+    world.powerOff(leader);
     assert.ok(world.stores(await world.write()));
     assert.equal(world.cluster.leader, other);
   });
@@ -118,7 +118,7 @@ describe("two servers and a witness", () => {
   it("keep the leader and the term if the witness fails", async () => {
     const { world, leader } = await WitnessWorld.settled();
     const { term } = statusOf(leader);
-    world.end(world.witness);
+    world.powerOff(world.witness);
     await world.write();
     await world.pass(3 * ELECTION_TIMEOUT_MS);
     await world.write();
@@ -127,11 +127,11 @@ describe("two servers and a witness", () => {
 
   it("catch up a returning server from a restarted witness", async () => {
     const { world, leader, other } = await WitnessWorld.settled();
-    world.end(other);
+    world.powerOff(other);
     const index = await world.write(30);
     const { logTimeMs } = statusOf(leader);
-    world.end(leader);
-    world.end(world.witness);
+    world.powerOff(leader);
+    world.powerOff(world.witness);
     await world.start(world.witness);
     assert.ok(world.stores(index));
     assert.equal(statusOf(world.witness).witness?.isCalled, true);
@@ -157,9 +157,9 @@ describe("two servers and a witness", () => {
 
   it("reject writes while two nodes are down, and resume when one returns", async () => {
     const { world, leader, other } = await WitnessWorld.settled();
-    world.end(other);
+    world.powerOff(other);
     const index = await world.write();
-    world.end(world.witness);
+    world.powerOff(world.witness);
     assert.ok(await world.settle(leader.running!.raft.propose(put(8))) instanceof Error);
     await world.start(world.witness);
     assert.ok(await world.write() > index);
@@ -192,11 +192,11 @@ describe("a witness", () => {
     const { world, leader } = await WitnessWorld.settled();
     await world.pass(ELECTION_TIMEOUT_MS);
     const { base } = world.witness.watch;
-    world.end(world.witness);
+    world.powerOff(world.witness);
     await world.start(world.witness);
     assert.deepEqual([world.witness.watch.base, world.witness.watch.log.entries], [base, []]);
     assert.equal(statusOf(world.witness).witness?.storedBytes, 0);
-    world.end(leader);
+    world.powerOff(leader);
     assert.ok(world.stores(await world.write()));
   });
 
@@ -205,15 +205,15 @@ describe("a witness", () => {
       const { world, leader, other } = await WitnessWorld.settled(options);
       const { disk } = world.witness.machine;
       if (what === "disk") disk.faults.capacityBytes = disk.usedBytes + 300_000;
-      world.end(other);
+      world.powerOff(other);
       await world.write(100, 5_000);
       await world.pass(ELECTION_TIMEOUT_MS);
       const { members, promotions } = statusOf(leader);
       assert.deepEqual(members.filter(({ voter }) => voter).map(({ id }) => id), [leader.id]);
       assert.deepEqual(promotions, [other.id]);
       await world.start(other);
-      await world.rests();
-      world.end(leader);
+      await world.untilIdle();
+      world.powerOff(leader);
       assert.ok(world.stores(await world.write()));
     });
   }
@@ -249,7 +249,7 @@ describe("a witness", () => {
       if (call === "open") await world.pass(WITNESS_PROBE_MS);
       else {
         // The first probe after a start writes a block. The next one does so minutes later.
-        world.end(world.witness);
+        world.powerOff(world.witness);
         await world.start(world.witness);
       }
       faults.onCall = ({ kind, path }) =>
@@ -328,11 +328,11 @@ async function joining(seed: string, second: MemberStart = {}): Promise<ReleaseW
   const world = new ReleaseWorld(seed);
   const { formatMax = WITNESS_FORMAT } = second;
   const holdFormat = formatMax < WITNESS_FORMAT;
-  world.start(1, { formation: { kind: "bootstrap" }, stateMachine: silentRelease(1), holdFormat });
-  world.start(2, { stateMachine: silentRelease(1), ...second });
+  world.start(1, { formation: { kind: "bootstrap" }, stateMachine: unversioned(1), holdFormat });
+  world.start(2, { stateMachine: unversioned(1), ...second });
   await world.settled([1, 2]);
   if (holdFormat) {
-    await world.deploy(1, silentRelease(1));
+    await world.deploy(1, unversioned(1));
     // Only a leader that supports the format can report which members do not.
     await world.lead(1);
   }
@@ -340,8 +340,8 @@ async function joining(seed: string, second: MemberStart = {}): Promise<ReleaseW
   return world;
 }
 
-const votes = (world: ReleaseWorld): Promise<void> =>
-  world.untilAtRest(() =>
+const untilAllVote = (world: ReleaseWorld): Promise<void> =>
+  world.untilStable(() =>
     [1, 2, 3].every((id) => {
       const status = world.node(id).raft?.status();
       return status?.joint === false && status.members.filter(({ voter }) => voter).length === 3;
@@ -351,7 +351,7 @@ const votes = (world: ReleaseWorld): Promise<void> =>
 describe("a witness during upgrades", () => {
   it("does not delay a version upgrade, and can become active after it", async () => {
     const world = await joining("raise");
-    await votes(world);
+    await untilAllVote(world);
     await world.send(50);
     for (const id of [1, 2]) await world.deploy(id, release(1, 2));
     world.start(3, { witness: true, isForeign: true });
@@ -361,7 +361,7 @@ describe("a witness during upgrades", () => {
 
   it("does not delay a version upgrade while it is down, and works after it", async () => {
     const world = await joining("down");
-    await votes(world);
+    await untilAllVote(world);
     await world.send(50);
     await world.deploy(1, release(1, 2));
     world.kill(3);
@@ -379,13 +379,13 @@ describe("a witness during upgrades", () => {
     await world.until(() =>
       /until the cluster is upgraded to format 7; node 2: /.test(world.node(3).text)
     );
-    world.start(2, { stateMachine: silentRelease(1) });
-    await votes(world);
+    world.start(2, { stateMachine: unversioned(1) });
+    await untilAllVote(world);
   });
 
   it("does not count as a node that may have applied a stuck entry or serve reads", async () => {
     const world = await joining("stuck");
-    await votes(world);
+    await untilAllVote(world);
     await assert.rejects(world.send("double"));
     await world.pass(ELECTION_TIMEOUT_MS);
     const { alarms } = world.node(1).raft!.status();

@@ -59,7 +59,7 @@ const options: readonly (readonly [Anything, RegExp])[] = [
 ];
 
 /** Returns the message and the fix of the error that `call` throws. */
-async function told(call: () => unknown): Promise<string> {
+async function errorOf(call: () => unknown): Promise<string> {
   try {
     await call();
   } catch (error) {
@@ -88,18 +88,18 @@ async function refuseNull(target: Anything, methods: readonly string[]): Promise
   for (const method of methods) {
     const key = target instanceof KeyValueClient ? ["key"] : [];
     const call = () => target[method](...before[method] ?? key, null);
-    assert.match(await told(call), /the options null: expected an object/, method);
+    assert.match(await errorOf(call), /the options null: expected an object/, method);
   }
 }
 
 describe("wrong options", () => {
   it("of a node are reported with the expected value", async () => {
     assert.match(
-      await told(() => Raft.start(undefined as Anything)),
+      await errorOf(() => Raft.start(undefined as Anything)),
       /the options undefined: expected/,
     );
     for (const [wrong, expected] of options) {
-      assert.match(await told(() => Raft.start({ ...good, ...wrong } as Anything)), expected);
+      assert.match(await errorOf(() => Raft.start({ ...good, ...wrong } as Anything)), expected);
     }
   });
 
@@ -115,7 +115,7 @@ describe("wrong options", () => {
     ];
     for (const [given, expected] of cases) {
       const start = () => Raft.start({ ...good, ...given, segmentBytes: 1 });
-      assert.match(`${await warningsOf(() => told(start))}`, expected);
+      assert.match(`${await warningsOf(() => errorOf(start))}`, expected);
     }
     const tls: Anything = { directory: "a", cafile: "b" };
     const warnings = await warningsOf(() => new RaftClient({ endpoints: ["a:1"], tls }).close());
@@ -144,32 +144,35 @@ describe("wrong options", () => {
     const raft = await Raft.start(good as Anything);
     try {
       assert.match(
-        await told(() => Raft.start(good as Anything)),
+        await errorOf(() => Raft.start(good as Anything)),
         /locked by process \d+\nanother node in this process .*: await its stop.*\n.*globalThis.*library\.md/,
       );
       const elsewhere = { ...good, dataPath: join(parent, "2"), listen: raft.address };
-      const taken = await told(() => Raft.start(elsewhere as Anything));
+      const taken = await errorOf(() => Raft.start(elsewhere as Anything));
       assert.match(taken, /in use.*\n.*another port.*globalThis.*library\.md/);
       await raft.ready("leader");
       const change = (changes: Anything) => () => raft.changeMembership({ changes, force: false });
-      assert.match(await told(change([null])), /a change null: expected an object such as/);
-      assert.match(await told(change([{ action: "remove", id: 9 }])), /Node 9 is not a member/);
+      assert.match(await errorOf(change([null])), /a change null: expected an object such as/);
+      assert.match(await errorOf(change([{ action: "remove", id: 9 }])), /Node 9 is not a member/);
       assert.match(
-        await told(() => raft.transferLeadership("2" as Anything)),
+        await errorOf(() => raft.transferLeadership("2" as Anything)),
         /target "2": expected/,
       );
       assert.match(
-        await told(() => raft.openSnapshot("new" as Anything)),
+        await errorOf(() => raft.openSnapshot("new" as Anything)),
         /consistency "new": expected/,
       );
       await refuseNull(raft, ["propose", "query", "changeMembership", "triggerSnapshot", "ready"]);
       const listen = (type: Anything, listener: Anything = () => {}) => () =>
         raft.addEventListener(type, listener);
       assert.match(
-        await told(listen("leaders")),
+        await errorOf(listen("leaders")),
         /"leaders": expected "leader", "members", "applied" or/,
       );
-      assert.match(await told(listen("leader", "log")), /the listener "log": expected a function/);
+      assert.match(
+        await errorOf(listen("leader", "log")),
+        /the listener "log": expected a function/,
+      );
     } finally {
       await raft.stop();
       await rm(parent, { recursive: true });
@@ -207,13 +210,13 @@ describe("wrong options", () => {
         /instanceId of a member "x": expected 32 hexadecimal digits/,
       ],
     ];
-    for (const [call, expected] of calls) assert.match(await told(call), expected);
+    for (const [call, expected] of calls) assert.match(await errorOf(call), expected);
     await refuseNull(client, ["propose", "query", "changeMembership", "transferLeadership"]);
     await refuseNull(client, ["triggerSnapshot", "status", "statusOfAll", "leader", "members"]);
     await refuseNull(client, ["openSession", "openSnapshot"]);
     const store = new KeyValueClient(client);
     const access = { rules: "all" as Anything, revision: 0 };
-    assert.match(await told(() => store.setAccess(access)), /rules "all": expected an array/);
+    assert.match(await errorOf(() => store.setAccess(access)), /rules "all": expected an array/);
     await refuseNull(store, ["getItem", "getText", "getJson", "get", "put", "delete"]);
     await refuseNull(store, [
       "deletePrefix",

@@ -77,13 +77,13 @@ describe("NodePages", () => {
 
   it("reports no lag for an idle witness, and its state as unknown on a follower", async () => {
     const members = [1, 2, 3].map((id) => memberOf(id, { matchIndex: 90 }));
-    const told = async (role: "leader" | "follower"): Promise<unknown[]> => {
+    const reported = async (role: "leader" | "follower"): Promise<unknown[]> => {
       const pages = pagesOf(nodeReadings({ status: { role, members, witness } }));
       const status = JSON.parse((await pages.respond("/status")).body);
       return [status.witness.state, status.members[1].lag, status.members[2].lag];
     };
-    assert.deepEqual(await told("leader"), ["at_rest", 10, 0]);
-    assert.deepEqual(await told("follower"), ["unknown", null, null]);
+    assert.deepEqual(await reported("leader"), ["at_rest", 10, 0]);
+    assert.deepEqual(await reported("follower"), ["unknown", null, null]);
   });
 
   it("is ready without a leader, and alive from its start to its stop", async () => {

@@ -15,7 +15,7 @@ import { type ListenOptions, NetworkError } from "../../../src/base/runtime/runt
 import { Credentials } from "../../../src/core/transport/credentials.ts";
 import { DriverClock } from "../../core/driver/driver_world.ts";
 import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
-import { HandStream } from "../gateways/http/hand_stream.ts";
+import { ManualStream } from "../gateways/http/hand_stream.ts";
 import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const HOST = "127.0.0.1";
@@ -36,7 +36,7 @@ function credentialsOf(latest: () => CertificateTexts): Credentials {
 }
 
 /** Connects and sends `text`. `ended` resolves to all received data when the socket closes. */
-function talk(
+function dial(
   port: number,
   text: string,
   secure: tls.ConnectionOptions | null,
@@ -87,12 +87,12 @@ function testPages(secure: tls.ConnectionOptions | null): void {
 
   afterEach(() => server.close());
 
-  function ask(head: string): Promise<string> {
-    return talk(server.port, `${head}\r\nHost: a\r\nConnection: close\r\n\r\n`, secure).ended;
+  function fetchRaw(head: string): Promise<string> {
+    return dial(server.port, `${head}\r\nHost: a\r\nConnection: close\r\n\r\n`, secure).ended;
   }
 
   it("serves a GET, and passes the path and the query separately", async () => {
-    const answer = await ask("GET /health?verbose=1 HTTP/1.1");
+    const answer = await fetchRaw("GET /health?verbose=1 HTTP/1.1");
     assert.match(answer, /^HTTP\/1\.1 200 OK\r\n/);
     assert.match(answer, /content-type: text\/plain\r\n/i);
     assert.match(answer, /cache-control: no-store\r\n/i);
@@ -102,14 +102,14 @@ function testPages(secure: tls.ConnectionOptions | null): void {
 
   it("closes without waiting for pending responses", async () => {
     const isAsked = new Promise<void>((resolve) => asked = resolve);
-    const answer = ask("GET /held HTTP/1.1");
+    const answer = fetchRaw("GET /held HTTP/1.1");
     await isAsked;
     await server.close();
     assert.equal(await answer, "");
   });
 
   it("responds to HEAD with headers only", async () => {
-    const answer = await ask("HEAD /health HTTP/1.1");
+    const answer = await fetchRaw("HEAD /health HTTP/1.1");
     assert.match(answer, /^HTTP\/1\.1 200 OK\r\n/);
     assert.match(answer, /content-length: 15\r\n/i);
     assert.ok(answer.endsWith("\r\n\r\n"), answer);
@@ -118,7 +118,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
 
   it("rejects methods other than GET and HEAD", async () => {
     for (const method of ["POST", "PUT", "DELETE", "OPTIONS"]) {
-      const answer = await ask(`${method} /health HTTP/1.1`);
+      const answer = await fetchRaw(`${method} /health HTTP/1.1`);
       assert.match(answer, /^HTTP\/1\.1 405 /, method);
       assert.match(answer, /allow: GET, HEAD\r\n/i);
     }
@@ -126,7 +126,7 @@ function testPages(secure: tls.ConnectionOptions | null): void {
   });
 
   it("keeps the connection open after a frequently polled page", async () => {
-    const { socket, ended } = talk(server.port, "GET /often HTTP/1.1\r\nHost: a\r\n\r\n", secure);
+    const { socket, ended } = dial(server.port, "GET /often HTTP/1.1\r\nHost: a\r\n\r\n", secure);
     await new Promise((resolve) => socket.once("data", resolve));
     socket.write("GET /health HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     assert.match(await ended, /page \/often [^]*page \/health /);
@@ -137,38 +137,38 @@ function testPages(secure: tls.ConnectionOptions | null): void {
   }, async () => {
     const held = [];
     for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
-      const one = talk(server.port, "GET /often HTTP/1.1\r\nHost: a\r\n\r\n", secure);
+      const one = dial(server.port, "GET /often HTTP/1.1\r\nHost: a\r\n\r\n", secure);
       held.push(one);
       await new Promise((resolve) => one.socket.once("data", resolve));
     }
-    assert.match(await ask("GET /health HTTP/1.1"), /page \/health /);
+    assert.match(await fetchRaw("GET /health HTTP/1.1"), /page \/health /);
     assert.match(await held[0]!.ended, /page \/often /);
   });
 
   it("evicts a connection that has sent nothing at the connection limit", async () => {
     const silent = [];
     for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
-      const one = talk(server.port, "", null);
+      const one = dial(server.port, "", null);
       silent.push(one);
       await new Promise((resolve) => one.socket.once("connect", resolve));
     }
-    assert.match(await ask("GET /health HTTP/1.1"), /page \/health /);
+    assert.match(await fetchRaw("GET /health HTTP/1.1"), /page \/health /);
     assert.equal(await silent[0]!.ended, "");
   });
 
   it("returns 500 with the error if a page fails, and keeps serving", async () => {
     assert.match(
-      await ask("GET /broken HTTP/1.1"),
+      await fetchRaw("GET /broken HTTP/1.1"),
       /^HTTP\/1\.1 500 [^]*Cannot handle the request: it broke\n$/,
     );
-    assert.match(await ask("GET / HTTP/1.1"), /^HTTP\/1\.1 200 /);
+    assert.match(await fetchRaw("GET / HTTP/1.1"), /^HTTP\/1\.1 200 /);
   });
 
   it("rejects an oversized or malformed request and closes the connection", async () => {
     const long = "x".repeat(2 * HTTP_REQUEST_BYTES_MAX);
-    const { ended } = talk(server.port, `GET / HTTP/1.1\r\nX: ${long}`, secure);
+    const { ended } = dial(server.port, `GET / HTTP/1.1\r\nX: ${long}`, secure);
     assert.match(await ended, /^HTTP\/1\.1 431 /);
-    const rubbish = talk(server.port, "\0\0\0\0rubbish\r\n\r\n", secure);
+    const rubbish = dial(server.port, "\0\0\0\0rubbish\r\n\r\n", secure);
     assert.match(await rubbish.ended, /^HTTP\/1\.1 400 /);
     assert.deepEqual(paths, []);
   });
@@ -178,10 +178,10 @@ function testPages(secure: tls.ConnectionOptions | null): void {
     for (let i = 0; i < HTTP_CONNECTIONS_MAX; i += 1) {
       // Wait for the request to arrive, because the server may evict a connection without one.
       const isAsked = new Promise<void>((resolve) => asked = resolve);
-      held.push(ask("GET /held HTTP/1.1"));
+      held.push(fetchRaw("GET /held HTTP/1.1"));
       await isAsked;
     }
-    assert.equal(await ask("GET / HTTP/1.1"), "", "over the limit");
+    assert.equal(await fetchRaw("GET / HTTP/1.1"), "", "over the limit");
     await server.close();
     for (const answer of held) assert.equal(await answer, "");
     server = await servePages({ host: HOST, port: server.port }, {
@@ -222,7 +222,7 @@ describe("servePages with TLS", () => {
 
   async function holderOf(texts: CertificateTexts | null): Promise<string> {
     const own = texts === null ? {} : { cert: texts.certificate, key: texts.key };
-    return (await talk(server.port, asked, own).ended).split("\r\n\r\n")[1]!;
+    return (await dial(server.port, asked, own).ended).split("\r\n\r\n")[1]!;
   }
 
   it("passes on the client's name, or the reason why its certificate is not trusted", async () => {
@@ -236,7 +236,7 @@ describe("servePages with TLS", () => {
 
   it("presents the latest certificate to each new connection", async () => {
     const nameShown = async (): Promise<unknown> => {
-      const { socket, ended } = talk(server.port, asked, {});
+      const { socket, ended } = dial(server.port, asked, {});
       await new Promise((resolve) => socket.once("secureConnect", resolve));
       const { subject } = (socket as tls.TLSSocket).getPeerCertificate();
       await ended;
@@ -248,7 +248,7 @@ describe("servePages with TLS", () => {
   });
 
   it("responds to plain HTTP with a message that TLS is required", async () => {
-    const answer = await talk(server.port, asked, null).ended;
+    const answer = await dial(server.port, asked, null).ended;
     assert.match(answer, /^HTTP\/1\.1 400 [^]*requires TLS: use https:/);
   });
 });
@@ -258,7 +258,7 @@ describe("a connection of servePages", () => {
 
   /** Connects a fake client. Each request stays pending until the test responds to it. */
   async function connect() {
-    const [stream, clock] = [new HandStream(), new DriverClock()];
+    const [stream, clock] = [new ManualStream(), new DriverClock()];
     const waiting: ((page: Page) => void)[] = [];
     const listen = ({ onConnection }: ListenOptions) => {
       onConnection(stream);

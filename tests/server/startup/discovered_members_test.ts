@@ -44,8 +44,8 @@ const peer = (number: number, more?: Partial<BootstrapState>) =>
   probe(number, emptyNode(number, more));
 const inbound = (one: Probe): Probe => ({ ...one, source: "inbound" });
 const member = (number: number, clusterId: string) => probe(number, { kind: "member", clusterId });
-const founders = membersOf(1, 2, 3);
-const written = { founders, isWritten: true };
+const initial = membersOf(1, 2, 3);
+const written = { founders: initial, isWritten: true };
 const two = [peer(1), peer(3)];
 const backups: BackupFacts = {
   wantsLatest: true,
@@ -132,7 +132,7 @@ describe("decideStartup with discovery", () => {
   it("counts inbound-only nodes only if too few nodes are configured", () => {
     const membersWith = (probes: Probe[]) => Reflect.get(decide(probes), "members");
     assert.deepEqual(membersWith([inbound(peer(1)), peer(3), peer(4)]), membersOf(2, 3, 4));
-    assert.deepEqual(membersWith(two.map(inbound)), founders);
+    assert.deepEqual(membersWith(two.map(inbound)), initial);
   });
 
   it("yields to an inbound node that proposes other members", () => {
@@ -141,8 +141,8 @@ describe("decideStartup with discovery", () => {
   });
 
   it("adopts a committed member list that can be completed, unless its size differs", () => {
-    const open = { founders: membersOf(2, 3, 4), isWritten: true };
-    const expected = { action: "propose", members: open.founders, lacking: [], restores: false };
+    const open = { initial: membersOf(2, 3, 4), isWritten: true };
+    const expected = { action: "propose", members: open.initial, lacking: [], restores: false };
     assert.deepEqual(decide([peer(1), peer(3, open), peer(4, open)]), expected);
     assert.deepEqual(decide([peer(1, written), peer(3, open), peer(4, open)]), expected);
     assert.equal(codeOf([peer(3, open)], { expect: 2 }), "expect_differs");
@@ -151,9 +151,12 @@ describe("decideStartup with discovery", () => {
   it("bootstraps after all have committed, or after one of them has bootstrapped", () => {
     const own = written;
     assert.equal(codeOf([peer(1, written), peer(3, written)], { own }), "bootstrap");
-    assert.equal(codeOf([peer(1, written), peer(3, { founders })], { own }), "members_not_agreed");
+    assert.equal(
+      codeOf([peer(1, written), peer(3, { founders: initial })], { own }),
+      "members_not_agreed",
+    );
     assert.equal(codeOf([peer(1, written), peer(4), peer(5)], { own }), "members_not_agreed");
-    assert.equal(codeOf([member(1, clusterIdOf("c", founders))], { own }), "bootstrap");
+    assert.equal(codeOf([member(1, clusterIdOf("c", initial))], { own }), "bootstrap");
   });
 
   it("leaves the restore to the first member, unless that member's disk was replaced", () => {
@@ -174,7 +177,7 @@ describe("decideStartup with discovery", () => {
 
 describe("clusterIdOf", () => {
   it("differs for other data directories at the same addresses", () => {
-    const others = founders.map((one) => ({ ...one, instanceId: stateOf(one.id + 3).instanceId }));
-    assert.notEqual(clusterIdOf("c", others), clusterIdOf("c", founders));
+    const others = initial.map((one) => ({ ...one, instanceId: stateOf(one.id + 3).instanceId }));
+    assert.notEqual(clusterIdOf("c", others), clusterIdOf("c", initial));
   });
 });

@@ -5,11 +5,11 @@ import { Axis } from "../../../src/tools/browser/incident/axis.ts";
 import type { IncidentReport } from "../../../src/tools/incident/story/story.ts";
 import { timeOfDay } from "../../../src/tools/incident/story/wording.ts";
 import { incidentPage } from "../../../src/server/pages/story_page.ts";
-import { killedLeaderFile, storyOf, StoryWorld } from "../incident/story/story_world.ts";
-import { assertOpenToAll } from "./kit/accessibility.ts";
+import { killedLeaderFile, reportOf, ReportWorld } from "../incident/story/story_world.ts";
+import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenedPage, type OpenOptions, openPage } from "./kit/browser.ts";
 
-const killed = await storyOf(await killedLeaderFile());
+const killed = await reportOf(await killedLeaderFile());
 const timeOf = (wanted: string): number =>
   killed.moments.findLast(({ kind }) => kind === wanted)!.atMs;
 
@@ -43,17 +43,17 @@ describeInBrowser("the page of an incident", (test) => {
     await shows(page, "There is no leader");
     await page.reload();
     await shows(page, "is the leader in term 3");
-    await assertOpenToAll(page);
+    await assertAccessible(page);
     await close();
   });
 
   test("fits the summary, the timeline and the cluster on the first screen", async (browser) => {
-    const world = await StoryWorld.open({ nodeCount: 7 });
+    const world = await ReportWorld.open({ nodeCount: 7 });
     for (let count = 0; count < 4; count += 1) {
       world.cluster.crash(world.cluster.leader!, "kill");
       await world.pass(1_500);
     }
-    for (const story of [killed, await storyOf(await world.save())]) {
+    for (const story of [killed, await reportOf(await world.save())]) {
       const { page, close } = await open(browser, story);
       await page.locator(".ring .node").first().waitFor();
       const { y: bottom } = (await page.locator(".time").boundingBox())!;

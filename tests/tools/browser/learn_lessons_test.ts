@@ -83,8 +83,8 @@ describe("lessons", () => {
       session.act({ type: "restart", node: 5 });
       passUntil(session, () => session.isSolved);
       session.advance(3_000);
-      const told = [...session.notes].map(({ text }) => text).join();
-      assert.doesNotMatch(told, /Node 5 can no longer win/);
+      const noteText = [...session.notes].map(({ text }) => text).join();
+      assert.doesNotMatch(noteText, /Node 5 can no longer win/);
     }
   });
 

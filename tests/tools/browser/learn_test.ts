@@ -9,22 +9,28 @@ import { lessons } from "../../../src/tools/browser/learn/lessons.ts";
 import { isLocalUrl } from "../../../src/tools/browser/parts/own_machine.ts";
 import { sharedText } from "../browser_unit/shared_text.ts";
 import { sliceOf } from "../../kit/slice.ts";
-import { assertOpenToAll } from "./kit/accessibility.ts";
+import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, openPage, textOfPage } from "./kit/browser.ts";
 
-type Deed = "Kill" | "Start" | "Expire timer" | "Send command" | "Add as member" | "Remove member";
+type NodeAction =
+  | "Kill"
+  | "Start"
+  | "Expire timer"
+  | "Send command"
+  | "Add as member"
+  | "Remove member";
 
 /** Operates the page with either the mouse or the keyboard. */
-interface Hand {
+interface User {
   /** Selects a node and performs the action on it. */
-  readonly does: (node: number, what: Deed) => Promise<void>;
+  readonly does: (node: number, what: NodeAction) => Promise<void>;
   readonly heals: () => Promise<void>;
   /** Advances the time slider by three seconds. */
   readonly waits: () => Promise<void>;
   readonly opens: (link: Locator) => Promise<void>;
 }
 
-function mouse(page: Page): Hand {
+function mouse(page: Page): User {
   const press = (name: string) => page.getByRole("button", { name, exact: true }).click();
   const line = page.getByLabel("Time", { exact: true }).and(page.locator("input"));
   return {
@@ -38,7 +44,7 @@ function mouse(page: Page): Hand {
   };
 }
 
-const keys: Readonly<Record<Deed, string>> = {
+const keys: Readonly<Record<NodeAction, string>> = {
   "Kill": "k",
   "Start": "k",
   "Expire timer": "t",
@@ -47,7 +53,7 @@ const keys: Readonly<Record<Deed, string>> = {
   "Remove member": "m",
 };
 
-function keyboard(page: Page): Hand {
+function keyboard(page: Page): User {
   async function tabTo(target: Locator, key = "Tab"): Promise<void> {
     const focused = target.and(page.locator(":focus"));
     for (let presses = 0; await focused.count() === 0; presses++) {
@@ -78,46 +84,46 @@ async function leaderOn(page: Page): Promise<number> {
 }
 
 /** The steps that solve each lesson once enough time has passed. */
-const solutions: Readonly<Record<string, (hand: Hand, page: Page) => Promise<void>>> = {
-  elect: (hand) => hand.does(3, "Expire timer"),
-  async minority(hand) {
-    await hand.does(4, "Kill");
-    await hand.does(5, "Kill");
-    await hand.does(1, "Send command");
+const solutions: Readonly<Record<string, (user: User, page: Page) => Promise<void>>> = {
+  elect: (user) => user.does(3, "Expire timer"),
+  async minority(user) {
+    await user.does(4, "Kill");
+    await user.does(5, "Kill");
+    await user.does(1, "Send command");
   },
-  async heal(hand, page) {
-    await waitUntil(hand, async () => await leaderOn(page) > 2);
-    await hand.does(await leaderOn(page), "Send command");
-    await hand.waits();
-    await hand.heals();
+  async heal(user, page) {
+    await waitUntil(user, async () => await leaderOn(page) > 2);
+    await user.does(await leaderOn(page), "Send command");
+    await user.waits();
+    await user.heals();
   },
-  async "old-term"(hand) {
-    await hand.does(1, "Kill");
-    await hand.does(2, "Kill");
-    await hand.does(5, "Start");
+  async "old-term"(user) {
+    await user.does(1, "Kill");
+    await user.does(2, "Kill");
+    await user.does(5, "Start");
   },
-  async members(hand) {
-    await hand.does(4, "Add as member");
-    await hand.waits();
-    await hand.does(3, "Remove member");
+  async members(user) {
+    await user.does(4, "Add as member");
+    await user.waits();
+    await user.does(3, "Remove member");
   },
 };
 
-async function waitUntil(hand: Hand, isSo: () => Promise<boolean>): Promise<void> {
+async function waitUntil(user: User, isSo: () => Promise<boolean>): Promise<void> {
   for (let waits = 0; !await isSo(); waits++) {
     assert(waits < 10, "Timed out");
-    await hand.waits();
+    await user.waits();
   }
 }
 
-async function solveAll(page: Page, hand: Hand): Promise<void> {
+async function solveAll(page: Page, user: User): Promise<void> {
   for (const { id, question, goal } of lessons) {
     await page.getByRole("heading", { name: question }).waitFor();
     if (goal === null) continue;
-    await solutions[id]!(hand, page);
+    await solutions[id]!(user, page);
     const next = page.getByRole("link", { name: "Next:" });
-    await waitUntil(hand, () => next.isVisible());
-    await hand.opens(next);
+    await waitUntil(user, () => next.isVisible());
+    await user.opens(next);
   }
 }
 
@@ -140,14 +146,14 @@ describe("isOnThisMachine", () => {
 });
 
 describeInBrowser("learn", (test) => {
-  const hands = [
-    { title: "by clicks", hand: mouse, isMoving: true },
-    { title: "by keys alone, also where nothing may move", hand: keyboard, isMoving: false },
+  const users = [
+    { title: "by clicks", user: mouse, isMoving: true },
+    { title: "by keys alone, also where nothing may move", user: keyboard, isMoving: false },
   ];
-  for (const { title, hand, isMoving } of sliceOf(hands, { oneIn: 2 })) {
+  for (const { title, user, isMoving } of sliceOf(users, { oneIn: 2 })) {
     test(`every lesson is solved ${title}`, async (browser) => {
       const { page, close } = await openPage(browser, "learn", { isMoving });
-      await solveAll(page, hand(page));
+      await solveAll(page, user(page));
       await close();
     });
   }
@@ -184,7 +190,7 @@ describeInBrowser("learn", (test) => {
     const { page, close } = await openPage(browser, "learn", { fragment: "minority" });
     await solutions["minority"]!(mouse(page), page);
     for (const summary of await page.locator("summary").all()) await summary.click();
-    await assertOpenToAll(page);
+    await assertAccessible(page);
     await close();
   });
 
@@ -227,9 +233,9 @@ describeInBrowser("learn", (test) => {
     const path = join(folder, "learn.html");
     await writeFile(path, await textOfPage("learn"));
     const page = await browser.newPage();
-    const complaints: string[] = [];
-    page.on("pageerror", (error) => complaints.push(String(error)));
-    page.on("console", (message) => complaints.push(message.text()));
+    const problems: string[] = [];
+    page.on("pageerror", (error) => problems.push(String(error)));
+    page.on("console", (message) => problems.push(message.text()));
     await page.goto(pathToFileURL(path).href);
     await page.getByRole("button", { name: "Play" }).click();
     await page.getByText("requests votes in term 1").waitFor();
@@ -252,6 +258,6 @@ describeInBrowser("learn", (test) => {
     assert.equal(await page.getByRole("alert").count(), 0);
     await page.close();
     await rm(folder, { recursive: true });
-    assert.deepEqual(complaints, []);
+    assert.deepEqual(problems, []);
   });
 });

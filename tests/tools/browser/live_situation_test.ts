@@ -4,23 +4,23 @@ import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
 import { rateText } from "../../../src/tools/browser/live/measures.ts";
 import { missingTexts } from "../../../src/tools/browser/live/missing_logs.ts";
 import { commandsIn, situationOf } from "../../../src/tools/browser/live/situation.ts";
-import { PaperCluster } from "./kit/live_views.ts";
+import { MockCluster } from "./kit/live_views.ts";
 
 describe("the status headline", () => {
-  const stories: Record<string, [string, (cluster: PaperCluster) => void]> = {
+  const cases: Record<string, [string, (cluster: MockCluster) => void]> = {
     "of a healthy cluster": ["Healthy: node 2 is the leader", () => {}],
     "where a member is silent": [
       "Node 2 is the leader, but node 3 is down",
-      (cluster) => cluster.silence([3]),
+      (cluster) => cluster.setDown([3]),
     ],
     "just after the leader died": [
       "Election in progress",
-      (cluster) => cluster.silence([2]),
+      (cluster) => cluster.setDown([2]),
     ],
     "in an election": ["Election in progress", (cluster) => cluster.elect(null)],
     "without a majority": [
       "No quorum: writes are unavailable",
-      (cluster) => cluster.silence([1, 2]),
+      (cluster) => cluster.setDown([1, 2]),
     ],
     "where a member is cut off": [
       "Node 2 is the leader, but node 3 is cut off",
@@ -31,7 +31,7 @@ describe("the status headline", () => {
       (cluster) => {
         cluster.split([[1, 2], [3]]);
         const { members } = cluster.view();
-        cluster.also = { members: members.map((one) => ({ ...one, isVoter: one.id !== 3 })) };
+        cluster.extra = { members: members.map((one) => ({ ...one, isVoter: one.id !== 3 })) };
       },
     ],
     "where nobody reaches anybody": [
@@ -40,32 +40,32 @@ describe("the status headline", () => {
     ],
     "where there is a note": [
       "Healthy: node 2 is the leader",
-      (cluster) => cluster.also = { notes: ["a note"] },
+      (cluster) => cluster.extra = { notes: ["a note"] },
     ],
     "where there is an alarm": [
       "Node 2 is the leader, but there is an alarm",
-      (cluster) => cluster.also = { alarms: ["an alarm"] },
+      (cluster) => cluster.extra = { alarms: ["an alarm"] },
     ],
-    "before there is a cluster": ["No cluster yet", (cluster) => cluster.also = { members: [] }],
+    "before there is a cluster": ["No cluster yet", (cluster) => cluster.extra = { members: [] }],
   };
-  for (const [story, [headline, happens]] of Object.entries(stories)) {
-    it(story, () => {
-      const cluster = new PaperCluster();
-      happens(cluster);
+  for (const [title, [headline, setUp]] of Object.entries(cases)) {
+    it(title, () => {
+      const cluster = new MockCluster();
+      setUp(cluster);
       const view = cluster.view();
       assert.equal(situationOf(view).headline, headline);
     });
   }
 
   it("shows the start commands of the nodes that a new cluster is waiting for", () => {
-    const cluster = new PaperCluster();
-    cluster.silence([2, 3]);
+    const cluster = new MockCluster();
+    cluster.setDown([2, 3]);
     const { members } = cluster.view();
-    const unborn = members.map((member) => ({
+    const forming = members.map((member) => ({
       ...member,
       status: member.status && { ...member.status, term: 0 },
     }));
-    const view = { ...cluster.view(), members: unborn };
+    const view = { ...cluster.view(), members: forming };
     const { headline, problems } = situationOf(view);
     assert.equal(headline, "No cluster yet");
     const peers = "1=10.0.0.1:7238,2=10.0.0.2:7238,3=10.0.0.3:7238";
@@ -75,20 +75,20 @@ describe("the status headline", () => {
     ]);
   });
 
-  const faults: Record<string, [string[], (cluster: PaperCluster) => void]> = {
-    "a node that is dead": [["restart 3"], (cluster) => cluster.silence([3])],
+  const faults: Record<string, [string[], (cluster: MockCluster) => void]> = {
+    "a node that is dead": [["restart 3"], (cluster) => cluster.setDown([3])],
     "one that is paused": [
       ["resume 3"],
-      (cluster) => cluster.silence([3], "unresponsive for 2005 ms"),
+      (cluster) => cluster.setDown([3], "unresponsive for 2005 ms"),
     ],
     "one that is cut off": [["heal"], (cluster) => cluster.split([[1, 2], [3]])],
-    "a lost majority": [["restart 1", "restart 2"], (cluster) => cluster.silence([1, 2])],
+    "a lost majority": [["restart 1", "restart 2"], (cluster) => cluster.setDown([1, 2])],
   };
-  for (const [fault, [wanted, happens]] of Object.entries(faults)) {
+  for (const [fault, [wanted, setUp]] of Object.entries(faults)) {
     it(`suggests commands of the demo prompt for ${fault}`, () => {
-      const cluster = new PaperCluster();
-      happens(cluster);
-      cluster.also = { servedBy: null };
+      const cluster = new MockCluster();
+      setUp(cluster);
+      cluster.extra = { servedBy: null };
       const view = cluster.view();
       const { problems } = situationOf(view);
       const commands = problems.flatMap(({ remedies }) => remedies.map(({ command }) => command));
@@ -97,11 +97,11 @@ describe("the status headline", () => {
   }
 
   it("does not suggest replacing a member that another member can reach", () => {
-    const cluster = new PaperCluster();
+    const cluster = new MockCluster();
     const { members: before } = cluster.view();
-    cluster.silence([3]);
+    cluster.setDown([3]);
     const remedies = (members: typeof before): string => {
-      cluster.also = { members };
+      cluster.extra = { members };
       const view = cluster.view();
       return JSON.stringify(situationOf(view).problems);
     };
@@ -111,10 +111,10 @@ describe("the status headline", () => {
   });
 
   it("explains why each missing log is not shown", () => {
-    const cluster = new PaperCluster({ members: 5 });
-    cluster.silence([5]);
+    const cluster = new MockCluster({ members: 5 });
+    cluster.setDown([5]);
     const { members } = cluster.view();
-    cluster.also = {
+    cluster.extra = {
       members: members.map((one) => [1, 3].includes(one.id) ? { ...one, activity: null } : one),
     };
     const view = cluster.view();

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import type { Browser, Page } from "playwright-core";
 import { sliceOf } from "../../kit/slice.ts";
-import { assertOpenToAll } from "./kit/accessibility.ts";
+import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenOptions, openPage } from "./kit/browser.ts";
-import { PaperCluster } from "./kit/live_views.ts";
+import { MockCluster } from "./kit/live_views.ts";
 
-async function look(
+async function openLive(
   browser: Browser,
-  cluster: PaperCluster,
+  cluster: MockCluster,
   options: OpenOptions = {},
 ): Promise<{ readonly page: Page; readonly close: () => Promise<void> }> {
   const answers = (path: string) => path === "/live" ? cluster.view() : undefined;
@@ -16,13 +16,13 @@ async function look(
   return opened;
 }
 
-interface Places {
+interface Layout {
   readonly fixed: readonly object[];
   readonly outOfSight: readonly string[];
 }
 
 /** Runs in the page. Returns the bounds of the drawing and headers, and any off-screen nodes. */
-const PLACES = `({
+const LAYOUT = `({
   fixed: [".top", "h1", ".headline p", ".cluster h2", ".drawing"]
     .map((name) => document.querySelector(name).getBoundingClientRect().toJSON()),
   outOfSight: [...document.querySelectorAll(".node")].filter((node) => {
@@ -35,42 +35,42 @@ const PLACES = `({
 const windows = [[1280, 720], [360, 560], [1280, 560], [740, 340]] as const;
 
 /** Fails the leader, then a follower, then the quorum. Yields each expected headline. */
-function* deaths(cluster: PaperCluster): Generator<RegExp> {
-  cluster.silence([2]);
+function* failures(cluster: MockCluster): Generator<RegExp> {
+  cluster.setDown([2]);
   cluster.elect(null);
   yield /Election in progress/;
   // Node 3 is at the bottom of the drawing.
   cluster.elect(3);
   yield /Node.3 is the leader, but node.2 is down/;
   const isLarge = cluster.ids.length > 3;
-  cluster.silence(isLarge ? [1, 2] : [1]);
+  cluster.setDown(isLarge ? [1, 2] : [1]);
   yield /Node.3 is the leader, but nodes?.1/;
-  cluster.silence(isLarge ? [1, 2, 4] : [1, 2]);
-  cluster.also = { alarms: ["an alarm"], notes: ["a note"] };
+  cluster.setDown(isLarge ? [1, 2, 4] : [1, 2]);
+  cluster.extra = { alarms: ["an alarm"], notes: ["a note"] };
   yield /No quorum/;
 }
 
 describeInBrowser("the live page", (test) => {
-  const scenes = windows.flatMap(([width, height]) =>
+  const cases = windows.flatMap(([width, height]) =>
     [3, 5].map((members) => ({ members, width, height }))
   );
-  for (const { members, ...viewport } of sliceOf(scenes, { oneIn: 4 })) {
+  for (const { members, ...viewport } of sliceOf(cases, { oneIn: 4 })) {
     const where = `${members} nodes in ${viewport.width}×${viewport.height}`;
     test(`keeps the drawing fixed and visible as nodes fail: ${where}`, async (browser) => {
-      const cluster = new PaperCluster({ members });
-      const { page, close } = await look(browser, cluster, { viewport });
+      const cluster = new MockCluster({ members });
+      const { page, close } = await openLive(browser, cluster, { viewport });
       await page.getByRole("button", { name: "Node 2: leader" }).waitFor();
-      const { fixed } = await page.evaluate<Places>(PLACES);
-      for (const name of deaths(cluster)) {
+      const { fixed } = await page.evaluate<Layout>(LAYOUT);
+      for (const name of failures(cluster)) {
         await page.getByRole("heading", { level: 1, name }).waitFor();
-        assert.deepEqual(await page.evaluate(PLACES), { fixed, outOfSight: [] }, `${name}`);
+        assert.deepEqual(await page.evaluate(LAYOUT), { fixed, outOfSight: [] }, `${name}`);
       }
       await close();
     });
   }
 
   test("shows the focus ring of a node only for keyboard users", async (browser) => {
-    const { page, close } = await look(browser, new PaperCluster());
+    const { page, close } = await openLive(browser, new MockCluster());
     const focus = `[
       getComputedStyle(document.activeElement).outlineStyle,
       getComputedStyle(document.activeElement.querySelector(".mark")).strokeDasharray,
@@ -83,16 +83,16 @@ describeInBrowser("the live page", (test) => {
   });
 
   test("draws a witness smaller, and shows its log only while active", async (browser) => {
-    const cluster = new PaperCluster({ leader: 1, entriesPerSecond: 0 });
+    const cluster = new MockCluster({ leader: 1, entriesPerSecond: 0 });
     cluster.witness();
-    const { page, close } = await look(browser, cluster);
+    const { page, close } = await openLive(browser, cluster);
     const widthOf = async (name: string): Promise<number> =>
       (await page.getByRole("button", { name }).locator(".body").boundingBox())!.width;
     const share = await widthOf("Node 3: witness, idle") / await widthOf("Node 2: follower");
     assert.ok(share < 0.8, `the witness is ${share} of a server`);
     const logs = page.getByRole("region", { name: "Raft logs" });
     assert.equal(await logs.getByRole("rowheader").count(), 2);
-    cluster.silence([2]);
+    cluster.setDown([2]);
     cluster.witness({ isCalled: true, doing: "stores 1KiB for node 2", risk: "node 2 is away" });
     await logs.getByText("Node 3, the witness: stores 1KiB for node 2.").waitFor();
     assert.equal(await logs.getByRole("row", { name: "Node 3" }).locator(".entry").count(), 3);
@@ -103,24 +103,24 @@ describeInBrowser("the live page", (test) => {
   });
 
   test("shows the leader before and after a failover", async (browser) => {
-    const cluster = new PaperCluster({ members: 3, leader: 2 });
-    const { page, close } = await look(browser, cluster);
+    const cluster = new MockCluster({ members: 3, leader: 2 });
+    const { page, close } = await openLive(browser, cluster);
     await page.getByRole("heading", { level: 1, name: "Healthy: node 2 is the leader" }).waitFor();
-    cluster.silence([2]);
+    cluster.setDown([2]);
     cluster.elect(null);
     await page.getByRole("heading", { level: 1, name: "Election in progress" }).waitFor();
     cluster.elect(3);
     await page.getByRole("heading", { name: "Node 3 is the leader, but node 2 is down" }).waitFor();
     await page.getByRole("button", { name: "Node 3: leader, term 9" }).waitFor();
     await page.getByRole("button", { name: "Copy: raft start --id 2" }).waitFor();
-    cluster.silence([]);
+    cluster.setDown([]);
     await page.getByRole("heading", { name: "Healthy: node 3 is the leader" }).waitFor();
     await close();
   });
 
   test("shows both sides of a partition, and a loss of quorum", async (browser) => {
-    const cluster = new PaperCluster({ members: 5, leader: 2 });
-    const { page, close } = await look(browser, cluster);
+    const cluster = new MockCluster({ members: 5, leader: 2 });
+    const { page, close } = await openLive(browser, cluster);
     cluster.split([[1, 2, 3], [4, 5]]);
     await page.getByRole("heading", { name: "Node 2 is the leader, but nodes 4 and 5 are cut off" })
       .waitFor();
@@ -133,7 +133,7 @@ describeInBrowser("the live page", (test) => {
   });
 
   test("copies a command even without the Clipboard API", async (browser) => {
-    const { page, close } = await look(browser, new PaperCluster());
+    const { page, close } = await openLive(browser, new MockCluster());
     assert.equal(await page.evaluate("navigator.clipboard"), undefined);
     await page.getByRole("button", { name: "Copy: raft top -e 10.0.0.1:7238" }).click();
     await page.evaluate(
@@ -146,11 +146,11 @@ describeInBrowser("the live page", (test) => {
   });
 
   test("computes the entry rate even if the wall clock is frozen", async (browser) => {
-    const cluster = new PaperCluster();
+    const cluster = new MockCluster();
     let begin = (): void => {};
     const begun = new Promise<void>((resolve) => begin = resolve);
     const answers = () => begun.then(() => cluster.view());
-    const { page, close } = await openPage(browser, "live", { answers, spoilsTab: true });
+    const { page, close } = await openPage(browser, "live", { answers, discardTab: true });
     await page.clock.setFixedTime(0);
     begin();
     await page.getByText(/^\d+ entr(?:y|ies)\/s/).waitFor();
@@ -158,25 +158,25 @@ describeInBrowser("the live page", (test) => {
   });
 
   test("reports an unresponsive server, and recovers automatically", async (browser) => {
-    const cluster = new PaperCluster();
+    const cluster = new MockCluster();
     let isSilent = false;
-    const { page, close } = await look(browser, cluster, {
+    const { page, close } = await openLive(browser, cluster, {
       answers: () => isSilent ? new Promise(() => {}) : cluster.view(),
     });
     await page.getByRole("button", { name: "Node 2: leader" }).waitFor();
-    const places = await page.evaluate(PLACES);
+    const layout = await page.evaluate(LAYOUT);
     isSilent = true;
     await page.getByRole("heading", { name: "No response from node 1" }).waitFor();
     await page.getByRole("region", { name: "To do" }).getByText("status -e 10.0.0.2").waitFor();
-    assert.deepEqual(await page.evaluate(PLACES), places);
+    assert.deepEqual(await page.evaluate(LAYOUT), layout);
     isSilent = false;
     await page.getByRole("heading", { name: "node 2 is the leader" }).waitFor();
     await close();
   });
 
   test("accepts a token by keyboard, then shows protected data", async (browser) => {
-    const cluster = new PaperCluster();
-    const { page, close } = await look(browser, cluster, {
+    const cluster = new MockCluster();
+    const { page, close } = await openLive(browser, cluster, {
       answers(path, { authorization }) {
         if (path !== "/live") return undefined;
         if (authorization === "Bearer open sesame") return cluster.view();
@@ -197,12 +197,12 @@ describeInBrowser("the live page", (test) => {
   });
 
   test("passes the accessibility checks", async (browser) => {
-    const cluster = new PaperCluster({ members: 5 });
-    cluster.silence([4]);
-    cluster.also = { alarms: ['Run "raft recover rejoin --data DIR"'], notes: ["a note"] };
-    const { page, close } = await look(browser, cluster);
+    const cluster = new MockCluster({ members: 5 });
+    cluster.setDown([4]);
+    cluster.extra = { alarms: ['Run "raft recover rejoin --data DIR"'], notes: ["a note"] };
+    const { page, close } = await openLive(browser, cluster);
     await page.getByRole("button", { name: "Node 4" }).click();
-    await assertOpenToAll(page);
+    await assertAccessible(page);
     await close();
   });
 });

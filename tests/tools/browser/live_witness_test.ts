@@ -10,37 +10,37 @@ import {
 import { gridOf } from "../../../src/tools/browser/parts/log_grid.ts";
 import type { Picture } from "../../../src/tools/browser/parts/picture.ts";
 import type { LiveWitness } from "../../../src/core/wire/messages/live_view.ts";
-import { PaperCluster } from "./kit/live_views.ts";
+import { MockCluster } from "./kit/live_views.ts";
 
 /** Node 1 leads, and node 3 is the witness. */
-function clusterOf(witness: Partial<LiveWitness>, silent: readonly number[] = []): PaperCluster {
-  const cluster = new PaperCluster({ leader: 1, entriesPerSecond: 0 });
+function clusterOf(witness: Partial<LiveWitness>, silent: readonly number[] = []): MockCluster {
+  const cluster = new MockCluster({ leader: 1, entriesPerSecond: 0 });
   cluster.witness(witness);
-  cluster.silence(silent);
+  cluster.setDown(silent);
   return cluster;
 }
 
-function pictureOf(cluster: PaperCluster): Picture {
+function pictureOf(cluster: MockCluster): Picture {
   return new LivePicture().take(cluster.view(), 0, 1);
 }
 
-function situationOf(cluster: PaperCluster): Situation {
+function situationOf(cluster: MockCluster): Situation {
   return situationIn(cluster.view());
 }
 
 describe("the live page with a witness", () => {
   const risk = "the words of health";
-  const stories: readonly (readonly [string, string, PaperCluster])[] = [
+  const cases: readonly (readonly [string, string, MockCluster])[] = [
     ["warning", "node 2 is down", clusterOf({ risk, isCalled: true }, [2])],
     ["warning", "the witness is active", clusterOf({ risk, isCalled: true })],
     ["warning", "the witness is down", clusterOf({ risk }, [3])],
     ["alarm", "the data has only one copy", clusterOf({ risk, hasOneCopy: true })],
   ];
-  for (const [tone, but, cluster] of stories) {
+  for (const [tone, but, cluster] of cases) {
     it(`reports that ${but}, and that no failure is tolerated`, () => {
-      const { problems: _, ...said } = situationOf(cluster);
+      const { problems: _, ...shown } = situationOf(cluster);
       const meaning = "Writes are available, but one more failure can stop them.";
-      assert.deepEqual(said, { tone, headline: `Node 1 is the leader, but ${but}`, meaning });
+      assert.deepEqual(shown, { tone, headline: `Node 1 is the leader, but ${but}`, meaning });
     });
   }
 

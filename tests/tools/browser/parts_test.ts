@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { eventually } from "../../e2e/kit/eventually.ts";
-import { assertOpenToAll } from "./kit/accessibility.ts";
+import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, openPage } from "./kit/browser.ts";
 
 describeInBrowser("the drawings", (test) => {
@@ -8,7 +8,7 @@ describeInBrowser("the drawings", (test) => {
   for (const fragment of ["election", "split"]) {
     test(`pass the accessibility checks: ${fragment}`, async (browser) => {
       const { page, close } = await openPage(browser, "samples", { fragment });
-      await assertOpenToAll(page);
+      await assertAccessible(page);
       await close();
     });
   }

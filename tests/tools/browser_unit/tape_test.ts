@@ -18,7 +18,7 @@ function leaderOf(tape: Tape): number {
 
 /** The target of an action. 0 means the current leader. */
 const node = fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 6 }));
-const deed: fc.Arbitrary<Action> = fc.oneof(
+const anyAction: fc.Arbitrary<Action> = fc.oneof(
   fc.record({ type: fc.constantFrom("kill", "restart", "restart", "isolate", "expire"), node }),
   fc.record({ type: fc.constantFrom("add", "remove"), node }),
   fc.record({ type: fc.constant("propose"), node, text: fc.string({ unit: unicodeCharacter }) }),
@@ -109,7 +109,7 @@ describe("tape", () => {
 
   it("writes and parses the same shared link on every runtime", () => {
     const tape = openTape(five);
-    const story: readonly (readonly [number, Action])[] = [
+    const steps: readonly (readonly [number, Action])[] = [
       [5_000, { type: "propose", node: 5, text: "x=ü" }],
       [5_500, { type: "kill", node: 5 }],
       [11_000, { type: "add", node: 6 }],
@@ -118,7 +118,7 @@ describe("tape", () => {
       [20_000, { type: "heal" }],
       [21_000, { type: "restart", node: 5 }],
     ];
-    for (const [atMs, action] of story) {
+    for (const [atMs, action] of steps) {
       tape.seek(atMs);
       tape.act(action);
     }
@@ -139,7 +139,7 @@ describe("tape", () => {
     fc.assert(
       fc.property(
         fc.nat(),
-        fc.array(fc.tuple(delayMs, deed), { minLength: 20, maxLength: 40 }),
+        fc.array(fc.tuple(delayMs, anyAction), { minLength: 20, maxLength: 40 }),
         (seed, script) => {
           const tape = openTape({ ...five, seed });
           tape.seek(3_000);

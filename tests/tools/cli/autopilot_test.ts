@@ -39,17 +39,17 @@ class Fleet extends LineWorld {
     fleet.flags = flags;
     for (let number = 1; number <= count; number += 1) {
       fleet.up(number);
-      if (number >= 3) await fleet.says(`wait member ${number} caught-up -t 20s`);
+      if (number >= 3) await fleet.exec(`wait member ${number} caught-up -t 20s`);
     }
-    await fleet.says("transfer 1");
+    await fleet.exec("transfer 1");
     return fleet;
   }
 
   up(number: number, data = "data"): void {
     const machine = this.#machines.get(number) ?? this.world.addMachine(`m${number}`);
     this.#machines.set(number, machine);
-    const place = `--listen m${number}:7238 --advertise m${number}:7238 --data ${data}`;
-    const line = `start ${FIND} ${place} --insecure ${this.flags}`.trim();
+    const where = `--listen m${number}:7238 --advertise m${number}:7238 --data ${data}`;
+    const line = `start ${FIND} ${where} --insecure ${this.flags}`.trim();
     this.lines.set(number, this.start(line, machine));
   }
 
@@ -73,20 +73,20 @@ class Fleet extends LineWorld {
   }
 }
 
-const story = slicedIt({ oneIn: 5 });
+const slowIt = slicedIt({ oneIn: 5 });
 
 describe("raft leave", () => {
-  story("transfers leadership, and swaps in a spare in one membership change", async () => {
+  slowIt("transfers leadership, and swaps in a spare in one membership change", async () => {
     const fleet = await Fleet.of(4);
     await fleet.pass(5_000);
-    assert.match(await fleet.says("leave", 2), /several endpoints/);
-    assert.match(await fleet.says("leave 9", 3), /node 9 is not a member/);
+    assert.match(await fleet.exec("leave", 2), /several endpoints/);
+    assert.match(await fleet.exec("leave 9", 3), /node 9 is not a member/);
     assert.match(
-      await fleet.says("leave -e m1:7238"),
+      await fleet.exec("leave -e m1:7238"),
       /node 1 at m1:7238 has left the cluster: node 4 replaces it as a voter/,
     );
     assert.deepEqual(await fleet.voters(), [2, 3, 4]);
-    const events = await fleet.says("events");
+    const events = await fleet.exec("events");
     assert.match(
       events,
       /became leader, term[^]*^(\S+) +node 4 became a voter\n\1 +node 1 was removed/m,
@@ -95,74 +95,74 @@ describe("raft leave", () => {
     assert.match(ended, /fix: +to rejoin with a new id, restart the node with the same/);
     assert.doesNotMatch(ended, /raft start --id/);
     fleet.up(1);
-    await fleet.says("wait member 5 caught-up -t 20s");
-    assert.match(await fleet.says("events"), /node 5 rejoined with this new id because node 1 is/);
+    await fleet.exec("wait member 5 caught-up -t 20s");
+    assert.match(await fleet.exec("events"), /node 5 rejoined with this new id because node 1 is/);
   });
 
-  story("skips a spare that is drained or has a full disk", async () => {
+  slowIt("skips a spare that is drained or has a full disk", async () => {
     const fleet = await Fleet.of(6);
-    await fleet.says("drain 4");
+    await fleet.exec("drain 4");
     const { disk } = fleet.lines.get(5)!.machine;
     disk.faults.capacityBytes = disk.usedBytes;
-    for (let count = 0; count < 4; count += 1) await fleet.says(`put a ${"x".repeat(30_000)}`);
+    for (let count = 0; count < 4; count += 1) await fleet.exec(`put a ${"x".repeat(30_000)}`);
     await fleet.pass(2_000);
-    assert.match(await fleet.says("status"), /node 5.*room/);
-    assert.match(await fleet.says("leave 3"), /node 6 replaces it as a voter/);
+    assert.match(await fleet.exec("status"), /node 5.*room/);
+    assert.match(await fleet.exec("leave 3"), /node 6 replaces it as a voter/);
   });
 
-  story("refuses if the quorum would be lost or the node is the last voter", async () => {
+  slowIt("refuses if the quorum would be lost or the node is the last voter", async () => {
     const fleet = await Fleet.of(3);
     fleet.kill(3);
     await fleet.pass(6_000);
-    assert.match(await fleet.says("leave 1", 10), /quorum would be lost[^]*start node 3 first/);
-    assert.match(await fleet.says("leader"), /^1 /);
-    assert.match(await fleet.says("leave 3"), /has one fewer voter/);
-    await fleet.says("leave 2");
-    assert.match(await fleet.says("leave 1", 10), /last voter/);
+    assert.match(await fleet.exec("leave 1", 10), /quorum would be lost[^]*start node 3 first/);
+    assert.match(await fleet.exec("leader"), /^1 /);
+    assert.match(await fleet.exec("leave 3"), /has one fewer voter/);
+    await fleet.exec("leave 2");
+    assert.match(await fleet.exec("leave 1", 10), /last voter/);
     await fleet.pass(2_000);
     assert.match(
-      await fleet.says("health", 4),
+      await fleet.exec("health", 4),
       /the cluster has 1 voter of 3: no spare is available/,
     );
-    assert.match(await fleet.says("status"), /note: node 1: the cluster has 1 voter of 3/);
+    assert.match(await fleet.exec("status"), /note: node 1: the cluster has 1 voter of 3/);
   });
 
-  story("requires a node id if the endpoint is not the advertised address", async () => {
+  slowIt("requires a node id if the endpoint is not the advertised address", async () => {
     const world = new NodeLines(1);
     world.startNode(1, "--bootstrap --advertise elsewhere:7238");
     await world.document("wait leader");
-    const said = textOf(await world.run("leave"), 2);
-    assert.match(said, /node-1:7238 may route to several nodes[^]*raft leave 1 -e node-1:7238/);
+    const text = textOf(await world.run("leave"), 2);
+    assert.match(text, /node-1:7238 may route to several nodes[^]*raft leave 1 -e node-1:7238/);
   });
 });
 
 describe("raft start --leave-on-stop", () => {
-  story("gives the vote to a spare, and exits with code 0", async () => {
+  slowIt("gives the vote to a spare, and exits with code 0", async () => {
     const fleet = await Fleet.of(4, "--leave-on-stop");
     assert.match(await fleet.stop(1), /Left the cluster/);
     assert.deepEqual(await fleet.voters(), [2, 3, 4]);
   });
 
-  story("stops all nodes at once within the timeout, and they can restart", async () => {
+  slowIt("stops all nodes at once within the timeout, and they can restart", async () => {
     const fleet = await Fleet.of(4, "--leave-on-stop");
-    await fleet.says("put a kept");
+    await fleet.exec("put a kept");
     const startMs = fleet.nowMs;
-    const said = await fleet.stop(1, 2, 3, 4);
+    const text = await fleet.stop(1, 2, 3, 4);
     assert.ok(fleet.nowMs - startMs < 4_500, `took ${fleet.nowMs - startMs} ms`);
-    assert.match(said, /Stopping without leaving the cluster/);
+    assert.match(text, /Stopping without leaving the cluster/);
     for (const number of [1, 2, 3, 4]) fleet.up(number);
-    await fleet.says("wait healthy --voters 3 -t 25s");
-    assert.match(await fleet.says("get a"), /^kept/);
+    await fleet.exec("wait healthy --voters 3 -t 25s");
+    assert.match(await fleet.exec("get a"), /^kept/);
   });
 
-  story("stops without leaving, and logs that, if there is no leader", async () => {
+  slowIt("stops without leaving, and logs that, if there is no leader", async () => {
     const fleet = await Fleet.of(3, "--leave-on-stop --stop-timeout 1s");
     fleet.kill(1);
     fleet.kill(3);
     assert.match(await fleet.stop(2), /Stopping without leaving the cluster.*raft leave 2/);
   });
 
-  story("also works for a node started with --id", async () => {
+  slowIt("also works for a node started with --id", async () => {
     const world = new NodeLines(1);
     world.startNode(1, "--bootstrap");
     const flags = `--listen ${nodeAddress(2)} --insecure --join ${nodeAddress(1)} --leave-on-stop`;
@@ -173,21 +173,21 @@ describe("raft start --leave-on-stop", () => {
     await world.pass(500);
     slow.machine.runtime!.process.pause();
     second.host.signal("SIGTERM");
-    const said = textOf(await world.outcome(second), 0);
-    assert.match(said, /This node was removed/);
-    assert.doesNotMatch(said, /\berror\b|Node is stopping because of an error/i);
+    const text = textOf(await world.outcome(second), 0);
+    assert.match(text, /This node was removed/);
+    assert.doesNotMatch(text, /\berror\b|Node is stopping because of an error/i);
     await world.document("wait healthy --voters 1");
   });
 });
 
 describe("a cluster with spares", () => {
-  story("labels them as spares, and removes a dead one like a learner", async () => {
+  slowIt("labels them as spares, and removes a dead one like a learner", async () => {
     const fleet = await Fleet.of(4);
-    assert.match(await fleet.says("status"), /^4 +m4:7238 +spare +no +yes/m);
-    assert.match(await fleet.says("member ls"), /^3 +m3:7238 +yes +server\n4 +m4:7238 +no +spare/m);
-    assert.match(await fleet.says("top --count 1"), /^4 +m4:7238 +spare/m);
+    assert.match(await fleet.exec("status"), /^4 +m4:7238 +spare +no +yes/m);
+    assert.match(await fleet.exec("member ls"), /^3 +m3:7238 +yes +server\n4 +m4:7238 +no +spare/m);
+    assert.match(await fleet.exec("top --count 1"), /^4 +m4:7238 +spare/m);
     assert.match((await fleet.run("doctor")).output, /m4:7238 responded as spare/);
-    assert.match(await fleet.says("wait member 4 voter -t 1s", 4), /node 4 is a spare/);
+    assert.match(await fleet.exec("wait member 4 voter -t 1s", 4), /node 4 is a spare/);
     for (const line of ["status", "member ls", "top --count 1"]) {
       const { members } = JSON.parse((await fleet.run(`${line} -o json`)).output);
       const spares = members.map(({ spare }: { spare?: true }) => spare);
@@ -195,54 +195,54 @@ describe("a cluster with spares", () => {
     }
     fleet.kill(4);
     assert.match(
-      await fleet.says("health", 4),
+      await fleet.exec("health", 4),
       /- spare 4 at m4:7238 is down: [^]* raft member remove 4\n$/,
     );
-    await fleet.says("wait healthy -t 20s");
-    const events = await fleet.says("events");
+    await fleet.exec("wait healthy -t 20s");
+    const events = await fleet.exec("events");
     assert.match(events, /node 4 at m4:7238 was added to the cluster, as a spare/);
     assert.match(events, /Z +removed a learner, because node 4 has been silent for more than 10s/);
   });
 
-  story("makes an undrained node a spare again", async () => {
+  slowIt("makes an undrained node a spare again", async () => {
     const fleet = await Fleet.of(4);
-    await fleet.says("drain 4");
-    assert.match(await fleet.says("status"), /node 4 is drained/);
-    assert.match(await fleet.says("undrain 4"), /node 4 is a spare/);
-    await fleet.says("wait healthy");
-    assert.match(await fleet.says("member ls"), /^4 +m4:7238 +no +spare/m);
-    assert.match(await fleet.says("events"), /node 4 is no longer drained: it is a spare again/);
+    await fleet.exec("drain 4");
+    assert.match(await fleet.exec("status"), /node 4 is drained/);
+    assert.match(await fleet.exec("undrain 4"), /node 4 is a spare/);
+    await fleet.exec("wait healthy");
+    assert.match(await fleet.exec("member ls"), /^4 +m4:7238 +no +spare/m);
+    assert.match(await fleet.exec("events"), /node 4 is no longer drained: it is a spare again/);
   });
 
-  story("reports a missing spare only once, even after a leader change", async () => {
+  slowIt("reports a missing spare only once, even after a leader change", async () => {
     const fleet = await Fleet.of(3);
     const waits = /node 3 has been silent for more than 10s: no spare is available/g;
     fleet.kill(3);
     for (const leader of [1, 2]) {
-      await fleet.says(`transfer ${leader}`);
+      await fleet.exec(`transfer ${leader}`);
       await fleet.pass(15_000);
-      assert.equal((await fleet.says("health", 4)).match(waits)?.length, 1);
+      assert.equal((await fleet.exec("health", 4)).match(waits)?.length, 1);
     }
-    assert.equal((await fleet.says("status")).match(waits)?.length, 1);
+    assert.equal((await fleet.exec("status")).match(waits)?.length, 1);
     fleet.up(4);
-    await fleet.says("wait healthy -t 20s");
-    const events = await fleet.says("events");
+    await fleet.exec("wait healthy -t 20s");
+    const events = await fleet.exec("events");
     assert.equal(events.match(waits)?.length, 1, events);
     assert.match(events, /Z +replaced node 3 with spare 4, because node 3 has been silent/);
   });
 
-  story("distinguishes a dead voter from a new node at the same address", async () => {
+  slowIt("distinguishes a dead voter from a new node at the same address", async () => {
     const fleet = await Fleet.of(3);
     fleet.kill(3);
     fleet.up(3, "empty");
-    await fleet.says("wait member 4 caught-up");
-    const trouble = /voter 3 at m3:7238 is down: node 4 now uses its address/;
-    const status = await fleet.says("status -e m3:7238");
+    await fleet.exec("wait member 4 caught-up");
+    const fault = /voter 3 at m3:7238 is down: node 4 now uses its address/;
+    const status = await fleet.exec("status -e m3:7238");
     assert.match(status, /^3 +m3:7238 +unknown +yes +NO.*\n4 +m3:7238 +spare +no +yes/m);
-    assert.match(status, trouble);
-    assert.match(await fleet.says("health", 4), trouble);
+    assert.match(status, fault);
+    assert.match(await fleet.exec("health", 4), fault);
     assert.match((await fleet.run("doctor")).output, /raft leave 3/);
-    await fleet.says("put a 1 -e m3:7238");
+    await fleet.exec("put a 1 -e m3:7238");
     const runtime = fleet.world.addMachine("program").boot();
     const client = new RaftClient({ runtime, endpoints: ["m3:7238"] });
     const all = await fleet.result(client.statusOfAll());
@@ -256,19 +256,19 @@ describe("a cluster with spares", () => {
     watcher.close();
     client.close();
     fleet.kill(1);
-    assert.match(await fleet.says("put a 2 -t 3s", 6), /2 of 3 voters are needed, 1 responded/);
+    assert.match(await fleet.exec("put a 2 -t 3s", 6), /2 of 3 voters are needed, 1 responded/);
   });
 
-  story("explains how to recover if two of three disks are lost", async () => {
+  slowIt("explains how to recover if two of three disks are lost", async () => {
     const fleet = await Fleet.of(3);
-    await fleet.says("put a kept");
-    await fleet.says("wait member 3 caught-up");
+    await fleet.exec("put a kept");
+    await fleet.exec("wait member 3 caught-up");
     for (const number of [1, 2]) fleet.kill(number);
     for (const number of [1, 2]) fleet.up(number, "empty");
     await fleet.pass(5_000);
-    for (const said of [await fleet.says("health", 6), await fleet.says("status")]) {
-      assert.match(said, /the node at m1:7238 has no id yet: the cluster has no leader/);
-      assert.match(said, /start 1 of nodes 1, 2 with its existing data[^]*raft recover plan DIR/);
+    for (const text of [await fleet.exec("health", 6), await fleet.exec("status")]) {
+      assert.match(text, /the node at m1:7238 has no id yet: the cluster has no leader/);
+      assert.match(text, /start 1 of nodes 1, 2 with its existing data[^]*raft recover plan DIR/);
     }
     const { clusterId } = JSON.parse((await fleet.run("status -o json")).output);
     await fleet.stop(3);
@@ -279,24 +279,24 @@ describe("a cluster with spares", () => {
       /run with --find instead: use the same start command as before/,
     );
     fleet.up(3);
-    await fleet.says("wait healthy --voters 3 -t 25s");
-    assert.match(await fleet.says("get a"), /^kept/);
+    await fleet.exec("wait healthy --voters 3 -t 25s");
+    assert.match(await fleet.exec("get a"), /^kept/);
   });
 });
 
 describe("an uninitialized node", () => {
-  story("reports to clients what it is waiting for", async () => {
+  slowIt("reports to clients what it is waiting for", async () => {
     const fleet = new Fleet();
     fleet.up(1);
     await fleet.pass(2_000);
     for (const line of ["put a 1 -t 1s", "status", "health"]) {
-      assert.match(await fleet.says(line, 5), /no id yet: m2:7238 is unreachable, and may be/);
+      assert.match(await fleet.exec(line, 5), /no id yet: m2:7238 is unreachable, and may be/);
     }
   });
 });
 
 describe("raft start --self-repair", () => {
-  story("asks for --cluster if the name was lost with a damaged identity file", async () => {
+  slowIt("asks for --cluster if the name was lost with a damaged identity file", async () => {
     const fleet = await Fleet.of(3, "--self-repair --cluster shop");
     fleet.kill(3);
     fleet.lines.get(3)!.machine.disk.corrupt({ path: "data/identity", offset: 40, mask: 1 });

@@ -131,8 +131,8 @@ describe("doubtClock", () => {
       for (const own of [EARLY, LATE, VALID]) {
         const { world, started } = await running(line, { own });
         const { output, errors } = await world.outcome(started);
-        const said = output + errors;
-        assert.equal(/may be wrong: it\s+shows\s+\d{4}/.test(said), own !== VALID, said);
+        const text = output + errors;
+        assert.equal(/may be wrong: it\s+shows\s+\d{4}/.test(text), own !== VALID, text);
       }
     }
   });

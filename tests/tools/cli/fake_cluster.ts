@@ -96,7 +96,7 @@ export class FakeCluster implements Cluster {
       this.watches.open({ key: bytesOf(key), end: bytesOf(end) }, options),
     get: async (key, options) => {
       if (options?.revision !== undefined) return await this.#storeClient.get(key, options);
-      this.#ask("get", options);
+      this.#record("get", options);
       const item = this.items.get(textOf(key));
       const { value = new Uint8Array(), revision = 0, createRevision = 0, version = 0 } = item ??
         {};
@@ -105,7 +105,7 @@ export class FakeCluster implements Cluster {
       return await Promise.resolve({ ...read, servedBy: 1, ageMs: 0 });
     },
     put: async (key, value, options) => {
-      this.#ask("put", options);
+      this.#record("put", options);
       if (options?.lifetime !== undefined) await this.#storeClient.put(key, value, options);
       const before = this.items.get(textOf(key)) ?? null;
       this.#check(options?.condition, before);
@@ -122,19 +122,19 @@ export class FakeCluster implements Cluster {
       return await Promise.resolve({ ...written, ...this.#applied() });
     },
     delete: async (key, options) => {
-      this.#ask("delete", options);
+      this.#record("delete", options);
       this.#check(options?.condition, this.items.get(textOf(key)) ?? null);
       const count = this.items.delete(textOf(key)) ? 1 : 0;
       return await Promise.resolve(this.#deleted(count));
     },
     deletePrefix: async (prefix, options) => {
-      this.#ask("deletePrefix", options);
+      this.#record("deletePrefix", options);
       const keys = [...this.items.keys()].filter((key) => key.startsWith(textOf(prefix)));
       if (!options?.dryRun) keys.forEach((key) => this.items.delete(key));
       return await Promise.resolve(this.#deleted(keys.length));
     },
     increment: async (key, options) => {
-      this.#ask("increment", options);
+      this.#record("increment", options);
       const text = textOf(this.items.get(textOf(key))?.value ?? "0");
       if (!/^-?\d+$/.test(text)) throw new InvalidRequestError("The value is not an integer");
       const value = Number(text) + (options?.amount ?? 1);
@@ -143,7 +143,7 @@ export class FakeCluster implements Cluster {
     },
     list: async (prefix, options) => {
       if (options?.revision !== undefined) return await this.#storeClient.list(prefix, options);
-      this.#ask("list", options);
+      this.#record("list", options);
       const after = textOf(options?.after ?? "");
       const keys = [...this.items.keys()]
         .filter((key) => key.startsWith(textOf(prefix ?? "")) && key > after)
@@ -168,19 +168,19 @@ export class FakeCluster implements Cluster {
     if (tagOfKvCommand(command) === Command_Which.RAISE_REVISION) {
       return this.leases.propose(command, options) as Promise<ProposeOutcome>;
     }
-    this.#ask("propose", options);
+    this.#record("propose", options);
     return Promise.resolve({ ...this.#applied(), result: command.slice() });
   }
 
   query(query: Uint8Array, options: QueryOptions = {}): Promise<QueryOutcome> {
-    this.#ask("query", options);
+    this.#record("query", options);
     return Promise.resolve({ result: query.slice(), servedBy: 1, index: this.revision, ageMs: 7 });
   }
 
   events(
     { after = 0, waitMs }: { readonly after?: number; readonly waitMs: number },
   ): Promise<EventsResponse> {
-    this.#ask("events", { after });
+    this.#record("events", { after });
     const events = this.told.filter(({ number }) => number > after);
     // No further events occur, so the long poll never returns.
     if (events.length === 0 && waitMs > 0) return new Promise(() => {});
@@ -188,20 +188,20 @@ export class FakeCluster implements Cluster {
   }
 
   statusOfAll(): Promise<MemberStatus[]> {
-    this.#ask("statusOfAll", {});
+    this.#record("statusOfAll", {});
     return Promise.resolve(this.statuses);
   }
 
   /** Only the addresses in `statuses` are reachable. */
   async status({ endpoint }: { readonly endpoint?: string } = {}): Promise<NodeStatus> {
-    this.#ask("status", { endpoint });
+    this.#record("status", { endpoint });
     const there = this.statuses.find(({ address }) => address === endpoint);
     if (there?.status) return await Promise.resolve(there.status);
     throw new UnreachableError(`Cannot ask ${endpoint}: connection refused`);
   }
 
   members(): Promise<Membership> {
-    this.#ask("members", {});
+    this.#record("members", {});
     return Promise.resolve(this.membership);
   }
 
@@ -235,7 +235,7 @@ export class FakeCluster implements Cluster {
   }
 
   leader(): Promise<{ id: number; address: string; term: number }> {
-    this.#ask("leader", {});
+    this.#record("leader", {});
     return Promise.resolve({ id: 1, address: "127.0.0.1:7238", term: 3 });
   }
 
@@ -244,11 +244,11 @@ export class FakeCluster implements Cluster {
   }
 
   #administer(name: string, options: unknown): void {
-    this.#ask(name, options);
+    this.#record(name, options);
     if (this.adminError !== null) throw this.adminError;
   }
 
-  #ask(name: string, options: unknown): void {
+  #record(name: string, options: unknown): void {
     this.onAsk(this.asked.push({ name, options }) - 1);
     if (this.error !== null) throw this.error;
   }

@@ -34,7 +34,7 @@ export function statusOf(
   return { address, id: nodeId, nodeId, voter: true, ...answered };
 }
 
-export function silentNode(nodeId: number): MemberStatus {
+export function downNode(nodeId: number): MemberStatus {
   const { address } = memberOf(nodeId);
   const error = new UnreachableError(`Cannot ask ${address}: connection refused`);
   const failure = { code: "connection_refused", detail: "connection refused" } as const;

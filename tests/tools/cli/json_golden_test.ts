@@ -15,7 +15,7 @@ import { systemMachine } from "../../../src/base/runtime/shared/system_machine.t
 import { SystemUserFiles } from "../../../src/base/runtime/shared/system_user_files.ts";
 import { catalogue } from "../../../src/tools/cli/catalogue.ts";
 import { loadAutopilot } from "../../../src/tools/cli/commands/start/optional_parts.ts";
-import { BackupWorld, PLACE } from "../../server/backup/backup_world.ts";
+import { BackupWorld, SHARE } from "../../server/backup/backup_world.ts";
 import { shop } from "../rehearsal/shop.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 import { FakeHost } from "./fake_host.ts";
@@ -55,7 +55,7 @@ class Script {
   constructor(world: BackupWorld, temporary: string) {
     this.#world = world;
     this.#variables = { temporary, tests: TESTS, large: "x".repeat(40 * 1024) };
-    world.environment = { XDG_STATE_HOME: PLACE };
+    world.environment = { XDG_STATE_HOME: SHARE };
     for (const path of ["token", ...this.#modules.keys()]) this.#files.set(path, TOKEN);
   }
 

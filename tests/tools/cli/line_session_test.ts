@@ -50,13 +50,13 @@ describe("LineSession", () => {
 
   it("warns about an invisible character after a name only on a terminal", async () => {
     const { cluster } = await runLine("put k v");
-    const told = async (isTerminal: boolean): Promise<string> => {
+    const errorsOf = async (isTerminal: boolean): Promise<string> => {
       const host = hostWith({ RAFT_CLUSTER: "blue\r" });
       host.standardError.isTerminal = isTerminal;
       return (await runLine("get k", { host, cluster })).errors;
     };
-    assert.match(await told(true), /RAFT_CLUSTER ends with a carriage return/);
-    assert.equal(await told(false), "");
+    assert.match(await errorsOf(true), /RAFT_CLUSTER ends with a carriage return/);
+    assert.equal(await errorsOf(false), "");
   });
 
   it("reads all of standard input as the value", async () => {

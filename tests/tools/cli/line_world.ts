@@ -45,7 +45,7 @@ export class Program implements ProcessGroup {
   readonly id: string;
   readonly ended: Promise<number>;
   readonly environment: GroupOptions["environment"];
-  readonly heard: { readonly signal: SignalName; readonly atMs: number }[] = [];
+  readonly received: { readonly signal: SignalName; readonly atMs: number }[] = [];
   readonly startedAtMs: number;
   endedAtMs = Infinity;
   /** If true, signals do not reach the program. */
@@ -67,8 +67,8 @@ export class Program implements ProcessGroup {
 
   signal(signal: SignalName): void {
     if (!this.isAlive() || this.isOfOtherUser) return;
-    this.heard.push({ signal, atMs: this.#world.nowMs });
-    if (signal === "SIGTERM" && this.#world.isDeaf) return;
+    this.received.push({ signal, atMs: this.#world.nowMs });
+    if (signal === "SIGTERM" && this.#world.ignoresSigterm) return;
     const code = codes[signal];
     if (code !== undefined) this.end(code);
   }
@@ -165,7 +165,7 @@ export interface RunningLine {
 export class LineWorld extends ClusterWorld {
   /** The child programs that commands have started, oldest first. */
   readonly programs: Program[] = [];
-  isDeaf = false;
+  ignoresSigterm = false;
   /** The endpoints that commands use. The default is all nodes. */
   endpoints: readonly string[] = this.cluster.addresses;
   /** Additional environment variables for commands. */
@@ -220,7 +220,7 @@ export class LineWorld extends ClusterWorld {
   }
 
   /** Runs a line, asserts its exit code, and returns everything that it printed. */
-  async says(line: string, exit = 0): Promise<string> {
+  async exec(line: string, exit = 0): Promise<string> {
     return textOf(await this.run(line), exit);
   }
 

@@ -40,10 +40,10 @@ class Counter {
 }
 
 /** Bootstraps a cluster on the first node and joins the others. */
-async function grown(seed: number, ids: readonly number[]): Promise<NodeLines> {
+async function clusterOf(seed: number, ids: readonly number[]): Promise<NodeLines> {
   const world = new NodeLines(seed);
-  const [founder, ...others] = ids;
-  world.startNode(founder!, "--bootstrap --cluster blue");
+  const [first, ...others] = ids;
+  world.startNode(first!, "--bootstrap --cluster blue");
   await world.document("wait leader");
   for (const id of others) join(world, id);
   await world.document(`wait healthy --voters ${ids.length} --timeout 20s`);
@@ -63,7 +63,7 @@ async function voters(world: NodeLines): Promise<number[]> {
 
 describe("a cluster managed through the CLI", () => {
   it("loses no write during add, promote, transfer, drain and replace", async () => {
-    const world = await grown(1, [1, 2, 3]);
+    const world = await clusterOf(1, [1, 2, 3]);
     const counter = new Counter(world, world.endpoints);
     assert.deepEqual(await voters(world), [1, 2, 3]);
 
@@ -95,7 +95,7 @@ describe("a cluster managed through the CLI", () => {
   });
 
   it("elects a new leader if the leader is removed", async () => {
-    const world = await grown(2, [1, 2, 3, 4]);
+    const world = await clusterOf(2, [1, 2, 3, 4]);
     const { id } = await world.document("leader");
     await world.document(`member remove ${id}`);
     await world.document(`wait member ${id} gone`);
@@ -110,7 +110,7 @@ describe("a cluster managed through the CLI", () => {
   });
 
   it("rejects a removal that would lose the quorum", async () => {
-    const world = await grown(3, [1, 2, 3]);
+    const world = await clusterOf(3, [1, 2, 3]);
     const { id: leader } = await world.document("leader");
     const [down, other] = [1, 2, 3].filter((id) => id !== leader);
     world.stopNode(down!);
@@ -124,19 +124,19 @@ describe("a cluster managed through the CLI", () => {
   });
 
   it("returns the original result for a request retried on a new leader", async () => {
-    const world = await grown(4, [1, 2, 3]);
+    const world = await clusterOf(4, [1, 2, 3]);
     await world.document("put told aaaa");
     const put = `put told bbbb --previous --request-id raft-${"0".repeat(31)}1`;
-    const told = await world.document(put);
+    const original = await world.document(put);
     const { id } = await world.document("leader");
     await world.document(`transfer ${id % 3 + 1}`);
     const again = await world.document(put);
-    assert.equal(told.previous.value, "aaaa");
-    assert.deepEqual([again.previous, again.revision], [told.previous, told.revision]);
+    assert.equal(original.previous.value, "aaaa");
+    assert.deepEqual([again.previous, again.revision], [original.previous, original.revision]);
   });
 
   it("takes a snapshot on raft snapshot trigger", async () => {
-    const world = await grown(5, [1]);
+    const world = await clusterOf(5, [1]);
     const { id, index } = await world.document("snapshot trigger");
     const { members: [member] } = await world.document("status");
     assert.equal(member.id, id);

@@ -88,7 +88,7 @@ describe("a write in the leader's log", () => {
     const { world, leader, followers } = await serving(4);
     assert.equal((await world.run("incr counter")).output, "1\n");
     pause(followers);
-    const patient = world.start("incr patience --timeout 1m");
+    const waiting = world.start("incr patience --timeout 1m");
     const answer = await world.run("incr counter -o json --timeout 500ms");
     assert.deepEqual([answer.exit, answer.tookMs], [7, 500]);
     const { code, applied, retryable, requestId, fix } = errorOf(answer);
@@ -99,7 +99,7 @@ describe("a write in the leader's log", () => {
     // The waiting client now also gets an unknown outcome, and retries automatically.
     await world.until(() => leader.running!.raft.leader === null, "the leader to step down");
     resume(followers);
-    const { exit, output } = await world.outcome(patient);
+    const { exit, output } = await world.outcome(waiting);
     assert.deepEqual([exit, output], [0, "1\n"]);
     for (const time of ["first", "second"]) {
       const { output } = await world.run(`incr counter --request-id ${requestId}`);

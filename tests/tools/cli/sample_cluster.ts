@@ -13,7 +13,7 @@ export const members = [
 ];
 export const leader = statusOf({ nodeId: 1, role: "leader", members });
 export const follower = statusOf({ nodeId: 2, role: "follower", members, lastIndex: 90 });
-export const whole = [
+export const allHealthy = [
   leader,
   follower,
   statusOf({ nodeId: 3, role: "follower", members, lastIndex: 50 }),

@@ -25,23 +25,23 @@ class Pair extends NodeLines {
     world.startNode(1, "--bootstrap");
     world.startNode(2, JOIN);
     world.startNode(3, `--witness --witness-store 64KiB ${JOIN}`);
-    await world.whole();
-    await world.says("put a 1");
+    await world.healthy();
+    await world.exec("put a 1");
     return world;
   }
 
-  whole(): Promise<string> {
-    return this.says("wait healthy --voters 3 -t 20s");
+  healthy(): Promise<string> {
+    return this.exec("wait healthy --voters 3 -t 20s");
   }
 
   /** Like `exec`, but runs on the machine of a stopped node. */
-  async saysAt(id: number, line: string, exit = 0): Promise<string> {
+  async execAt(id: number, line: string, exit = 0): Promise<string> {
     return textOf(await this.outcome(this.start(line, this.machineOf(id))), exit);
   }
 
   /** Writes 40 KiB and waits for the status to show it. */
   async fill(): Promise<void> {
-    await this.says(`put large ${"x".repeat(40 * 1024)}`);
+    await this.exec(`put large ${"x".repeat(40 * 1024)}`);
     await this.pass(3_000);
   }
 
@@ -53,88 +53,88 @@ class Pair extends NodeLines {
   }
 }
 
-const story = slicedIt({ oneIn: 3 });
+const slowIt = slicedIt({ oneIn: 3 });
 
 describe("a cluster with a witness", () => {
-  story("is healthy with an idle witness, and degraded if the witness is down", async () => {
+  slowIt("is healthy with an idle witness, and degraded if the witness is down", async () => {
     const world = await Pair.formed();
     await world.pass(3_000);
-    await world.says("put a 2");
+    await world.exec("put a 2");
     const { members, witness, commitIndex } = await world.document("status");
     assert.ok(members[2].matchIndex < commitIndex);
     assert.deepEqual([members[2].lag, members[2].witness, witness.state], [0, true, "at_rest"]);
-    assert.match(await world.says("status"), /\n3 +node-3:7238 +witness, idle +yes/);
-    assert.match(await world.says("member ls"), /\n3 +node-3:7238 +yes +witness/);
-    assert.match(await world.says("doctor"), /\nok +witness +node 3, idle\nok +quorum/);
+    assert.match(await world.exec("status"), /\n3 +node-3:7238 +witness, idle +yes/);
+    assert.match(await world.exec("member ls"), /\n3 +node-3:7238 +yes +witness/);
+    assert.match(await world.exec("doctor"), /\nok +witness +node 3, idle\nok +quorum/);
     world.stopNode(3);
     assert.match(
-      await world.says("health", 4),
+      await world.exec("health", 4),
       /- the witness is unreachable: if a server fails, writes become unavailable\n/,
     );
   });
 
-  story("reports a down server, a full witness, a single copy, and recovery", async () => {
+  slowIt("reports a down server, a full witness, a single copy, and recovery", async () => {
     const world = await Pair.formed();
     await world.pass(3_000);
     world.stopNode(2);
-    await world.says("put a 2");
+    await world.exec("put a 2");
     await world.pass(2_000);
     assert.match(
-      await world.says("health", 4),
+      await world.exec("health", 4),
       /^degraded\n +- node 2 is unreachable and the witness is active: one more failure stops writes\n/,
     );
     await world.fill();
-    assert.match(await world.says("status"), /witness, stores 40\S+ of 64KiB for node 2, full in/);
+    assert.match(await world.exec("status"), /witness, stores 40\S+ of 64KiB for node 2, full in/);
     const filling = await world.document("status");
     assert.deepEqual([filling.alarms, filling.witness.alarms[0].name], [[], "witness_filling"]);
     await world.fill();
     for (const line of ["status", "leader", "member ls", "top --count 1"]) {
-      assert.match(await world.says(line), ONE_COPY, line);
+      assert.match(await world.exec(line), ONE_COPY, line);
     }
     for (const line of ["health", "doctor", "wait healthy -t 1s"]) {
-      assert.equal((await world.says(line, 4)).split(ONE_COPY).length, 2, line);
+      assert.equal((await world.exec(line, 4)).split(ONE_COPY).length, 2, line);
     }
     const since = (await world.document("status")).witness.oneCopySinceMs;
     assert.ok(since < world.machineOf(1).runtime!.clock.wallMs() - 8_000, "since node 2 is down");
     world.startNode(2);
-    await world.whole();
+    await world.healthy();
     await world.pass(2_000);
-    const lines = (await world.says("events -o json")).trim().split("\n");
+    const lines = (await world.exec("events -o json")).trim().split("\n");
     assert.deepEqual(
       lines.map((line) => JSON.parse(line).event).filter((name) => /witness|copy/.test(name)),
       ["witness_called", "witness_filling", "witness_full", "one_copy", "one_copy_ended"],
     );
   });
 
-  story("reports the start of one-copy mode as approximate after a restart", async () => {
+  slowIt("reports the start of one-copy mode as approximate after a restart", async () => {
     const world = await Pair.formed();
     world.stopNode(2);
     await world.fill();
     await world.fill();
     world.stopNode(1);
     world.startNode(1);
-    await world.says("wait leader");
-    assert.match(await world.says("health", 4), /one copy: .* UTC or earlier\n/);
+    await world.exec("wait leader");
+    assert.match(await world.exec("health", 4), /one copy: .* UTC or earlier\n/);
   });
 
-  story("allows a rolling restart, but not of two nodes at once", async () => {
+  slowIt("allows a rolling restart, but not of two nodes at once", async () => {
     const world = await Pair.formed();
     for (const id of [1, 2, 3]) {
-      assert.match(await world.says(`drain ${id}`), /is not the leader and keeps its vote/);
+      assert.match(await world.exec(`drain ${id}`), /is not the leader and keeps its vote/);
       assert.notEqual((await world.document("leader")).id, id);
       world.stopNode(id);
-      await world.says(`undrain ${id}`);
-      await world.says(`wait member ${id} voter -t 500ms`, 4);
-      assert.match(await world.says(`drain ${id % 3 + 1}`, 10), /quorum would be lost/);
-      await world.says(`put a ${id}`);
+      await world.exec(`undrain ${id}`);
+      await world.exec(`wait member ${id} voter -t 500ms`, 4);
+      assert.match(await world.exec(`drain ${id % 3 + 1}`, 10), /quorum would be lost/);
+      await world.exec(`put a ${id}`);
       world.startNode(id);
-      await world.says(`wait member ${id} voter`);
+      await world.exec(`wait member ${id} voter`);
     }
-    await world.whole();
-    assert.match(await world.says("transfer 3", 10), /it is the witness/);
+    await world.healthy();
+    assert.match(await world.exec("transfer 3", 10), /it is the witness/);
   });
 
-  story("serves clients that know only the witness's address", async () => {
+  slowIt("serves clients that know only the witness's address", async () => {
     const world = await Pair.formed();
     const runtime = world.world.addMachine("program").boot();
     const endpoint = nodeAddress(3);
@@ -147,43 +147,43 @@ describe("a cluster with a witness", () => {
     client.close();
     world.stopNode(2);
     world.endpoints = [endpoint];
-    assert.equal(await world.says("get a --consistency stale"), "1");
-    assert.match(await world.says("watch a --initial --count 1"), /put +a +1/);
-    assert.match(await world.says("snapshot save backup --consistency stale"), /from node 1,/);
+    assert.equal(await world.exec("get a --consistency stale"), "1");
+    assert.match(await world.exec("watch a --initial --count 1"), /put +a +1/);
+    assert.match(await world.exec("snapshot save backup --consistency stale"), /from node 1,/);
     // Only the witness gets a copy of this entry, so it leads until node 2 has caught up.
-    await world.says("put a 2");
+    await world.exec("put a 2");
     world.stopNode(1);
     const read = world.start("get a -t 20s");
     const write = world.start("put b 1 -t 20s");
     world.startNode(2);
     assert.equal(textOf(await world.outcome(read), 0), "2");
     textOf(await world.outcome(write), 0);
-    assert.match(await world.says("events"), /node 3 became leader[^]*node 2 became leader/);
+    assert.match(await world.exec("events"), /node 3 became leader[^]*node 2 became leader/);
   });
 
-  story("readmits a server and a witness after raft recover rejoin", async () => {
+  slowIt("readmits a server and a witness after raft recover rejoin", async () => {
     const world = await Pair.formed();
     for (const id of [2, 3]) {
       world.stopNode(id);
-      await world.saysAt(id, `recover rejoin --data raft-data/${id} --force --keep-nothing`);
+      await world.execAt(id, `recover rejoin --data raft-data/${id} --force --keep-nothing`);
       world.startNode(id);
-      await world.whole();
+      await world.healthy();
     }
-    assert.match(await world.says("status"), /witness, /);
+    assert.match(await world.exec("status"), /witness, /);
     world.stopNode(1);
-    await world.says("put a 2");
+    await world.exec("put a 2");
   });
 
-  story("has one copy while a server that lost its disk is replaced", async () => {
+  slowIt("has one copy while a server that lost its disk is replaced", async () => {
     const world = await Pair.formed();
     world.stopNode(2);
-    assert.match(await world.says(`member replace 2 4 ${nodeAddress(4)}`), /one copy/);
-    assert.match(await world.says("health", 4), /one copy: only node 1/);
+    assert.match(await world.exec(`member replace 2 4 ${nodeAddress(4)}`), /one copy/);
+    assert.match(await world.exec("health", 4), /one copy: only node 1/);
     world.startNode(4, JOIN);
-    await world.whole();
+    await world.healthy();
   });
 
-  story("replaces a witness that lost its disk with a new witness", async () => {
+  slowIt("replaces a witness that lost its disk with a new witness", async () => {
     const world = await Pair.formed();
     world.stopNode(3);
     const refused = await world.outcome(world.startNode(3, `--data card --witness ${JOIN}`));
@@ -192,13 +192,13 @@ describe("a cluster with a witness", () => {
     const { next } = await world.document(`member replace 3 4 ${nodeAddress(4)}`);
     assert.match(next, /--witness$/);
     world.startNode(4, `--witness ${JOIN}`);
-    await world.whole();
-    assert.match(await world.says("member remove 2"), /witness does not vote[^]*one copy/);
-    assert.match(await world.says("health"), /^healthy/);
-    assert.match(await world.says("doctor"), /node 4 has no vote, because the number of voting/);
+    await world.healthy();
+    assert.match(await world.exec("member remove 2"), /witness does not vote[^]*one copy/);
+    assert.match(await world.exec("health"), /^healthy/);
+    assert.match(await world.exec("doctor"), /node 4 has no vote, because the number of voting/);
   });
 
-  story("warns if the round trip to the witness is too long", async () => {
+  slowIt("warns if the round trip to the witness is too long", async () => {
     const world = await Pair.formed();
     for (const [from, to] of [["node-1", "node-3"], ["node-3", "node-1"]]) {
       world.world.network.link(from!, to!).latency = {
@@ -209,15 +209,15 @@ describe("a cluster with a witness", () => {
       };
     }
     await world.pass(20_000);
-    assert.match(await world.says("doctor"), /more than a quarter of the election timeout of 1s/);
+    assert.match(await world.exec("doctor"), /more than a quarter of the election timeout of 1s/);
   });
 });
 
 describe("the data directory of a witness", () => {
-  story("counts toward a quorum, but cannot be the source of a recovery", async () => {
+  slowIt("counts toward a quorum, but cannot be the source of a recovery", async () => {
     const world = await Pair.formed();
     world.stopNode(2);
-    await world.says("put a 2");
+    await world.exec("put a 2");
     world.stopNode(1);
     world.stopNode(3);
     const plan = planRecovery([await world.survivor(3), await world.survivor(2)]);
@@ -227,25 +227,25 @@ describe("the data directory of a witness", () => {
     );
     const path = "raft-data/3";
     assert.match(
-      await world.saysAt(3, `recover plan ${path}`, 9),
+      await world.execAt(3, `recover plan ${path}`, 9),
       /cannot be recovered from its directory/,
     );
-    await world.saysAt(3, `recover apply --data ${path} --id 3 --confirm raft`, 10);
-    await world.saysAt(3, `log verify ${path}`);
-    const info = JSON.parse(await world.saysAt(3, `log info ${path} -o json`));
+    await world.execAt(3, `recover apply --data ${path} --id 3 --confirm raft`, 10);
+    await world.execAt(3, `log verify ${path}`);
+    const info = JSON.parse(await world.execAt(3, `log info ${path} -o json`));
     assert.deepEqual([info.witness, info.configuration.witness], [true, 3]);
     const base = `${path}/snapshots/${info.snapshots.at(-1).file}`;
     assert.match(
-      await world.saysAt(3, `snapshot inspect ${base}`),
+      await world.execAt(3, `snapshot inspect ${base}`),
       /nothing: it is a witness snapshot/,
     );
     assert.match(
-      await world.saysAt(3, `snapshot restore ${base} --data new --id 1`, 10),
+      await world.execAt(3, `snapshot restore ${base} --data new --id 1`, 10),
       /is a witness snapshot/,
     );
-    await world.saysAt(2, "recover apply --data raft-data/2 --id 2 --confirm raft");
+    await world.execAt(2, "recover apply --data raft-data/2 --id 2 --confirm raft");
     world.startNode(2);
-    await world.says("wait healthy --voters 1");
+    await world.exec("wait healthy --voters 1");
     assert.equal((await world.document("status")).witness, undefined);
   });
 
@@ -258,7 +258,7 @@ describe("the data directory of a witness", () => {
     assert.match((await world.result(checkSync(runtime, "data", true))).message, /too fast for/);
   });
 
-  story("does not form a quorum with a server that has lost its vote", async () => {
+  slowIt("does not form a quorum with a server that has lost its vote", async () => {
     const world = await Pair.formed();
     world.stopNode(2);
     await world.fill();
@@ -284,9 +284,9 @@ describe("raft start --witness", () => {
     for (const [flags, message] of refused) {
       assert.match(textOf(await world.outcome(world.startNode(3, flags)), 2), message);
     }
-    await world.saysAt(3, "log info raft-data/3", 3);
+    await world.execAt(3, "log info raft-data/3", 3);
     world.startNode(1, "--bootstrap");
-    await world.says("wait leader");
+    await world.exec("wait leader");
     world.stopNode(1);
     assert.match(
       textOf(await world.outcome(world.startNode(1, "--witness")), 2),
@@ -312,9 +312,9 @@ describe("a witness on a read-only file system", () => {
       kind === "open" && path.includes("/spare/") ? new FileError("EROFS", path, "EROFS") : "ok";
     await world.pass(WITNESS_PROBE_MS);
     assert.equal((await world.document("status")).witness.diskFault, "read_only");
-    await world.says("health", 4);
-    await world.says("doctor", 4);
-    await world.says("drain 2", 10);
-    await world.says("drain 3");
+    await world.exec("health", 4);
+    await world.exec("doctor", 4);
+    await world.exec("drain 2", 10);
+    await world.exec("drain 3");
   });
 });

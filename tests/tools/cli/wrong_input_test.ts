@@ -60,10 +60,10 @@ const LINES: readonly (readonly [line: string, says: RegExp])[] = [
 
 describe("invalid input", () => {
   it("gets a message that suggests the correction", async () => {
-    for (const [words, says] of MISTAKES) {
+    for (const [words, pattern] of MISTAKES) {
       const { exit, errors } = await runLine(words);
       assert.ok(exit === 2 || exit === 3, words);
-      assert.match(errors, says);
+      assert.match(errors, pattern);
     }
   });
 
@@ -75,12 +75,12 @@ describe("invalid input", () => {
   });
 
   it("in an imported line gets a message that names the field", async () => {
-    for (const [line, says] of LINES) {
+    for (const [line, pattern] of LINES) {
       const host = new FakeHost();
       host.standardInput.bytes = new TextEncoder().encode(line);
       const { exit, errors } = await runLine("import", { host });
       assert.equal(exit, 2);
-      assert.match(errors, says);
+      assert.match(errors, pattern);
       assert.match(errors, /nothing was imported/);
     }
   });

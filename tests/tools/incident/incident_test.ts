@@ -23,7 +23,7 @@ const ID = "abcdef".padEnd(32, "7");
  * A single-node leader with a flight recorder. Text in its inputs contains `PLANTED`, to detect
  * leaks.
  */
-class LoneBox {
+class RecordedNode {
   nowMs = 0;
   readonly box: BlackBox;
   readonly core: Consensus;
@@ -77,13 +77,13 @@ const bytesOf = (text: string) => new TextEncoder().encode(text);
 
 describe("makeIncident", () => {
   it("redacts addresses, ids and text without changing the replay", async () => {
-    const lone = new LoneBox();
-    for (const address of [PLANTED, `${PLANTED}:7238`, `other-${PLANTED}:7238`]) lone.add(address);
+    const node = new RecordedNode();
+    for (const address of [PLANTED, `${PLANTED}:7238`, `other-${PLANTED}:7238`]) node.add(address);
     const hello = { instanceId: ID, formatMax: 1, holdsFormat: false, clusterName: PLANTED };
-    lone.turn({ type: "peerReached", peer: 2, formatWord: hello });
-    lone.box.event("disk_full", { reason: PLANTED, address: PLANTED, port: 7238, index: 5 });
-    await lone.box.close(new BadDataError(PLANTED, [PLANTED]));
-    const text = await lone.text();
+    node.turn({ type: "peerReached", peer: 2, formatWord: hello });
+    node.box.event("disk_full", { reason: PLANTED, address: PLANTED, port: 7238, index: 5 });
+    await node.box.close(new BadDataError(PLANTED, [PLANTED]));
+    const text = await node.text();
     assert.doesNotMatch(text, /planted|abcdef|7238/);
     const results = [...text.matchAll(/"of":"change","result":"(\w+)"/g)].map(([, word]) => word);
     assert.deepEqual(results, ["invalid", "refused"]);
@@ -91,22 +91,22 @@ describe("makeIncident", () => {
   });
 
   it("includes node names only on request, and only in the header", async () => {
-    const [header, ...lines] = (await new LoneBox().text({ hasNames: true })).split("\n");
+    const [header, ...lines] = (await new RecordedNode().text({ hasNames: true })).split("\n");
     assert.deepEqual(JSON.parse(header!).names, { 1: `${PLANTED}:7238` });
     assert.doesNotMatch(lines.join(), /planted/);
   });
 
   it("uses the longest recording if a node is given more than once", async () => {
-    const lone = new LoneBox();
-    const early = lone.given;
-    lone.add("other:1");
-    const { header } = await makeIncident([lone.given]);
-    assert.deepEqual((await makeIncident([early, lone.given, early])).header, header);
+    const node = new RecordedNode();
+    const early = node.given;
+    node.add("other:1");
+    const { header } = await makeIncident([node.given]);
+    assert.deepEqual((await makeIncident([early, node.given, early])).header, header);
   });
 
   it("rejects recordings of two clusters, of a newer version, or without data", async () => {
-    const { given } = new LoneBox();
-    await assert.rejects(makeIncident([given, new LoneBox("b").given]), InvalidRequestError);
+    const { given } = new RecordedNode();
+    await assert.rejects(makeIncident([given, new RecordedNode("b").given]), InvalidRequestError);
     const empty = { source: "node 2", pages: new Uint8Array(8_192) };
     await assert.rejects(makeIncident([empty]), /no flight recorder data in node 2/);
     assert.deepEqual((await makeIncident([empty, given])).nodeIds, [null, 1]);
@@ -119,12 +119,12 @@ describe("makeIncident", () => {
 
 describe("openIncident", () => {
   it("rejects a file that is not an incident, is too new, or is damaged", async () => {
-    const lone = new LoneBox();
-    const { bytes } = await makeIncident([lone.given]);
-    const text = await lone.text();
+    const node = new RecordedNode();
+    const { bytes } = await makeIncident([node.given]);
+    const text = await node.text();
     const cases: [Uint8Array, RegExp][] = [
       [new Uint8Array(0), /is not an incident file/],
-      [lone.given.pages, /is not an incident file/],
+      [node.given.pages, /is not an incident file/],
       [bytesOf(text.replace('"incident":1', '"incident":2')), /format version 2, .* only up to 1/],
       [bytes.subarray(0, bytes.length - 20), /damaged/],
       [bytesOf(text.replace(/.*\n$/, "")), /it has 5 records, expected 6/],
@@ -146,7 +146,7 @@ describe("openIncident", () => {
 describe("replayIncident", () => {
   it("reports the input at which the core diverges from the recording", async () => {
     // Edit the recording so that it shows one committed entry less.
-    const text = (await new LoneBox().text()).replace("[1,5,5,5,", "[1,4,5,5,");
+    const text = (await new RecordedNode().text()).replace("[1,5,5,5,", "[1,4,5,5,");
     assert.deepEqual((await replayIncident(bytesOf(text))).findings, [{
       kind: "differs",
       nodeId: 1,
@@ -158,19 +158,19 @@ describe("replayIncident", () => {
   });
 
   it("detects a state difference at a checkpoint, and continues from there", async () => {
-    const lone = new LoneBox();
-    for (let i = 0; i < 1_000; i += 1) lone.turn({ type: "timer", timer: "heartbeat" });
-    const text = (await lone.text()).replace('"waitHeartbeats":1,', '"waitHeartbeats":2,');
+    const node = new RecordedNode();
+    for (let i = 0; i < 1_000; i += 1) node.turn({ type: "timer", timer: "heartbeat" });
+    const text = (await node.text()).replace('"waitHeartbeats":1,', '"waitHeartbeats":2,');
     const { findings, inputsCount } = await replayIncident(bytesOf(text));
     assert.equal(findings[0]?.recorded, "fields.waitHeartbeats is 2");
     assert.equal(inputsCount, 1_004);
   });
 
   it("reproduces a recorded crash until the bug is fixed", async () => {
-    const lone = new LoneBox();
-    assert.throws(() => lone.turn({ type: "compacted", index: 99 }), /appliable/);
-    await lone.box.close(null);
-    const text = await lone.text();
+    const node = new RecordedNode();
+    assert.throws(() => node.turn({ type: "compacted", index: 99 }), /appliable/);
+    await node.box.close(null);
+    const text = await node.text();
     const [found] = (await replayIncident(bytesOf(text))).findings;
     assert.equal(found?.kind, "breaks");
     assert.match(found.today, /entries up to 99 are compacted/);

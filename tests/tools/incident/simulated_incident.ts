@@ -26,12 +26,12 @@ export async function recordSeed(
   options: SimulationOptions,
   bytes: number = BLACK_BOX_BYTES_DEFAULT,
 ): Promise<RecordedSeed> {
-  let scene: SubjectContext | undefined;
+  let context: SubjectContext | undefined;
   const report = await simulate(options, {
-    blackBoxes: { bytes, take: (given) => scene = given },
+    blackBoxes: { bytes, take: (given) => context = given },
     drain,
   });
-  const { world: { scheduler }, cluster } = scene!;
+  const { world: { scheduler }, cluster } = context!;
   // The recorder saves the last turns only when further turns follow.
   await scheduler.run({ untilMs: scheduler.nowMs + 1_000 });
   const boxes = cluster.nodes.flatMap(({ id, machine: { disk } }) =>

@@ -44,27 +44,27 @@ function checkOrder(turns: readonly IncidentTurn[]): number {
       else if (one.type === "send") {
         const { send } = one;
         const entries = send.type === "entries";
-        const said = "message" in send ? saidOf(nodeId, send.to, { ...send.message, entries }) : "";
-        sendings[one.number] = said;
-        if (!firstSent.has(said)) firstSent.set(said, turn);
+        const key = "message" in send ? keyOf(nodeId, send.to, { ...send.message, entries }) : "";
+        sendings[one.number] = key;
+        if (!firstSent.has(key)) firstSent.set(key, turn);
       } else if (one.type === "input" && one.input.type === "message") {
-        const said = saidOf(one.input.from, nodeId, one.input.message);
-        if (one.cause !== 0) assert.equal(sendings[one.cause], said);
+        const key = keyOf(one.input.from, nodeId, one.input.message);
+        if (one.cause !== 0) assert.equal(sendings[one.cause], key);
         // Near a gap, the real send may be unrecorded and an equal message may be sent later.
         else if (atMs > (recordsSinceMs.get(one.input.from) ?? Infinity) + 1_000) {
-          unpaired.push([said, turn]);
+          unpaired.push([key, turn]);
         }
-        assert.ok(one.cause === 0 || !taken.has(one.cause), `${said} is sent once and comes twice`);
+        assert.ok(one.cause === 0 || !taken.has(one.cause), `${key} is sent once and comes twice`);
         taken.add(one.cause);
       }
     }
   }
-  const early = unpaired.filter(([said, turn]) => (firstSent.get(said) ?? -1) > turn);
+  const early = unpaired.filter(([key, turn]) => (firstSent.get(key) ?? -1) > turn);
   assert.deepEqual(early, []);
   return taken.size;
 }
 
-function saidOf(from: number, to: number, message: object): string {
+function keyOf(from: number, to: number, message: object): string {
   const entries = "entries" in message && Boolean(message.entries);
   const fields = Object.entries({ ...message, entries }).sort(([a], [b]) => a.localeCompare(b));
   return JSON.stringify([from, to, fields]);
@@ -170,8 +170,8 @@ describe("a simulated incident", () => {
       const options = { seed, durationMs: 15_000, witness: seed % 5 === 0, ...faults };
       const recorded = await recordSeed(options, BLACK_BOX_BYTES_MIN);
       for (const boxes of [recorded.boxes, withGaps(recorded.boxes)]) {
-        const isWhole = boxes === recorded.boxes;
-        if (!isWhole && boxes.every(({ pages }) => findSections(pages).sections.length === 0)) {
+        const isIntact = boxes === recorded.boxes;
+        if (!isIntact && boxes.every(({ pages }) => findSections(pages).sections.length === 0)) {
           continue;
         }
         const { bytes, header } = await makeIncident(boxes);
@@ -179,7 +179,7 @@ describe("a simulated incident", () => {
         assert.deepEqual(findings, []);
         const turns = await turnsOf(bytes);
         const pairsCount = checkOrder(turns);
-        if (!isWhole) continue;
+        if (!isIntact) continue;
         assert.ok(inputsCount > 100 && (pairsCount > 20 || header.tracks.length === 1));
         checkEnd(turns, recorded);
         if (seed % 3 === 0) continue;

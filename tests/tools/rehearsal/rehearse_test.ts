@@ -26,7 +26,7 @@ function tradedShop(): Promise<ShopWorld> {
 const of = (next: Release) => ({ createMachine: () => shop(next) });
 
 describe("rehearse", () => {
-  for (const [name, { check, isOwn, faulty, twin }] of Object.entries(PLANTED)) {
+  for (const [name, { check, isOwn, faulty, fixed }] of Object.entries(PLANTED)) {
     it(`detects ${name}, and passes the fixed release`, async () => {
       const world = await tradedShop();
       const { ok, faults } = await world.rehearse(of(faulty));
@@ -35,7 +35,7 @@ describe("rehearse", () => {
       assert.equal(alone.ok, !isOwn);
       const found = (isOwn ? alone.faults : faults).map((fault) => fault.check);
       assert.ok(found.includes(check), JSON.stringify(faults));
-      assert.deepEqual((await world.rehearse(of(twin))).faults, []);
+      assert.deepEqual((await world.rehearse(of(fixed))).faults, []);
     });
   }
 
@@ -58,9 +58,9 @@ describe("rehearse", () => {
   it("reports the exact command after which the states differ", async () => {
     const world = await tradedShop();
     let index = 0;
-    const stocked: Release["stocked"] = (count, told) => {
-      if (told.index >= 140) index ||= told.index;
-      return told.index === index ? count + 1 : count;
+    const stocked: Release["stocked"] = (count, context) => {
+      if (context.index >= 140) index ||= context.index;
+      return context.index === index ? count + 1 : count;
     };
     const { faults } = await world.rehearse({ ...of({ stocked }), queries: [encode("none")] });
     const fault = faults.find(({ message }) => /a different snapshot/.test(message));
@@ -82,8 +82,8 @@ describe("rehearse", () => {
 
   it("only warns about a changed order or a clock read that has no effect", async () => {
     const world = await tradedShop();
-    const { twin } = PLANTED["the order of keys, which a snapshot changes"]!;
-    const { warnings } = await world.rehearse(of({ ...twin, isOver: () => Date.now() > 0 }));
+    const { fixed } = PLANTED["the order of keys, which a snapshot changes"]!;
+    const { warnings } = await world.rehearse(of({ ...fixed, isOver: () => Date.now() > 0 }));
     assert.match(warnings[0]!.message, /only the order of its content differs/);
     assert.match(warnings[1]!.message, /reads the clock/);
     assert.deepEqual((await world.rehearse()).warnings, []);

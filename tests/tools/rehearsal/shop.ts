@@ -16,7 +16,7 @@ interface State {
   prices?: Record<string, number> | undefined;
 }
 
-interface Told {
+interface Context {
   readonly index: number;
   readonly logTimeMs: number;
   readonly version: number;
@@ -28,13 +28,13 @@ export const clock = { ms: 0, nowMs: (): number => clock.ms };
 /** The default behaviour, which a release can override. */
 const RELEASED = {
   newest: 1,
-  soldAtMs: ({ logTimeMs }: Told): number => logTimeMs,
-  isOver: (_endMs: number, _: Told): boolean => true,
-  wins: ({ index }: Told): boolean => index % 2 === 0,
+  soldAtMs: ({ logTimeMs }: Context): number => logTimeMs,
+  isOver: (_endMs: number, _: Context): boolean => true,
+  wins: ({ index }: Context): boolean => index % 2 === 0,
   names: (state: State): string[] => [...state.items.keys()].sort((a, b) => a < b ? -1 : 1),
-  lack: (_: Told): string => "sold out",
-  stocked: (count: number, _: Told): number => count,
-  audit: (_state: State, _: Told): void => {},
+  lack: (_: Context): string => "sold out",
+  stocked: (count: number, _: Context): number => count,
+  audit: (_state: State, _: Context): void => {},
   upgrade: (_state: State): void => {},
   write: ({ items, ...rest }: State, _version: number): unknown => ({ items: [...items], ...rest }),
   // deno-lint-ignore no-explicit-any
@@ -47,26 +47,26 @@ export type Release = Partial<typeof RELEASED>;
 export function shop(release: Release = {}): VersionedStateMachine {
   const rules = { ...RELEASED, ...release };
   let state: State = { items: new Map(), orders: 0 };
-  const answer = (command: string, told: Told): unknown => {
+  const respond = (command: string, context: Context): unknown => {
     const [verb, name = "", count] = command.split(" ");
     const item = state.items.get(name) ?? { count: 0, soldAtMs: 0 };
     if (verb === "list") return rules.names(state).join();
-    if (verb === "draw") return rules.wins(told);
-    if (verb === "offer") return rules.isOver(Number(name), told);
-    if (verb === "audit") return rules.audit(state, told) ?? "audited";
+    if (verb === "draw") return rules.wins(context);
+    if (verb === "offer") return rules.isOver(Number(name), context);
+    if (verb === "audit") return rules.audit(state, context) ?? "audited";
     state.items.set(name, item);
     if (verb === "stock") {
-      item.count += rules.stocked(Number(count), told);
+      item.count += rules.stocked(Number(count), context);
       return "stocked";
     }
-    if (item.count === 0) return rules.lack(told);
+    if (item.count === 0) return rules.lack(context);
     item.count -= 1;
-    item.soldAtMs = rules.soldAtMs(told);
+    item.soldAtMs = rules.soldAtMs(context);
     return state.orders += 1;
   };
   return {
     machineVersions: { oldest: 1, newest: rules.newest },
-    apply: (command, told) => encode(String(answer(decode(command), told))),
+    apply: (command, context) => encode(String(respond(decode(command), context))),
     query: (name) => encode(JSON.stringify(state.items.get(decode(name)) ?? null)),
     upgrade: () => rules.upgrade(state),
     *takeSnapshot({ version }) {
@@ -107,7 +107,7 @@ interface Planted {
   readonly check: RehearsalCheck;
   readonly isOwn?: boolean;
   readonly faulty: Release;
-  readonly twin: Release;
+  readonly fixed: Release;
 }
 
 export const PLANTED: Readonly<Record<string, Planted>> = {
@@ -115,19 +115,19 @@ export const PLANTED: Readonly<Record<string, Planted>> = {
     check: "deterministic",
     isOwn: true,
     faulty: { soldAtMs: () => new Date().setUTCHours(0, 0, 0, 0) },
-    twin: { soldAtMs: ({ logTimeMs }) => new Date(logTimeMs).getTime() },
+    fixed: { soldAtMs: ({ logTimeMs }) => new Date(logTimeMs).getTime() },
   },
   "the clock, against a date that is long past": {
     check: "deterministic",
     isOwn: true,
     faulty: { isOver: (endMs) => Date.now() > endMs },
-    twin: { isOver: () => Date.now() > 0 },
+    fixed: { isOver: () => Date.now() > 0 },
   },
   "a coin that is seldom tossed": {
     check: "deterministic",
     isOwn: true,
     faulty: { wins: () => Math.random() < 0.5 },
-    twin: { wins: (told) => Math.random() >= 0 && RELEASED.wins(told) },
+    fixed: { wins: (context) => Math.random() >= 0 && RELEASED.wins(context) },
   },
   "the order of keys, which a snapshot changes": {
     check: "round_trip",
@@ -136,7 +136,7 @@ export const PLANTED: Readonly<Record<string, Planted>> = {
       names: (state) => [...state.items.keys()],
       write: (state) => ({ ...state, items: byName(state).reverse() }),
     },
-    twin: { write: (state) => ({ orders: state.orders, items: byName(state).reverse() }) },
+    fixed: { write: (state) => ({ orders: state.orders, items: byName(state).reverse() }) },
   },
   "a field that the snapshot lacks": {
     check: "round_trip",
@@ -145,29 +145,29 @@ export const PLANTED: Readonly<Record<string, Planted>> = {
       write: ({ items }) => ({ items: [...items] }),
       read: (saved, version) => RELEASED.read({ orders: 0, ...saved }, version),
     },
-    twin: { read: (saved, version) => RELEASED.read({ orders: 0, ...saved }, version) },
+    fixed: { read: (saved, version) => RELEASED.read({ orders: 0, ...saved }, version) },
   },
   "a snapshot that shows later commands": {
     check: "round_trip",
     isOwn: true,
     faulty: { isDrawnLate: true },
-    twin: {},
+    fixed: {},
   },
   "a changed answer": {
     check: "same_rules",
     faulty: { lack: () => "none left" },
-    twin: { newest: 2, lack: ({ version }) => version >= 2 ? "none left" : "sold out" },
+    fixed: { newest: 2, lack: ({ version }) => version >= 2 ? "none left" : "sold out" },
   },
   "a changed state, which no answer shows": {
     check: "same_rules",
     faulty: { soldAtMs: ({ logTimeMs, index }) => logTimeMs + (index > 150 ? 1 : 0) },
-    twin: { newest: 2, soldAtMs: ({ logTimeMs, version }) => logTimeMs + version - 1 },
+    fixed: { newest: 2, soldAtMs: ({ logTimeMs, version }) => logTimeMs + version - 1 },
   },
   "a throw": {
     check: "throws",
     isOwn: true,
     faulty: { audit: (state) => void state.prices!["item1"] },
-    twin: { audit: (state) => void state.prices?.["item1"] },
+    fixed: { audit: (state) => void state.prices?.["item1"] },
   },
   "a reader of the new form alone": {
     check: "old_snapshot",
@@ -175,12 +175,12 @@ export const PLANTED: Readonly<Record<string, Planted>> = {
       write: asObject,
       read: (saved) => ({ ...saved, items: new Map(Object.entries(saved.items)) }),
     },
-    twin: { read: readBoth },
+    fixed: { read: readBoth },
   },
   "a new form of snapshot before its version": {
     check: "way_back",
     faulty: { write: asObject, read: readBoth },
-    twin: {
+    fixed: {
       newest: 2,
       write: (state, version) => version >= 2 ? asObject(state) : RELEASED.write(state, version),
       read: readBoth,
@@ -190,18 +190,18 @@ export const PLANTED: Readonly<Record<string, Planted>> = {
     check: "speed",
     isOwn: true,
     faulty: { audit: spend(100) },
-    twin: { audit: spend(5) },
+    fixed: { audit: spend(5) },
   },
   "an upgrade that fails on a state with something in it": {
     check: "throws",
     isOwn: true,
     faulty: { ...priced, upgrade: (state) => state.prices = state.items.size ? undefined : {} },
-    twin: priced,
+    fixed: priced,
   },
   "a field of the next version that its snapshot lacks": {
     check: "round_trip",
     isOwn: true,
     faulty: { ...priced, write: ({ items, orders }) => ({ items: [...items], orders }) },
-    twin: priced,
+    fixed: priced,
   },
 };

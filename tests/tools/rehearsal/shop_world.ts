@@ -14,9 +14,12 @@ export class ShopWorld extends ReleaseWorld {
   #sentCount = 0;
 
   /** Starts a single-node cluster. */
-  static async opened(way: MemberStart = {}, machine: StateMachine = shop()): Promise<ShopWorld> {
+  static async opened(
+    options: MemberStart = {},
+    machine: StateMachine = shop(),
+  ): Promise<ShopWorld> {
     const world = new ShopWorld("shop");
-    world.start(1, { formation: { kind: "bootstrap" }, stateMachine: machine, ...way });
+    world.start(1, { formation: { kind: "bootstrap" }, stateMachine: machine, ...options });
     await world.settled([1]);
     return world;
   }

@@ -40,12 +40,12 @@ class Program {
     await network.listen({ host: "0.0.0.0", port: 1, onConnection });
     const tick = () => {
       clock.setTimer(tick, 20 + this.#runtime.random.uint32() % 20);
-      void this.#talk();
+      void this.#ping();
     };
     tick();
   }
 
-  async #talk(): Promise<void> {
+  async #ping(): Promise<void> {
     const { network, random } = this.#runtime;
     const host = NAMES[random.uint32() % NAMES.length] as string;
     try {

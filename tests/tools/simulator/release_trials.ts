@@ -59,13 +59,13 @@ export function till(oldest: number, newest: number, quirks: Quirks = {}): Versi
 /** The first release, which declares no versions. */
 export function firstTill(quirks: Quirks = {}): StateMachine {
   const machine = till(1, 1, quirks);
-  const told = { version: 1 };
+  const versioned = { version: 1 };
   return {
-    refusal: (command) => machine.refusal!(command, told),
-    apply: (command, context) => machine.apply(command, { ...context, ...told }),
-    query: (query, context) => machine.query(query, { ...context, ...told }),
-    takeSnapshot: () => machine.takeSnapshot(told),
-    restoreSnapshot: (chunks) => machine.restoreSnapshot(chunks, told),
+    refusal: (command) => machine.refusal!(command, versioned),
+    apply: (command, context) => machine.apply(command, { ...context, ...versioned }),
+    query: (query, context) => machine.query(query, { ...context, ...versioned }),
+    takeSnapshot: () => machine.takeSnapshot(versioned),
+    restoreSnapshot: (chunks) => machine.restoreSnapshot(chunks, versioned),
   };
 }
 

@@ -168,12 +168,12 @@ class Deployment {
 
   /** The endpoint list contains every address that a host can get during the run. */
   #addClients(): SimulatedClients {
-    const { world, checkers: observations, found } = this.#fleet;
+    const { world, checkers: observations, onError } = this.#fleet;
     const length = 2 * this.#plan.machineCount + 1;
     return new SimulatedClients({
       world,
       observations,
-      found,
+      onError,
       clientCount: 2,
       keyCount: 2,
       pauseMs: 1_200,

@@ -15,7 +15,7 @@ import { runningRuntime } from "../real_harness.ts";
 const HOST = "127.0.0.1";
 
 /** Larger than the kernel's receive buffer, and smaller than its send buffer. */
-const ANSWER_BYTES = 1 << 20;
+const REPLY_BYTES = 1 << 20;
 
 /** Returns how many bytes a client receives if it starts reading after the server has closed. */
 async function readLate(own: TlsOptions | null): Promise<number> {
@@ -29,7 +29,7 @@ async function readLate(own: TlsOptions | null): Promise<number> {
     ...own && { tls: own },
     onConnection(stream) {
       const data = (): void => {
-        stream.write(new Uint8Array(ANSWER_BYTES));
+        stream.write(new Uint8Array(REPLY_BYTES));
         stream.close();
       };
       stream.start({ data, closed });
@@ -112,6 +112,6 @@ describe("BunStream", () => {
   it("delivers all data to a slow reader after the writer has closed", { skip }, async () => {
     const own = await (await TestAuthority.create()).issue({ name: "node-1", isForServers: true });
     const received = await Promise.all([readLate(null), readLate(own)]);
-    assert.deepEqual(received, [ANSWER_BYTES, ANSWER_BYTES]);
+    assert.deepEqual(received, [REPLY_BYTES, REPLY_BYTES]);
   });
 });

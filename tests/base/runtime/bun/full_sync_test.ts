@@ -10,30 +10,30 @@ import { syncFile } from "../../../../src/core/storage/sync_file.ts";
 import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 
 /** Syncs a file and a directory. For each, returns the calls made and the error code, if any. */
-async function syncsWith(...answers: (string | null | Error)[]): Promise<string[]> {
+async function syncsWith(...results: (string | null | Error)[]): Promise<string[]> {
   let calls: string[] = [];
-  const answer = (call: string) => answers[calls.push(call) - 1] ?? null;
+  const respond = (call: string) => results[calls.push(call) - 1] ?? null;
   const control = async (_: number, command: number): Promise<string | null> => {
-    const code = answer(String(command));
+    const code = respond(String(command));
     if (code instanceof Error) throw code;
     return code;
   };
   const sync = fullSync({ control }, (_, done) => {
-    const code = answer("fsync");
+    const code = respond("fsync");
     done(code === null ? null : Object.assign(new Error("fsync"), { code }));
   });
   const loadKernelLock = async () => null;
   const files = new SystemFileSystem({ writeParts: writeVectored, loadKernelLock, sync });
   using folder = temporaryFolder();
   const file = await files.open(`${folder.path}/file`, "create");
-  const told: string[] = [];
+  const traces: string[] = [];
   for (const step of [() => syncFile(file), () => files.syncDirectory(folder.path)]) {
     calls = [];
     await step().catch(({ code }) => calls.push(code));
-    told.push(calls.join(" "));
+    traces.push(calls.join(" "));
   }
   await file.close();
-  return told;
+  return traces;
 }
 
 describe("fullSync", () => {
@@ -47,7 +47,7 @@ describe("fullSync", () => {
     "fails where fsync does": [["ENOTSUP", "ENOTSUP", "EIO"], "51 85 fsync EIO"],
     "fails where the call cannot be made": [[new Error("no thread")], "51 UNKNOWN"],
   };
-  for (const [name, [answers, calls]] of Object.entries(cases)) {
-    it(name, async () => assert.deepEqual(await syncsWith(...answers), [calls, calls]));
+  for (const [name, [results, calls]] of Object.entries(cases)) {
+    it(name, async () => assert.deepEqual(await syncsWith(...results), [calls, calls]));
   }
 });

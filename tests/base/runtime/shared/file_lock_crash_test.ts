@@ -23,7 +23,7 @@ import { printCounts } from "../../../kit/counted.ts";
 type Progress = "not done" | "half done" | "done";
 
 /** Thrown to abort the work of a crashed process. */
-class Death extends Error {}
+class Crash extends Error {}
 
 class MemoryDirectory {
   readonly #names = new Map<string, { readonly inode: number; text: string }>();
@@ -83,7 +83,7 @@ const PATH = `${DIRECTORY}/LOCK`;
 type OnInstant = (number: number, progress: Progress) => void;
 
 /** A simulated process that tries to acquire the lock. */
-class Starter {
+class Contender {
   readonly name: string;
   readonly #machine: Machine;
   /** The inodes on which this process holds a kernel lock. */
@@ -181,7 +181,7 @@ class Starter {
   }
 
   #checkAlive(): void {
-    if (!this.alive) throw new Death(`${this.name} is dead`);
+    if (!this.alive) throw new Crash(`${this.name} is dead`);
   }
 }
 
@@ -189,14 +189,14 @@ class Starter {
 class Machine {
   readonly directory = new MemoryDirectory();
   readonly hasKernelLock: boolean;
-  readonly #starters: Starter[] = [];
+  readonly #starters: Contender[] = [];
 
   constructor(hasKernelLock: boolean) {
     this.hasKernelLock = hasKernelLock;
   }
 
-  start(): Starter {
-    const starter = new Starter(`process ${this.#starters.length + 1}`, this);
+  start(): Contender {
+    const starter = new Contender(`process ${this.#starters.length + 1}`, this);
     this.#starters.push(starter);
     return starter;
   }
@@ -209,7 +209,7 @@ class Machine {
     return this.#starters.some(({ locked }) => locked.has(inode));
   }
 
-  get holders(): Starter[] {
+  get holders(): Contender[] {
     return this.#starters.filter(({ held }) => held !== null);
   }
 
@@ -244,7 +244,7 @@ class Machine {
 }
 
 /** The initial states. Each function returns the holder of the lock, if any. */
-const preludes: Readonly<Record<string, (machine: Machine) => Starter | null>> = {
+const setups: Readonly<Record<string, (machine: Machine) => Contender | null>> = {
   "a new directory": () => null,
   "a lock that was given back": (machine) => {
     const before = machine.start();
@@ -266,7 +266,7 @@ const preludes: Readonly<Record<string, (machine: Machine) => Starter | null>> =
 };
 
 /** The concurrent actions of other processes. */
-const others: Readonly<Record<string, (machine: Machine, holder: Starter | null) => void>> = {
+const others: Readonly<Record<string, (machine: Machine, holder: Contender | null) => void>> = {
   "the holder gives it back": (_, holder) => holder?.release(),
   "the holder dies": (_, holder) => holder?.die(),
   "another one starts": (machine) => void machine.start().take(),
@@ -293,12 +293,14 @@ const others: Readonly<Record<string, (machine: Machine, holder: Starter | null)
 };
 
 /** Runs `body` for each initial state, with and without kernel locks. */
-function forEachWorld(body: (start: () => [Machine, Starter | null], name: string) => void): void {
+function forEachSetup(
+  body: (start: () => [Machine, Contender | null], name: string) => void,
+): void {
   for (const hasKernelLock of [false, true]) {
-    for (const [name, prelude] of Object.entries(preludes)) {
-      const start = (): [Machine, Starter | null] => {
+    for (const [name, setup] of Object.entries(setups)) {
+      const start = (): [Machine, Contender | null] => {
         const machine = new Machine(hasKernelLock);
-        return [machine, prelude(machine)];
+        return [machine, setup(machine)];
       };
       body(start, `${name}${hasKernelLock ? ", with the kernel's locks" : ""}`);
     }
@@ -323,8 +325,8 @@ function atEachInstant(
 
 test("lock is free after a crash at any point of acquiring or releasing it", () => {
   let instants = 0;
-  forEachWorld((start, name) => {
-    let starter: Starter;
+  forEachSetup((start, name) => {
+    let starter: Contender;
     instants += atEachInstant((onInstant) => {
       const [machine, holder] = start();
       starter = machine.start();
@@ -341,9 +343,9 @@ test("lock is free after a crash at any point of acquiring or releasing it", () 
 
 test("lock has at most one holder if others act at any point of acquiring it", () => {
   let instants = 0;
-  forEachWorld((start, name) => {
+  forEachSetup((start, name) => {
     for (const [what, act] of Object.entries(others)) {
-      let [machine, holder]: [Machine | null, Starter | null] = [null, null];
+      let [machine, holder]: [Machine | null, Contender | null] = [null, null];
       instants += atEachInstant((onInstant) => {
         [machine, holder] = start();
         const starter = machine.start();
@@ -363,7 +365,7 @@ test("lock has at most one holder if a process starts at any point of a release"
   for (const hasKernelLock of [false, true]) {
     for (const dies of [false, true]) {
       let machine: Machine;
-      let holder: Starter;
+      let holder: Contender;
       instants += atEachInstant((onInstant) => {
         machine = new Machine(hasKernelLock);
         holder = machine.start();

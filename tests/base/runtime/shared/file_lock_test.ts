@@ -65,20 +65,20 @@ function record(changes: Partial<LockRecord>): string {
 const HOLDER = fileURLToPath(new URL("./lock_holder.ts", import.meta.url));
 
 /** A child process that tries to acquire the lock after it reads `go`. */
-interface Starter {
+interface Contender {
   readonly child: ChildProcess;
   /** `held`, or `refused PID`. */
-  readonly answer: Promise<string>;
+  readonly result: Promise<string>;
 }
 
 /** Starts a child process on this runtime, and waits until it prints `ready`. */
-async function startStarter(path: string): Promise<Starter> {
-  const [program, ...words] = runtimeCommand(HOLDER);
-  const child = spawn(program, [...words, path], { stdio: ["pipe", "pipe", "inherit"] });
+async function startContender(path: string): Promise<Contender> {
+  const [program, ...args] = runtimeCommand(HOLDER);
+  const child = spawn(program, [...args, path], { stdio: ["pipe", "pipe", "inherit"] });
   children.push(child);
   const lines = linesOf(child);
   assert.equal((await lines.next()).value, "ready");
-  return { child, answer: lines.next().then(({ value }) => String(value)) };
+  return { child, result: lines.next().then(({ value }) => String(value)) };
 }
 
 async function* linesOf(child: ChildProcess): AsyncGenerator<string> {
@@ -91,11 +91,11 @@ async function* linesOf(child: ChildProcess): AsyncGenerator<string> {
   }
 }
 
-function go(starter: Starter): void {
+function go(starter: Contender): void {
   starter.child.stdin?.write("go\n");
 }
 
-async function kill({ child }: Starter): Promise<void> {
+async function kill({ child }: Contender): Promise<void> {
   const gone = new Promise((resolve) => child.once("exit", resolve));
   child.kill("SIGKILL");
   await gone;
@@ -103,9 +103,9 @@ async function kill({ child }: Starter): Promise<void> {
 
 test("lock is refused while another process holds it, and free after it is killed", async () => {
   await withLockPath(async (files, path) => {
-    const holder = await startStarter(path);
+    const holder = await startContender(path);
     go(holder);
-    assert.equal(await holder.answer, "held");
+    assert.equal(await holder.result, "held");
     const error = await rejectionOf(files.lock(path), LockedError);
     assert.equal(error.holderPid, holder.child.pid);
     assert.ok(error.message.includes(`"${path}"`), error.message);
@@ -118,13 +118,13 @@ test("lock is refused while another process holds it, and free after it is kille
 test("lock lets exactly one of several processes take over a stale lock", async () => {
   await withLockPath(async (_files, path) => {
     await writeFile(`${path}.1`, record({ startTime: "1" }));
-    const starters = await Promise.all(Array.from({ length: 6 }, () => startStarter(path)));
+    const starters = await Promise.all(Array.from({ length: 6 }, () => startContender(path)));
     starters.forEach(go);
-    const answers = await Promise.all(starters.map((starter) => starter.answer));
-    assert.equal(answers.filter((answer) => answer === "held").length, 1, answers.join(", "));
-    const winner = starters[answers.indexOf("held")];
-    for (const answer of answers) {
-      assert.ok(["held", `refused ${winner?.child.pid}`].includes(answer), answer);
+    const results = await Promise.all(starters.map((starter) => starter.result));
+    assert.equal(results.filter((result) => result === "held").length, 1, results.join(", "));
+    const winner = starters[results.indexOf("held")];
+    for (const result of results) {
+      assert.ok(["held", `refused ${winner?.child.pid}`].includes(result), result);
     }
   });
 });

@@ -15,22 +15,22 @@ const never: LookUp = () => new Promise(() => {});
 /** A fake network in which each address accepts, refuses or drops connections. */
 class Addresses {
   readonly dialed: string[] = [];
-  readonly givenUp: string[] = [];
-  answering: readonly string[] = [];
+  readonly aborted: string[] = [];
+  accepting: readonly string[] = [];
   refusing: readonly string[] = [];
 
   /** The returned stream is a stub that only has its address. */
   readonly dial = ({ host, signal }: ConnectOptions): Promise<ByteStream> => {
     this.dialed.push(host);
     const stream = { remoteAddress: host, destroy: () => {} };
-    if (this.answering.includes(host)) return Promise.resolve(stream as unknown as ByteStream);
+    if (this.accepting.includes(host)) return Promise.resolve(stream as unknown as ByteStream);
     if (this.refusing.includes(host)) {
       const cause = Object.assign(new Error("refused"), { code: "ECONNREFUSED" });
       return Promise.reject(new NetworkError("ECONNREFUSED", `No ${host}`, { cause }));
     }
     return new Promise((_, reject) =>
       signal?.addEventListener("abort", () => {
-        this.givenUp.push(host);
+        this.aborted.push(host);
         reject(new NetworkError("ECANCELED", "given up"));
       })
     );
@@ -48,11 +48,11 @@ describe("NameDialer", () => {
 
   it("tries the next address in parallel if one drops packets", async () => {
     const addresses = new Addresses();
-    addresses.answering = ["::3"];
+    addresses.accepting = ["::3"];
     const dialer = new NameDialer(async () => ["::1", "::2", "::3", "::4"], addresses.dial);
     assert.equal((await dialer.dial(OPTIONS)).remoteAddress, "::3");
     assert.deepEqual(addresses.dialed, ["::1", "::2", "::3"]);
-    assert.deepEqual(addresses.givenUp, ["::1", "::2"]);
+    assert.deepEqual(addresses.aborted, ["::1", "::2"]);
   });
 
   it("waits for the full timeout if there is only one address", async () => {
@@ -62,7 +62,7 @@ describe("NameDialer", () => {
       code: "ETIMEDOUT",
       message: 'Cannot connect to "n1.test:7238": no response within 50 ms',
     });
-    assert.deepEqual(addresses.givenUp, ["::1"]);
+    assert.deepEqual(addresses.aborted, ["::1"]);
   });
 
   it("reports the host name if all addresses refuse", async () => {
@@ -78,7 +78,7 @@ describe("NameDialer", () => {
 
   it("dials the last working address if name resolution fails", async () => {
     const addresses = new Addresses();
-    addresses.answering = ["::2"];
+    addresses.accepting = ["::2"];
     let lookUp: LookUp = async () => ["::1", "::2"];
     const dialer = new NameDialer((host) => lookUp(host), addresses.dial);
     await dialer.dial(OPTIONS);
@@ -87,8 +87,8 @@ describe("NameDialer", () => {
       lookUp = failing;
       assert.equal((await dialer.dial({ ...OPTIONS, timeoutMs: 500 })).remoteAddress, "::2");
     }
-    addresses.refusing = addresses.answering;
-    addresses.answering = [];
+    addresses.refusing = addresses.accepting;
+    addresses.accepting = [];
     await assert.rejects(dialer.dial(OPTIONS), { code: "ENOTFOUND" });
   });
 

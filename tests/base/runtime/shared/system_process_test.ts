@@ -63,8 +63,8 @@ describe("SystemProcess", () => {
   it("does not block if its terminal is not read", { skip: noTerminals }, async () => {
     const [first, ...words] = [...runtimeCommand(program), "stuck"].map((word) => `'${word}'`);
     const exitPath = join(directory, "exit");
-    const tell = `echo $? >'${exitPath}.new'; mv '${exitPath}.new' '${exitPath}'`;
-    const command = `${first} ${words.join(" ")}; ${tell}`;
+    const saveCode = `echo $? >'${exitPath}.new'; mv '${exitPath}.new' '${exitPath}'`;
+    const command = `${first} ${words.join(" ")}; ${saveCode}`;
     // The test does not read the output of script(1), so script stops reading the terminal.
     const child = spawn("script", ["-qc", command, "/dev/null"], {
       stdio: ["ignore", "pipe", "ignore"],

@@ -92,7 +92,7 @@ async function dial(
     return refusal(reason);
   };
   const { network } = await detectRuntime();
-  let heard = "";
+  let received = "";
   let ended = (_: string): void => {};
   const listener = new Promise<string>((resolve) => ended = resolve);
   const { port, close } = await network.listen({
@@ -104,13 +104,13 @@ async function dial(
     onConnection: (stream) =>
       stream.start({
         data: (chunk) => {
-          heard += text.decode(chunk);
+          received += text.decode(chunk);
           stream.write(bytesOf(`welcome, ${stream.certificate?.commonName ?? "whoever you are"}`));
           stream.close();
         },
         closed: (error) => {
           if (error instanceof NetworkError) codes.thrown ??= error.reasonCode;
-          ended(heard + endOf(error));
+          ended(received + endOf(error));
         },
       }),
   });
@@ -189,7 +189,7 @@ test(
 );
 
 /** Sets up a node that trusts only the intermediate CA that issued its certificate. */
-async function company() {
+async function setUpCa() {
   const root = await TestAuthority.create({ name: "root" });
   const servers = await root.intermediate(30, { name: "servers" });
   const node = { ...await servers.issue(NODE), ca: servers.ca };
@@ -197,37 +197,37 @@ async function company() {
    * Connects a peer with `texts` to a node that trusts `ca`, first as dialer and then as listener.
    * Returns the node's two outcomes.
    */
-  const meet = async (texts: CertificateTexts, ca = node.ca): Promise<string[]> => {
+  const dialBoth = async (texts: CertificateTexts, ca = node.ca): Promise<string[]> => {
     const [other, own] = [{ ...texts, ca: root.ca }, { ...node, ca }];
     return [(await dial(own, other)).listener, (await dial(other, own)).dialer];
   };
-  return { root, servers, node, meet };
+  return { root, servers, node, meet: dialBoth };
 }
 
 const NODE = { name: "node-1", isForServers: true };
-const LET_IN = ["hello", "welcome, node-1"];
+const ACCEPTED = ["hello", "welcome, node-1"];
 
 /** Appends the certificates of the CAs in `above` to the chain. */
-function showing(texts: CertificateTexts, ...above: readonly TestAuthority[]): CertificateTexts {
+function chainOf(texts: CertificateTexts, ...above: readonly TestAuthority[]): CertificateTexts {
   return { ...texts, certificate: [texts.certificate, ...above.map(({ ca }) => ca)].join("\n") };
 }
 
 test("tls trusts an intermediate CA without its root", async () => {
-  const { root, servers, node, meet } = await company();
+  const { root, servers, node, meet: dialBoth } = await setUpCa();
   const alone = { ...node, certificate: node.certificate.replace(servers.ca, "") };
-  assert.deepEqual(await dial(alone, alone), { listener: LET_IN[0], dialer: LET_IN[1] });
+  assert.deepEqual(await dial(alone, alone), { listener: ACCEPTED[0], dialer: ACCEPTED[1] });
   const below = await servers.intermediate(30, { name: "below" });
-  for (const texts of [node, showing(node, root), showing(await below.issue(NODE), servers)]) {
-    assert.deepEqual(await meet(texts), LET_IN);
+  for (const texts of [node, chainOf(node, root), chainOf(await below.issue(NODE), servers)]) {
+    assert.deepEqual(await dialBoth(texts), ACCEPTED);
   }
   const { network } = await detectRuntime();
-  const { isTrusted, authority, signers } = await network.examineTls!(showing(node, root));
+  const { isTrusted, authority, signers } = await network.examineTls!(chainOf(node, root));
   const names = [authority, ...signers!].map(({ commonName }) => commonName);
   assert.deepEqual([isTrusted, ...names], [true, "servers", "servers"]);
 });
 
 test("tls rejects siblings, parents and forgeries of a trusted intermediate CA", async () => {
-  const { root, servers, node, meet } = await company();
+  const { root, servers, node, meet: dialBoth } = await setUpCa();
   const sibling = await root.intermediate(30, { name: "sibling" });
   const falseRoot = await TestAuthority.create({ name: "root" });
   const impostors = [
@@ -243,23 +243,23 @@ test("tls rejects siblings, parents and forgeries of a trusted intermediate CA",
   // If a signature is invalid, Node may abort the handshake with its own error.
   const refusal = /^ (?:ETLSCERTIFICATE|ERR_SSL_\w+):/;
   const refused = async (texts: CertificateTexts, ca = node.ca, why = refusal) => {
-    for (const said of await meet(texts, ca)) assert.match(said, why);
+    for (const outcome of await dialBoth(texts, ca)) assert.match(outcome, why);
   };
   await refused(await sibling.issue(NODE), node.ca, /"sibling".*its root CA "root" is not trusted/);
   for (const signer of [root, sibling, ...impostors, ...leaves]) {
     const texts = await signer.issue(NODE);
     await refused(texts);
-    await refused(showing(texts, servers, root));
+    await refused(chainOf(texts, servers, root));
   }
   // A leaf certificate cannot sign others, even if it is listed among the trusted CAs.
   for (const leaf of leaves) {
-    const texts = showing(await leaf.issue(NODE), servers);
+    const texts = chainOf(await leaf.issue(NODE), servers);
     for (const ca of [leaf.ca, `${sibling.ca}\n${leaf.ca}`]) await refused(texts, ca);
   }
 });
 
 test("tls checks the dates of an intermediate CA that is trusted without its root", async () => {
-  const { root, node, meet } = await company();
+  const { root, node, meet: dialBoth } = await setUpCa();
   const cases = [[-9, -1, /own certificate has expired/, "authority_expired"], [
     1,
     9,
@@ -277,22 +277,22 @@ test("tls checks the dates of an intermediate CA that is trusted without its roo
       assert.match(listener, why);
       assertCode(codes, code);
     }
-    assert.match((await meet(texts, untimely.ca))[1]!, why);
+    assert.match((await dialBoth(texts, untimely.ca))[1]!, why);
   }
 });
 
 test("tls checks the key usage of an intermediate CA trusted without its root", {
   skip: "Deno" in globalThis && "Deno looks at the uses of no authority that it is given",
 }, async () => {
-  const { root, meet } = await company();
+  const { root, meet: dialBoth } = await setUpCa();
   const extensions = [
     new BasicConstraintsExtension(true, undefined, true),
     new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth]),
   ];
   const forServers = await root.intermediate(30, { extensions });
-  const [asDialer, asListener] = await meet(await forServers.issue(NODE), forServers.ca);
+  const [asDialer, asListener] = await dialBoth(await forServers.issue(NODE), forServers.ca);
   assert.match(asDialer!, /ETLSCERTIFICATE/);
-  assert.equal(asListener, LET_IN[1]);
+  assert.equal(asListener, ACCEPTED[1]);
 });
 
 test("tls rejects an invalid certificate and reports the reason to both sides", async () => {
@@ -402,7 +402,9 @@ test("tls delivers data from refused clients if the listener opts in", skip, asy
   };
   const hearing = { tls: server, hearsRefused: true, onConnection };
   const listener = await network.listen({ host, port: 0, ...hearing });
-  const heard = async (own: { readonly key?: string; readonly cert?: string }): Promise<string> => {
+  const received = async (
+    own: { readonly key?: string; readonly cert?: string },
+  ): Promise<string> => {
     const socket = connect({ host, port: listener.port, ca: server.ca, ...own }, () => {
       socket.write("hello");
     });
@@ -410,8 +412,8 @@ test("tls delivers data from refused clients if the listener opts in", skip, asy
     socket.destroy();
     return String(answer);
   };
-  assert.equal(await heard({}), "hello: the client presented no certificate");
-  assert.equal(await heard({ key: client.key, cert: client.certificate }), "hello: null");
+  assert.equal(await received({}), "hello: the client presented no certificate");
+  assert.equal(await received({ key: client.key, cert: client.certificate }), "hello: null");
   await listener.close();
 });
 

@@ -17,26 +17,26 @@ import { describeRefusal } from "../../../../src/core/driver/requests/change_adv
 export class ScenarioCluster extends CoreCluster {
   readonly #lines: string[] = [];
   /** The last logged state of each node. */
-  readonly #told = new Map<NodeId, string>();
-  readonly #toldMembers = new Map<NodeId, string>();
+  readonly #lastState = new Map<NodeId, string>();
+  readonly #lastMembers = new Map<NodeId, string>();
   /** The number of outcomes logged so far, per node and kind (change, transfer or proposal). */
-  readonly #toldOutcomes = new Map<string, number>();
+  readonly #outcomeCounts = new Map<string, number>();
 
   /** Starts the nodes. Their initial state is not logged. */
   constructor(options: CoreClusterOptions) {
     super(options);
     for (const node of this.nodesUp) {
-      this.#told.set(node.id, stateOf(node));
-      this.#toldMembers.set(node.id, membersOf(node));
+      this.#lastState.set(node.id, stateOf(node));
+      this.#lastMembers.set(node.id, membersOf(node));
     }
   }
 
   /** Returns the lines logged since the last call. */
   takeLines(): string[] {
     for (const { id, changes, transfers, refusals } of this.nodes.values()) {
-      this.#tellNew(`${id} change`, changes.map(describeOutcome));
-      this.#tellNew(`${id} transfer`, transfers.map(describeTransfer));
-      this.#tellNew(`${id} proposal`, refusals.map(({ reason }) => `is refused (${reason})`));
+      this.#logNew(`${id} change`, changes.map(describeOutcome));
+      this.#logNew(`${id} transfer`, transfers.map(describeTransfer));
+      this.#logNew(`${id} proposal`, refusals.map(({ reason }) => `is refused (${reason})`));
     }
     return this.#lines.splice(0);
   }
@@ -50,13 +50,13 @@ export class ScenarioCluster extends CoreCluster {
   override stepped(node: CoreNode, input: Input): void {
     super.stepped(node, input);
     const members = membersOf(node);
-    if (this.#toldMembers.get(node.id) !== members) {
-      this.#toldMembers.set(node.id, members);
+    if (this.#lastMembers.get(node.id) !== members) {
+      this.#lastMembers.set(node.id, members);
       this.#lines.push(`${node.id} goes by ${members}`);
     }
     const state = stateOf(node);
-    if (this.#told.get(node.id) === state) return;
-    this.#told.set(node.id, state);
+    if (this.#lastState.get(node.id) === state) return;
+    this.#lastState.set(node.id, state);
     this.#lines.push(`${node.id} is ${state}`);
   }
 
@@ -78,11 +78,11 @@ export class ScenarioCluster extends CoreCluster {
     this.#lines.push(`${node.id} read ${outcome.readId} ${end}`);
   }
 
-  #tellNew(what: string, ends: readonly string[]): void {
-    for (const end of ends.slice(this.#toldOutcomes.get(what) ?? 0)) {
+  #logNew(what: string, ends: readonly string[]): void {
+    for (const end of ends.slice(this.#outcomeCounts.get(what) ?? 0)) {
       this.#lines.push(`${what} ${end}`);
     }
-    this.#toldOutcomes.set(what, ends.length);
+    this.#outcomeCounts.set(what, ends.length);
   }
 }
 
@@ -136,7 +136,7 @@ export function describeMessage(message: Message): string {
         `entries=${range}`;
     }
     case "appendEntriesResponse":
-      return describeAnswer(message);
+      return describeResponse(message);
     case "installSnapshotRequest":
       return `Snapshot term=${term} session=${message.session} ` +
         `last=${message.lastIncludedIndex}@${message.lastIncludedTerm}`;
@@ -151,7 +151,7 @@ export function describeMessage(message: Message): string {
   }
 }
 
-function describeAnswer(message: AppendEntriesResponse): string {
+function describeResponse(message: AppendEntriesResponse): string {
   if (message.accepted) return `AppendAnswer term=${message.term} match=${message.matchIndex}`;
   const { term, prevLogIndex, hintIndex, hintTerm } = message;
   return `AppendAnswer term=${term} refused prev=${prevLogIndex} hint=${hintIndex}@${hintTerm}`;

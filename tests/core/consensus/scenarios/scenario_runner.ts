@@ -54,7 +54,7 @@ class ScenarioRunner {
     }
     const shown = this.#show(name!, plain);
     if (shown !== null) return shown;
-    this.#move(name!, plain, named);
+    this.#execute(name!, plain, named);
     return this.#live.takeLines();
   }
 
@@ -100,7 +100,7 @@ class ScenarioRunner {
     }
   }
 
-  #move(name: string, plain: readonly string[], named: ReadonlyMap<string, string>): void {
+  #execute(name: string, plain: readonly string[], named: ReadonlyMap<string, string>): void {
     const cluster = this.#live;
     const id = Number(plain[0]);
     switch (name) {

@@ -36,7 +36,7 @@ import { EntryKind } from "../../../../src/base/types.ts";
 import { encodePlainPut } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { CounterMachine } from "../../state_machine/counter_machine.ts";
 import { DriverClock } from "../driver_world.ts";
-import { drawAll } from "../../state_machine/async_chunks.ts";
+import { allChunks } from "../../state_machine/async_chunks.ts";
 
 interface Entry {
   readonly payload: Uint8Array;
@@ -58,8 +58,8 @@ function recordsOf(entries: readonly Entry[]): { bytes: Uint8Array; offsets: num
   return { bytes, offsets };
 }
 
-class ListeningGate extends CommandGate {
-  readonly told: Uint8Array[][] = [];
+class RecordingGate extends CommandGate {
+  readonly prepared: Uint8Array[][] = [];
 
   constructor() {
     super(new KeyValueStore());
@@ -67,7 +67,7 @@ class ListeningGate extends CommandGate {
 
   override prepare({ bytes, count, starts, ends }: CommandsAhead): void {
     const places = Array.from({ length: count }, (_, place) => place);
-    this.told.push(places.map((place) => bytes.slice(starts[place], ends[place])));
+    this.prepared.push(places.map((place) => bytes.slice(starts[place], ends[place])));
   }
 }
 
@@ -174,7 +174,7 @@ describe("CommandsAheadOf", () => {
       return { payload: putPayload() };
     });
     const { bytes, offsets } = recordsOf(entries);
-    const gate = new ListeningGate();
+    const gate = new RecordingGate();
     const ahead = new Prefetcher(gate);
     const last = entries.length;
     const behind = ahead.prefetch(bytes, { offset: 0, index: 1, last });
@@ -185,14 +185,14 @@ describe("CommandsAheadOf", () => {
     );
     const payloads = entries.map(({ payload }) => payload);
     const first = payloads.slice(0, COMMANDS_AHEAD_MAX).filter((_, at) => at !== 2 && at !== 3);
-    assert.deepEqual(gate.told, [first, payloads.slice(COMMANDS_AHEAD_MAX)]);
+    assert.deepEqual(gate.prepared, [first, payloads.slice(COMMANDS_AHEAD_MAX)]);
   });
 
   it("skips prepare if there are too few commands to benefit", () => {
     const { bytes } = recordsOf([1, 2, 3].map(() => ({ payload: putPayload() })));
-    const gate = new ListeningGate();
+    const gate = new RecordingGate();
     assert.equal(new Prefetcher(gate).prefetch(bytes, { offset: 0, index: 1, last: 3 }), 4);
-    assert.deepEqual(gate.told, []);
+    assert.deepEqual(gate.prepared, []);
   });
 
   it("does not change the outcomes or the state for any mix of commands", () => {
@@ -203,9 +203,9 @@ describe("CommandsAheadOf", () => {
       return kinds[Math.max(0, prng.range(-7, 2))]!;
     });
     const { bytes, offsets } = recordsOf(payloads.map((payload) => ({ payload })));
-    const told = new CommandGate(new KeyValueStore());
-    const untold = new CommandGate(new KeyValueStore());
-    const ahead = new Prefetcher(told);
+    const prepared = new CommandGate(new KeyValueStore());
+    const plain = new CommandGate(new KeyValueStore());
+    const ahead = new Prefetcher(prepared);
     const outcomes = new Set<string>();
     let next = 1;
     payloads.forEach((payload, at) => {
@@ -215,16 +215,16 @@ describe("CommandsAheadOf", () => {
       }
       const context = { index, term: 1, logTimeMs: 1_000 };
       const start = offsets[at]! + RECORD_HEADER_BYTES;
-      const outcome = told.applyEntry(bytes, context, start, start + payload.length);
-      assert.deepEqual(outcome, untold.applyEntry(payload, context));
+      const outcome = prepared.applyEntry(bytes, context, start, start + payload.length);
+      assert.deepEqual(outcome, plain.applyEntry(payload, context));
       outcomes.add(outcome.type);
     });
-    assert.deepEqual(told.stateHash(), untold.stateHash());
-    assert.deepEqual(drawn(told), drawn(untold));
+    assert.deepEqual(prepared.stateHash(), plain.stateHash());
+    assert.deepEqual(snapshotOf(prepared), snapshotOf(plain));
     for (const type of ["applied", "duplicate", "invalid"]) assert.ok(outcomes.has(type), type);
   });
 });
 
-function drawn(gate: CommandGate): Uint8Array[] {
-  return drawAll(gate.takeSnapshot());
+function snapshotOf(gate: CommandGate): Uint8Array[] {
+  return allChunks(gate.takeSnapshot());
 }

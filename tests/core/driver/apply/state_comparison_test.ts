@@ -10,7 +10,7 @@ import type { ApplyContext } from "../../../../src/core/state_machine/state_mach
 import type { Configuration, Index, Member, NodeId } from "../../../../src/base/types.ts";
 import { encodeKvQuery } from "../../../../src/core/wire/messages/kv_codec.ts";
 import { ClusterWorld } from "../../../server/node/cluster_world.ts";
-import { NotingDriver } from "../driver_world.ts";
+import { FakeDriver } from "../driver_world.ts";
 import { configurationWith } from "../../../kit/configurations.ts";
 import { encodePut } from "../../../kit/plain_put.ts";
 
@@ -24,7 +24,7 @@ function configurationOf(voters: readonly NodeId[], learners: readonly NodeId[])
 }
 
 /** Fake nodes that exchange state hashes. The state of each node is a number. */
-class Hall {
+class HashGroup {
   readonly nodes = new Map<NodeId, { comparison: StateComparison; state: number; at: Index }>();
   readonly deviating: string[] = [];
   /** Nodes that run an older release, and are therefore sent no hashes. */
@@ -32,7 +32,7 @@ class Hall {
   /** The hash version of each node. Default: 1. */
   readonly versions = new Map<NodeId, number>();
   readonly consensus: { configuration: Configuration; term: number };
-  #mail: (() => void)[] = [];
+  #inFlight: (() => void)[] = [];
 
   constructor(voters: readonly NodeId[], learners: readonly NodeId[] = []) {
     this.consensus = { configuration: configurationOf(voters, learners), term: 3 };
@@ -41,7 +41,7 @@ class Hall {
 
   start(id: NodeId, deviatesSince = 0): void {
     const node = { state: 1, at: 0 };
-    const driver = new NotingDriver();
+    const driver = new FakeDriver();
     Object.defineProperty(driver, "readableIndex", { get: () => this.nodes.get(id)!.at });
     const comparison = new StateComparison(
       {
@@ -56,7 +56,7 @@ class Hall {
         consensus: Object.create(this.consensus, { nodeId: { value: id } }),
         transport: {
           send: (to, message) => {
-            this.#mail.push(() => this.nodes.get(to)?.comparison.receive(id, message as never));
+            this.#inFlight.push(() => this.nodes.get(to)?.comparison.receive(id, message as never));
           },
           isConnected: () => true,
           peerReply: (peer) => ({ protocol: this.old.has(peer) ? 1 : 2 }) as never,
@@ -83,7 +83,7 @@ class Hall {
       this.nodes.get(id)!.at = index;
       this.nodes.get(id)!.comparison.hashAt(index);
     }
-    for (const deliver of this.#mail.splice(0)) deliver();
+    for (const deliver of this.#inFlight.splice(0)) deliver();
   }
 
   alarms(id: NodeId): string[] {
@@ -118,102 +118,102 @@ describe("AgreedEntries", () => {
 
 describe("state_comparison", () => {
   it("raises an alarm only for a node whose state differs from the majority", () => {
-    const hall = new Hall([1, 2, 3], [4]);
-    hall.agree(10);
-    assert.deepEqual([1, 2, 3, 4].map((id) => hall.alarms(id)), [[], [], [], []]);
-    hall.nodes.get(2)!.state = 7;
-    hall.agree(20);
-    for (const id of [1, 2, 3, 4]) assert.deepEqual(hall.alarms(id), ["2 at 20"]);
-    hall.nodes.get(4)!.state = 8;
-    hall.agree(30);
-    for (const id of [1, 3]) assert.deepEqual(hall.alarms(id), ["2 at 20", "4 at 30"]);
-    assert.deepEqual(hall.deviating, ["2 at 20", "4 at 30"]);
+    const group = new HashGroup([1, 2, 3], [4]);
+    group.agree(10);
+    assert.deepEqual([1, 2, 3, 4].map((id) => group.alarms(id)), [[], [], [], []]);
+    group.nodes.get(2)!.state = 7;
+    group.agree(20);
+    for (const id of [1, 2, 3, 4]) assert.deepEqual(group.alarms(id), ["2 at 20"]);
+    group.nodes.get(4)!.state = 8;
+    group.agree(30);
+    for (const id of [1, 3]) assert.deepEqual(group.alarms(id), ["2 at 20", "4 at 30"]);
+    assert.deepEqual(group.deviating, ["2 at 20", "4 at 30"]);
   });
 
   it("raises an alarm but stops no node if no majority agrees", () => {
-    const hall = new Hall([1, 2]);
-    hall.nodes.get(1)!.state = 7;
-    hall.agree(20);
-    for (const id of [1, 2]) assert.deepEqual(hall.alarms(id), ["0 at 20"]);
-    assert.deepEqual(hall.deviating, []);
+    const group = new HashGroup([1, 2]);
+    group.nodes.get(1)!.state = 7;
+    group.agree(20);
+    for (const id of [1, 2]) assert.deepEqual(group.alarms(id), ["0 at 20"]);
+    assert.deepEqual(group.deviating, []);
   });
 
   it("identifies the diverged node once enough voters have reported, even late", () => {
-    const hall = new Hall([1, 2, 3]);
-    hall.nodes.get(1)!.state = 7;
-    hall.agree(20, [1, 2]);
-    assert.deepEqual(hall.alarms(1), [], "node 3 may still report");
-    hall.agree(30, [1, 2]);
-    assert.deepEqual(hall.alarms(1), ["0 at 20"]);
-    assert.deepEqual(hall.deviating, []);
-    hall.agree(20, [3]);
-    for (const id of [1, 2, 3]) assert.deepEqual(hall.alarms(id), ["1 at 20"]);
-    assert.deepEqual(hall.deviating, ["1 at 20"]);
+    const group = new HashGroup([1, 2, 3]);
+    group.nodes.get(1)!.state = 7;
+    group.agree(20, [1, 2]);
+    assert.deepEqual(group.alarms(1), [], "node 3 may still report");
+    group.agree(30, [1, 2]);
+    assert.deepEqual(group.alarms(1), ["0 at 20"]);
+    assert.deepEqual(group.deviating, []);
+    group.agree(20, [3]);
+    for (const id of [1, 2, 3]) assert.deepEqual(group.alarms(id), ["1 at 20"]);
+    assert.deepEqual(group.deviating, ["1 at 20"]);
   });
 
   it("also compares hashes at the last applied index of an idle cluster", () => {
-    const hall = new Hall([1, 2, 3]);
-    hall.nodes.get(3)!.state = 7;
-    for (const node of hall.nodes.values()) node.at = 25;
-    hall.agree(25, [1]);
-    hall.agree(25, []);
-    hall.agree(25, []);
-    assert.deepEqual(hall.deviating, ["3 at 25"]);
+    const group = new HashGroup([1, 2, 3]);
+    group.nodes.get(3)!.state = 7;
+    for (const node of group.nodes.values()) node.at = 25;
+    group.agree(25, [1]);
+    group.agree(25, []);
+    group.agree(25, []);
+    assert.deepEqual(group.deviating, ["3 at 25"]);
   });
 
   it("does not count learners towards the majority", () => {
-    const hall = new Hall([1, 2, 3], [4, 5, 6]);
-    for (const id of [3, 4, 5, 6]) hall.nodes.get(id)!.state = 7;
-    hall.agree(20);
-    assert.deepEqual(hall.deviating, ["3 at 20", "4 at 20", "5 at 20", "6 at 20"]);
+    const group = new HashGroup([1, 2, 3], [4, 5, 6]);
+    for (const id of [3, 4, 5, 6]) group.nodes.get(id)!.state = 7;
+    group.agree(20);
+    assert.deepEqual(group.deviating, ["3 at 20", "4 at 20", "5 at 20", "6 at 20"]);
   });
 
   it("does not compare hashes of different versions or send them to an older release", () => {
-    const hall = new Hall([1, 2, 3]);
-    hall.versions.set(3, 2);
-    hall.nodes.get(3)!.state = 7;
-    hall.agree(20);
-    assert.deepEqual(hall.alarms(1), []);
-    hall.versions.clear();
-    hall.old.add(3);
-    hall.agree(30);
-    assert.deepEqual(hall.alarms(1), ["3 at 30"]);
-    assert.deepEqual(hall.alarms(3), []);
+    const group = new HashGroup([1, 2, 3]);
+    group.versions.set(3, 2);
+    group.nodes.get(3)!.state = 7;
+    group.agree(20);
+    assert.deepEqual(group.alarms(1), []);
+    group.versions.clear();
+    group.old.add(3);
+    group.agree(30);
+    assert.deepEqual(group.alarms(1), ["3 at 30"]);
+    assert.deepEqual(group.alarms(3), []);
   });
 
   it("keeps an alarm until the node rejoins with a new data directory", () => {
-    const hall = new Hall([1, 2, 3]);
-    hall.nodes.get(2)!.state = 7;
-    hall.agree(20);
-    hall.nodes.get(2)!.state = 1;
-    hall.agree(30);
-    assert.deepEqual(hall.alarms(1), ["2 at 20"]);
+    const group = new HashGroup([1, 2, 3]);
+    group.nodes.get(2)!.state = 7;
+    group.agree(20);
+    group.nodes.get(2)!.state = 1;
+    group.agree(30);
+    assert.deepEqual(group.alarms(1), ["2 at 20"]);
     // After a restart, node 2 still knows that it has diverged and notifies the others.
-    hall.start(1);
-    hall.start(2, 20);
-    assert.deepEqual(hall.alarms(2), ["2 at 20"]);
-    hall.agree(40);
-    for (const id of [1, 2, 3]) assert.deepEqual(hall.alarms(id), ["2 at 20"]);
-    hall.consensus.configuration = {
-      ...hall.consensus.configuration,
+    group.start(1);
+    group.start(2, 20);
+    assert.deepEqual(group.alarms(2), ["2 at 20"]);
+    group.agree(40);
+    for (const id of [1, 2, 3]) assert.deepEqual(group.alarms(id), ["2 at 20"]);
+    group.consensus.configuration = {
+      ...group.consensus.configuration,
       voters: [member(1), member(3)],
       learners: [member(2, 9)],
     };
-    hall.start(2);
-    for (const { comparison } of hall.nodes.values()) comparison.membersChanged();
-    hall.agree(50);
-    for (const id of [1, 2, 3]) assert.deepEqual(hall.alarms(id), []);
+    group.start(2);
+    for (const { comparison } of group.nodes.values()) comparison.membersChanged();
+    group.agree(50);
+    for (const id of [1, 2, 3]) assert.deepEqual(group.alarms(id), []);
   });
 
   it("discards the hashes of a state that a snapshot has replaced", () => {
-    const hall = new Hall([1, 2, 3]);
-    hall.nodes.get(2)!.state = 7;
-    hall.agree(20, [2]);
-    hall.nodes.get(2)!.comparison.restored();
-    hall.nodes.get(2)!.state = 1;
-    hall.agree(30, [2]);
-    hall.agree(30, [1, 3]);
-    assert.deepEqual(hall.alarms(2), []);
+    const group = new HashGroup([1, 2, 3]);
+    group.nodes.get(2)!.state = 7;
+    group.agree(20, [2]);
+    group.nodes.get(2)!.comparison.restored();
+    group.nodes.get(2)!.state = 1;
+    group.agree(30, [2]);
+    group.agree(30, [1, 3]);
+    assert.deepEqual(group.alarms(2), []);
   });
 });
 
@@ -222,9 +222,9 @@ const text = (value: string) => new TextEncoder().encode(value);
 const GET = encodeKvQuery({ type: "get", key: text("ghost") });
 
 /** A store that diverges by making one extra write at or after `fromIndex`. */
-class HauntedStore extends KeyValueStore {
+class FaultyStore extends KeyValueStore {
   readonly #fromIndex: Index;
-  #isHaunted = false;
+  #hasDiverged = false;
 
   constructor(fromIndex: Index) {
     super();
@@ -238,8 +238,8 @@ class HauntedStore extends KeyValueStore {
     context: ApplyContext,
   ): Uint8Array {
     const answer = super.applyAt(bytes, start, end, context);
-    if (!this.#isHaunted && context.index >= this.#fromIndex) {
-      this.#isHaunted = true;
+    if (!this.#hasDiverged && context.index >= this.#fromIndex) {
+      this.#hasDiverged = true;
       super.apply(encodePut("ghost", "boo"), context);
     }
     return answer;
@@ -247,10 +247,9 @@ class HauntedStore extends KeyValueStore {
 }
 
 /** A cluster of complete nodes, one of which diverges at index 10. */
-class HauntedWorld extends ClusterWorld {
-  constructor(nodeCount: number, haunted: NodeId) {
-    const createMachine = (id: NodeId) =>
-      id === haunted ? new HauntedStore(10) : new KeyValueStore();
+class FaultyWorld extends ClusterWorld {
+  constructor(nodeCount: number, faulty: NodeId) {
+    const createMachine = (id: NodeId) => id === faulty ? new FaultyStore(10) : new KeyValueStore();
     super(7, { nodeCount, createMachine });
   }
 
@@ -267,48 +266,48 @@ class HauntedWorld extends ClusterWorld {
 
 describe("a node whose state has diverged", () => {
   it("stops leading and serving reads, even after a restart, while the others continue", async () => {
-    const haunted = new HauntedWorld(3, 1);
-    const { cluster } = haunted;
-    await haunted.until(() => cluster.leader?.id === 1, "node 1 leads, as it always does first");
-    await haunted.write(15);
-    await haunted.until(() => cluster.alarms.length >= 3, "an alarm at every node");
+    const faulty = new FaultyWorld(3, 1);
+    const { cluster } = faulty;
+    await faulty.until(() => cluster.leader?.id === 1, "node 1 leads, as it always does first");
+    await faulty.write(15);
+    await faulty.until(() => cluster.alarms.length >= 3, "an alarm at every node");
     assert.deepEqual(new Set(cluster.alarms.map(({ nodeId }) => nodeId)), new Set([1]));
-    await haunted.until(() => ![null, 1].includes(cluster.leader?.id ?? null), "another leads");
+    await faulty.until(() => ![null, 1].includes(cluster.leader?.id ?? null), "another leads");
     const isRefused = async () => {
       for (const consistency of ["linearizable", "lease", "stale"] as const) {
-        const outcome = await haunted.settle(
-          haunted.raft(1).query(GET, { consistency, maxAgeMs: 0 }),
+        const outcome = await faulty.settle(
+          faulty.raft(1).query(GET, { consistency, maxAgeMs: 0 }),
         );
         assert.ok(outcome instanceof NoQuorumError, String(outcome));
         assert.match(outcome.message, /node 1 has diverged from the majority.*recover rejoin/);
       }
-      assert.deepEqual(haunted.raft(1).status().alarms.map(({ nodeId }) => nodeId), [1]);
-      assert.equal(haunted.raft(1).readings().raft!.deviates, true);
+      assert.deepEqual(faulty.raft(1).status().alarms.map(({ nodeId }) => nodeId), [1]);
+      assert.equal(faulty.raft(1).readings().raft!.deviates, true);
     };
-    assert.equal(haunted.raft(2).readings().raft!.deviates, false);
+    assert.equal(faulty.raft(2).readings().raft!.deviates, false);
     await isRefused();
-    await haunted.write(5);
-    const read = await haunted.settle(haunted.raft(2).query(GET));
+    await faulty.write(5);
+    const read = await faulty.settle(faulty.raft(2).query(GET));
     assert.ok(!(read instanceof Error), String(read));
     const node = cluster.nodes[0]!;
     cluster.crash(node, "power_loss");
     cluster.start(node);
-    await haunted.until(() => node.running?.raft.leader !== undefined, "node 1 runs again");
-    await haunted.until(() => haunted.raft(1).leader !== null, "node 1 knows the leader");
+    await faulty.until(() => node.running?.raft.leader !== undefined, "node 1 runs again");
+    await faulty.until(() => faulty.raft(1).leader !== null, "node 1 knows the leader");
     await isRefused();
     // Node 1 must not become leader, even if an election needs its vote.
     for (const other of cluster.nodes.slice(1)) cluster.crash(other, "kill");
     cluster.start(cluster.nodes[1]!);
-    await haunted.until(() => cluster.leader?.id === 2, "node 2 leads with the vote of node 1");
+    await faulty.until(() => cluster.leader?.id === 2, "node 2 leads with the vote of node 1");
   });
 
   it("cannot be identified in a two-node cluster: both raise an alarm and keep serving", async () => {
-    const haunted = new HauntedWorld(2, 2);
-    await haunted.write(15);
-    await haunted.until(() => haunted.cluster.alarms.length >= 2, "an alarm at both");
-    assert.deepEqual(haunted.cluster.alarms.map(({ nodeId }) => nodeId), [0, 0]);
-    await haunted.write(3);
-    const read = await haunted.settle(haunted.raft(2).query(GET));
+    const faulty = new FaultyWorld(2, 2);
+    await faulty.write(15);
+    await faulty.until(() => faulty.cluster.alarms.length >= 2, "an alarm at both");
+    assert.deepEqual(faulty.cluster.alarms.map(({ nodeId }) => nodeId), [0, 0]);
+    await faulty.write(3);
+    const read = await faulty.settle(faulty.raft(2).query(GET));
     assert.ok(!(read instanceof Error), String(read));
   });
 });

@@ -20,11 +20,11 @@ function start() {
   const ask = (client: string) => shares.reserve("lease", client, sink);
   let index = 0;
   const grant = (client: string): number | null => {
-    const told = ask(client);
-    if (told instanceof RaftError) return null;
+    const outcome = ask(client);
+    if (outcome instanceof RaftError) return null;
     leases.add(index += 1);
     const result = new Uint8Array(0);
-    told.proposalApplied(1, { index, term: 1, duplicate: false, result });
+    outcome.proposalApplied(1, { index, term: 1, duplicate: false, result });
     return index;
   };
   return { ask, grant, leases, limitReports, shares };

@@ -9,9 +9,9 @@ import {
 import { staleReadError } from "../../../../src/core/driver/requests/reads.ts";
 import { AGE_TOKEN_MS, AGE_TOKENS_KEPT } from "../../../../src/base/limits.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
-import { DriverClock, NotingDriver } from "../driver_world.ts";
+import { DriverClock, FakeDriver } from "../driver_world.ts";
 
-class Ages {
+class FreshnessWorld {
   readonly clock = new DriverClock();
   readonly freshness: Freshness;
 
@@ -32,61 +32,61 @@ class Ages {
 
 describe("Freshness", () => {
   it("is unknown after startup until a proven commit index is applied", () => {
-    const ages = new Ages();
-    assert.equal(ages.ageMs, Infinity);
-    ages.proven(2, 100);
-    ages.freshness.applied(99, 2);
-    assert.equal(ages.ageMs, Infinity, "the log is being replayed");
-    ages.clock.atMs += 40;
-    ages.freshness.applied(100, 2);
-    assert.equal(ages.ageMs, 40, "measured from the proof, not the apply");
+    const world = new FreshnessWorld();
+    assert.equal(world.ageMs, Infinity);
+    world.proven(2, 100);
+    world.freshness.applied(99, 2);
+    assert.equal(world.ageMs, Infinity, "the log is being replayed");
+    world.clock.atMs += 40;
+    world.freshness.applied(100, 2);
+    assert.equal(world.ageMs, 40, "measured from the proof, not the apply");
   });
 
   it("is measured from the proven time, not from the arrival of the proof", () => {
-    const ages = new Ages();
-    ages.proven(1, 7, 250);
-    ages.freshness.applied(7, 1);
-    assert.equal(ages.ageMs, 250);
-    ages.proven(1, 7, 900);
-    ages.freshness.applied(7, 1);
-    assert.equal(ages.ageMs, 250, "an older proof is ignored");
+    const world = new FreshnessWorld();
+    world.proven(1, 7, 250);
+    world.freshness.applied(7, 1);
+    assert.equal(world.ageMs, 250);
+    world.proven(1, 7, 900);
+    world.freshness.applied(7, 1);
+    assert.equal(world.ageMs, 250, "an older proof is ignored");
   });
 
   it("is unknown until an entry of the leader's own term is applied", () => {
-    const ages = new Ages();
+    const world = new FreshnessWorld();
     // A new leader may not know yet that entry 100 is committed.
-    ages.proven(3, 90);
-    ages.freshness.applied(95, 2);
-    assert.equal(ages.ageMs, Infinity);
-    ages.freshness.applied(101, 3);
-    assert.equal(ages.ageMs, 0);
+    world.proven(3, 90);
+    world.freshness.applied(95, 2);
+    assert.equal(world.ageMs, Infinity);
+    world.freshness.applied(101, 3);
+    assert.equal(world.ageMs, 0);
   });
 
   it("uses the latest proof whose entries are applied", () => {
-    const ages = new Ages();
-    ages.proven(1, 10);
-    ages.freshness.applied(10, 1);
+    const world = new FreshnessWorld();
+    world.proven(1, 10);
+    world.freshness.applied(10, 1);
     for (const commitIndex of [20, 30, 40]) {
-      ages.clock.atMs += 100;
-      ages.proven(1, commitIndex);
+      world.clock.atMs += 100;
+      world.proven(1, commitIndex);
     }
-    assert.equal(ages.ageMs, 300);
-    ages.freshness.applied(25, 1);
-    assert.equal(ages.ageMs, 200);
-    ages.freshness.applied(40, 1);
-    assert.equal(ages.ageMs, 0);
+    assert.equal(world.ageMs, 300);
+    world.freshness.applied(25, 1);
+    assert.equal(world.ageMs, 200);
+    world.freshness.applied(40, 1);
+    assert.equal(world.ageMs, 0);
   });
 
   it("uses the wall clock if it gives a greater age", () => {
-    const ages = new Ages();
-    ages.proven(1, 7, 50);
-    ages.freshness.applied(7, 1);
-    const { clock } = ages;
+    const world = new FreshnessWorld();
+    world.proven(1, 7, 50);
+    world.freshness.applied(7, 1);
+    const { clock } = world;
     const wallMs = clock.wallMs();
     clock.wallMs = () => wallMs + 60_000;
-    assert.equal(ages.ageMs, 60_050);
+    assert.equal(world.ageMs, 60_050);
     clock.wallMs = () => wallMs - 60_000;
-    assert.equal(ages.ageMs, 50);
+    assert.equal(world.ageMs, 50);
   });
 
   it("explains in the error why the state is too old", () => {
@@ -134,7 +134,7 @@ describe("LeaderContact", () => {
     const consensus = {} as Consensus;
     const random = { uint32: () => 0, fill: (target: Uint8Array) => target };
     const options = { clock: new DriverClock(), random, consensus, logger: silentLogger };
-    const contact = new LeaderContact(options, new NotingDriver());
+    const contact = new LeaderContact(options, new FakeDriver());
     const counts = [];
     for (const [term, leaderId] of [[1, null], [2, 3], [2, null], [2, 3], [4, null], [5, 3]]) {
       contact.roleChanged({ role: "follower", term: term!, leaderId: leaderId! });

@@ -8,7 +8,7 @@ import {
   READS_WAITING_MAX,
 } from "../../../../src/base/limits.ts";
 import type { LongWork } from "../../../../src/core/state_machine/long_work.ts";
-import { DriverClock, NotingDriver } from "../driver_world.ts";
+import { DriverClock, FakeDriver } from "../driver_world.ts";
 
 const ELECTION_TIMEOUT_MS = 1_000;
 const FIRST_READ_ID = 65_537;
@@ -16,7 +16,7 @@ const FIRST_READ_ID = 65_537;
 /** A read queue whose clock and applied index are controlled by the test. */
 class ReadsWorld {
   readonly clock = new DriverClock();
-  readonly driver = new NotingDriver();
+  readonly driver = new FakeDriver();
   readonly served: number[] = [];
   readonly servedStale: number[] = [];
   readonly failures = new Map<number, RaftError>();

@@ -9,26 +9,26 @@ import {
 } from "../../../../src/base/limits.ts";
 import { DriverClock } from "../driver_world.ts";
 
-class Line {
+class FakeConnection {
   unreadBytes = 0;
-  toldCount = 0;
+  sentCount = 0;
 }
 
 /** Sends messages round-robin until no connection may receive more. */
-function tellAll(news: UnreadEvents, lines: readonly Line[]): void {
-  for (let isTold = true; isTold;) {
-    isTold = false;
+function sendAll(news: UnreadEvents, lines: readonly FakeConnection[]): void {
+  for (let isSent = true; isSent;) {
+    isSent = false;
     for (const line of lines) {
       if (line.unreadBytes >= WATCH_UNREAD_BYTES_MAX || !news.maySend(line)) continue;
       news.sent(line, WATCH_RESPONSE_BYTES);
       line.unreadBytes += WATCH_RESPONSE_BYTES;
-      line.toldCount += 1;
-      isTold = true;
+      line.sentCount += 1;
+      isSent = true;
     }
   }
 }
 
-function heldBytes(lines: readonly Line[]): number {
+function heldBytes(lines: readonly FakeConnection[]): number {
   return lines.reduce((sum, { unreadBytes }) => sum + unreadBytes, 0);
 }
 
@@ -36,31 +36,31 @@ describe("UnreadNews", () => {
   it("limits the unread bytes of all readers, but keeps sending to active ones", async () => {
     const clock = new DriverClock();
     const news = new UnreadEvents(clock);
-    const deaf = Array.from({ length: 400 }, () => new Line());
-    tellAll(news, deaf);
-    assert.equal(heldBytes(deaf), WATCHES_UNREAD_BYTES_MAX);
+    const stalled = Array.from({ length: 400 }, () => new FakeConnection());
+    sendAll(news, stalled);
+    assert.equal(heldBytes(stalled), WATCHES_UNREAD_BYTES_MAX);
 
     // A new connection, or one with no unread data, still gets one message at a time.
-    const reader = new Line();
-    const late = [reader, ...Array.from({ length: 100 }, () => new Line())];
+    const reader = new FakeConnection();
+    const late = [reader, ...Array.from({ length: 100 }, () => new FakeConnection())];
     for (let round = 1; round <= 10; round += 1) {
-      tellAll(news, [...deaf, ...late]);
-      assert.equal(reader.toldCount, round);
+      sendAll(news, [...stalled, ...late]);
+      assert.equal(reader.sentCount, round);
       reader.unreadBytes = 0;
     }
-    assert.equal(heldBytes(deaf), WATCHES_UNREAD_BYTES_MAX);
+    assert.equal(heldBytes(stalled), WATCHES_UNREAD_BYTES_MAX);
     assert.equal(heldBytes(late), 100 * WATCH_RESPONSE_BYTES);
 
     // Freed capacity is detected after a short delay.
-    for (const line of deaf) line.unreadBytes = 0;
+    for (const line of stalled) line.unreadBytes = 0;
     await clock.pass(5);
-    tellAll(news, [reader]);
+    sendAll(news, [reader]);
     assert.equal(reader.unreadBytes, WATCH_UNREAD_BYTES_MAX);
   });
 
   it("does not count bytes that were read in the meantime", () => {
     const news = new UnreadEvents(new DriverClock());
-    const line = new Line();
+    const line = new FakeConnection();
     for (let bytes = 0; bytes < 4 * WATCHES_UNREAD_BYTES_MAX; bytes += WATCH_RESPONSE_BYTES) {
       line.unreadBytes = WATCH_RESPONSE_BYTES;
       assert.ok(news.maySend(line));
@@ -70,9 +70,11 @@ describe("UnreadNews", () => {
 
   it("forgets closed connections", () => {
     const news = new UnreadEvents(new DriverClock());
-    const slow = Array.from({ length: 200 }, () => new Line());
-    tellAll(news, slow);
-    for (let gone = 0; gone < 10_000; gone += 1) news.sent(new Line(), WATCH_RESPONSE_BYTES);
+    const slow = Array.from({ length: 200 }, () => new FakeConnection());
+    sendAll(news, slow);
+    for (let gone = 0; gone < 10_000; gone += 1) {
+      news.sent(new FakeConnection(), WATCH_RESPONSE_BYTES);
+    }
     assert.ok(news.connCount <= 2 * slow.length, `remembers ${news.connCount}`);
   });
 });

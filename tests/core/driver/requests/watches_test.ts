@@ -4,13 +4,13 @@ import { type Query, Reads } from "../../../../src/core/driver/requests/reads.ts
 import { Watches } from "../../../../src/core/driver/requests/watches.ts";
 import { OverloadedError, type RaftError, ShutdownError } from "../../../../src/base/errors.ts";
 import { READS_WAITING_MAX, WATCHES_STARTING_MAX } from "../../../../src/base/limits.ts";
-import { DriverClock, NotingDriver } from "../driver_world.ts";
+import { DriverClock, FakeDriver } from "../driver_world.ts";
 
 const NOTHING = new Uint8Array(0);
 
 describe("Watches", () => {
   it("limits the number of starting watches separately from waiting reads", () => {
-    const driver = new NotingDriver();
+    const driver = new FakeDriver();
     // No read is confirmed in this test, so the omitted dependencies are never used.
     const options = {
       clock: new DriverClock(),

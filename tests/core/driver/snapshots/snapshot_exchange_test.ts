@@ -23,7 +23,7 @@ import type {
   SnapshotStore,
 } from "../../../../src/core/storage/snapshots/snapshot_store.ts";
 import type { Transport } from "../../../../src/core/transport/transport.ts";
-import { DriverClock, ELECTION_TIMEOUT_MS, NotingDriver } from "../driver_world.ts";
+import { DriverClock, ELECTION_TIMEOUT_MS, FakeDriver } from "../driver_world.ts";
 import { configurationWith } from "../../../kit/configurations.ts";
 
 const EFFECT = { to: 2, term: 3, session: 1 };
@@ -50,7 +50,7 @@ function bytesOf(lastIncludedIndex: number, chunks: number): Uint8Array {
 /** A snapshot sender and receiver whose messages are delivered by the test. */
 class Exchange {
   readonly clock = new DriverClock();
-  readonly driver = new NotingDriver();
+  readonly driver = new FakeDriver();
   bytes = bytesOf(10, 9);
   meta = metaOf(10);
   openReaders = 0;

@@ -26,13 +26,13 @@ import { createBatch } from "../../../../src/tools/testing/log_batches.ts";
 import type { Index } from "../../../../src/base/types.ts";
 import { CounterMachine } from "../../state_machine/counter_machine.ts";
 import { configuration } from "../../storage/snapshots/snapshot_world.ts";
-import { DriverClock, NotingDriver } from "../driver_world.ts";
+import { DriverClock, FakeDriver } from "../driver_world.ts";
 
 const CLUSTER_ID = "c".repeat(32);
 const RECORD_BYTES = createBatch({ firstIndex: 1, count: 1, term: 1 }).bytes.length;
 
 /** A snapshot store whose writes stay pending until the test completes them. */
-class HandStore {
+class ManualStore {
   latest: StoredSnapshot | null = null;
   totalBytes = 100;
   free: number | null = null;
@@ -65,13 +65,13 @@ class HandStore {
 /** A snapshot taker with a log of 100 entries. */
 class TakerWorld {
   readonly clock = new DriverClock();
-  readonly store = new HandStore();
+  readonly store = new ManualStore();
   readonly log: MemoryLog & Pick<Log, "firstIndexWithin" | "keepFree"> & {
     shortage?: LogShortage;
   };
   readonly machine = new CounterMachine();
   readonly taker: SnapshotTaker;
-  readonly driver = new NotingDriver();
+  readonly driver = new FakeDriver();
   readonly errors: string[] = [];
   chance = 0;
 

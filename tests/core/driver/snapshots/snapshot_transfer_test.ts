@@ -7,25 +7,25 @@ import { SnapshotTransferWorld } from "./snapshot_transfer_world.ts";
 describe("snapshot transfer between nodes", () => {
   it("catches up a follower that was down for long, while writes continue", async () => {
     const world = await new SnapshotTransferWorld("catch up").formed();
-    const away = await world.leaveBehind();
-    world.cluster.start(away);
+    const lagging = await world.leaveBehind();
+    world.cluster.start(lagging);
     await world.put(60);
     await world.caughtUp();
-    assert.equal(away.watch.installations, 1);
+    assert.equal(lagging.watch.installations, 1);
     // After the one snapshot, the follower caught up from the log.
-    assert.ok(away.watch.lastIndex > away.watch.log.lastIncludedIndex + 30);
+    assert.ok(lagging.watch.lastIndex > lagging.watch.log.lastIncludedIndex + 30);
     await world.checkStates();
   });
 
   it("resumes after a broken connection", async () => {
     const world = await new SnapshotTransferWorld("broken connections").formed();
-    const away = await world.leaveBehind();
-    for (const chunk of [12, 15]) world.atChunk(chunk, () => world.disconnect(away));
-    world.cluster.start(away);
+    const lagging = await world.leaveBehind();
+    for (const chunk of [12, 15]) world.atChunk(chunk, () => world.disconnect(lagging));
+    world.cluster.start(lagging);
     await world.put(20);
     await world.caughtUp();
     assert.equal(world.disconnects, 2, "the transfer took fewer chunks");
-    assert.equal(away.watch.installations, 1);
+    assert.equal(lagging.watch.installations, 1);
     // A disconnect loses only the chunks in flight. Restarting would take 32 chunks.
     const overwritten = 4;
     const chunksMax = world.chunkCount + overwritten + 2 * 4;
@@ -35,25 +35,25 @@ describe("snapshot transfer between nodes", () => {
 
   it("restarts after a leader change", async () => {
     const world = await new SnapshotTransferWorld("leader change").formed();
-    const away = await world.leaveBehind();
+    const lagging = await world.leaveBehind();
     let deposed: SimulatedNode | null = null;
     world.atChunk(4, () => {
       deposed = world.cluster.leader;
       world.cluster.crash(deposed!, "power_loss");
     });
-    world.cluster.start(away);
+    world.cluster.start(lagging);
     await world.until(() => deposed !== null && world.cluster.leader !== null);
     await world.put(20);
     world.cluster.startAll();
     await world.caughtUp();
-    assert.ok(away.watch.installations >= 1);
+    assert.ok(lagging.watch.installations >= 1);
     await world.checkStates();
   });
 
   it("trap 44: recovers from a follower crash at any point of the transfer", async () => {
     for (const run of sliceOf([0, 1, 2, 3, 4], { oneIn: 3 })) {
       const world = await new SnapshotTransferWorld(`crash ${run}`).formed();
-      const away = await world.leaveBehind();
+      const lagging = await world.leaveBehind();
       // Crash early, midway, and in the milliseconds after the last chunk.
       const chunk = run < 2 ? 4 + 6 * run : world.chunkCount;
       const delayMs = run < 2 ? 0 : (run - 2) * 2;
@@ -61,13 +61,13 @@ describe("snapshot transfer between nodes", () => {
       world.atChunk(chunk, () => {
         world.after(delayMs, () => {
           crashed = true;
-          world.cluster.crash(away, run % 2 === 0 ? "power_loss" : "kill");
+          world.cluster.crash(lagging, run % 2 === 0 ? "power_loss" : "kill");
         });
       });
-      world.cluster.start(away);
+      world.cluster.start(lagging);
       await world.until(() => crashed);
       await world.put(5);
-      world.cluster.start(away);
+      world.cluster.start(lagging);
       await world.caughtUp();
       await world.checkStates();
     }

@@ -69,17 +69,17 @@ export class SnapshotTransferWorld {
   /** Stops a follower and writes until its entries are compacted. */
   async leaveBehind(): Promise<SimulatedNode> {
     await this.put(10);
-    const away = this.cluster.nodes.find((node) => node !== this.cluster.leader)!;
-    const { lastIndex } = away.watch;
-    this.cluster.crash(away, "power_loss");
+    const lagging = this.cluster.nodes.find((node) => node !== this.cluster.leader)!;
+    const { lastIndex } = lagging.watch;
+    this.cluster.crash(lagging, "power_loss");
     await this.pass(NOTICED_MS);
     await this.put(this.#keys + MORE_PUTS);
     const isCompacted = () =>
       this.cluster.nodes.every((node) =>
-        node === away || (node.running?.status().firstIndex ?? 0) > lastIndex + 1
+        node === lagging || (node.running?.status().firstIndex ?? 0) > lastIndex + 1
       );
     assert.ok(isCompacted(), "the log still has what the node lacks");
-    return away;
+    return lagging;
   }
 
   /** Writes `count` values in sequence, and retries across leader changes. */

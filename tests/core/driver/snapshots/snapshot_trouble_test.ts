@@ -49,7 +49,7 @@ async function settled<Value>(
 }
 
 /** Checks that writes continue, then repairs the disk and checks that all nodes converge. */
-async function goesOn(world: SnapshotTransferWorld, node: SimulatedNode): Promise<void> {
+async function checkRecovery(world: SnapshotTransferWorld, node: SimulatedNode): Promise<void> {
   await world.put(5);
   node.machine.disk.faults.onCall = null;
   world.cluster.startAll();
@@ -60,11 +60,11 @@ async function goesOn(world: SnapshotTransferWorld, node: SimulatedNode): Promis
 describe("a leader whose snapshot is unusable", () => {
   it("takes and sends a new snapshot if the old one cannot be read", async () => {
     const world = await new SnapshotTransferWorld("unreadable", FEW_KEYS).formed();
-    const away = await world.leaveBehind();
+    const lagging = await world.leaveBehind();
     const leader = world.cluster.leader!;
     const broken = snapshotOf(leader);
     const hits = failCalls(leader, ({ kind, path }) => kind === "read" && path === broken);
-    world.cluster.start(away);
+    world.cluster.start(lagging);
     await world.caughtUp();
     assert.equal(world.cluster.leader, leader, "same leader");
     assert.equal(hits.count, 1, "the unreadable file is not read again");
@@ -95,10 +95,10 @@ describe("a leader whose snapshot is unusable", () => {
     await settled(world, raft.openSnapshot().then((one) => one.close()));
     assert.equal(raft.readings().raft!.snapshots.unusable, 0);
     assert.deepEqual(raft.status().notes, []);
-    const rotten = snapshotOf(leader);
-    leader.machine.disk.corrupt({ path: rotten, offset: 1_000, mask: 4 });
+    const corrupt = snapshotOf(leader);
+    leader.machine.disk.corrupt({ path: corrupt, offset: 1_000, mask: 4 });
     const reader = await settled(world, raft.openSnapshot());
-    assert.notEqual(snapshotOf(leader), rotten);
+    assert.notEqual(snapshotOf(leader), corrupt);
     assert.ok(snapshotOf(leader).includes(reader.snapshot.meta.snapshotId), "the new one");
     await settled(world, reader.close());
     const { unusable, recentlyUnusable } = raft.readings().raft!.snapshots;
@@ -113,30 +113,30 @@ describe("a leader whose snapshot is unusable", () => {
 
   it("takes a new snapshot if a follower finds that the old one is corrupt", async () => {
     const world = await new SnapshotTransferWorld("rotten", FEW_KEYS).formed();
-    const away = await world.leaveBehind();
+    const lagging = await world.leaveBehind();
     const leader = world.cluster.leader!;
-    const rotten = snapshotOf(leader);
-    leader.machine.disk.corrupt({ path: rotten, offset: 10_000, mask: 4 });
-    world.cluster.start(away);
+    const corrupt = snapshotOf(leader);
+    leader.machine.disk.corrupt({ path: corrupt, offset: 10_000, mask: 4 });
+    world.cluster.start(lagging);
     await world.caughtUp();
     assert.equal(world.cluster.leader, leader, "same leader");
-    assert.notEqual(snapshotOf(leader), rotten);
+    assert.notEqual(snapshotOf(leader), corrupt);
     await world.checkStates();
   });
 
   it("stops if it cannot write a new snapshot either, and the others continue", async () => {
     const world = await new SnapshotTransferWorld("hopeless", FEW_KEYS).formed();
-    const away = await world.leaveBehind();
+    const lagging = await world.leaveBehind();
     const leader = world.cluster.leader!;
     failCalls(
       leader,
       ({ kind, path }) => ["read", "write"].includes(kind) && path.startsWith("data/snapshots/"),
     );
-    world.cluster.start(away);
+    world.cluster.start(lagging);
     const error = await ended(world, leader);
     assert.ok(error instanceof StorageError, String(error));
     assert.match(error.message, /Cannot write the snapshot at index \d+: Cannot write ".*": EIO/);
-    await goesOn(world, leader);
+    await checkRecovery(world, leader);
   });
 });
 
@@ -176,34 +176,34 @@ describe("a leader whose log cannot be read", () => {
     const world = new SnapshotTransferWorld("log", { ...FEW_KEYS, tailCacheBytesMax: 1 });
     await world.formed();
     await world.put(5);
-    const away = world.cluster.nodes.find((node) => node !== world.cluster.leader)!;
-    world.cluster.crash(away, "power_loss");
+    const lagging = world.cluster.nodes.find((node) => node !== world.cluster.leader)!;
+    world.cluster.crash(lagging, "power_loss");
     await world.put(20);
     const leader = world.cluster.leader!;
     const hits = failCalls(
       leader,
       ({ kind, path }) => kind === "read" && path.endsWith(".segment"),
     );
-    world.cluster.start(away);
+    world.cluster.start(lagging);
     const error = await ended(world, leader);
     assert.ok(error instanceof StorageError, String(error));
     assert.match(error.message, /Cannot read the log: Cannot read ".*\.segment": EIO/);
     assert.equal(hits.count, 1, "nothing is read again");
-    await goesOn(world, leader);
+    await checkRecovery(world, leader);
   });
 });
 
 describe("a follower without disk space for the leader's snapshot", () => {
   it("reports it, does not fill the disk, and catches up after space is freed", async () => {
     const world = await new SnapshotTransferWorld("room", { keys: 40 }).formed();
-    const away = await world.leaveBehind();
-    world.cluster.start(away);
-    const { disk } = away.machine;
+    const lagging = await world.leaveBehind();
+    world.cluster.start(lagging);
+    const { disk } = lagging.machine;
     // Wait for the spare segment, then leave free space for only half of the snapshot.
-    await world.until(() => away.running !== null && disk.list("data/spare").length === 1);
+    await world.until(() => lagging.running !== null && disk.list("data/spare").length === 1);
     const freeBytes = 150 * 1024;
     disk.faults.capacityBytes = disk.usedBytes + freeBytes;
-    const notes = () => away.running!.status().notes;
+    const notes = () => lagging.running!.status().notes;
     // Until then, the only note is that its state machine is behind.
     await world.until(() => notes().length > 1);
     assert.match(notes()[0]!, /not enough disk space; it needs \d+ more bytes, and \d+ are free/);

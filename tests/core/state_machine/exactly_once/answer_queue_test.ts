@@ -25,7 +25,7 @@ function termOf(number: number): number {
   return (number % 3000 < 1000 ? 0 : 2 ** 52) + 2 ** 32 - 500 + number;
 }
 
-function answerOf(length: number | null): Uint8Array | null {
+function responseOf(length: number | null): Uint8Array | null {
   if (length === null) return null;
   const answer = new Uint8Array(length);
   for (let at = 0; at < length; at += 1) answer[at] = length + 3 * at;
@@ -40,23 +40,23 @@ function push(queue: ResultQueue, number: number, isChosen: boolean): number {
     term: termOf(number),
     digest: -1 - number,
     sinceMs: isChosen ? 1000 + number : 7,
-    answer: answerOf(LENGTHS[number % LENGTHS.length]!),
+    answer: responseOf(LENGTHS[number % LENGTHS.length]!),
   });
 }
 
 function check(queue: ResultQueue, position: number, number: number, isChosen: boolean): void {
   const page = queue.pageAt(position);
-  const place = slotOf(position);
+  const slot = slotOf(position);
   const id = idOf(number, isChosen);
-  assert.deepEqual(page.bytes.subarray(page.idStart(place), page.idStart(place) + 16), id);
-  assert.equal(page.idHash(place), hashRequestId(id, 0));
-  assert.equal(page.index(place), 2 ** 40 + number);
-  assert.equal(page.term(place), termOf(number));
-  assert.equal(page.digest(place), -1 - number);
-  assert.equal(page.sinceMs(place), isChosen ? 1000 + number : 7);
+  assert.deepEqual(page.bytes.subarray(page.idStart(slot), page.idStart(slot) + 16), id);
+  assert.equal(page.idHash(slot), hashRequestId(id, 0));
+  assert.equal(page.index(slot), 2 ** 40 + number);
+  assert.equal(page.term(slot), termOf(number));
+  assert.equal(page.digest(slot), -1 - number);
+  assert.equal(page.sinceMs(slot), isChosen ? 1000 + number : 7);
   const length = LENGTHS[number % LENGTHS.length]!;
-  assert.deepEqual(page.answer(place), answerOf(length));
-  assert.equal(page.resultBytes(place), length ?? 0);
+  assert.deepEqual(page.answer(slot), responseOf(length));
+  assert.equal(page.resultBytes(slot), length ?? 0);
 }
 
 describe("answer_queue", () => {
@@ -101,9 +101,9 @@ describe("answer_queue", () => {
     }
     assert.deepEqual([view.count, view.pages.length, view.pageCounts[0]], [100, 1, 100]);
     const page = view.pages[0]!;
-    for (let place = 0; place < 100; place += 1) {
-      assert.equal(page.index(place), 2 ** 40 + place);
-      assert.deepEqual(page.answer(place), answerOf(LENGTHS[place % LENGTHS.length]!));
+    for (let slot = 0; slot < 100; slot += 1) {
+      assert.equal(page.index(slot), 2 ** 40 + slot);
+      assert.deepEqual(page.answer(slot), responseOf(LENGTHS[slot % LENGTHS.length]!));
     }
   });
 });
@@ -138,8 +138,8 @@ class Positions {
 
 function positionsOf(index: RequestIdIndex, hash: number): number[] {
   const found: number[] = [];
-  for (let place = index.first(hash); place >= 0; place = index.next(place, hash)) {
-    found.push(index.positionAt(place));
+  for (let slot = index.first(hash); slot >= 0; slot = index.next(slot, hash)) {
+    found.push(index.positionAt(slot));
     assert.ok(found.length < 100, "the search never ends");
   }
   return found.sort((one, other) => one - other);
@@ -160,12 +160,12 @@ describe("RequestIdIndex", () => {
       const positions = new Positions(first);
       const index = new RequestIdIndex(positions, 24, 1);
       for (const { hash, kind } of steps) {
-        const place = index.first(hash);
+        const slot = index.first(hash);
         if (kind === "add" && positions.count < 24) index.add(hash, positions.push(hash));
         else if (kind === "drop" && positions.count > 0) positions.shift();
-        else if (kind === "remove" && place >= 0) {
-          positions.held.delete(index.positionAt(place));
-          index.remove(place);
+        else if (kind === "remove" && slot >= 0) {
+          positions.held.delete(index.positionAt(slot));
+          index.remove(slot);
         }
         for (const each of HASHES) {
           const held = [...positions.held].filter((pair) => pair[1] === each);

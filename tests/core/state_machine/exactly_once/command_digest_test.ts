@@ -17,7 +17,7 @@ import {
   type KvPut,
   NO_CONDITION,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
-import { asyncChunks, drawAll } from "../async_chunks.ts";
+import { allChunks, asyncChunks } from "../async_chunks.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -42,7 +42,7 @@ class World {
   }
 
   async restored(machine: StateMachine): Promise<World> {
-    const chunks = drawAll(this.gate.takeSnapshot());
+    const chunks = allChunks(this.gate.takeSnapshot());
     const world = new World(machine);
     await world.gate.restoreSnapshot(asyncChunks(chunks), { format: this.gate.format });
     world.index = this.index;

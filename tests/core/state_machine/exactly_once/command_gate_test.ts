@@ -13,7 +13,7 @@ import {
 import { DEDUPLICATION_LIMITS } from "../../../../src/core/state_machine/exactly_once/deduplication.ts";
 import type { StateMachine } from "../../../../src/core/state_machine/state_machine.ts";
 import { CounterMachine, decodeSum } from "../counter_machine.ts";
-import { asyncChunks, drawAll } from "../async_chunks.ts";
+import { allChunks, asyncChunks } from "../async_chunks.ts";
 
 const QUERY = new Uint8Array(0);
 
@@ -49,7 +49,7 @@ describe("command_gate", () => {
     assert.ok(first.type === "applied" && again.type === "duplicate");
     assert.deepEqual(again, { ...duplicate, result: first.result });
     // The retry is also detected by a new machine that was restored from a snapshot.
-    const chunks = drawAll(gate.takeSnapshot());
+    const chunks = allChunks(gate.takeSnapshot());
     const restored = new CounterMachine();
     gate = new CommandGate(restored);
     await gate.restoreSnapshot(asyncChunks(chunks));
@@ -117,7 +117,7 @@ describe("command_gate", () => {
     const view = gate.takeSnapshot();
     gate.applyEntry(payload(idOf(2), 2), at(2));
     const restored = new CommandGate(new CounterMachine());
-    await restored.restoreSnapshot(asyncChunks(drawAll(view)));
+    await restored.restoreSnapshot(asyncChunks(allChunks(view)));
     assert.equal(restored.resultCount, 1);
     assert.equal(decodeSum(restored.query(QUERY)), 1);
     assert.equal(restored.applyEntry(payload(idOf(2), 2), at(2)).type, "applied");
@@ -147,7 +147,7 @@ describe("command_gate", () => {
     let closed = false;
     const chunks = async function* (): AsyncGenerator<Uint8Array, void> {
       try {
-        yield* drawAll(new CounterMachine().takeSnapshot());
+        yield* allChunks(new CounterMachine().takeSnapshot());
         yield new Uint8Array(100);
       } finally {
         closed = true;

@@ -77,7 +77,7 @@ const stepsArbitrary: fc.Arbitrary<Step[]> = fc.array(
   return steps;
 });
 
-function answerFor(index: number, length: number): Uint8Array {
+function responseFor(index: number, length: number): Uint8Array {
   return new Uint8Array(length).fill(index);
 }
 
@@ -97,7 +97,12 @@ function feed(
   const decision: Decision = table.admit(id, logTimeMs);
   if (decision === "new") {
     const term = 1 + Math.floor(index / 10);
-    const answer = { index, term, result: answerFor(index, answerBytes), digest: digestFor(index) };
+    const answer = {
+      index,
+      term,
+      result: responseFor(index, answerBytes),
+      digest: digestFor(index),
+    };
     table.remember(id, answer);
   }
   if (decision === "duplicate" && table instanceof Deduplication) {
@@ -201,7 +206,7 @@ describe("deduplication", () => {
     const table = new Deduplication(SMALL);
     const id = idOf(1000, 1);
     assert.equal(table.admit(id, 1000), "new");
-    table.remember(id, { index: 1, term: 1, result: answerFor(1, 3), digest: 0 });
+    table.remember(id, { index: 1, term: 1, result: responseFor(1, 3), digest: 0 });
     assert.equal(table.admit(id, 1100), "duplicate");
     // Log time is now past the window.
     assert.equal(table.admit(id, 1101), "expired");
@@ -213,7 +218,7 @@ describe("deduplication", () => {
     const table = new Deduplication(SMALL);
     const id = chosenId(1);
     const remember = (index: number): void =>
-      table.remember(id, { index, term: 1, result: answerFor(index, 3), digest: 0 });
+      table.remember(id, { index, term: 1, result: responseFor(index, 3), digest: 0 });
     assert.equal(table.admit(id, 1000), "new");
     remember(1);
     assert.equal(table.admit(id, 1100), "duplicate");
@@ -229,7 +234,7 @@ describe("deduplication", () => {
     const id = chosenId(1);
     for (const [number, logTimeMs] of [1060, 5000].entries()) {
       assert.equal(table.admit(id, logTimeMs), "new");
-      table.remember(id, { index: number + 1, term: 1, result: answerFor(1, 3), digest: 0 });
+      table.remember(id, { index: number + 1, term: 1, result: responseFor(1, 3), digest: 0 });
     }
     assert.equal(table.admit(id, 5000), "duplicate");
     assert.equal(table.cachedResult().index, 2);
@@ -273,7 +278,7 @@ describe("deduplication", () => {
     assert.deepEqual(feed(table, 2, { ...step, logTimeMs }), {
       index: 1,
       term: 1,
-      result: answerFor(1, 8),
+      result: responseFor(1, 8),
     });
   });
 

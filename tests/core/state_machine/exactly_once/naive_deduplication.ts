@@ -12,7 +12,7 @@ import {
   STALE_EVICTIONS_MAX,
 } from "../../../../src/core/state_machine/exactly_once/deduplication.ts";
 
-interface NaiveAnswer extends CachedResult {
+interface NaiveResponse extends CachedResult {
   readonly id: string;
   readonly isChosen: boolean;
   readonly sinceMs: number;
@@ -20,7 +20,7 @@ interface NaiveAnswer extends CachedResult {
 
 export class NaiveDeduplication {
   readonly #limits: DeduplicationLimits;
-  #answers: NaiveAnswer[] = [];
+  #answers: NaiveResponse[] = [];
   #nowMs = 0;
   #floorMs = 0;
   #carries = 0;
@@ -79,7 +79,7 @@ export class NaiveDeduplication {
     }
   }
 
-  #isPast(answer: NaiveAnswer): boolean {
+  #isPast(answer: NaiveResponse): boolean {
     return answer.sinceMs < this.#nowMs - this.#limits.windowMs;
   }
 }

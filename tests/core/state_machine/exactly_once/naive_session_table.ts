@@ -4,7 +4,7 @@ import type {
   SessionLimits,
 } from "../../../../src/core/state_machine/exactly_once/session_table.ts";
 
-interface NaiveAnswer {
+interface NaiveResponse {
   readonly sequence: number;
   readonly index: number;
   readonly result: readonly number[] | null;
@@ -16,7 +16,7 @@ interface NaiveSession {
   readonly timeoutMs: number;
   usedMs: number;
   lowest: number;
-  answers: NaiveAnswer[];
+  answers: NaiveResponse[];
 }
 
 export class NaiveSessionTable {
@@ -27,7 +27,7 @@ export class NaiveSessionTable {
     this.#limits = limits;
   }
 
-  get answers(): NaiveAnswer[] {
+  get answers(): NaiveResponse[] {
     return this.sessions.flatMap(({ answers }) => answers);
   }
 
@@ -68,7 +68,7 @@ export class NaiveSessionTable {
   apply(
     command: { number: number; sequence: number; lowest: number },
     options: { index: number; nowMs: number; result: readonly number[] },
-  ): { readonly admission: SessionAdmission; readonly answer: NaiveAnswer | null } {
+  ): { readonly admission: SessionAdmission; readonly answer: NaiveResponse | null } {
     const { nowMs, index, result } = options;
     this.expire(nowMs);
     const session = this.sessions.find(({ number }) => number === command.number);

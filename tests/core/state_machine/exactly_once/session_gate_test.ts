@@ -16,7 +16,7 @@ import {
 } from "../../../../src/core/state_machine/exactly_once/command_id.ts";
 import { SESSION_LIMITS } from "../../../../src/core/state_machine/exactly_once/session_table.ts";
 import { CounterMachine, decodeSum } from "../counter_machine.ts";
-import { asyncChunks, drawAll } from "../async_chunks.ts";
+import { allChunks, asyncChunks } from "../async_chunks.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const KEEP_ALIVE = Uint8Array.of(SessionControl.keepAlive);
@@ -60,7 +60,7 @@ class GateWorld {
 
   /** Replaces the gate and the machine with new ones restored from a snapshot. */
   async restart(): Promise<void> {
-    const chunks = drawAll(this.gate.takeSnapshot());
+    const chunks = allChunks(this.gate.takeSnapshot());
     this.machine = new CounterMachine();
     this.gate = new CommandGate(this.machine);
     await this.gate.restoreSnapshot(asyncChunks(chunks));

@@ -10,14 +10,14 @@ import {
 import { encodeDeduplication } from "../../../../src/core/state_machine/exactly_once/deduplication_snapshot.ts";
 
 const ID = new Uint8Array(16);
-const ANSWER = new Uint8Array(8);
-const ANSWERED = { hash: 1, index: 1, term: 1, sinceMs: 1, digest: 5, answer: ANSWER };
+const RESPONSE = new Uint8Array(8);
+const RECORD = { hash: 1, index: 1, term: 1, sinceMs: 1, digest: 5, answer: RESPONSE };
 
 /** Appends one page of responses and returns the page that holds the last one. */
 function pushPage(queue: ResultQueue): ResultPage {
   let position = 0;
   for (let i = 0; i < PAGE_SLOTS; i += 1) {
-    position = queue.push(ID, ANSWERED);
+    position = queue.push(ID, RECORD);
   }
   return queue.pageAt(position);
 }

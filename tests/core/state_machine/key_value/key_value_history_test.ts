@@ -43,23 +43,23 @@ import {
 } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { seedsOf } from "../../../kit/slice.ts";
 import { bytesOf, textOf } from "./latin1.ts";
-import { asyncChunks, drawAll } from "../async_chunks.ts";
+import { allChunks, asyncChunks } from "../async_chunks.ts";
 
 /** An entry's fields, joined into a string for comparison. */
-type Held = string;
-type State = ReadonlyMap<string, Held>;
+type EntryText = string;
+type State = ReadonlyMap<string, EntryText>;
 
-interface Seen {
+interface ModelChange {
   readonly op: string;
   readonly key: string;
   readonly revision: number;
-  readonly entry: Held | null;
-  readonly previous: Held | null;
+  readonly entry: EntryText | null;
+  readonly previous: EntryText | null;
 }
 
 const EVERYTHING = prefixRange(new Uint8Array(0));
 
-function heldOf(entry: KeyValueEntry): Held {
+function entryText(entry: KeyValueEntry): EntryText {
   const { value, createRevision, revision, version, leaseId } = entry;
   const text = textOf(value.subarray(0, 20));
   return [createRevision, revision, version, leaseId, value.length, text].join();
@@ -99,25 +99,25 @@ class Replica {
   }
 
   state(revision = 0, range = EVERYTHING): State {
-    const state = new Map<string, Held>();
+    const state = new Map<string, EntryText>();
     for (const id of this.table.walk(range, revision)) {
       if (id === NO_ENTRY) continue;
       const entry = this.table.entryOf(id);
-      state.set(textOf(entry.key), heldOf(entry));
+      state.set(textOf(entry.key), entryText(entry));
     }
     return state;
   }
 
-  changes(from = this.history.start): Seen[] {
-    const seen: Seen[] = [];
+  changes(from = this.history.start): ModelChange[] {
+    const seen: ModelChange[] = [];
     for (let number = from; number < this.history.end; number += 1) {
       const { op, key, revision, entry, previous } = this.history.change(number);
       seen.push({
         op,
         key: textOf(key),
         revision,
-        entry: entry && heldOf(entry),
-        previous: previous && heldOf(previous),
+        entry: entry && entryText(entry),
+        previous: previous && entryText(previous),
       });
     }
     return seen;
@@ -151,7 +151,7 @@ function putOf(key: string, value: string, lifetime?: KvLifetime): KvCommand {
 /** Keeps every past state and the changes between them. */
 class Model {
   readonly states = new Map<number, State>();
-  readonly changes: Seen[] = [];
+  readonly changes: ModelChange[] = [];
 
   /** Records an applied entry from the states before it, after expiry, and after the command. */
   note(revision: number, before: State, expired: State, after: State): void {
@@ -165,7 +165,7 @@ class Model {
   }
 
   /** Returns the latest whole revisions that fit the bounds. The last revision is always kept. */
-  kept({ changesMax, bytesMax }: HistoryBounds): Seen[] {
+  kept({ changesMax, bytesMax }: HistoryBounds): ModelChange[] {
     let from = this.changes.length;
     let bytes = 0;
     for (let at = from - 1; at >= 0; at -= 1) {
@@ -181,7 +181,7 @@ class Model {
 }
 
 /** Sorts by revision and key, because the model does not know the order within a revision. */
-function sorted(changes: readonly Seen[]): Seen[] {
+function sorted(changes: readonly ModelChange[]): ModelChange[] {
   return [...changes].sort((one, other) =>
     one.revision - other.revision || (one.key < other.key ? -1 : 1)
   );
@@ -338,7 +338,7 @@ describe("the history of the key-value store", () => {
     for (let index = 1; index < 4_000; index += 1) {
       store.apply(encodeKvCommand(putOf("key", `${index}`)), { index, term: 1, logTimeMs: 0 });
     }
-    const chunks = drawAll(gate.takeSnapshot());
+    const chunks = allChunks(gate.takeSnapshot());
     const source = new ByteSource(asyncChunks(chunks));
     for (const format of [SESSIONS_FORMAT, DEDUP_FORMAT, KEY_VALUE_FORMAT]) {
       for await (const _ of readSnapshotFrames(source, format));
@@ -399,16 +399,16 @@ describe("the history of the key-value store", () => {
   it("calls beforeForget before it evicts watched changes", () => {
     const replica = started({ changesMax: 3 });
     const { history } = replica;
-    const told: string[] = [];
+    const notified: string[] = [];
     history.watchedFrom = 0;
     history.beforeForget = (end) => {
       for (let number = history.watchedFrom; number < end; number += 1) {
-        told.push(textOf(history.change(number).entry!.value));
+        notified.push(textOf(history.change(number).entry!.value));
       }
       history.watchedFrom = end;
     };
     for (let i = 0; i < 7; i += 1) replica.put("key", `${i}`);
-    assert.deepEqual(told, ["0", "1", "2", "3", "4", "5"]);
+    assert.deepEqual(notified, ["0", "1", "2", "3", "4", "5"]);
   });
 
   it("compact drops older changes and keeps those of the given revision", () => {

@@ -8,7 +8,7 @@ import {
   NO_CONDITION,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
 import { StoreReplica } from "./store_replica.ts";
-import { asyncChunks, drawAll } from "../async_chunks.ts";
+import { allChunks, asyncChunks } from "../async_chunks.ts";
 import { plainPut } from "../../../kit/plain_put.ts";
 
 const QUOTA_BYTES = 1_000_000;
@@ -104,7 +104,7 @@ describe("the quota of the key-value store", () => {
     world.apply(put("key 1", 60_000));
     const copy = new KeyValueStore();
     copy.useFormat(3);
-    const chunks = drawAll(world.store.takeSnapshot()).map((chunk) => chunk.slice());
+    const chunks = allChunks(world.store.takeSnapshot()).map((chunk) => chunk.slice());
     await copy.restoreSnapshot(asyncChunks(chunks));
     assert.deepEqual(copy.quota, world.store.quota);
     assert.equal(copy.quota.fullness, 2);

@@ -31,7 +31,7 @@ import {
 import { valuesOf } from "../../../kit/slice.ts";
 import { NaiveKeyValueStore, plain } from "./naive_key_value_store.ts";
 import { fc } from "../../../kit/fast_check.ts";
-import { asyncChunks, drawAll } from "../async_chunks.ts";
+import { allChunks, asyncChunks } from "../async_chunks.ts";
 import { LIST_ALL, StoreReplica } from "./store_replica.ts";
 import { bytes } from "./watched_replica.ts";
 import { tagged } from "../../../kit/tagged_record.ts";
@@ -164,7 +164,7 @@ describe("key_value_store", () => {
         }
         assert.deepEqual(plain(replica.query(LIST_ALL)), plain(naive.query(LIST_ALL)));
         for (const { view, want } of views) {
-          assert.deepEqual(drawAll(view), want);
+          assert.deepEqual(allChunks(view), want);
         }
       }),
       valuesOf({ whole: 1_000, slice: 50 }),
@@ -286,7 +286,7 @@ describe("key_value_store", () => {
     );
     const first = gate.applyEntry(payload, { index: 1, term: 1, logTimeMs: 5 });
     const restored = new CommandGate(new KeyValueStore());
-    const chunks = drawAll(gate.takeSnapshot());
+    const chunks = allChunks(gate.takeSnapshot());
     await restored.restoreSnapshot(asyncChunks(chunks));
     const again = restored.applyEntry(payload, { index: 2, term: 1, logTimeMs: 6 });
     assert.ok(first.type === "applied" && again.type === "duplicate");

@@ -21,7 +21,7 @@ import { KeyValueSettings } from "../../../../src/core/state_machine/key_value/k
 import { Prng } from "../../../../src/tools/simulator/prng.ts";
 import { bytesOf, textOf } from "./latin1.ts";
 
-interface Held {
+interface Expected {
   readonly value: string;
   readonly createRevision: number;
   readonly revision: number;
@@ -45,7 +45,7 @@ function valueOf(prng: Prng, revision: number): Uint8Array {
 /** A table and a model of its expected content. */
 class Pair {
   readonly table = new KeyValueTable();
-  held = new Map<string, Held>();
+  held = new Map<string, Expected>();
   revision = 0;
 
   put(key: string, value: Uint8Array): void {
@@ -81,8 +81,8 @@ class Pair {
   }
 
   /** Lists up to 20 keys with the prefix, starting at `from`. */
-  list(prefix: string, from: string): [string, Held][] {
-    const items: [string, Held][] = [];
+  list(prefix: string, from: string): [string, Expected][] {
+    const items: [string, Expected][] = [];
     const range = {
       key: bytesOf(from < prefix ? prefix : from),
       end: prefixRange(bytesOf(prefix)).end,
@@ -115,14 +115,14 @@ function nextOf(view: KeyValueView): KeyValueEntry | null {
   return view.pages.entry(id);
 }
 
-function sorted(held: ReadonlyMap<string, Held>): [string, Held][] {
+function sorted(held: ReadonlyMap<string, Expected>): [string, Expected][] {
   return [...held].sort(([one], [other]) => one < other ? -1 : 1);
 }
 
 /** Reads a view incrementally and compares it with the expected entries. */
-class Drawn {
+class ViewReader {
   readonly view: KeyValueView;
-  readonly #wanted: [string, Held][];
+  readonly #wanted: [string, Expected][];
   #at = 0;
 
   constructor({ table, held }: Pair) {
@@ -132,7 +132,7 @@ class Drawn {
   }
 
   /** Reads up to `count` entries. Returns true at the end of the view. */
-  draw(count: number): boolean {
+  read(count: number): boolean {
     for (let i = 0; i < count; i += 1) {
       const entry = nextOf(this.view);
       if (entry === null) {
@@ -162,15 +162,15 @@ function keyOf(prng: Prng, keys: number): string {
 function run(seed: string, { keys, steps }: { readonly keys: number; readonly steps: number }) {
   const prng = new Prng(seed);
   const pair = new Pair();
-  let views: Drawn[] = [];
+  let views: ViewReader[] = [];
   for (let step = 0; step < steps; step += 1) {
     const key = keyOf(prng, keys);
     if (prng.chance(0.7)) pair.put(key, valueOf(prng, step));
     else pair.remove(key);
     if (prng.chance(0.0002)) pair.removePrefix(key.slice(0, prng.range(2, 4)));
     if (prng.chance(0.00001)) pair.removePrefix("");
-    if (views.length < 3 && prng.chance(0.0005)) views.push(new Drawn(pair));
-    if (prng.chance(0.01)) views = views.filter((view) => !view.draw(prng.range(1, keys / 8)));
+    if (views.length < 3 && prng.chance(0.0005)) views.push(new ViewReader(pair));
+    if (prng.chance(0.01)) views = views.filter((view) => !view.read(prng.range(1, keys / 8)));
     if (views.length > 0 && prng.chance(0.0002)) views.pop()!.view.close();
     if (prng.chance(0.001)) {
       const wanted = sorted(pair.held);
@@ -179,7 +179,7 @@ function run(seed: string, { keys, steps }: { readonly keys: number; readonly st
       assert.deepEqual(pair.list("", from), wanted.slice(at, at + 20));
     }
   }
-  for (const view of views) assert.ok(view.draw(Infinity));
+  for (const view of views) assert.ok(view.read(Infinity));
   pair.check();
 }
 
@@ -193,7 +193,7 @@ describe("the table of keys", () => {
     const prng = new Prng("many");
     const pair = new Pair();
     for (let i = 0; i < 16_000; i += 1) pair.put(keyOf(prng, 1_000_000), valueOf(prng, i));
-    const view = new Drawn(pair);
+    const view = new ViewReader(pair);
     let count = 0;
     for (const key of [...pair.held.keys()]) {
       if (prng.chance(0.8)) pair.remove(key);
@@ -202,7 +202,7 @@ describe("the table of keys", () => {
       count += 1;
     }
     for (let i = 0; i < 10_000; i += 1) pair.put(keyOf(prng, 1_000_000), NO_BYTES);
-    assert.ok(view.draw(Infinity));
+    assert.ok(view.read(Infinity));
     assert.deepEqual(pair.list("the same", "a"), listed(pair, "the same"));
     pair.removePrefix("the same");
     pair.check();
@@ -214,10 +214,10 @@ describe("the table of keys", () => {
     for (let i = 0; i < 10_000; i += 1) pair.put(`k${199_999 - i}`, NO_BYTES);
     for (let i = 0; i < 60_000; i += 1) pair.put(`k${200_000 + i}`, NO_BYTES);
     const wanted = sorted(pair.held);
-    assert.ok(new Drawn(pair).draw(Infinity));
+    assert.ok(new ViewReader(pair).read(Infinity));
     for (const [key] of wanted) if (prng.chance(0.3)) pair.remove(key);
     for (let i = 0; i < 9_000; i += 1) pair.put(`k${300_000 + i}`, NO_BYTES);
-    assert.ok(new Drawn(pair).draw(Infinity));
+    assert.ok(new ViewReader(pair).read(Infinity));
     pair.check();
   });
 
@@ -236,12 +236,14 @@ describe("the table of keys", () => {
     put("a", 5, 50);
     put("b", 6, 60);
     put("c", 7, 0);
-    const told: (number | undefined)[] = [];
+    const deadlines: (number | undefined)[] = [];
     for (let entry = nextOf(view); entry !== null; entry = nextOf(view)) {
-      told.push(entry.attachment?.deadlineMs);
-      if (told.length === 2) table.delete(table.find(bytesOf("d")), { op: "delete", revision: 8 });
+      deadlines.push(entry.attachment?.deadlineMs);
+      if (deadlines.length === 2) {
+        table.delete(table.find(bytesOf("d")), { op: "delete", revision: 8 });
+      }
     }
-    assert.deepEqual(told, [undefined, 20, 30, 40]);
+    assert.deepEqual(deadlines, [undefined, 20, 30, 40]);
     assert.equal(table.attachmentOf(table.find(bytesOf("b")))?.deadlineMs, 60);
   });
 
@@ -254,12 +256,12 @@ describe("the table of keys", () => {
     const { pageBytes } = pair.table;
     let most = 0;
     for (let i = 0; i < 5; i += 1) {
-      const view = new Drawn(pair);
-      view.draw(8_000);
+      const view = new ViewReader(pair);
+      view.read(8_000);
       putAll();
       most = Math.max(most, pair.table.pageBytes);
       if (i === 0) view.view.close();
-      else assert.ok(view.draw(Infinity));
+      else assert.ok(view.read(Infinity));
     }
     assert.ok(most < 1.3 * pageBytes, `${most} bytes after ${pageBytes}`);
   });
@@ -286,6 +288,6 @@ describe("the table of keys", () => {
   );
 });
 
-function listed({ held }: Pair, from: string): [string, Held][] {
+function listed({ held }: Pair, from: string): [string, Expected][] {
   return sorted(held).filter(([key]) => key >= from).slice(0, 20);
 }

@@ -75,12 +75,12 @@ class World extends StoreReplica {
 
   /** Formats all keys at a revision, e.g. "a=1 b=2". */
   content(revision = 0): string {
-    return shown(this.query(all({ revision })));
+    return summary(this.query(all({ revision })));
   }
 }
 
 /** Formats a result as short text. */
-function shown(result: KvResult | KvOperationResult): string {
+function summary(result: KvResult | KvOperationResult): string {
   switch (result.type) {
     case "range":
       return result.entries.map(({ key, value }) => `${text(key)}=${text(value)}`).join(" ");
@@ -89,7 +89,7 @@ function shown(result: KvResult | KvOperationResult): string {
     case "delete":
       return `deleted ${result.count}`;
     case "transaction":
-      return `${result.succeeded ? "then" : "else"}: ${result.results.map(shown).join(", ")}`;
+      return `${result.succeeded ? "then" : "else"}: ${result.results.map(summary).join(", ")}`;
     default:
       return result.type;
   }
@@ -103,8 +103,8 @@ describe("transactions", () => {
       [put("a", "3", { returnPrevious: true }), all(), del("b"), all()],
       { compares: [is("a", "1"), is("b", "2")], otherwise: [range("a")] },
     );
-    assert.equal(shown(world.apply(command)), "then: put over 1, a=3 b=2, deleted 1, a=3");
-    assert.equal(shown(world.apply(command)), "else: a=3");
+    assert.equal(summary(world.apply(command)), "then: put over 1, a=3 b=2, deleted 1, a=3");
+    assert.equal(summary(world.apply(command)), "else: a=3");
   });
 
   it("create one revision, or none if they change nothing", () => {
@@ -206,7 +206,7 @@ describe("transactions", () => {
     const world = new World();
     world.put("a=1", "b=2");
     const reads = transaction([range("b")], { compares: [is("a", "1")] });
-    assert.equal(shown(world.query(reads)), "then: b=2");
+    assert.equal(summary(world.query(reads)), "then: b=2");
     assert.equal(world.query(transaction([], { otherwise: [del("a")] })).type, "invalid");
   });
 
@@ -232,7 +232,7 @@ describe("ranges", () => {
   world.put("a=3", "b=1", "c=2", "a=4", "d=0", "b=5");
 
   it("are filtered, then sorted, then limited", () => {
-    const find = (more: Partial<KvRange>) => shown(world.query(all(more)));
+    const find = (more: Partial<KvRange>) => summary(world.query(all(more)));
     assert.equal(find({ limit: 2 }), "a=4 b=5");
     assert.equal(find({ limit: 2, order: { by: "key", descending: true } }), "d=0 c=2");
     assert.equal(find({ order: { by: "value", descending: false } }), "d=0 c=2 a=4 b=5");
@@ -258,11 +258,11 @@ describe("ranges", () => {
     for (const [revision, content] of was.entries()) {
       if (revision > 0) assert.equal(world.content(revision), content);
     }
-    assert.equal(shown(world.query(range("a", { revision: 3 }))), "a=3");
+    assert.equal(summary(world.query(range("a", { revision: 3 }))), "a=3");
     // "b" did not exist yet, and the range must not return a neighboring key.
-    assert.equal(shown(world.query(range("b", { revision: 1 }))), "");
-    assert.equal(shown(world.query(range("aa", { revision: 5 }))), "");
-    assert.equal(shown(world.query(range("0", { revision: 5 }))), "");
+    assert.equal(summary(world.query(range("b", { revision: 1 }))), "");
+    assert.equal(summary(world.query(range("aa", { revision: 5 }))), "");
+    assert.equal(summary(world.query(range("0", { revision: 5 }))), "");
     assert.equal(world.content(7), "futureRevision");
     const history = world.apply({ type: "compact", revision: 4 });
     assert.ok(history.type === "history");
@@ -284,7 +284,7 @@ describe("ranges", () => {
     // A transaction can read a revision that its own writes push out of the history.
     const command = transaction([put("a", "5"), put("b", "6"), all({ revision: 5 }), all()]);
     assert.equal(
-      shown(world.apply(command)),
+      summary(world.apply(command)),
       "then: put, put, a=4 b=1 c=2 d=0, a=5 b=6 c=2 d=0",
     );
     assert.equal(

@@ -20,7 +20,7 @@ describe("KeyValueWatches", () => {
       put("a", "4"),
       deletePrefix("a"),
     ];
-    const of = (watch: Partial<KvWatch>): string[] => new Replica().heard(watch, ...changes);
+    const of = (watch: Partial<KvWatch>): string[] => new Replica().received(watch, ...changes);
     assert.deepEqual(of({ keys: keyRange(bytes("a")) }), [
       "11 put a=1",
       "14 put a=4",
@@ -46,14 +46,14 @@ describe("KeyValueWatches", () => {
     const reader = new TestReader();
     replica.apply(put("a", "1"), put("a", "2"));
     for (const [id, from] of [12, 0, 14].entries()) replica.watch({ from }, reader, id);
-    assert.deepEqual([...reader.toldTo.values()], [11, 12, 13]);
+    assert.deepEqual([...reader.progress.values()], [11, 12, 13]);
     replica.apply(put("a", "3"));
-    replica.tell();
+    replica.notify();
     replica.apply(put("a", "4"));
-    replica.tell();
-    assert.deepEqual(reader.heard.get(0), ["12 put a=2", "13 put a=3", "14 put a=4"]);
-    assert.deepEqual(reader.heard.get(1), ["13 put a=3", "14 put a=4"]);
-    assert.deepEqual(reader.heard.get(2), ["14 put a=4"]);
+    replica.notify();
+    assert.deepEqual(reader.received.get(0), ["12 put a=2", "13 put a=3", "14 put a=4"]);
+    assert.deepEqual(reader.received.get(1), ["13 put a=3", "14 put a=4"]);
+    assert.deepEqual(reader.received.get(2), ["14 put a=4"]);
   });
 
   it("ends with the first retained revision if it falls behind the history", () => {
@@ -62,12 +62,12 @@ describe("KeyValueWatches", () => {
     replica.store.history.keep({ changesMax: 2, bytesMax: 2 ** 20 });
     replica.apply(put("a"), put("a"), put("a"));
     replica.watch({}, reader, 1);
-    reader.room = 0;
+    reader.capacity = 0;
     replica.apply(put("a"), put("a"), put("a"));
-    replica.tell();
+    replica.notify();
     assert.equal(reader.keptFrom.size, 0);
-    reader.room = 1;
-    replica.tell();
+    reader.capacity = 1;
+    replica.notify();
     assert.deepEqual([...reader.keptFrom], [[1, 15]]);
     replica.watch({ from: 14 }, reader, 2);
     assert.equal(reader.keptFrom.get(2), 15);
@@ -79,16 +79,16 @@ describe("KeyValueWatches", () => {
     const reader = new TestReader();
     replica.watch({ keys: keyRange(bytes("b")) }, reader);
     replica.apply(put("a1"), put("a2"), put("a3"));
-    replica.tell();
+    replica.notify();
     replica.apply(deletePrefix("nothing"), put("b", "1"), { type: "compact", revision: 15 });
-    replica.tell();
+    replica.notify();
     // The delete produces more changes than the history retains.
     replica.apply({ type: "keepHistory", changesMax: 2, bytesMax: 2 ** 20 }, deletePrefix("a"));
-    replica.tell();
+    replica.notify();
     replica.apply({ type: "keepHistory", changesMax: 0, bytesMax: 0 }, put("b", "2"));
-    replica.tell();
+    replica.notify();
     assert.deepEqual([...reader.keptFrom], []);
-    assert.deepEqual(reader.heard.get(1), ["15 put b=1", "20 put b=2"]);
+    assert.deepEqual(reader.received.get(1), ["15 put b=1", "20 put b=2"]);
   });
 
   it("reports progress on request, but only after it has caught up", () => {
@@ -96,17 +96,17 @@ describe("KeyValueWatches", () => {
     const reader = new TestReader();
     const watch = replica.watch({ keys: keyRange(bytes("b")) }, reader)!;
     replica.apply(put("a"), put("a"));
-    replica.tell();
+    replica.notify();
     watch.tellProgress();
-    assert.equal(reader.toldTo.get(1), 12);
-    reader.room = 0;
+    assert.equal(reader.progress.get(1), 12);
+    reader.capacity = 0;
     replica.apply(put("b"), put("a"));
-    replica.tell();
+    replica.notify();
     watch.tellProgress();
-    assert.equal(reader.toldTo.get(1), 12, "a change is still pending");
-    reader.room = Infinity;
-    replica.tell();
-    assert.equal(reader.toldTo.get(1), 14);
+    assert.equal(reader.progress.get(1), 12, "a change is still pending");
+    reader.capacity = Infinity;
+    replica.notify();
+    assert.equal(reader.progress.get(1), 14);
   });
 
   it("reports progress once per reader if all its watches are up to date", () => {
@@ -117,14 +117,14 @@ describe("KeyValueWatches", () => {
     );
     const quiet = readers.map((reader) => replica.watch({ keys: keyRange(bytes("b")) }, reader, 1));
     replica.watch({}, readers[1]!, 2);
-    readers[1]!.room = 0;
+    readers[1]!.capacity = 0;
     replica.watch({ from: 99 }, readers[2]!, 2);
     quiet[3]!.end();
     replica.apply(put("a"), put("a"));
-    replica.tell();
+    replica.notify();
     replica.watches.tellProgress();
     assert.deepEqual(told, ["even"]);
-    assert.deepEqual(readers.map(({ toldTo }) => [...toldTo.values()]), [
+    assert.deepEqual(readers.map(({ progress }) => [...progress.values()]), [
       [0],
       [12, 0],
       [12, 98],
@@ -137,20 +137,20 @@ describe("KeyValueWatches", () => {
     const value = "v".repeat(WATCH_RESPONSE_BYTES);
     replica.apply(put("a", value), put("b", value));
     /** Applies backpressure once, after the first message. */
-    class WaveringReader extends TestReader {
-      looks = 0;
+    class PausingReader extends TestReader {
+      checks = 0;
 
       override get takesMore(): boolean {
-        if (!this.heard.has(1)) return true;
-        this.looks += 1;
-        return this.looks !== 1;
+        if (!this.received.has(1)) return true;
+        this.checks += 1;
+        return this.checks !== 1;
       }
     }
-    const reader = new WaveringReader();
+    const reader = new PausingReader();
     replica.watch({ from: 11 }, reader);
-    reader.heard.clear();
-    replica.tell();
-    assert.deepEqual(reader.heard.get(1), ["11 put a=vvvvvvvvv", "12 put b=vvvvvvvvv"]);
+    reader.received.clear();
+    replica.notify();
+    assert.deepEqual(reader.received.get(1), ["11 put a=vvvvvvvvv", "12 put b=vvvvvvvvv"]);
   });
 
   it("ends if it starts at a revision that a backup restore has undone", () => {

@@ -40,10 +40,10 @@ describe("the command raiseRevision", () => {
     open(3, 501);
     open(4, RAISED + 1);
     replica.apply(put("b"));
-    replica.tell();
+    replica.notify();
     assert.deepEqual(reader.keptFrom, new Map([[2, RAISED], [3, RAISED]]));
-    assert.deepEqual(reader.heard.get(1), ["11 put a=v", `${RAISED + 1} put b=v`]);
-    assert.deepEqual(reader.heard.get(4), [`${RAISED + 1} put b=v`]);
+    assert.deepEqual(reader.received.get(1), ["11 put a=v", `${RAISED + 1} put b=v`]);
+    assert.deepEqual(reader.received.get(4), [`${RAISED + 1} put b=v`]);
   });
 
   it("is included in the state hash", () => {

@@ -11,7 +11,7 @@ import type {
   KvQuery,
   KvResult,
 } from "../../../../src/core/wire/messages/kv_messages.ts";
-import { asyncChunks, drawAll } from "../async_chunks.ts";
+import { allChunks, asyncChunks } from "../async_chunks.ts";
 
 export const LIST_ALL = {
   type: "list",
@@ -46,7 +46,7 @@ export class StoreReplica {
   }
 
   snapshot(): Uint8Array[] {
-    return drawAll(this.store.takeSnapshot());
+    return allChunks(this.store.takeSnapshot());
   }
 
   /** Replaces the store with a new one that is restored from a snapshot. */

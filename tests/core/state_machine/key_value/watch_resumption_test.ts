@@ -74,12 +74,12 @@ const EVENTS: fc.Arbitrary<Event> = fc.record({
 
 class Client {
   readonly watch: Partial<KvWatch>;
-  readonly heard: string[] = [];
+  readonly received: string[] = [];
   /** The client has received all changes up to `revision`, and `ahead` changes after it. */
   revision: Index = 10;
   ahead = 0;
   /** The number of messages that the client still accepts. */
-  room = 0;
+  capacity = 0;
   keptFrom: Index = 0;
   #handle: WatchHandle | null = null;
 
@@ -93,7 +93,7 @@ class Client {
     if (this.keptFrom > 0) return;
     // Changes after `revision` that this replica has sent. The first ones may be duplicates.
     let again: KvChange[] = [];
-    const takesMore = (): boolean => this.room > 0;
+    const takesMore = (): boolean => this.capacity > 0;
     const reader: WatchReader = {
       get takesMore() {
         return takesMore();
@@ -105,11 +105,11 @@ class Client {
           told.revision >= this.revision,
           `${told.revision} is not before ${this.revision}`,
         );
-        this.room -= 1;
+        this.capacity -= 1;
         for (const change of told.changes) {
           again.push(change);
           if (again.length > this.ahead) {
-            this.heard.push(nameOf(change));
+            this.received.push(nameOf(change));
             this.ahead += 1;
           }
         }
@@ -151,7 +151,7 @@ class World {
       this.#log.push(event);
       const before = keysOf(this.#first);
       this.#first.apply(event);
-      this.#first.tell();
+      this.#first.notify();
       this.#checkLast(before);
       return;
     }
@@ -160,7 +160,7 @@ class World {
     const { count } = event;
     if (event.type === "apply") this.#apply(replica, count);
     else if (event.type === "move") client.moveTo(replica);
-    else if (event.type === "take") client.room = count;
+    else if (event.type === "take") client.capacity = count;
     else if (replica.index < this.#first.index) await replica.restore(this.#first);
     replica.watches.follow();
     replica.watches.catchUp();
@@ -168,15 +168,15 @@ class World {
 
   /** Lets all replicas catch up. Each client must have every change, unless compaction ended it. */
   finish(): void {
-    for (const client of this.#clients) client.room = Infinity;
+    for (const client of this.#clients) client.capacity = Infinity;
     for (const replica of this.#replicas) {
       this.#apply(replica, Infinity);
-      replica.tell();
+      replica.notify();
     }
-    const all = this.#changes.heard.get(1)!;
-    for (const [i, { heard, keptFrom }] of this.#clients.entries()) {
+    const all = this.#changes.received.get(1)!;
+    for (const [i, { received, keptFrom }] of this.#clients.entries()) {
       const mine = all.filter((name) => name.split(/[ =]/)[2]!.startsWith(["", "", "a", "ab"][i]!));
-      assert.deepEqual(heard, keptFrom === 0 ? mine : mine.slice(0, heard.length));
+      assert.deepEqual(received, keptFrom === 0 ? mine : mine.slice(0, received.length));
     }
   }
 
@@ -190,7 +190,7 @@ class World {
     const after = keysOf(this.#first);
     const keys = [...new Set([...before.keys(), ...after.keys()])];
     const changed = keys.filter((key) => before.get(key) !== after.get(key));
-    const told = this.#changes.heard.get(1)!.filter((name) => name.startsWith(`${index} `));
+    const told = this.#changes.received.get(1)!.filter((name) => name.startsWith(`${index} `));
     assert.equal(told.length, changed.length);
     assert.deepEqual(new Set(told.map((name) => name.split(/[ =]/)[2])), new Set(changed));
   }

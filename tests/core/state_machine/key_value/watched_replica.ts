@@ -57,24 +57,24 @@ export function nameOf({ op, key, value, revision, previous }: KvChange): string
 
 /** Accepts `capacity` messages, then applies backpressure. */
 export class TestReader implements WatchReader {
-  room = Infinity;
+  capacity = Infinity;
   /** The formatted changes that each watch received, by watch id. */
-  readonly heard = new Map<number, string[]>();
-  readonly toldTo = new Map<number, Index>();
+  readonly received = new Map<number, string[]>();
+  readonly progress = new Map<number, Index>();
   readonly keptFrom = new Map<number, Index>();
 
   get takesMore(): boolean {
-    return this.room > 0;
+    return this.capacity > 0;
   }
 
   told(watches: readonly NamedWatch[], result: Uint8Array): void {
     const told = decodeKvResult(result);
     assert.equal(told.type, "changes");
-    this.room -= 1;
+    this.capacity -= 1;
     for (const { requestId: id } of watches) {
-      assert.ok(told.revision >= (this.toldTo.get(id) ?? 0), "revisions do not go back");
-      this.toldTo.set(id, told.revision);
-      this.heard.set(id, [...this.heard.get(id) ?? [], ...told.changes.map(nameOf)]);
+      assert.ok(told.revision >= (this.progress.get(id) ?? 0), "revisions do not go back");
+      this.progress.set(id, told.revision);
+      this.received.set(id, [...this.received.get(id) ?? [], ...told.changes.map(nameOf)]);
     }
   }
 
@@ -121,7 +121,7 @@ export class Replica {
   }
 
   /** Delivers changes until every reader has caught up or applies backpressure. */
-  tell(): void {
+  notify(): void {
     this.watches.follow();
     while (this.watches.catchUp());
   }
@@ -132,11 +132,11 @@ export class Replica {
   }
 
   /** Applies the commands and returns the changes that the watch receives. */
-  heard(watch: Partial<KvWatch>, ...commands: KvCommand[]): string[] {
+  received(watch: Partial<KvWatch>, ...commands: KvCommand[]): string[] {
     const reader = new TestReader();
     this.watch(watch, reader);
     this.apply(...commands);
-    this.tell();
-    return reader.heard.get(1) ?? [];
+    this.notify();
+    return reader.received.get(1) ?? [];
   }
 }

@@ -22,31 +22,31 @@ import { rejectionOf } from "../../../kit/rejection_of.ts";
 const SEGMENT_BYTES = 64 * 1024;
 const INSTANCE_ID = "0123456789abcdef0123456789abcdef";
 
-async function withDirectory(body: (place: RealDirectory) => Promise<void>): Promise<void> {
-  const place = await createRealDirectory();
+async function withDirectory(body: (temp: RealDirectory) => Promise<void>): Promise<void> {
+  const temp = await createRealDirectory();
   try {
-    await body(place);
+    await body(temp);
   } finally {
-    await place.dispose();
+    await temp.dispose();
   }
 }
 
-function optionsOf(place: RealDirectory, nodeId = 1) {
-  return { path: `${place.path}/a/data`, nodeId, clusterName: "blue", segmentBytes: SEGMENT_BYTES };
+function optionsOf(temp: RealDirectory, nodeId = 1) {
+  return { path: `${temp.path}/a/data`, nodeId, clusterName: "blue", segmentBytes: SEGMENT_BYTES };
 }
 
 describe("openDataDirectory", () => {
   it("succeeds if parent directories do not support sync", () =>
-    withDirectory(async (place) => {
-      const { files } = place.runtime;
-      const options = optionsOf(place);
+    withDirectory(async (temp) => {
+      const { files } = temp.runtime;
+      const options = optionsOf(temp);
       for (const code of ["EINVAL", "EROFS", "EACCES", "EPERM", "EIO"]) {
         const syncDirectory = async (path: string): Promise<void> => {
           if (options.path.startsWith(`${path}/`)) throw new FileError(code, path, `No: ${code}`);
           await files.syncDirectory(path);
         };
         const runtime: Runtime = {
-          ...place.runtime,
+          ...temp.runtime,
           files: Object.assign(Object.create(files), { syncDirectory }),
         };
         const opening = openDataDirectory(runtime, options);
@@ -57,8 +57,8 @@ describe("openDataDirectory", () => {
     }));
 
   it("creates all files and reopens them", () =>
-    withDirectory(async (place) => {
-      const directory = await openDataDirectory(place.runtime, optionsOf(place, 7));
+    withDirectory(async (temp) => {
+      const directory = await openDataDirectory(temp.runtime, optionsOf(temp, 7));
       assert.equal(directory.isNew, true);
       const { identity } = directory;
       assert.match(identity.instanceId, /^[0-9a-f]{32}$/);
@@ -80,14 +80,14 @@ describe("openDataDirectory", () => {
       await saveHardState(directory, { currentTerm: 1, votedFor: 7 });
       await directory.close();
 
-      const again = await openDataDirectory(place.runtime, optionsOf(place, 7));
+      const again = await openDataDirectory(temp.runtime, optionsOf(temp, 7));
       assert.equal(again.isNew, false);
       assert.deepEqual(again.identity, { ...identity, clusterId, born: true, members });
       const reopened = await again.openLog();
       assert.equal(reopened.lastIndex, 1);
       await reopened.close();
       assert.equal((await again.openHardState()).state.votedFor, 7);
-      const names = await place.runtime.files.readDirectory(again.path);
+      const names = await temp.runtime.files.readDirectory(again.path);
       assert.deepEqual(
         names.filter((name) => !name.startsWith("lock")),
         ["hard_state", "identity", "log", "snapshots", "spare"],
@@ -95,11 +95,11 @@ describe("openDataDirectory", () => {
       await again.close();
     }));
 
-  it("readKnownAs returns the cluster and address only after initialization", () =>
-    withDirectory(async (place) => {
-      const options = optionsOf(place, 7);
-      assert.equal(await readMembership(place.runtime, options.path), null);
-      const directory = await openDataDirectory(place.runtime, options);
+  it("readMembership returns the cluster and address only after initialization", () =>
+    withDirectory(async (temp) => {
+      const options = optionsOf(temp, 7);
+      assert.equal(await readMembership(temp.runtime, options.path), null);
+      const directory = await openDataDirectory(temp.runtime, options);
       const { identity } = directory;
       const { instanceId } = identity;
       const members = [
@@ -107,37 +107,37 @@ describe("openDataDirectory", () => {
         { id: 7, address: "127.0.0.1:7000", instanceId },
       ];
       await directory.saveIdentity({ ...identity, members });
-      assert.equal(await readMembership(place.runtime, options.path), null);
+      assert.equal(await readMembership(temp.runtime, options.path), null);
       await directory.saveIdentity({ ...identity, clusterId: INSTANCE_ID, born: true, members });
       const known = { clusterId: INSTANCE_ID, clusterName: "blue", address: "127.0.0.1:7000" };
-      assert.deepEqual(await readMembership(place.runtime, options.path), known);
-      assert.equal(await readMembership(place.runtime, `${options.path}/identity`), null);
+      assert.deepEqual(await readMembership(temp.runtime, options.path), known);
+      assert.equal(await readMembership(temp.runtime, `${options.path}/identity`), null);
       await directory.close();
     }));
 
   it("rejects a locked directory and names the process that holds the lock", () =>
-    withDirectory(async (place) => {
-      const first = await openDataDirectory(place.runtime, optionsOf(place));
+    withDirectory(async (temp) => {
+      const first = await openDataDirectory(temp.runtime, optionsOf(temp));
       const error = await rejectionOf(
-        openDataDirectory(place.runtime, optionsOf(place)),
+        openDataDirectory(temp.runtime, optionsOf(temp)),
         BadDataError,
       );
       assert.match(error.message, /locked by process \d+$/);
       assert.match(error.fix[0]!, /^another node in this process .*: await its stop/);
       await first.close();
-      await (await openDataDirectory(place.runtime, optionsOf(place))).close();
+      await (await openDataDirectory(temp.runtime, optionsOf(temp))).close();
     }));
 
   it("rejects a different node id or cluster name and reports both values", () =>
-    withDirectory(async (place) => {
-      const options = optionsOf(place, 2);
-      await (await openDataDirectory(place.runtime, options)).close();
-      await assert.rejects(openDataDirectory(place.runtime, { ...options, nodeId: 3 }), {
+    withDirectory(async (temp) => {
+      const options = optionsOf(temp, 2);
+      await (await openDataDirectory(temp.runtime, options)).close();
+      await assert.rejects(openDataDirectory(temp.runtime, { ...options, nodeId: 3 }), {
         name: DeniedError.name,
         message: `Cannot use "${options.path}" for node 3: it belongs to node 2`,
       });
       await assert.rejects(
-        openDataDirectory(place.runtime, { ...options, clusterName: "green" }),
+        openDataDirectory(temp.runtime, { ...options, clusterName: "green" }),
         {
           name: DeniedError.name,
           message: `Cannot use "${options.path}" for cluster "green": ` +
@@ -145,44 +145,44 @@ describe("openDataDirectory", () => {
         },
       );
       const { path, nodeId } = options;
-      await (await openDataDirectory(place.runtime, { path, nodeId })).close();
+      await (await openDataDirectory(temp.runtime, { path, nodeId })).close();
     }));
 
   it("rejects a directory with unrelated files and does not change it", () =>
-    withDirectory(async (place) => {
-      const { path } = optionsOf(place);
+    withDirectory(async (temp) => {
+      const { path } = optionsOf(temp);
       await mkdir(path, { recursive: true });
       await writeFile(`${path}/letter.txt`, "Dear");
       const error = await rejectionOf(
-        openDataDirectory(place.runtime, optionsOf(place)),
+        openDataDirectory(temp.runtime, optionsOf(temp)),
         BadDataError,
       );
       assert.match(error.message, /not empty \(it contains "letter.txt"\)$/);
-      assert.deepEqual(await place.runtime.files.readDirectory(path), ["letter.txt"]);
+      assert.deepEqual(await temp.runtime.files.readDirectory(path), ["letter.txt"]);
       await rm(`${path}/letter.txt`);
       await mkdir(`${path}/member/snap`, { recursive: true });
       await writeFile(`${path}/member/snap/db`, "");
       await assert.rejects(
-        openDataDirectory(place.runtime, optionsOf(place)),
+        openDataDirectory(temp.runtime, optionsOf(temp)),
         /an etcd data directory/,
       );
       await rm(`${path}/member`, { recursive: true });
       await mkdir(`${path}/lost+found`);
       await writeFile(`${path}/black_box`, "");
-      await (await openDataDirectory(place.runtime, optionsOf(place))).close();
+      await (await openDataDirectory(temp.runtime, optionsOf(temp))).close();
     }));
 
   it("never recreates a missing identity, hard state or log", async () => {
     for (const part of ["identity", "hard_state", "log"]) {
-      await withDirectory(async (place) => {
-        const options = optionsOf(place);
-        await (await openDataDirectory(place.runtime, options)).close();
+      await withDirectory(async (temp) => {
+        const options = optionsOf(temp);
+        await (await openDataDirectory(temp.runtime, options)).close();
         const words = part === "identity" ? DAMAGED_IDENTITY_FIX : DAMAGED_DIRECTORY_FIX;
         const fix = words.map(libraryText);
         const name = part === "log" ? "log/00000000000000000001.segment" : part;
         await rm(`${options.path}/${name}`);
         const open = async (): Promise<void> => {
-          const directory = await openDataDirectory(place.runtime, options);
+          const directory = await openDataDirectory(temp.runtime, options);
           try {
             await (await directory.openHardState()).close();
             await (await directory.openLog()).close();
@@ -197,35 +197,35 @@ describe("openDataDirectory", () => {
   });
 
   it("rejects an identity file with any byte damaged", () =>
-    withDirectory(async (place) => {
-      const options = optionsOf(place);
-      await (await openDataDirectory(place.runtime, options)).close();
+    withDirectory(async (temp) => {
+      const options = optionsOf(temp);
+      await (await openDataDirectory(temp.runtime, options)).close();
       const file = `${options.path}/identity`;
       const bytes = new Uint8Array(await readFile(file));
       for (const offset of sliceOf([...bytes.keys()], { oneIn: 7 })) {
         const damaged = bytes.slice();
         damaged[offset]! ^= 0x04;
         await writeFile(file, damaged);
-        await assert.rejects(openDataDirectory(place.runtime, options), {
+        await assert.rejects(openDataDirectory(temp.runtime, options), {
           name: "BadDataError",
           fix: DAMAGED_IDENTITY_FIX.map(libraryText),
         });
       }
       await writeFile(file, bytes);
-      await (await openDataDirectory(place.runtime, options)).close();
+      await (await openDataDirectory(temp.runtime, options)).close();
     }));
 
   it("refuses a newer format, and names both versions", () =>
-    withDirectory(async (place) => {
-      const options = optionsOf(place);
-      await (await openDataDirectory(place.runtime, options)).close();
+    withDirectory(async (temp) => {
+      const options = optionsOf(temp);
+      await (await openDataDirectory(temp.runtime, options)).close();
       const file = `${options.path}/identity`;
       const bytes = new Uint8Array(await readFile(file));
       const view = new DataView(bytes.buffer);
       view.setUint32(8, FORMAT_MAX + 1, true);
       view.setUint32(28, crc32(bytes.subarray(0, 28)), true);
       await writeFile(file, bytes);
-      const error = await rejectionOf(openDataDirectory(place.runtime, options), BadDataError);
+      const error = await rejectionOf(openDataDirectory(temp.runtime, options), BadDataError);
       const known = `format version is ${
         FORMAT_MAX + 1
       }, but this program supports only versions up to ${FORMAT_MAX}`;

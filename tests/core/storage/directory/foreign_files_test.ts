@@ -16,7 +16,7 @@ import {
 const USER = { userId: 7, groupId: 8 };
 
 /** An entry that only root can access. A trailing slash marks a folder. */
-function roots(name: string, changes: Partial<OwnedEntry> = {}): OwnedEntry {
+function rootEntry(name: string, changes: Partial<OwnedEntry> = {}): OwnedEntry {
   return {
     name: name.replace(/\/$/, ""),
     isFolder: name.endsWith("/"),
@@ -43,56 +43,64 @@ function filesWith(entries: OwnedEntry[], changes: Partial<DirectoryOwners> = {}
   return { owners: () => Promise.resolve(owners) } as Partial<FileSystem> as FileSystem;
 }
 
-const GIVE = "chown -R 7:8 '/srv/it'\\''s'";
+const CHOWN = "chown -R 7:8 '/srv/it'\\''s'";
 
 describe("checkUsable", () => {
   it("lists all inaccessible files and suggests one command", async () => {
-    const entries = [roots("log/1.segment"), roots("identity"), roots("cut/"), roots("lock.2")];
+    const entries = [
+      rootEntry("log/1.segment"),
+      rootEntry("identity"),
+      rootEntry("cut/"),
+      rootEntry("lock.2"),
+    ];
     await assert.rejects(checkUsable(filesWith(entries), "d"), {
       code: "EACCES",
       message:
         'Cannot use "d" as user 7: this user cannot access files owned by root: cut/, identity, ' +
         "lock.2, log/1.segment",
-      fix: [`restore their ownership, as root: ${GIVE}`],
+      fix: [`restore their ownership, as root: ${CHOWN}`],
     });
   });
 
   it("ignores inaccessible files that the node does not need", async () => {
     const own = { userId: 7, mayRead: true, mayWrite: true };
     const entries = [
-      roots("lock.9"),
-      roots("lock.10", own),
-      roots("replaced-1/"),
-      roots("spare/1"),
+      rootEntry("lock.9"),
+      rootEntry("lock.10", own),
+      rootEntry("replaced-1/"),
+      rootEntry("spare/1"),
     ];
-    await checkUsable(filesWith([...entries, roots("identity", { mayRead: true })]), "d");
-    await assert.rejects(checkUsable(filesWith([roots("hard_state", { mayRead: true })]), "d"));
+    await checkUsable(filesWith([...entries, rootEntry("identity", { mayRead: true })]), "d");
+    await assert.rejects(checkUsable(filesWith([rootEntry("hard_state", { mayRead: true })]), "d"));
   });
 
   it("lets root start, although findUnusable reports the files", async () => {
-    const files = filesWith([roots("lock.1")], { isRoot: true });
+    const files = filesWith([rootEntry("lock.1")], { isRoot: true });
     await checkUsable(files, "d");
     assert.match((await findUnusable(files, "d"))!.message, /as user 7: .*: lock\.1$/);
   });
 
   it("does not suggest chown for a directory that is not a data directory", async () => {
-    const entries = [roots("./", { mayRead: true })];
+    const entries = [rootEntry("./", { mayRead: true })];
     await checkUsable(filesWith(entries, { names: ["dpkg", "log"] }), "/var/lib");
     await assert.rejects(checkUsable(filesWith(entries, { names: [] }), "d"), /directory itself/);
   });
 
   it("first suggests running as the owner if another user owns the directory", async () => {
-    const files = filesWith([roots("./", { userId: 9 })], { owner: { userId: 9, groupId: 9 } });
+    const files = filesWith([rootEntry("./", { userId: 9 })], { owner: { userId: 9, groupId: 9 } });
     assert.deepEqual((await findUnusable(files, "d"))!.fix, [
       "if the node runs as user 9, run this command as that user",
-      `if the node should run as user 7, change the owner (as root): ${GIVE}`,
+      `if the node should run as user 7, change the owner (as root): ${CHOWN}`,
     ]);
   });
 
   it("warns about links and truncates a long list of files", async () => {
-    const many = Array.from({ length: FOREIGN_NAMES_SHOWN_MAX + 2 }, (_, i) => roots(`log/${i}`));
-    const log = roots("log/", { userId: 7, leadsTo: "/ssd", mayRead: true, mayWrite: true });
-    const entries = [log, ...many, roots("identity", { hasOtherNames: true })];
+    const many = Array.from(
+      { length: FOREIGN_NAMES_SHOWN_MAX + 2 },
+      (_, i) => rootEntry(`log/${i}`),
+    );
+    const log = rootEntry("log/", { userId: 7, leadsTo: "/ssd", mayRead: true, mayWrite: true });
+    const entries = [log, ...many, rootEntry("identity", { hasOtherNames: true })];
     const { message, fix } = (await findUnusable(filesWith(entries), "d"))!;
     assert.match(message, /: identity, log\/0, .*, and 3 more$/);
     assert.match(
@@ -104,14 +112,17 @@ describe("checkUsable", () => {
 
 describe("checkLinks", () => {
   const links = [
-    roots("spare/", { leadsTo: "/etc" }),
-    roots("identity.new", { hasOtherNames: true }),
-    roots("rejoining", { userId: null }),
+    rootEntry("spare/", { leadsTo: "/etc" }),
+    rootEntry("identity.new", { hasOtherNames: true }),
+    rootEntry("rejoining", { userId: null }),
   ];
 
   it("rejects root if a user's directory has links to files of other users", async () => {
     await assert.rejects(
-      checkLinks(filesWith([...links, roots("identity", { userId: 7 })], { isRoot: true }), "d"),
+      checkLinks(
+        filesWith([...links, rootEntry("identity", { userId: 7 })], { isRoot: true }),
+        "d",
+      ),
       /as root: it belongs to user 7, .*: identity\.new, rejoining, spare\/$/,
     );
   });
@@ -119,15 +130,15 @@ describe("checkLinks", () => {
   it("accepts root if it owns the identity file and that is not a symlink", async () => {
     const check = (identity: OwnedEntry) =>
       checkLinks(filesWith([...links, identity], { isRoot: true }), "d");
-    await check(roots("identity", { hasOtherNames: true }));
+    await check(rootEntry("identity", { hasOtherNames: true }));
     await assert.rejects(
-      check(roots("identity", { leadsTo: "/other/identity" })),
+      check(rootEntry("identity", { leadsTo: "/other/identity" })),
       /contains links/,
     );
   });
 
   it("accepts a user's own links, non-root users and root's own directory", async () => {
-    const own = roots("log/", { userId: 7, leadsTo: "/ssd" });
+    const own = rootEntry("log/", { userId: 7, leadsTo: "/ssd" });
     await checkLinks(filesWith([own], { isRoot: true }), "d");
     await checkLinks(filesWith(links), "d");
     await checkLinks(filesWith(links, { isRoot: true, user: { userId: 0, groupId: 0 } }), "d");

@@ -10,7 +10,7 @@ import { createRealDirectory } from "../real_log_directory.ts";
 
 describe("readIdentity", () => {
   it("returns all members of a large cluster", async () => {
-    const place = await createRealDirectory();
+    const temp = await createRealDirectory();
     try {
       const members = Array.from({ length: MEMBERS_MAX }, (_, i) => ({
         id: i + 1,
@@ -18,10 +18,10 @@ describe("readIdentity", () => {
         address: `${"a".repeat(60)}.example:${7000 + i}`,
       }));
       const identity = { ...SAMPLE_IDENTITY, members };
-      await writeIdentity(place.runtime, place.path, identity);
-      assert.deepEqual(await readIdentity(place.runtime, place.path), identity);
+      await writeIdentity(temp.runtime, temp.path, identity);
+      assert.deepEqual(await readIdentity(temp.runtime, temp.path), identity);
     } finally {
-      await place.dispose();
+      await temp.dispose();
     }
   });
 });

@@ -11,20 +11,20 @@ const ANOTHER = "ee".repeat(16);
 const own = bindingTo({ nodeId: 1, instanceId: OWN });
 const another = bindingTo({ nodeId: 1, instanceId: ANOTHER });
 
-const FOUNDER: Identity = { ...SAMPLE_IDENTITY, instanceId: OWN, members: own.voters };
+const INITIAL_MEMBER: Identity = { ...SAMPLE_IDENTITY, instanceId: OWN, members: own.voters };
 
 describe("foreignInstance", () => {
   it("returns the other instance if all configurations bind the node to it", () => {
-    assert.equal(foreignInstance(FOUNDER, [another]), ANOTHER);
+    assert.equal(foreignInstance(INITIAL_MEMBER, [another]), ANOTHER);
     const stranger = bindingTo({ nodeId: 2, instanceId: OWN });
-    assert.equal(foreignInstance(FOUNDER, [another, stranger]), ANOTHER);
+    assert.equal(foreignInstance(INITIAL_MEMBER, [another, stranger]), ANOTHER);
   });
 
   it("returns null if a configuration has the node's instance, or none binds it", () => {
     const unbound = bindingTo({ nodeId: 1, instanceId: "" });
     const others = bindingTo({ nodeId: 2, instanceId: ANOTHER });
     for (const found of [[], [own], [another, own], [own, another], [unbound], [others]]) {
-      assert.equal(foreignInstance(FOUNDER, found), null);
+      assert.equal(foreignInstance(INITIAL_MEMBER, found), null);
     }
   });
 
@@ -38,7 +38,7 @@ describe("foreignInstance", () => {
       { members: another.voters },
     ];
     for (const identity of cases) {
-      assert.equal(foreignInstance({ ...FOUNDER, ...identity }, [another]), null);
+      assert.equal(foreignInstance({ ...INITIAL_MEMBER, ...identity }, [another]), null);
     }
   });
 });

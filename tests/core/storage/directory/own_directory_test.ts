@@ -6,7 +6,7 @@ import { openDataDirectory } from "../../../../src/core/storage/directory/data_d
 import { readIdentity } from "../../../../src/core/storage/directory/identity_file.ts";
 import { OwnDirectory } from "../../../../src/core/storage/directory/own_directory.ts";
 import { LostDirectoryError } from "../../../../src/core/storage/storage_errors.ts";
-import { fileWith, openingBy } from "../../../kit/altered_runtime.ts";
+import { fileWith, wrapFiles } from "../../../kit/altered_runtime.ts";
 import { MemoryFiles } from "../memory_files.ts";
 
 const SEGMENT_BYTES = 65_536;
@@ -24,7 +24,7 @@ async function twoDirectories(): Promise<MemoryFiles> {
 }
 
 /** Records the changes that the directory reports, in order. */
-function told(directory: OwnDirectory): (string | null)[] {
+function recordLosses(directory: OwnDirectory): (string | null)[] {
   const losses: (string | null)[] = [];
   directory.changed = (loss) => losses.push(loss);
   return losses;
@@ -51,7 +51,7 @@ describe("OwnDirectory", () => {
   it("compares instance ids if isInPlace is false from the start", async () => {
     const { runtime } = await twoDirectories();
     // Simulates a system where stat and fstat return different inode numbers.
-    const files = openingBy(
+    const files = wrapFiles(
       runtime.files,
       (file) => fileWith(file, { isInPlace: async () => false }),
     );
@@ -74,7 +74,7 @@ describe("OwnDirectory", () => {
     const altered = { ...runtime, files: Object.assign(Object.create(files), { remove }) };
     const directory = new OwnDirectory(altered, "/data", "instance");
     directory.hold({ isInPlace: async () => isInPlace });
-    const losses = told(directory);
+    const losses = recordLosses(directory);
     await assert.rejects(directory.runtime.files.remove("/data/log/1"), LostDirectoryError);
     assert.equal(losses.length, 1);
     assert.match(losses[0]!, /^the data directory "\/data" was removed or renamed/);
@@ -86,7 +86,7 @@ describe("OwnDirectory", () => {
     const own = new OwnDirectory(files.runtime, "/data", directory.identity.instanceId);
     // Copying file by file keeps the inode of each file.
     own.hold({ isInPlace: async () => true });
-    const losses = told(own);
+    const losses = recordLosses(own);
     const before = files.contents.get("/data/identity")!;
     await own.look();
     assert.deepEqual(losses, []);
@@ -103,7 +103,7 @@ describe("OwnDirectory", () => {
     const files = await twoDirectories();
     const { instanceId } = await readIdentity(files.runtime, "/data");
     let [stamp, isInPlace, reads] = ["first", true, 0];
-    const counting = openingBy(files.runtime.files, (file) => {
+    const counting = wrapFiles(files.runtime.files, (file) => {
       reads += 1;
       return file;
     });
@@ -126,7 +126,7 @@ describe("OwnDirectory", () => {
     const answers: ((isInPlace: boolean) => void)[] = [];
     const directory = new OwnDirectory(files.runtime, "/data", "another instance");
     directory.hold({ isInPlace: () => new Promise((resolve) => answers.push(resolve)) });
-    const losses = told(directory);
+    const losses = recordLosses(directory);
     const [early, late] = [directory.look(), directory.look()];
     answers[1]!(false);
     await late;

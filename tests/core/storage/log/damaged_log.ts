@@ -18,7 +18,7 @@ import {
   type Identity,
 } from "../../../../src/core/wire/messages/storage_codec.ts";
 
-export const SOUND_ENTRIES = 3;
+export const INTACT_ENTRIES = 3;
 
 const SEGMENT_BYTES = 64 * 1024;
 
@@ -41,17 +41,17 @@ export function configurationBatch(
   return encodeEntry(EntryKind.configuration, encodeConfiguration(configuration), header);
 }
 
-/** Writes `SOUND_ENTRIES` entries, starting with a configuration, and then one damaged entry. */
+/** Writes `INTACT_ENTRIES` entries, starting with a configuration, and then one damaged entry. */
 export async function writeDamagedLog(
   runtime: Runtime,
   { directory, term }: { readonly directory: DataDirectory; readonly term: Term },
 ): Promise<void> {
-  const last = SOUND_ENTRIES + 1;
+  const last = INTACT_ENTRIES + 1;
   const log = await directory.openLog({ segmentBytes: SEGMENT_BYTES });
   for (
     const batch of [
       configurationBatch(bindingTo(directory.identity), { index: 1, term }),
-      createBatch({ firstIndex: 2, count: SOUND_ENTRIES - 1, term }),
+      createBatch({ firstIndex: 2, count: INTACT_ENTRIES - 1, term }),
       createBatch({ firstIndex: last, count: 1, term }),
     ]
   ) {

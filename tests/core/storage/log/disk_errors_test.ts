@@ -28,7 +28,7 @@ import { rejectionOf } from "../../../kit/rejection_of.ts";
 const SEGMENT_BYTES = 64 * 1024;
 const OPTIONS = { path: DATA_PATH, segmentBytes: SEGMENT_BYTES, create: true };
 
-interface Ending {
+interface Outcome {
   readonly timelines: readonly Timeline[];
   /** The error of the log, or null if the script completed. */
   readonly error: unknown;
@@ -41,7 +41,7 @@ async function run(
   machine: LogMachine,
   script: keyof typeof scripts,
   opened: (log: Log) => void,
-): Promise<Ending> {
+): Promise<Outcome> {
   const timelines = emptyTimelines();
   let error: unknown = null;
   let changes = 0;
@@ -62,12 +62,12 @@ async function run(
 
 /** Rejects after an hour of virtual time. */
 async function hour(machine: LogMachine): Promise<never> {
-  await pass(machine, 3_600_000);
+  await sleep(machine, 3_600_000);
   throw new Error("The log waits for ever");
 }
 
 /** Kills the process or cuts the power, then verifies the recovered log. */
-async function verify(machine: LogMachine, { timelines }: Ending, end: "kill" | "power_loss") {
+async function verify(machine: LogMachine, { timelines }: Outcome, end: "kill" | "power_loss") {
   machine.disk.faults.onCall = null;
   machine.disk.faults.capacityBytes = Infinity;
   const runtime = end === "kill" ? machine.restartProcess() : machine.reboot();
@@ -94,7 +94,7 @@ function largeBatch(fields: { firstIndex: number; count: number; payloadBytes?: 
 async function fillDisk(machine: LogMachine): Promise<SegmentedLog> {
   const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
   await appendDurably(log, largeBatch({ firstIndex: 1, count: 2 }));
-  await pass(machine, 1_000);
+  await sleep(machine, 1_000);
   machine.disk.faults.capacityBytes = machine.disk.usedBytes;
   return log;
 }
@@ -127,7 +127,7 @@ function limitOpenFiles(
   };
 }
 
-function pass(machine: LogMachine, durationMs: number): Promise<void> {
+function sleep(machine: LogMachine, durationMs: number): Promise<void> {
   const { clock } = machine.runtime!;
   return new Promise((resolve) => clock.setTimer(resolve, durationMs));
 }
@@ -140,7 +140,7 @@ describe("a log whose disk fails", () => {
         for (const call of numbersOf({ oneIn: 5 })) {
           const machine = await LogMachine.started(`${script} ${call} ${code}`);
           let hit: DiskCall | null = null;
-          const ending = await run(machine, script, () => {
+          const outcome = await run(machine, script, () => {
             const first = machine.disk.callCount;
             machine.disk.faults.onCall = (one) => {
               // Fail only one call. Failures to close or remove a file are harmless, so skip those.
@@ -155,11 +155,11 @@ describe("a log whose disk fails", () => {
           if (hit === null) break;
           const { kind, path } = hit as DiskCall;
           const what = `${script}, call ${call}: ${kind} of ${path}`;
-          if (isBeforeRename(hit)) assert.equal(ending.error, null, what);
-          if (ending.error !== null) assert.ok(ending.error instanceof StorageError, what);
-          if (ending.error === null) counts.waited += 1;
+          if (isBeforeRename(hit)) assert.equal(outcome.error, null, what);
+          if (outcome.error !== null) assert.ok(outcome.error instanceof StorageError, what);
+          if (outcome.error === null) counts.waited += 1;
           else counts.failed += 1;
-          await verify(machine, ending, call % 2 === 0 ? "kill" : "power_loss");
+          await verify(machine, outcome, call % 2 === 0 ? "kill" : "power_loss");
         }
       }
       assert.ok(
@@ -175,7 +175,7 @@ describe("a log whose disk fails", () => {
       for (const call of numbersOf({ oneIn: 5 })) {
         const machine = await LogMachine.started(`${script} ${call} partial`);
         let isHit = false;
-        const ending = await run(machine, script, () => {
+        const outcome = await run(machine, script, () => {
           const { faults } = machine.disk;
           const first = machine.disk.callCount;
           faults.onCall = ({ number, kind }) => {
@@ -186,9 +186,9 @@ describe("a log whose disk fails", () => {
           };
         });
         if (!isHit) break;
-        if (ending.error !== null) failed += 1;
+        if (outcome.error !== null) failed += 1;
         machine.disk.faults.writeErrorChance = 0;
-        await verify(machine, ending, call % 2 === 0 ? "kill" : "power_loss");
+        await verify(machine, outcome, call % 2 === 0 ? "kill" : "power_loss");
       }
     }
     assert.ok(failed > 5, `${failed} failed`);
@@ -199,16 +199,16 @@ describe("a log whose disk fails", () => {
     for (const script of Object.keys(scripts) as (keyof typeof scripts)[]) {
       for (let leftBytes = 0; leftBytes < 6 * SEGMENT_BYTES; leftBytes += 15_000) {
         const machine = await LogMachine.started(`${script} ${leftBytes}`);
-        const ending = await run(machine, script, () => {
+        const outcome = await run(machine, script, () => {
           const { faults, usedBytes } = machine.disk;
           faults.capacityBytes = usedBytes + leftBytes;
           machine.runtime!.clock.setTimer(() => {
             faults.capacityBytes = Infinity;
           }, 10 * SPACE_RETRY_MS);
         });
-        assert.equal(ending.error, null, `${script} with ${leftBytes} bytes left`);
-        if (ending.changes > 0) waited += 1;
-        await verify(machine, ending, "power_loss");
+        assert.equal(outcome.error, null, `${script} with ${leftBytes} bytes left`);
+        if (outcome.changes > 0) waited += 1;
+        await verify(machine, outcome, "power_loss");
       }
     }
     assert.ok(waited > 50, `${waited} waited`);
@@ -223,7 +223,7 @@ describe("a log with a low limit of open files", () => {
         const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
         const changes: (boolean | null)[] = [];
         log.watchShortage(() => void changes.push(log.shortage?.isDisk ?? null));
-        await pass(machine, 1_000);
+        await sleep(machine, 1_000);
         limitOpenFiles(machine, { openMax, openNow: 2 });
         const append = (index: number) =>
           log.append(largeBatch({ firstIndex: index, count: 1, payloadBytes: 40_000 }));
@@ -234,11 +234,11 @@ describe("a log with a low limit of open files", () => {
             assert.equal(error, null);
             durable = index;
           });
-          await pass(machine, 1_000);
+          await sleep(machine, 1_000);
         }
         assert.deepEqual([changes, durable < 20], [[false], true]);
         machine.disk.faults.onCall = null;
-        await pass(machine, SPACE_RETRY_MS_MAX + 1_000);
+        await sleep(machine, SPACE_RETRY_MS_MAX + 1_000);
         assert.deepEqual([changes, durable], [[false, null], 20]);
         await log.close();
       });
@@ -270,7 +270,7 @@ describe("a log without free disk space", () => {
       // The spare file was prepared before the disk was full.
       machine.disk.faults.capacityBytes = machine.disk.usedBytes + 1_000;
       await appendDurably(log, largeBatch({ firstIndex: 3, count: 1, payloadBytes: 30_000 }));
-      await pass(machine, 100);
+      await sleep(machine, 100);
       assert.deepEqual(changes, [SEGMENT_BYTES]);
       assert.match(log.shortage!.reason, /Cannot write ".*\/spare\/\d+\.spare": the disk is full/);
       assert.deepEqual([log.shortage!.isDisk, log.shortage!.freeBytes], [true, 1_000]);
@@ -278,12 +278,12 @@ describe("a log without free disk space", () => {
       const synced: (Error | null)[] = [];
       log.append(largeBatch({ firstIndex: 5, count: 1, payloadBytes: 20_000 }));
       log.sync((error) => void synced.push(error));
-      await pass(machine, 60_000);
+      await sleep(machine, 60_000);
       assert.deepEqual(synced, [], "entry 5 is not acknowledged");
       const read = await log.read({ firstIndex: 1, lastIndex: 5, bytesMax: 1_000_000 });
       assert.equal(read.lastIndex, 5, "reads go on");
       machine.disk.faults.capacityBytes = Infinity;
-      await pass(machine, SPACE_RETRY_MS + 500);
+      await sleep(machine, SPACE_RETRY_MS + 500);
       assert.deepEqual([synced, log.shortage, changes], [[null], null, [SEGMENT_BYTES, null]]);
       await log.close();
     });
@@ -294,14 +294,14 @@ describe("a log without free disk space", () => {
       log.watchShortage(() => {});
       machine.disk.faults.capacityBytes = machine.disk.usedBytes + 40_000;
       await appendDurably(log, largeBatch({ firstIndex: 3, count: 2 }));
-      await pass(machine, 500);
+      await sleep(machine, 500);
       assert.notEqual(log.shortage, null);
       let writes = 0;
       machine.disk.faults.onCall = ({ kind }) => {
         if (kind === "write") writes += 1;
         return "ok";
       };
-      await pass(machine, 100 * SPACE_RETRY_MS);
+      await sleep(machine, 100 * SPACE_RETRY_MS);
       assert.equal(writes, 0);
       await log.close();
     });
@@ -316,20 +316,20 @@ describe("a log without free disk space", () => {
       // The reservation exceeds the free space, so the log ignores it.
       log.keepFree(4 * SEGMENT_BYTES);
       await append(3);
-      await pass(machine, 100);
+      await sleep(machine, 100);
       assert.equal(log.shortage, null);
 
       machine.disk.faults.capacityBytes = machine.disk.usedBytes + 9 * SEGMENT_BYTES;
       log.keepFree(SEGMENT_BYTES);
       await append(7);
-      await pass(machine, 100);
+      await sleep(machine, 100);
       log.keepFree(machine.disk.faults.capacityBytes - machine.disk.usedBytes);
       const synced = append(11);
-      await pass(machine, 10 * SPACE_RETRY_MS);
+      await sleep(machine, 10 * SPACE_RETRY_MS);
       assert.match(log.shortage!.reason, /the remaining disk space is reserved for a snapshot/);
       log.keepFree(0);
       await synced;
-      await pass(machine, 100);
+      await sleep(machine, 100);
       assert.equal(log.shortage, null);
       await log.close();
     });
@@ -347,10 +347,10 @@ describe("a log without free disk space", () => {
         return tries === 1 ? "ok" : new FileError("EDQUOT", path, "The quota is used up");
       };
       await appendDurably(log, largeBatch({ firstIndex: 3, count: 2 }));
-      await pass(machine, 100 * SPACE_RETRY_MS_MAX);
+      await sleep(machine, 100 * SPACE_RETRY_MS_MAX);
       assert.ok(tries > 95 && tries < 115, `tried ${tries} times`);
       machine.disk.faults.onCall = null;
-      await pass(machine, SPACE_RETRY_MS_MAX + 1_000);
+      await sleep(machine, SPACE_RETRY_MS_MAX + 1_000);
       assert.equal(log.shortage, null);
       await log.close();
     });
@@ -363,7 +363,7 @@ describe("a log without free disk space", () => {
       await appendDurably(log, largeBatch({ firstIndex: 3, count: 2 }));
       log.append(largeBatch({ firstIndex: 5, count: 1 }));
       const synced = syncLog(log);
-      await pass(machine, 5_000);
+      await sleep(machine, 5_000);
       assert.notEqual(log.shortage, null);
       await log.truncatePrefix(3);
       assert.equal(log.firstIndex, 3);
@@ -378,7 +378,7 @@ describe("a log without free disk space", () => {
       machine.disk.faults.capacityBytes = 0;
       await appendDurably(log, largeBatch({ firstIndex: 3, count: 2 }));
       const cut = assert.rejects(log.truncateSuffix(1), /the log is closed/);
-      await pass(machine, 5_000);
+      await sleep(machine, 5_000);
       await log.close();
       await cut;
       const unwatched = await SegmentedLog.open(machine.runtime!, OPTIONS);

@@ -34,7 +34,7 @@ function logOperation(name: string, script: Script, segmentBytes?: number): Cras
       return async () => JSON.stringify(await readLog(log));
     },
     check: (found, promise) => checkFound(JSON.parse(found), JSON.parse(promise)),
-    goOn: async (runtime) => {
+    resume: async (runtime) => {
       const log = await openLog(runtime, segmentBytes);
       await appendTestEntries(log, { firstIndex: log.lastIndex + 1, count: 1, term: 99 });
       return JSON.stringify(await readLog(log));

@@ -82,12 +82,12 @@ test("trap 49: a failed spare reservation reports a shortage and is retried", as
     machine.disk.faults.capacityBytes = machine.disk.usedBytes + SEGMENT_BYTES / 2;
     const before = { ...spares };
     const appended = append(log, 6, 20_000);
-    while (log.shortage === null) await pass(machine, 10);
+    while (log.shortage === null) await sleep(machine, 10);
     assert.ok(spares.reserved > before.reserved, "tried to reserve");
     assert.equal(log.shortage.isDisk, true);
     machine.disk.faults.capacityBytes = Infinity;
     await appended;
-    await pass(machine, 60_000);
+    await sleep(machine, 60_000);
     assert.equal(log.shortage, null);
     assert.equal(shortages, 2, "start and end");
     await readRange(log, 1, log.lastIndex);
@@ -96,7 +96,7 @@ test("trap 49: a failed spare reservation reports a shortage and is retried", as
 
 /** The file sizes in a folder, in KiB, after background preparation has finished. */
 async function sizes(machine: LogMachine, folder: "log" | "spare"): Promise<number[]> {
-  await pass(machine, 10_000);
+  await sleep(machine, 10_000);
   const { files } = machine.runtime!;
   const path = `${DATA_PATH}/${folder}`;
   const names = await files.readDirectory(path);
@@ -145,7 +145,7 @@ test("trap 49: an entry larger than the spare waits for space for a larger spare
     assert.deepEqual(await sizes(machine, "spare"), [64]);
     machine.disk.faults.capacityBytes = machine.disk.usedBytes;
     const appended = append(log, 1, 200_000);
-    await pass(machine, 60_000);
+    await sleep(machine, 60_000);
     assert.equal(log.shortage?.neededBytes, 200 * 1024);
     machine.disk.faults.capacityBytes = Infinity;
     await appended;
@@ -156,6 +156,6 @@ test("trap 49: an entry larger than the spare waits for space for a larger spare
   }, 16 * SEGMENT_BYTES);
 });
 
-function pass(machine: LogMachine, durationMs: number): Promise<void> {
+function sleep(machine: LogMachine, durationMs: number): Promise<void> {
   return new Promise((resolve) => machine.runtime!.clock.setTimer(resolve, durationMs));
 }

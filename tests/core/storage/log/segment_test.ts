@@ -20,19 +20,19 @@ import { appendTestEntries } from "./append_durably.ts";
 const PATH = `/data/log/${segmentName(1)}`;
 const OPTIONS = { path: "/data", segmentBytes: 64 * 1024, create: true };
 
-/** Creates a log whose segment header has `version`, with a valid checksum if `isWhole`. */
-async function createVersion(version: number, { isWhole }: { isWhole: boolean }) {
+/** Creates a log whose segment header has `version`, with a valid checksum if `isValid`. */
+async function createVersion(version: number, { isValid }: { isValid: boolean }) {
   const files = new MemoryFiles();
   await (await SegmentedLog.open(files.runtime, OPTIONS)).close();
   const header = files.contents.get(PATH)!.subarray(0, 512);
   putUint32(header, 8, version);
-  if (isWhole) putUint32(header, 12, crc32(header.subarray(16), crc32(header.subarray(0, 12))));
+  if (isValid) putUint32(header, 12, crc32(header.subarray(16), crc32(header.subarray(0, 12))));
   return files;
 }
 
 describe("a segment header", () => {
   it("is rejected with both version numbers if its version is newer", async () => {
-    const { runtime } = await createVersion(2, { isWhole: true });
+    const { runtime } = await createVersion(2, { isValid: true });
     await assert.rejects(SegmentedLog.open(runtime, OPTIONS), {
       name: "BadDataError",
       message:
@@ -43,9 +43,9 @@ describe("a segment header", () => {
 
   it("is damaged if its version is 0 or does not match the checksum", async () => {
     for (
-      const { version, isWhole } of [{ version: 2, isWhole: false }, { version: 0, isWhole: true }]
+      const { version, isValid } of [{ version: 2, isValid: false }, { version: 0, isValid: true }]
     ) {
-      const { runtime } = await createVersion(version, { isWhole });
+      const { runtime } = await createVersion(version, { isValid });
       await assert.rejects(SegmentedLog.open(runtime, OPTIONS), {
         name: "BadDataError",
         message: /the segment header is damaged/,

@@ -39,7 +39,7 @@ export async function becomeMember(runtime: Runtime, isDamaged = false): Promise
 }
 
 /** Quarantines the files at wall time `atMs`. Returns the quarantine folder. */
-export function putAside(
+export function quarantine(
   runtime: Runtime,
   atMs: number,
   reason: "damaged" | "removed" = "damaged",
@@ -57,10 +57,13 @@ export async function filesIn({ files }: Runtime, folder: string): Promise<strin
 }
 
 /** The files that {@linkcode becomeMember} creates. */
-export const WHOLE: readonly string[] = ["hard_state", "identity", SEGMENT];
+export const ALL_FILES: readonly string[] = ["hard_state", "identity", SEGMENT];
 
 /** Initializes the directory. Reuses the instance id from the `newcomer` file if there is one. */
-async function arrive(runtime: Runtime, told: (id: string) => void = () => {}): Promise<string> {
+async function initialize(
+  runtime: Runtime,
+  announced: (id: string) => void = () => {},
+): Promise<string> {
   const { files } = runtime;
   await files.makeDirectory(path);
   let first = {};
@@ -69,7 +72,7 @@ async function arrive(runtime: Runtime, told: (id: string) => void = () => {}): 
     const own = await readNewcomer(runtime, path) ?? { ...newcomer, instanceId };
     await syncAncestors(files, path);
     await writeNewcomer(files, path, own);
-    told(own.instanceId);
+    announced(own.instanceId);
     first = { instanceId: own.instanceId };
   }
   const directory = await openDataDirectory(runtime, { ...DIRECTORY, first });
@@ -77,29 +80,29 @@ async function arrive(runtime: Runtime, told: (id: string) => void = () => {}): 
   return JSON.stringify([directory.identity.instanceId, await readNewcomer(runtime, path)]);
 }
 
-const arriving: CrashOperation = {
+const initializing: CrashOperation = {
   name: "give a newcomer its identity",
   run: async (runtime, promise) => {
-    let told = "";
-    promise(() => told);
-    await arrive(runtime, (instanceId) => told = instanceId);
+    let announced = "";
+    promise(() => announced);
+    await initialize(runtime, (instanceId) => announced = instanceId);
   },
   recover: async (runtime) => {
-    const found = await arrive(runtime);
+    const found = await initialize(runtime);
     return () => Promise.resolve(found);
   },
-  check: (found, told) => {
+  check: (found, announced) => {
     const [instanceId, left] = JSON.parse(found);
-    if (told !== "") {
-      assert.equal(instanceId, told, "the announced instance id is kept");
+    if (announced !== "") {
+      assert.equal(instanceId, announced, "the announced instance id is kept");
     }
     assert.equal(left, null, "the newcomer file is removed");
   },
-  goOn: (runtime) => arrive(runtime),
+  resume: (runtime) => initialize(runtime),
 };
 
 /** Completes an interrupted quarantine, then describes the directory and its quarantine folders. */
-async function settle(runtime: Runtime): Promise<string> {
+async function recoverState(runtime: Runtime): Promise<string> {
   const { files } = runtime;
   let isMember = false;
   if (await files.size(`${path}/identity`) !== null) {
@@ -108,7 +111,7 @@ async function settle(runtime: Runtime): Promise<string> {
       return null;
     });
     isMember = identity?.removed === false;
-    if (!isMember) await putAside(runtime, 4, identity === null ? "damaged" : "removed");
+    if (!isMember) await quarantine(runtime, 4, identity === null ? "damaged" : "removed");
   }
   // A node does the same at startup.
   const { hasIdentity } = await inspectDirectory(files, path);
@@ -127,24 +130,24 @@ async function settle(runtime: Runtime): Promise<string> {
 }
 
 /** Starts with two quarantine folders, so that the oldest one must be deleted. */
-function leaving(isDamaged: boolean): CrashOperation {
+function quarantining(isDamaged: boolean): CrashOperation {
   return {
     name: `put a directory aside whose identity is ${isDamaged ? "damaged" : "sound"}`,
     prepare: async (runtime) => {
       for (const atMs of [1, 2]) {
         await becomeMember(runtime, isDamaged);
-        await putAside(runtime, atMs);
+        await quarantine(runtime, atMs);
       }
       await becomeMember(runtime, isDamaged);
     },
     run: async (runtime, promise) => {
       let promised = "";
       promise(() => promised);
-      await putAside(runtime, 3);
+      await quarantine(runtime, 3);
       promised = "done";
     },
     recover: async (runtime) => {
-      const found = await settle(runtime);
+      const found = await recoverState(runtime);
       return () => Promise.resolve(found);
     },
     check: (found, promised) => {
@@ -152,20 +155,20 @@ function leaving(isDamaged: boolean): CrashOperation {
       assert.deepEqual(JSON.parse(found), {
         isMember,
         hasIdentity: isMember,
-        own: isMember ? WHOLE : [],
+        own: isMember ? ALL_FILES : [],
         known: isMember ? null : clusterId,
-        asides: [WHOLE, WHOLE],
+        asides: [ALL_FILES, ALL_FILES],
       });
     },
-    goOn: async (runtime) => {
+    resume: async (runtime) => {
       await becomeMember(runtime);
-      return await settle(runtime);
+      return await recoverState(runtime);
     },
   };
 }
 
 export const newcomerOperations: readonly CrashOperation[] = [
-  arriving,
-  leaving(false),
-  leaving(true),
+  initializing,
+  quarantining(false),
+  quarantining(true),
 ];

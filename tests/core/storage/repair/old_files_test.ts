@@ -15,7 +15,13 @@ import { NewerFormatError } from "../../../../src/core/storage/storage_errors.ts
 import { encodeChecked } from "../../../../src/core/storage/checked_message.ts";
 import { FORMAT_MAX } from "../../../../src/base/types.ts";
 import { CrashDisk } from "../../../kit/crash_disk.ts";
-import { becomeMember, DIRECTORY, filesIn, putAside, WHOLE } from "./newcomer_crash_operations.ts";
+import {
+  ALL_FILES,
+  becomeMember,
+  DIRECTORY,
+  filesIn,
+  quarantine,
+} from "./newcomer_crash_operations.ts";
 
 const { path } = DIRECTORY;
 
@@ -24,9 +30,9 @@ function boot(): Runtime {
 }
 
 /** Creates a member's directory and quarantines it at `atMs`. Returns the quarantine folder. */
-async function live(runtime: Runtime, atMs: number, isDamaged = false): Promise<string> {
+async function retire(runtime: Runtime, atMs: number, isDamaged = false): Promise<string> {
   await becomeMember(runtime, isDamaged);
-  return await putAside(runtime, atMs);
+  return await quarantine(runtime, atMs);
 }
 
 async function folders({ files }: Runtime): Promise<string[]> {
@@ -38,11 +44,14 @@ describe("makeNewcomer", () => {
   it("quarantines all files, marks them removed and remembers the cluster id", async () => {
     const runtime = boot();
     const instanceId = await becomeMember(runtime);
-    const aside = await putAside(runtime, 5, "removed");
+    const aside = await quarantine(runtime, 5, "removed");
     assert.deepEqual(await findQuarantines(runtime.files, path), [
       { name: `replaced-${instanceId}`, reason: "removed", atMs: 5, hasIdentity: true },
     ]);
-    assert.deepEqual([await filesIn(runtime, aside), await filesIn(runtime, path)], [WHOLE, []]);
+    assert.deepEqual([await filesIn(runtime, aside), await filesIn(runtime, path)], [
+      ALL_FILES,
+      [],
+    ]);
     const { removed, clusterId } = await readIdentity(runtime, aside);
     const newcomer = (await readNewcomer(runtime, path))!;
     assert.deepEqual([removed, newcomer.knownClusterId], [true, clusterId]);
@@ -51,14 +60,14 @@ describe("makeNewcomer", () => {
 
   it("uses different folders for two identically damaged identities", async () => {
     const runtime = boot();
-    assert.notEqual(await live(runtime, 1, true), await live(runtime, 2, true));
+    assert.notEqual(await retire(runtime, 1, true), await retire(runtime, 2, true));
   });
 
   it("supersedes an interrupted rejoin", async () => {
     const runtime = boot();
     await becomeMember(runtime);
     await setMark(runtime.files, path, "rejoining");
-    await putAside(runtime, 1);
+    await quarantine(runtime, 1);
     await becomeMember(runtime);
   });
 
@@ -68,8 +77,8 @@ describe("makeNewcomer", () => {
     const header = { magic: "identity", formatVersion: FORMAT_MAX + 1, generation: 0 };
     const file = await runtime.files.open(`${path}/identity`, "write");
     file.write([encodeChecked(header, new Uint8Array(8))], 0);
-    await assert.rejects(putAside(runtime, 1), NewerFormatError);
-    assert.deepEqual([await filesIn(runtime, path), await folders(runtime)], [WHOLE, []]);
+    await assert.rejects(quarantine(runtime, 1), NewerFormatError);
+    assert.deepEqual([await filesIn(runtime, path), await folders(runtime)], [ALL_FILES, []]);
   });
 });
 
@@ -77,20 +86,20 @@ describe("retention of quarantined files", () => {
   it("keeps the newest folders, and the current one even if the clock went back", async () => {
     const runtime = boot();
     const made: string[] = [];
-    for (const atMs of [8, 9, 10, 11, 1]) made.push(await live(runtime, atMs, atMs % 2 === 0));
+    for (const atMs of [8, 9, 10, 11, 1]) made.push(await retire(runtime, atMs, atMs % 2 === 0));
     assert.deepEqual(new Set(await folders(runtime)), new Set(made.slice(-QUARANTINES_MAX)));
     for (const folder of await folders(runtime)) {
-      assert.deepEqual(await filesIn(runtime, folder), WHOLE);
+      assert.deepEqual(await filesIn(runtime, folder), ALL_FILES);
     }
   });
 
   it("prefers to delete folders of nodes that never finished initialization", async () => {
     const runtime = boot();
-    const kept = await live(runtime, 1);
+    const kept = await retire(runtime, 1);
     for (const atMs of [2, 3, 4]) {
       await becomeMember(runtime);
       await writeIdentity(runtime, path, { ...await readIdentity(runtime, path), born: false });
-      await putAside(runtime, atMs, "removed");
+      await quarantine(runtime, atMs, "removed");
     }
     const left = await folders(runtime);
     assert.deepEqual([left.includes(kept), left.length], [true, QUARANTINES_MAX]);
@@ -101,11 +110,11 @@ describe("retention of quarantined files", () => {
     await becomeMember(runtime);
     const { asidePath } = await rejoinDirectory(runtime, { ...DIRECTORY, isNeeded: true });
     await writeIdentity(runtime, path, { ...await readIdentity(runtime, path), born: true });
-    const first = await putAside(runtime, 1);
+    const first = await quarantine(runtime, 1);
     await setMark(runtime.files, first, "notes.txt");
     await runtime.files.makeDirectory(`${first}/log/copy`);
-    for (const atMs of [2, 3, 4]) await live(runtime, atMs);
-    assert.deepEqual(await filesIn(runtime, asidePath), WHOLE);
+    for (const atMs of [2, 3, 4]) await retire(runtime, atMs);
+    assert.deepEqual(await filesIn(runtime, asidePath), ALL_FILES);
     assert.deepEqual(await runtime.files.readDirectory(first), ["log", "notes.txt"]);
     assert.deepEqual(await runtime.files.readDirectory(`${first}/log`), ["copy"]);
   });
@@ -114,9 +123,9 @@ describe("retention of quarantined files", () => {
     const whole = boot();
     const { removeDirectory: _, ...files } = whole.files;
     const runtime = { ...whole, files };
-    for (const atMs of [1, 2, 3, 4, 5]) await live(runtime, atMs, true);
+    for (const atMs of [1, 2, 3, 4, 5]) await retire(runtime, atMs, true);
     const left = await Promise.all((await folders(runtime)).map((one) => filesIn(runtime, one)));
-    assert.deepEqual(left.filter(({ length }) => length > 0), [WHOLE, WHOLE]);
+    assert.deepEqual(left.filter(({ length }) => length > 0), [ALL_FILES, ALL_FILES]);
   });
 
   it("keeps the reason damaged when an interrupted quarantine is resumed", async () => {

@@ -90,7 +90,10 @@ function recover(runtime: Runtime, confirm = OLD): Promise<RecoverOutcome> {
 }
 
 /** Opens and checks the directory. Returns "old", "refused" or the new cluster id. */
-async function look(runtime: Runtime, hasSnapshot: boolean): Promise<"old" | "refused" | string> {
+async function inspect(
+  runtime: Runtime,
+  hasSnapshot: boolean,
+): Promise<"old" | "refused" | string> {
   const opened = openDataDirectory(runtime, { path: PATH, nodeId: 2 });
   const directory = await opened.catch((error) => {
     assert.ok(error instanceof BadDataError);
@@ -150,16 +153,16 @@ async function tryCrash({ call, kind, hasSnapshot, seen }: CrashPoint): Promise<
   });
   let clusterId = "";
   await machine.run(async (next) => {
-    const found = await look(next, hasSnapshot);
+    const found = await inspect(next, hasSnapshot);
     seen.add(found.length === 32 ? "new" : found);
     if (reported !== null) assert.equal(found, reported);
     const outcome = await recover(next);
     assert.equal(outcome.wasDone, found.length === 32);
-    clusterId = await look(next, hasSnapshot);
+    clusterId = await inspect(next, hasSnapshot);
     assert.equal(clusterId, outcome.clusterId);
   });
   await machine.rebootAndRun(async (last) =>
-    assert.equal(await look(last, hasSnapshot), clusterId)
+    assert.equal(await inspect(last, hasSnapshot), clusterId)
   );
   return isComplete;
 }
@@ -200,7 +203,7 @@ describe("recoverDirectory", () => {
         );
         assert.match(why, /voters: 1, 2, 3; all except node 2 will be permanently excluded/);
         assert.match(error.fix[2]!, new RegExp(`raft recover apply .* --confirm ${OLD}$`));
-        assert.equal(await look(runtime, true), "old");
+        assert.equal(await inspect(runtime, true), "old");
       }
     }));
 

@@ -11,7 +11,7 @@ import {
 } from "../../../../src/core/storage/directory/data_directory.ts";
 import { rejoinDirectory } from "../../../../src/core/storage/repair/rejoin_directory.ts";
 import type { CrashOperation } from "../../../kit/crash_points.ts";
-import { bindingTo, SOUND_ENTRIES, writeDamagedLog } from "../log/damaged_log.ts";
+import { bindingTo, INTACT_ENTRIES, writeDamagedLog } from "../log/damaged_log.ts";
 import { DATA_PATH } from "../log/simulated_log_machine.ts";
 import { metaOf, stateOf } from "../snapshots/snapshot_world.ts";
 import { saveHardState } from "../directory/save_hard_state.ts";
@@ -19,7 +19,7 @@ import { saveHardState } from "../directory/save_hard_state.ts";
 const DIRECTORY = { path: DATA_PATH, nodeId: 4, segmentBytes: 64 * 1024 };
 const OLD = { term: 5, entries: "damaged", snapshotIndex: 2 };
 /** The intact part: the first three of the four entries. */
-const KEPT = { ...OLD, entries: SOUND_ENTRIES };
+const KEPT = { ...OLD, entries: INTACT_ENTRIES };
 const META = { ...metaOf(OLD.snapshotIndex), lastIncludedTerm: OLD.term, configurationIndex: 1 };
 
 /** Opens the directory as a node does, and first completes an interrupted rejoin. */
@@ -109,7 +109,7 @@ export const rejoining: CrashOperation = {
     assert.deepEqual(stored, isOld ? OLD : KEPT);
     assert.deepEqual(kept, isOld ? [] : ["hard_state", "identity", "00000000000000000001.segment"]);
   },
-  goOn: async (runtime) => {
+  resume: async (runtime) => {
     const directory = await start(runtime);
     const hardState = await directory.openHardState();
     await hardState.save({ currentTerm: hardState.state.currentTerm + 1, votedFor: 2 });

@@ -10,7 +10,7 @@ import type { SegmentedLog } from "../../../../src/core/storage/log/segmented_lo
 import { cutTail } from "../../../../src/core/storage/repair/cut_tail.ts";
 import { batchByte } from "../../../../src/tools/testing/log_batches.ts";
 import type { CrashOperation } from "../../../kit/crash_points.ts";
-import { SOUND_ENTRIES, writeDamagedLog } from "../log/damaged_log.ts";
+import { INTACT_ENTRIES, writeDamagedLog } from "../log/damaged_log.ts";
 import { openLog } from "../log/log_script.ts";
 import { DATA_PATH } from "../log/simulated_log_machine.ts";
 import { appendTestEntries } from "../log/append_durably.ts";
@@ -18,7 +18,7 @@ import { appendTestEntries } from "../log/append_durably.ts";
 const DIRECTORY = { path: DATA_PATH, nodeId: 4, segmentBytes: 64 * 1024 };
 const TERM = 5;
 /** The byte that fills the removed entry, except for the flipped bits. */
-const LOST_BYTE = batchByte(SOUND_ENTRIES + 1, TERM);
+const LOST_BYTE = batchByte(INTACT_ENTRIES + 1, TERM);
 const LOST_BYTES = 100 - 1;
 
 const cut = (runtime: Runtime) => cutTail(runtime, DATA_PATH, { decide: () => true });
@@ -35,7 +35,7 @@ async function openRepaired(runtime: Runtime): Promise<SegmentedLog> {
 }
 
 /** True if a file in `cut/` holds a complete copy of the removed entry. */
-async function isKept({ files }: Runtime): Promise<boolean> {
+async function isTailSaved({ files }: Runtime): Promise<boolean> {
   for (const name of await files.readDirectory(`${DATA_PATH}/cut`)) {
     const file = await files.open(`${DATA_PATH}/cut/${name}`, "read");
     const bytes = new Uint8Array(await file.size());
@@ -55,17 +55,17 @@ export const repairing: CrashOperation = {
     await directory.close();
   },
   run: async (runtime, promise) => {
-    promise(() => String(SOUND_ENTRIES));
+    promise(() => String(INTACT_ENTRIES));
     assert.notEqual(await cut(runtime), null);
   },
   recover: async (runtime) => {
     const log = await openRepaired(runtime);
     const { lastIndex } = log;
     await log.close();
-    return async () => `${lastIndex} ${await isKept(runtime) ? "kept" : "gone"}`;
+    return async () => `${lastIndex} ${await isTailSaved(runtime) ? "kept" : "gone"}`;
   },
   check: (found, promise) => assert.equal(found, `${promise} kept`),
-  goOn: async (runtime) => {
+  resume: async (runtime) => {
     const log = await openRepaired(runtime);
     const firstIndex = log.lastIndex + 1;
     await appendTestEntries(log, { firstIndex, count: 1, term: TERM + 1 });

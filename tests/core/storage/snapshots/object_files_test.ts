@@ -19,22 +19,22 @@ import {
 const { runtime } = new MemoryFiles();
 
 /** An object store that records, after each change, what a crash would leave. */
-class NotedObjects extends MemoryObjects {
+class RecordingObjects extends MemoryObjects {
   readonly left: { readonly disk: Disk; readonly reported: number }[] = [];
   /** The index of the newest snapshot that was reported as stored. */
   reported = 0;
 
   override async put(name: string, bytes: Uint8Array): Promise<void> {
     await super.put(name, bytes);
-    this.#note();
+    this.#record();
   }
 
   override async remove(name: string): Promise<void> {
     await super.remove(name);
-    this.#note();
+    this.#record();
   }
 
-  #note(): void {
+  #record(): void {
     this.left.push({ disk: new Map(this.disk), reported: this.reported });
   }
 }
@@ -85,7 +85,7 @@ async function receive(store: SnapshotDirectory, bytes: Uint8Array): Promise<voi
 describe("openSnapshotObjects", () => {
   it("keeps every reported snapshot if the process is killed at any point", async () => {
     const sent = await sentFile(30, "c");
-    const objects = new NotedObjects(new Map());
+    const objects = new RecordingObjects(new Map());
     const store = await openSnapshotObjects(runtime.clock, objects);
     for (const step of [10, 20, 30, 40]) {
       if (step === 30) await receive(store, sent);

@@ -11,24 +11,24 @@ import { metaOf } from "./snapshot_world.ts";
 
 const CHUNK_BYTES = 256 * 1024;
 const CHUNKS = 80;
-const PIECE_BYTES = 128 * 1024;
+const READ_BYTES = 128 * 1024;
 
 /** A 20 MiB state that counts how many chunks were read from it. */
 class State {
-  drawn = 0;
+  produced = 0;
   taken = 0;
   returned = 0;
 
   /** Iterates over `chunks` chunks, which all share one buffer. */
   take(chunks = CHUNKS): StateChunks {
     this.taken += 1;
-    this.drawn = 0;
+    this.produced = 0;
     const chunk = new Uint8Array(CHUNK_BYTES);
     return {
       next: () => {
-        if (this.drawn === chunks) return { done: true, value: undefined };
-        this.drawn += 1;
-        return { done: false, value: chunk.fill(this.drawn) };
+        if (this.produced === chunks) return { done: true, value: undefined };
+        this.produced += 1;
+        return { done: false, value: chunk.fill(this.produced) };
       },
       return: () => {
         this.returned += 1;
@@ -51,12 +51,12 @@ describe("openPassingSnapshot", () => {
     const { totalBytes } = reader.snapshot;
     assert.ok(totalBytes > CHUNKS * CHUNK_BYTES);
     const parts: Uint8Array[] = [];
-    for (let at = 0; at < totalBytes; at += 2 * PIECE_BYTES) {
-      const next = at + PIECE_BYTES;
-      const asked = [reader.read(at, PIECE_BYTES)];
-      if (next < totalBytes) asked.push(reader.read(next, PIECE_BYTES));
+    for (let at = 0; at < totalBytes; at += 2 * READ_BYTES) {
+      const next = at + READ_BYTES;
+      const asked = [reader.read(at, READ_BYTES)];
+      if (next < totalBytes) asked.push(reader.read(next, READ_BYTES));
       parts.push(...await Promise.all(asked));
-      const aheadBytes = state.drawn * CHUNK_BYTES - at;
+      const aheadBytes = state.produced * CHUNK_BYTES - at;
       assert.ok(aheadBytes < 10 * 1024 * 1024, `${aheadBytes} bytes are held`);
     }
     await reader.close();

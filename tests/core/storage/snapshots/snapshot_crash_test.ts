@@ -20,7 +20,7 @@ import {
   writeSnapshot,
 } from "./snapshot_world.ts";
 
-const PIECE_BYTES = 1_500;
+const CHUNK_BYTES = 1_500;
 
 /** The snapshot file for index 30, as another node would send it. */
 let sent: Uint8Array = new Uint8Array(0);
@@ -33,7 +33,7 @@ before(async () => {
 /** Receives the snapshot at index 30, resuming a partial transfer if there is one. */
 async function receiveSent(store: SnapshotDirectory): Promise<void> {
   const receiver = await store.receive({ ...metaOf(30, "c"), totalBytes: sent.length });
-  await send(receiver, sent, { pieceBytes: PIECE_BYTES });
+  await send(receiver, sent, { pieceBytes: CHUNK_BYTES });
   await receiver.finish();
 }
 

@@ -76,7 +76,7 @@ function refusal(bytes: Uint8Array, layout: StructLayout): string {
   return "accepted";
 }
 
-/** Checks a StatusAnswer whose member list pointer is the first of the given words. */
+/** Checks a StatusResponse whose member list pointer is the first of the given words. */
 function statusWithMembers(...rest: readonly [number, number][]): string {
   const envelope = [struct(0, 2, 1), [0, 7], [1, 0]] as [number, number][];
   const bytes = segment(...envelope, struct(0, 0, 6), [0, 0], [0, 0], [0, 0], ...rest);

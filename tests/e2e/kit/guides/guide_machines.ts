@@ -12,7 +12,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { needsTool, sayNeed } from "../../../kit/tools.ts";
+import { needsTool, skipReason } from "../../../kit/tools.ts";
 import { eventually } from "../eventually.ts";
 import { OwnProcess } from "../own_process.ts";
 import { cleanEnvironment } from "../run_raft.ts";
@@ -31,7 +31,7 @@ export const COMMAND_LIMIT_MS: number = isDraft ? 60_000 : 150_000;
 export function needsNamespaces(): string | false {
   const probe = [...NAMESPACES, "ip", "link", "add", "bridge", "type", "bridge"];
   return needsTool("bash", "unshare", "nsenter", "ip", "mount") ||
-    (spawnSync("unshare", probe).status !== 0 && sayNeed("network namespaces"));
+    (spawnSync("unshare", probe).status !== 0 && skipReason("network namespaces"));
 }
 
 /** The exit code of a command, and its standard output and error in the order of writing. */

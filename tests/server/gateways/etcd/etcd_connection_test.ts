@@ -8,29 +8,29 @@ import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/h
 import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
-import { HandStream } from "../http/hand_stream.ts";
+import { ManualStream } from "../http/hand_stream.ts";
 import { blockOf, bytesOf, callHeaders, frameOf, type Headers } from "../http/http2_peer.ts";
 
 const REFUSAL = "the dialer has shown no certificate";
 
 /** Creates a rejected connection. The fake node has only a clock, so it can serve nothing. */
 function refusedWorld() {
-  const stream = Object.assign(new HandStream(), { refusal: REFUSAL });
+  const stream = Object.assign(new ManualStream(), { refusal: REFUSAL });
   const clock = new DriverClock();
   const world = { clock, limitReports: new LimitReports(clock, silentLogger) };
-  const complaints: (string | null)[] = [];
+  const closeErrors: (string | null)[] = [];
   new EtcdConnection(stream, { world } as unknown as EtcdGateway, {
-    closed: (complaint) => void complaints.push(complaint),
+    closed: (complaint) => void closeErrors.push(complaint),
     gone: () => {},
     memory: { begin: () => {}, isReached: false },
     takesCalls: () => true,
   });
-  const say = async (...pieces: readonly Uint8Array[]): Promise<string> => {
-    stream.receive(joinBytes(pieces));
+  const send = async (...chunks: readonly Uint8Array[]): Promise<string> => {
+    stream.receive(joinBytes(chunks));
     await Promise.resolve();
     return new TextDecoder().decode(stream.take());
   };
-  return { stream, clock, complaints, say };
+  return { stream, clock, complaints: closeErrors, say: send };
 }
 
 function requestOf(headers: Headers): readonly Uint8Array[] {
@@ -48,17 +48,17 @@ describe("EtcdConnection", () => {
   };
   for (const [protocol, question] of Object.entries(questions)) {
     it(`sends a rejected client the reason over ${protocol}, then closes`, async () => {
-      const { stream, complaints, say } = refusedWorld();
-      const answer = await say(...question);
+      const { stream, complaints: closeErrors, say: send } = refusedWorld();
+      const answer = await send(...question);
       assert.match(answer, /the dialer has shown no certificate.*raft help tls client/);
       assert.equal(stream.isClosed, true);
-      assert.deepEqual(complaints, [REFUSAL]);
+      assert.deepEqual(closeErrors, [REFUSAL]);
     });
   }
 
   it("disconnects a rejected client that sends no request before the timeout", async () => {
-    const { stream, clock, say } = refusedWorld();
-    await say(PREFACE, frameOf(FrameType.settings, 0));
+    const { stream, clock, say: send } = refusedWorld();
+    await send(PREFACE, frameOf(FrameType.settings, 0));
     await clock.pass(HANDSHAKE_TIMEOUT_MS - 1);
     assert.equal(stream.isClosed, false);
     await clock.pass(1);

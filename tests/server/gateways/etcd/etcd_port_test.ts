@@ -13,7 +13,7 @@ import {
 } from "../../../../mod.ts";
 import { TestAuthority } from "../../../e2e/kit/certificates.ts";
 
-type Answer = Readonly<Record<string, unknown>>;
+type Json = Readonly<Record<string, unknown>>;
 
 describe("etcd port", () => {
   const folder = mkdtempSync(join(tmpdir(), "raft-etcd-"));
@@ -66,7 +66,7 @@ describe("etcd port", () => {
     const formation = { kind: "join", endpoints: [first.address], learner: true } as const;
     await using second = await Raft.start(optionsOf(6, { formation }));
     await second.ready("leader", { timeoutMs: 30_000 });
-    const answer = async (node: Raft, path: string, body: unknown = {}): Promise<Answer> =>
+    const answer = async (node: Raft, path: string, body: unknown = {}): Promise<Json> =>
       await (await ask(node, path, body)).json();
     const store = new KeyValueClient(second);
     const { revision } = await store.put("a", "1");

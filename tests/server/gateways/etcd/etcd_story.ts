@@ -11,18 +11,18 @@ interface Step {
   readonly call: string;
   readonly request: unknown;
   /** Null if no response has been recorded yet. */
-  readonly answer: unknown;
+  readonly response: unknown;
 }
 
-export function readStory(text: string): Step[] {
+export function readSteps(text: string): Step[] {
   const steps = text.split(/\n(?! )/).filter((step) => step !== "");
   return steps.map((step) => {
-    const [line = "", answer = "null"] = step.split("\n");
+    const [line = "", response = "null"] = step.split("\n");
     const [call = ""] = line.split(" ", 1);
     return {
       call,
       request: JSON.parse(line.slice(call.length)),
-      answer: JSON.parse(answer),
+      response: JSON.parse(response),
     };
   });
 }
@@ -33,8 +33,8 @@ export function toGateway(request: unknown): unknown {
 }
 
 /** Converts a gateway response to the transcript format. */
-export function readableAnswer(answer: unknown): unknown {
-  const named = mapValues(answer, (name, value) => BYTES.has(name) ? atob(value) : value);
+export function fromGateway(response: unknown): unknown {
+  const named = mapValues(response, (name, value) => BYTES.has(name) ? atob(value) : value);
   const { header, message, code, error: _, ...rest } = named as Record<string, unknown>;
   if (message !== undefined) return { code, message };
   const { revision } = header as { readonly revision: string };

@@ -13,8 +13,8 @@ export class ManualCall implements GrpcCall {
   tally: GrpcCall["tally"] = null;
   /** The final status and message, or null while the call is open. */
   end: string | null = null;
-  #tellEnd: () => void = () => {};
-  readonly ended: Promise<void> = new Promise((resolve) => this.#tellEnd = resolve);
+  #onEnd: () => void = () => {};
+  readonly ended: Promise<void> = new Promise((resolve) => this.#onEnd = resolve);
 
   constructor(path: string, headers: Readonly<Record<string, string>> = {}) {
     this.path = path;
@@ -37,6 +37,6 @@ export class ManualCall implements GrpcCall {
     assert.equal(this.end, null, "a call ends once");
     this.tally?.end(status);
     this.end = `${status} ${message}`;
-    this.#tellEnd();
+    this.#onEnd();
   }
 }

@@ -73,14 +73,14 @@ export class StoreClient implements EtcdClient {
   }
 
   command(command: KvCommand): Promise<ValidResult> {
-    return carried((taker) => this.propose(encodeKvCommand(command), taker));
+    return resultOf((taker) => this.propose(encodeKvCommand(command), taker));
   }
 
   propose(command: Uint8Array, taker: ResultSink): void {
     this.replica.index += 1;
     const context = { index: this.replica.index, term: 1, logTimeMs: this.clock.atMs };
     taker.succeeded(this.replica.store.apply(command, context));
-    this.replica.tell();
+    this.replica.notify();
   }
 
   ask(query: Uint8Array, _: boolean, taker: ResultSink): void {
@@ -91,7 +91,7 @@ export class StoreClient implements EtcdClient {
     query: KvQuery,
     { isSerializable = false }: { readonly isSerializable?: boolean } = {},
   ): Promise<ValidResult> {
-    return carried((taker) => this.ask(encodeKvQuery(query), isSerializable, taker));
+    return resultOf((taker) => this.ask(encodeKvQuery(query), isSerializable, taker));
   }
 
   watch(watch: KvWatch, listener: WatchListener): OpenWatch {
@@ -116,7 +116,7 @@ export class StoreClient implements EtcdClient {
     this.#watches.set(listener, null);
     const handle = this.replica.watch(watch, reader);
     if (this.#watches.has(listener)) this.#watches.set(listener, handle);
-    this.replica.tell();
+    this.replica.notify();
     return {
       close: () => {
         this.#watches.delete(listener);
@@ -140,7 +140,7 @@ export class StoreClient implements EtcdClient {
   }
 }
 
-function carried(ask: (taker: ResultSink) => void): Promise<ValidResult> {
+function resultOf(ask: (taker: ResultSink) => void): Promise<ValidResult> {
   return new Promise((resolve, reject) => {
     const answered = (bytes: Uint8Array): void => {
       const result = decodeKvResult(bytes);

@@ -7,14 +7,14 @@ import { bytesOf, callHeaders, frameOf, Http2Peer, messageOf } from "./http2_pee
 
 const LEFT_MS = 10_000;
 
-function certified<Peer extends Http1Peer | Http2Peer>(peer: Peer, leftMs = LEFT_MS): Peer {
+function withCert<Peer extends Http1Peer | Http2Peer>(peer: Peer, leftMs = LEFT_MS): Peer {
   const expiresAtMs = peer.clock.wallMs() + leftMs;
   Object.assign(peer.stream, { certificate: { commonName: "alice", expiresAtMs } });
   return peer;
 }
 
-function greeted(): Http2Peer {
-  const peer = certified(new Http2Peer());
+function openPeer(): Http2Peer {
+  const peer = withCert(new Http2Peer());
   peer.send(PREFACE, frameOf(FrameType.settings, 0));
   peer.stream.take();
   return peer;
@@ -22,15 +22,15 @@ function greeted(): Http2Peer {
 
 describe("an HTTP/2 connection whose client certificate expires", () => {
   it("sends GOAWAY, ends long-lived streams, and completes in-flight calls", async () => {
-    const peer = greeted();
+    const peer = openPeer();
     peer.call(1, "/watch", "").call.isEndless = true;
     peer.request(3, callHeaders("/put"));
     peer.send(frameOf(FrameType.data, 3, messageOf("whole, and not ended")));
     peer.request(5, callHeaders("/put"));
     await peer.clock.pass(LEFT_MS - 1);
-    assert.deepEqual(await peer.heard(), []);
+    assert.deepEqual(await peer.read(), []);
     await peer.clock.pass(1);
-    const [goAway, watch, ...others] = await peer.heard();
+    const [goAway, watch, ...others] = await peer.read();
     assert.equal(goAway, "goAway 5 code 0");
     assert.match(watch!, /^1 headers .*grpc-status=14 .*"alice".* expired at .* end$/);
     assert.deepEqual(others, ["5 reset 7"]);
@@ -40,12 +40,12 @@ describe("an HTTP/2 connection whose client certificate expires", () => {
     await peer.clock.pass(EXPIRED_GRACE_MS - 1);
     assert.equal(peer.stream.isClosed, false);
     peer.calls[1]!.call.finish(0);
-    assert.match((await peer.heard())[0]!, /^3 headers .*grpc-status=0/);
+    assert.match((await peer.read())[0]!, /^3 headers .*grpc-status=0/);
     assert.equal(peer.stream.isClosed, true);
   });
 
   it("closes after a timeout if a call never completes", async () => {
-    const peer = greeted();
+    const peer = openPeer();
     peer.call(1, "/put", "");
     await peer.clock.pass(LEFT_MS + EXPIRED_GRACE_MS);
     assert.equal(peer.stream.isClosed, true);
@@ -54,13 +54,13 @@ describe("an HTTP/2 connection whose client certificate expires", () => {
 
 describe("an HTTP/1.1 connection whose client certificate expires", () => {
   it("closes after the in-flight response is sent", async () => {
-    const peer = certified(new Http1Peer());
+    const peer = withCert(new Http1Peer());
     const exchange = peer.send(post("first"));
     await peer.clock.pass(LEFT_MS);
     peer.send(post("second"));
     peer.stream.writeBufferedBytes = 1;
     exchange.respond(200, "text/plain", bytesOf("done"));
-    assert.match(peer.heard(), /^HTTP\/1.1 200 [^]*connection: close[^]*done$/);
+    assert.match(peer.read(), /^HTTP\/1.1 200 [^]*connection: close[^]*done$/);
     await peer.clock.pass(5_000);
     assert.equal(peer.stream.isClosed, false);
     peer.stream.writeBufferedBytes = 0;
@@ -70,25 +70,25 @@ describe("an HTTP/1.1 connection whose client certificate expires", () => {
 
   it("rejects long-lived and partially received requests", async () => {
     for (const isEndless of [true, false]) {
-      const peer = certified(new Http1Peer());
+      const peer = withCert(new Http1Peer());
       peer.send(post("body").slice(0, isEndless ? undefined : -1)).isEndless = isEndless;
       await peer.clock.pass(LEFT_MS);
-      assert.match(peer.heard(), /^HTTP\/1.1 503 [^]*"alice".* expired at/);
+      assert.match(peer.read(), /^HTTP\/1.1 503 [^]*"alice".* expired at/);
       assert.equal(peer.stream.isClosed, true);
     }
   });
 
   it("makes an active client reconnect shortly before the expiry", async () => {
-    const peer = certified(new Http1Peer((exchange) => exchange.respond(200, "text/plain", "")));
+    const peer = withCert(new Http1Peer((exchange) => exchange.respond(200, "text/plain", "")));
     peer.send(post(""));
-    assert.doesNotMatch(peer.heard(), /connection: close/);
+    assert.doesNotMatch(peer.read(), /connection: close/);
     await peer.clock.pass(LEFT_MS - 1_000);
     peer.send(post(""));
-    assert.match(peer.heard(), /^HTTP\/1.1 200 [^]*connection: close/);
+    assert.match(peer.read(), /^HTTP\/1.1 200 [^]*connection: close/);
   });
 
   it("rejects a first request that arrives after the expiry", () => {
-    const peer = certified(new Http1Peer(), 0);
+    const peer = withCert(new Http1Peer(), 0);
     peer.send(post(""));
     assert.deepEqual([peer.stream.isClosed, peer.exchanges.length], [true, 0]);
   });

@@ -2,7 +2,7 @@ import type { ByteStream, ByteStreamHandler } from "../../../../src/base/runtime
 import { joinBytes } from "../../../../src/base/bytes.ts";
 
 /** A connection in which the test acts as the remote side. */
-export class HandStream implements ByteStream {
+export class ManualStream implements ByteStream {
   readonly remoteAddress = "10.0.0.7:4711";
   /** The test sets this to simulate bytes that the OS has not accepted yet. */
   writeBufferedBytes = 0;

@@ -24,19 +24,19 @@ describe("Http1Connection", () => {
     assert.equal(await bodyOf(first), '{"key":"YQ=="}');
     first.respond(200, "application/json", "{}");
     assert.equal(
-      peer.heard(),
+      peer.read(),
       "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n{}",
     );
     peer.send(GET.replace("/version", "http://node/version?pretty")).respond(404, "text/plain", "");
     assert.equal(peer.exchanges[1]!.path, "/version");
-    assert.match(peer.heard(), /^HTTP\/1.1 404 Not Found\r\n/);
-    assert.equal(peer.complaint, undefined);
+    assert.match(peer.read(), /^HTTP\/1.1 404 Not Found\r\n/);
+    assert.equal(peer.closeError, undefined);
   });
 
   it("parses requests that arrive byte by byte, and chunked bodies", async () => {
     const peer = new Http1Peer();
-    const pieces = "3\r\nabc\r\nA;note=1\r\n0123456789\r\n0\r\nLast: header\r\n\r\n";
-    const text = post(pieces, "transfer-encoding: Chunked\r\n") + post("xyz");
+    const chunks = "3\r\nabc\r\nA;note=1\r\n0123456789\r\n0\r\nLast: header\r\n\r\n";
+    const text = post(chunks, "transfer-encoding: Chunked\r\n") + post("xyz");
     for (const character of text) peer.send(character);
     assert.equal(await bodyOf(peer.exchanges[0]!), "abc0123456789");
     peer.exchanges[0]!.respond(200, "text/plain", "");
@@ -51,7 +51,7 @@ describe("Http1Connection", () => {
     assert.equal(peer.exchanges.length, 2);
     peer.send("x".repeat(HTTP_AHEAD_BYTES_MAX + 1));
     peer.exchanges[1]!.respond(200, "text/plain", "2");
-    assert.match(peer.heard(), /1HTTP.*connection: close\r\n\r\n2$/s);
+    assert.match(peer.read(), /1HTTP.*connection: close\r\n\r\n2$/s);
     assert.ok(peer.stream.isClosed);
   });
 
@@ -64,7 +64,7 @@ describe("Http1Connection", () => {
     peer.stream.writeBufferedBytes = 0;
     await peer.clock.pass(100);
     assert.deepEqual([peer.exchanges.length, peer.stream.isPaused], [2, false]);
-    assert.equal(peer.complaint, undefined);
+    assert.equal(peer.closeError, undefined);
   });
 
   it("streams a chunked response, and reports a client disconnect", async () => {
@@ -78,7 +78,7 @@ describe("Http1Connection", () => {
     exchange.begin(200, "application/json");
     exchange.write('{"result":1}\n');
     exchange.write("");
-    assert.match(peer.heard(), /transfer-encoding: chunked\r\n\r\nd\r\n{"result":1}\n\r\n$/);
+    assert.match(peer.read(), /transfer-encoding: chunked\r\n\r\nd\r\n{"result":1}\n\r\n$/);
     peer.stream.writeBufferedBytes = 1e6;
     exchange.write("2");
     assert.equal(exchange.takesMore, false);
@@ -87,21 +87,21 @@ describe("Http1Connection", () => {
     assert.equal(exchange.takesMore, true);
     peer.stream.end();
     assert.deepEqual(events, ["drained", "cancelled"]);
-    assert.equal(peer.complaint, null);
+    assert.equal(peer.closeError, null);
   });
 
   it("ends streams and completes pending requests when the node stops", async () => {
     const watching = new Http1Peer();
     watching.send(GET).begin(200, "application/json");
-    watching.heard();
+    watching.read();
     await watching.connection.stop();
-    assert.equal(watching.heard(), "0\r\n\r\n");
+    assert.equal(watching.read(), "0\r\n\r\n");
     const waiting = new Http1Peer();
     const exchange = waiting.send(GET);
     const isOver = waiting.connection.stop();
     exchange.respond(200, "text/plain", "done");
     await isOver;
-    assert.match(waiting.heard(), /connection: close\r\n\r\ndone$/);
+    assert.match(waiting.read(), /connection: close\r\n\r\ndone$/);
     const sending = new Http1Peer();
     sending.send(post("", "Content-Length: 5\r\n")).respond(404, "text/plain", "");
     await sending.connection.stop();
@@ -110,29 +110,29 @@ describe("Http1Connection", () => {
   it("sends 408 on closing an idle connection, in case a request is in transit", async () => {
     const peer = new Http1Peer();
     peer.send(GET).respond(200, "text/plain", "");
-    peer.heard();
+    peer.read();
     void peer.connection.drain("stopped");
     await peer.clock.pass(STOP_GRACE_MS);
-    assert.match(peer.heard(), /^HTTP\/1.1 408 .*connection: close\r\n\r\nstopped\n$/s);
-    assert.deepEqual([peer.stream.isClosed, peer.complaint], [true, null]);
+    assert.match(peer.read(), /^HTTP\/1.1 408 .*connection: close\r\n\r\nstopped\n$/s);
+    assert.deepEqual([peer.stream.isClosed, peer.closeError], [true, null]);
   });
 
   it("supports 100-continue, HEAD and HTTP/1.0", () => {
     const peer = new Http1Peer();
     peer.send(post("", "Content-Length: 2\r\nExpect: 100-continue\r\n"));
-    assert.equal(peer.heard(), "HTTP/1.1 100 Continue\r\n\r\n");
+    assert.equal(peer.read(), "HTTP/1.1 100 Continue\r\n\r\n");
     peer.send("{}").respond(200, "text/plain", "");
-    peer.heard();
+    peer.read();
     peer.send(GET.replace("GET", "HEAD")).respond(200, "text/plain", "four");
-    assert.match(peer.heard(), /content-length: 4\r\n\r\n$/);
+    assert.match(peer.read(), /content-length: 4\r\n\r\n$/);
     const old = "GET / HTTP/1.0\r\n\r\n";
     peer.send(old.replace("\r\n\r\n", "\r\nConnection: Keep-Alive\r\n\r\n")).respond(200, "a", "b");
-    assert.match(peer.heard(), /connection: keep-alive\r\n\r\nb$/);
+    assert.match(peer.read(), /connection: keep-alive\r\n\r\nb$/);
     const last = peer.send(old);
     last.begin(200, "text/plain");
     last.write("to the end");
     last.end();
-    assert.match(peer.heard(), /text\/plain\r\nconnection: close\r\n\r\nto the end$/);
+    assert.match(peer.read(), /text\/plain\r\nconnection: close\r\n\r\nto the end$/);
     assert.ok(peer.stream.isClosed);
   });
 
@@ -163,8 +163,8 @@ describe("Http1Connection", () => {
     for (const [text, answer] of refusals) {
       const peer = new Http1Peer();
       peer.send(text);
-      assert.match(peer.heard(), answer);
-      assert.deepEqual([peer.stream.isClosed, typeof peer.complaint], [true, "string"]);
+      assert.match(peer.read(), answer);
+      assert.deepEqual([peer.stream.isClosed, typeof peer.closeError], [true, "string"]);
     }
   });
 
@@ -172,13 +172,13 @@ describe("Http1Connection", () => {
     const peer = new Http1Peer();
     peer.send(GET).respond(200, "text/plain", "");
     await peer.clock.pass(10 * HANDSHAKE_TIMEOUT_MS);
-    assert.equal(peer.complaint, undefined, "an idle connection does not time out");
-    peer.heard();
+    assert.equal(peer.closeError, undefined, "an idle connection does not time out");
+    peer.read();
     peer.send("GET / HTTP/1.1\r\n");
     await peer.clock.pass(HANDSHAKE_TIMEOUT_MS - 1);
     peer.send("Host: a\r\n");
     await peer.clock.pass(1);
-    assert.match(peer.heard(), /^HTTP\/1.1 408 /);
+    assert.match(peer.read(), /^HTTP\/1.1 408 /);
     assert.ok(peer.stream.isClosed);
   });
 });

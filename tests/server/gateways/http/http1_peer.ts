@@ -6,7 +6,7 @@ import {
 import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
-import { HandStream } from "./hand_stream.ts";
+import { ManualStream } from "./hand_stream.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -17,12 +17,12 @@ export function post(body: string, headers = `Content-Length: ${body.length}\r\n
 
 /** A raw HTTP/1.1 client, together with the server side of its connection. */
 export class Http1Peer {
-  readonly stream = new HandStream();
+  readonly stream = new ManualStream();
   readonly clock = new DriverClock();
   readonly exchanges: HttpExchange[] = [];
   readonly connection: HttpConnection;
   /** Undefined while the connection is open, and null after a close without an error. */
-  complaint: string | null | undefined = undefined;
+  closeError: string | null | undefined = undefined;
 
   constructor(answer: (exchange: HttpExchange) => void = () => {}) {
     this.connection = acceptHttp(this.stream, {
@@ -35,7 +35,7 @@ export class Http1Peer {
           answer(exchange);
         },
       },
-      closed: (complaint) => void (this.complaint = complaint),
+      closed: (closeError) => void (this.closeError = closeError),
     });
   }
 
@@ -46,7 +46,7 @@ export class Http1Peer {
   }
 
   /** Returns the server's output since the last call. */
-  heard(): string {
+  read(): string {
     return decoder.decode(this.stream.take());
   }
 }

@@ -27,12 +27,12 @@ function echo(call: GrpcCall): void {
   });
 }
 
-interface Answer {
+interface Reply {
   readonly body: Buffer;
   readonly status: unknown;
 }
 
-function ask(session: http2.ClientHttp2Session, body: Uint8Array): Promise<Answer> {
+function ask(session: http2.ClientHttp2Session, body: Uint8Array): Promise<Reply> {
   return new Promise((resolve, reject) => {
     const stream = session.request({ ...HEADERS, ":path": "/echo" });
     const chunks: Buffer[] = [];
@@ -52,7 +52,7 @@ describe("acceptHttp", () => {
     async () => {
       const { network, clock } = await detectRuntime();
       const connections: HttpConnection[] = [];
-      const complaints: (string | null)[] = [];
+      const closeErrors: (string | null)[] = [];
       const listener = await network.listen({
         host: "127.0.0.1",
         port: 0,
@@ -61,7 +61,7 @@ describe("acceptHttp", () => {
             clock,
             limitReports: new LimitReports(clock, silentLogger),
             handler: { grpc: echo, http: (exchange) => exchange.respond(404, "text/plain", "") },
-            closed: (complaint) => complaints.push(complaint),
+            closed: (complaint) => closeErrors.push(complaint),
           }));
         },
       });
@@ -78,7 +78,7 @@ describe("acceptHttp", () => {
       const closed = new Promise((resolve) => session.on("close", resolve));
       await Promise.all(connections.map((connection) => connection.stop()));
       await closed;
-      assert.deepEqual(complaints, [null]);
+      assert.deepEqual(closeErrors, [null]);
       await listener.close();
     },
   );

@@ -19,7 +19,7 @@ const START = "headers :status=200 content-type=application/grpc";
 
 describe("Http2Connection", () => {
   it("accepts a call, and responds with headers, a message and a status", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const { call, events, messages } = peer.call(1, "/etcdserverpb.KV/Range?", "key");
     assert.equal(call.path, "/etcdserverpb.KV/Range");
     assert.equal(call.header("te"), "trailers");
@@ -28,7 +28,7 @@ describe("Http2Connection", () => {
     assert.deepEqual(messages, [bytesOf("key")]);
     call.send(bytesOf("value"));
     call.finish(0);
-    assert.deepEqual(await peer.heard(), [
+    assert.deepEqual(await peer.read(), [
       `1 ${START}`,
       "1 data 10",
       "1 headers grpc-status=0 end",
@@ -37,20 +37,20 @@ describe("Http2Connection", () => {
   });
 
   it("responds with a single frame if there is no message", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.call(1, "/a", "").call.finish(9, "not a leader: 50 % é");
     const status = "grpc-status=9 grpc-message=not a leader: 50 %25 %C3%A9";
-    assert.deepEqual(await peer.heard(), [`1 ${START} ${status} end`]);
+    assert.deepEqual(await peer.read(), [`1 ${START} ${status} end`]);
   });
 
   it("indexes common response headers if the client has a dynamic table", async () => {
     for (const [settings, bytes] of [[[], 12], [setting(1, 0), 44]] as const) {
-      const peer = Http2Peer.greeted(Uint8Array.from(settings));
+      const peer = Http2Peer.opened(Uint8Array.from(settings));
       for (const streamId of [1, 3, 5]) {
         const { call } = peer.call(streamId, "/a", "");
         call.send(bytesOf(""));
         call.finish(0);
-        const written = (await peer.heard()).join();
+        const written = (await peer.read()).join();
         assert.equal(
           written,
           `${streamId} ${START},${streamId} data 5,${streamId} headers grpc-status=0 end`,
@@ -64,7 +64,7 @@ describe("Http2Connection", () => {
   });
 
   it("accepts continuations, padding, priorities and unknown frame types", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const block = blockOf(callHeaders("/a"));
     const first = joinBytes([
       Uint8Array.of(2),
@@ -89,7 +89,7 @@ describe("Http2Connection", () => {
       frameOf(FrameType.headers, 1, blockOf([["x", "y"]]), Flag.endHeaders | Flag.endStream),
     );
     assert.deepEqual(peer.calls[0]?.events, ["message of 3", "ended"]);
-    assert.deepEqual(await peer.heard(), []);
+    assert.deepEqual(await peer.read(), []);
   });
 
   it("parses the same messages for any chunk size", () => {
@@ -114,41 +114,41 @@ describe("Http2Connection", () => {
   });
 
   it("streams messages in both directions until the call ends", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.request(1, callHeaders("/watch"));
     const { call, events } = peer.calls[0]!;
     for (const word of ["one", "two"]) {
       peer.send(frameOf(FrameType.data, 1, messageOf(word)));
       call.send(bytesOf(word));
     }
-    assert.deepEqual(await peer.heard(), [`1 ${START}`, "1 data 8", "1 data 8"]);
+    assert.deepEqual(await peer.read(), [`1 ${START}`, "1 data 8", "1 data 8"]);
     call.finish(14, "server stopped");
     // The reset stops the client from sending more. Data in transit is discarded.
-    assert.deepEqual(await peer.heard(), [
+    assert.deepEqual(await peer.read(), [
       "1 headers grpc-status=14 grpc-message=server stopped end",
       "1 reset 0",
     ]);
     peer.send(frameOf(FrameType.data, 1, messageOf("three"), Flag.endStream));
     assert.deepEqual(events, ["message of 3", "message of 3"]);
-    assert.deepEqual(await peer.heard(), []);
+    assert.deepEqual(await peer.read(), []);
   });
 
   it("cancels a call exactly once on a reset or disconnect", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const heard = [1, 3, 5].map((id) => peer.call(id, "/a", "").events);
     peer.send(frameOf(FrameType.resetStream, 1, numbers(8)));
     assert.deepEqual(heard[0], ["message of 0", "ended", "cancelled"]);
     peer.calls[0]!.call.send(bytesOf("late"));
     peer.calls[0]!.call.finish(0);
     peer.calls[1]!.call.finish(0);
-    assert.equal((await peer.heard()).length, 1);
+    assert.equal((await peer.read()).length, 1);
     peer.stream.end();
     assert.deepEqual(heard.map((events) => events.length), [3, 2, 3]);
-    assert.equal(peer.complaint, null);
+    assert.equal(peer.closeError, null);
   });
 
   it("counts a call once, with its final status", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.request(1, callHeaders("/a", [["grpc-timeout", "5m"]]), { isEnd: true });
     for (const id of [3, 5, 7]) peer.call(id, "/a", "");
     const ends: string[] = [];
@@ -167,7 +167,7 @@ describe("Http2Connection", () => {
   });
 
   it("cancels a call after its grpc-timeout expires", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     for (const [id, timeout] of [[1, "5S"], [3, "200m"], [5, "100000u"], [7, "soon"]] as const) {
       peer.request(id, callHeaders("/a", [["grpc-timeout", timeout]]), { isEnd: true });
     }
@@ -179,12 +179,12 @@ describe("Http2Connection", () => {
     assert.deepEqual(peer.calls.map(({ events }) => events.at(-1)), [
       ...["cancelled", "cancelled", "cancelled", "ended"],
     ]);
-    assert.match((await peer.heard()).join("\n"), /^5 .*grpc-status=4.*\n3 .*\n1 .*$/);
+    assert.match((await peer.read()).join("\n"), /^5 .*grpc-status=4.*\n3 .*\n1 .*$/);
     assert.equal(peer.clock.waiting, 0);
   });
 
   it("handles a grpc-timeout of years without overflowing the timer", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const delays: number[] = [];
     const { setTimer } = peer.clock;
     peer.clock.setTimer = (callback, delayMs) => {
@@ -198,7 +198,7 @@ describe("Http2Connection", () => {
   });
 
   it("rejects compressed, oversized and truncated messages", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const tooLong = joinBytes([Uint8Array.of(0), numbers(FRAME_BYTES_MAX + 1)]);
     const bodies = [Uint8Array.of(1, 0, 0, 0, 0), tooLong, messageOf("whole").slice(0, 7)];
     for (const [i, body] of bodies.entries()) {
@@ -206,12 +206,12 @@ describe("Http2Connection", () => {
       peer.send(frameOf(FrameType.data, 2 * i + 1, body, Flag.endStream));
     }
     assert.deepEqual(peer.calls.map(({ events }) => events), [1, 2, 3].map(() => ["cancelled"]));
-    const statuses = (await peer.heard()).map((line) => /grpc-status=\d+/.exec(line)?.[0]);
+    const statuses = (await peer.read()).map((line) => /grpc-status=\d+/.exec(line)?.[0]);
     assert.deepEqual(statuses, ["grpc-status=12", "grpc-status=8", "grpc-status=13"]);
   });
 
   it("acknowledges pings and settings immediately", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.send(frameOf(FrameType.ping, 0, bytesOf("12345678")));
     const answer = peer.stream.take();
     assert.equal(toText(answer.slice(9)), "12345678");
@@ -219,17 +219,17 @@ describe("Http2Connection", () => {
       frameOf(FrameType.settings, 0, setting(3, 100)),
       frameOf(FrameType.settings, 0, new Uint8Array(0), Flag.ack),
     );
-    assert.deepEqual(await peer.heard(), ["settings ack"]);
+    assert.deepEqual(await peer.read(), ["settings ack"]);
   });
 
   it("completes unary calls and cancels streams when it stops", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const unary = peer.call(1, "/a", "");
     peer.request(3, callHeaders("/watch"));
     let isOver = false;
     void peer.connection.stop().then(() => isOver = true);
     assert.deepEqual(peer.calls[1]!.events, ["cancelled"]);
-    const [goAway, status] = await peer.heard();
+    const [goAway, status] = await peer.read();
     assert.equal(goAway, "goAway 3 code 0");
     assert.match(status!, /grpc-status=14/);
     // A call sent after GOAWAY is ignored, and the client retries it elsewhere.
@@ -237,14 +237,14 @@ describe("Http2Connection", () => {
     assert.equal(peer.calls.length, 2);
     assert.equal(isOver, false);
     unary.call.finish(0);
-    assert.match((await peer.heard()).join(), /^1 .*grpc-status=0 end$/);
+    assert.match((await peer.read()).join(), /^1 .*grpc-status=0 end$/);
     assert.equal(peer.stream.isClosed, true);
     assert.equal(isOver, true);
-    assert.equal(peer.complaint, null);
+    assert.equal(peer.closeError, null);
   });
 
   it("stops immediately if no unary call is pending", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.request(1, callHeaders("/watch"));
     const silent = new Http2Peer();
     silent.send(PREFACE);
@@ -255,33 +255,33 @@ describe("Http2Connection", () => {
   });
 
   it("serves a request that the client sent before it received GOAWAY", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.request(1, callHeaders("/watch"));
     peer.calls[0]!.call.isEndless = true;
     const over = peer.connection.drain("stopped");
-    assert.deepEqual(await peer.heard(), [`goAway ${2 ** 31 - 1} code 0`, "ping"]);
+    assert.deepEqual(await peer.read(), [`goAway ${2 ** 31 - 1} code 0`, "ping"]);
     peer.request(3, callHeaders("/a"));
     peer.send(frameOf(FrameType.ping, 0, new Uint8Array(8), Flag.ack));
-    assert.match((await peer.heard()).join(), /^goAway 3 code 0,1 .*grpc-status=14.*stopped/);
+    assert.match((await peer.read()).join(), /^goAway 3 code 0,1 .*grpc-status=14.*stopped/);
     peer.send(frameOf(FrameType.data, 3, messageOf("late"), Flag.endStream));
     assert.deepEqual(peer.calls[1]!.events, ["message of 4", "ended"]);
     assert.equal(peer.stream.isClosed, false);
     peer.calls[1]!.call.finish(0);
     await over;
-    assert.match((await peer.heard()).join(), /^3 .*grpc-status=0 end$/);
+    assert.match((await peer.read()).join(), /^3 .*grpc-status=0 end$/);
     assert.deepEqual([peer.stream.isClosed, peer.clock.waiting], [true, 0]);
   });
 
   it("closes after the grace period if the shutdown ping is not acknowledged", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     void peer.connection.drain("stopped");
     await peer.clock.pass(STOP_GRACE_MS);
-    assert.equal((await peer.heard()).at(-1), "goAway 0 code 0");
+    assert.equal((await peer.read()).at(-1), "goAway 0 code 0");
     assert.deepEqual([peer.stream.isClosed, peer.clock.waiting], [true, 0]);
   });
 
   it("counts message bytes in both directions", () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.request(1, callHeaders("/a"));
     const traffic = { sentBytes: 0, receivedBytes: 0 };
     peer.calls[0]!.call.tally = { traffic, end: () => {} };
@@ -291,7 +291,7 @@ describe("Http2Connection", () => {
   });
 
   it("stops after a timeout if a call never completes", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const { events } = peer.call(1, "/a", "");
     void peer.connection.stop();
     await peer.clock.pass(STOP_TIMEOUT_MS);
@@ -306,7 +306,7 @@ describe("ExchangeStream", () => {
     [[":method", method], [":scheme", "http"], [":path", path]] as const;
 
   it("serves requests that are not gRPC", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.request(1, [...page("POST", "/v3/kv/put?x=1"), ["content-type", "application/json"]]);
     const [exchange] = peer.exchanges;
     assert.equal(`${exchange!.method} ${exchange!.path}`, "POST /v3/kv/put");
@@ -316,7 +316,7 @@ describe("ExchangeStream", () => {
     );
     assert.equal(toText(await exchange!.body()), `{"a":1}`);
     exchange!.respond(200, "application/json", "{}");
-    assert.deepEqual(await peer.heard(), [
+    assert.deepEqual(await peer.read(), [
       "1 headers :status=200 content-type=application/json content-length=2",
       "1 data 2",
       "1 data 0 end",
@@ -324,7 +324,7 @@ describe("ExchangeStream", () => {
   });
 
   it("omits the body for HEAD, and supports streamed responses", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.request(1, page("HEAD", "/health"), { isEnd: true });
     peer.exchanges[0]!.respond(200, "text/plain", "ok");
     peer.request(3, page("GET", "/watch"), { isEnd: true });
@@ -333,7 +333,7 @@ describe("ExchangeStream", () => {
     exchange.write("one\n");
     exchange.write("two\n");
     exchange.end();
-    assert.deepEqual(await peer.heard(), [
+    assert.deepEqual(await peer.read(), [
       "1 headers :status=200 content-type=text/plain content-length=2",
       "1 data 0 end",
       "3 headers :status=200 content-type=application/json",
@@ -342,7 +342,7 @@ describe("ExchangeStream", () => {
   });
 
   it("rejects a body if it is too long or the client disconnects", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.request(1, page("POST", "/a"));
     peer.request(3, page("POST", "/b"));
     const bodies = peer.exchanges.map((exchange) => exchange.body());

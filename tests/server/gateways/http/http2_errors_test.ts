@@ -27,7 +27,7 @@ type Code = keyof typeof CODES;
 const { data, headers, priority, resetStream, settings, pushPromise } = FrameType;
 const { ping, goAway, windowUpdate, continuation } = FrameType;
 const call = blockOf(callHeaders("/a"));
-const whole = Flag.endHeaders | Flag.endStream;
+const endFlags = Flag.endHeaders | Flag.endStream;
 const begin = (id: number) => frameOf(headers, id, call, Flag.endHeaders);
 const setWindow = (bytes: number) => frameOf(settings, 0, setting(4, bytes));
 
@@ -46,7 +46,11 @@ const endConnection: readonly (readonly [what: string, code: Code, ...frames: Ui
   ["headers of no stream", "protocol", begin(0)],
   ["a stream of the server's", "protocol", begin(2)],
   ["a stream that begins too late", "protocol", begin(5), begin(3)],
-  ["headers that nobody can read", "compression", frameOf(headers, 1, Uint8Array.of(0x80), whole)],
+  [
+    "headers that nobody can read",
+    "compression",
+    frameOf(headers, 1, Uint8Array.of(0x80), endFlags),
+  ],
   [
     "headers without an end, and something else",
     "protocol",
@@ -92,7 +96,7 @@ const endConnection: readonly (readonly [what: string, code: Code, ...frames: Ui
 
 const request = (...others: Headers) => {
   const block = blockOf(others);
-  return frameOf(headers, 1, block, whole);
+  return frameOf(headers, 1, block, endFlags);
 };
 const line: Headers = [[":method", "POST"], [":scheme", "http"], [":path", "/"]];
 
@@ -120,7 +124,7 @@ const endStream: readonly (readonly [what: string, code: Code, ...frames: Uint8A
   ["headers within a body", "protocol", begin(1), begin(1)],
   [
     ...["trailers that say what the request is", "protocol"] as const,
-    ...[begin(1), frameOf(headers, 1, blockOf([[":path", "/"]]), whole)],
+    ...[begin(1), frameOf(headers, 1, blockOf([[":path", "/"]]), endFlags)],
   ],
   [
     "a stream's window that grows by nothing",
@@ -135,33 +139,33 @@ const endStream: readonly (readonly [what: string, code: Code, ...frames: Uint8A
   [
     "data behind the end",
     "streamClosed",
-    frameOf(headers, 1, call, whole),
+    frameOf(headers, 1, call, endFlags),
     frameOf(data, 1, messageOf("x")),
   ],
   [
     "headers behind the end",
     "streamClosed",
-    frameOf(headers, 1, call, whole),
-    frameOf(headers, 1, call, whole),
+    frameOf(headers, 1, call, endFlags),
+    frameOf(headers, 1, call, endFlags),
   ],
 ];
 
 describe("Http2Connection, after a protocol error,", () => {
   for (const [what, code, ...frames] of endConnection) {
     it(`ends the connection for ${what}`, async () => {
-      const peer = Http2Peer.greeted();
+      const peer = Http2Peer.opened();
       peer.send(...frames);
-      assert.match((await peer.heard()).at(-1)!, new RegExp(`^goAway \\d+ code ${CODES[code]}$`));
+      assert.match((await peer.read()).at(-1)!, new RegExp(`^goAway \\d+ code ${CODES[code]}$`));
       assert.equal(peer.stream.isClosed, true);
-      assert.equal(typeof peer.complaint, "string");
+      assert.equal(typeof peer.closeError, "string");
     });
   }
 
   for (const [what, code, ...frames] of endStream) {
     it(`resets only the stream for ${what}`, async () => {
-      const peer = Http2Peer.greeted();
+      const peer = Http2Peer.opened();
       peer.send(...frames);
-      assert.deepEqual(await peer.heard(), [`1 reset ${CODES[code]}`]);
+      assert.deepEqual(await peer.read(), [`1 reset ${CODES[code]}`]);
       const { events } = peer.call(3, "/a", "goes on");
       assert.deepEqual(events, ["message of 7", "ended"]);
     });
@@ -176,7 +180,7 @@ describe("Http2Connection, after a protocol error,", () => {
     for (const bytes of first) {
       const peer = new Http2Peer();
       peer.send(bytes);
-      assert.deepEqual((await peer.heard()).slice(2), ["goAway 0 code 1"]);
+      assert.deepEqual((await peer.read()).slice(2), ["goAway 0 code 1"]);
     }
   });
 });

@@ -23,7 +23,7 @@ function widen(peer: Http2Peer, streamId: number, bytes: number): void {
 
 describe("Http2Connection", () => {
   it("counts the bytes of an incomplete request message while it sends responses", () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.request(1, callHeaders("/a"));
     const [{ call } = assert.fail("there is no call")] = peer.calls;
     const message = messageOf(new Uint8Array(20_000));
@@ -41,30 +41,30 @@ describe("Http2Connection", () => {
 
 describe("Http2Sender", () => {
   it("sends only what the window allows, and sends the status last", async () => {
-    const peer = Http2Peer.greeted(setting(4, 10));
+    const peer = Http2Peer.opened(setting(4, 10));
     const { call } = peer.call(1, "/a", "");
     call.send(bytesOf("0123456789"));
     call.finish(0);
-    assert.deepEqual(await peer.heard(), [`1 ${START}`, "1 data 10"]);
+    assert.deepEqual(await peer.read(), [`1 ${START}`, "1 data 10"]);
     widen(peer, 1, 4);
-    assert.deepEqual(await peer.heard(), ["1 data 4"]);
+    assert.deepEqual(await peer.read(), ["1 data 4"]);
     widen(peer, 1, 100);
-    assert.deepEqual(await peer.heard(), ["1 data 1", "1 headers grpc-status=0 end"]);
+    assert.deepEqual(await peer.read(), ["1 data 1", "1 headers grpc-status=0 end"]);
   });
 
   it("sends several buffers as one message, and counts the unsent bytes", async () => {
     const rest = [bytesOf("abc"), bytesOf(""), bytesOf("defgh")];
     for (const window of [100, 7]) {
-      const peer = Http2Peer.greeted(setting(4, window));
+      const peer = Http2Peer.opened(setting(4, window));
       const { call } = peer.call(1, "/a", "");
       call.send(bytesOf("01"), rest);
-      await peer.heard();
+      await peer.read();
       assert.equal(peer.connection.unreadBytes, window === 100 ? 0 : 8);
       call.finish(0);
-      await peer.heard();
+      await peer.read();
       assert.equal(peer.connection.unreadBytes, 0, "the response is complete");
     }
-    const peer = Http2Peer.greeted(setting(4, 7));
+    const peer = Http2Peer.opened(setting(4, 7));
     const { call } = peer.call(1, "/a", "");
     call.send(bytesOf("01"), rest);
     await Promise.resolve();
@@ -75,27 +75,27 @@ describe("Http2Sender", () => {
   });
 
   it("applies SETTINGS changes to open stream windows, even below zero", async () => {
-    const peer = Http2Peer.greeted(setting(4, 100));
+    const peer = Http2Peer.opened(setting(4, 100));
     const { call } = peer.call(1, "/a", "");
     call.send(new Uint8Array(195));
-    assert.deepEqual(await peer.heard(), [`1 ${START}`, "1 data 100"]);
+    assert.deepEqual(await peer.read(), [`1 ${START}`, "1 data 100"]);
     peer.send(frameOf(settings, 0, setting(4, 40)));
     widen(peer, 1, 60);
-    assert.deepEqual(await peer.heard(), ["settings ack"], "the window is 0 again");
+    assert.deepEqual(await peer.read(), ["settings ack"], "the window is 0 again");
     peer.send(frameOf(settings, 0, setting(4, 70)));
-    assert.deepEqual(await peer.heard(), ["settings ack", "1 data 30"]);
+    assert.deepEqual(await peer.read(), ["settings ack", "1 data 30"]);
     peer.send(frameOf(settings, 0, setting(4, 2 ** 20)));
-    assert.deepEqual(await peer.heard(), ["settings ack", "1 data 70"]);
+    assert.deepEqual(await peer.read(), ["settings ack", "1 data 70"]);
   });
 
   it("shares the connection window among streams, one frame at a time", async () => {
-    const peer = Http2Peer.greeted(setting(4, 2 ** 20));
+    const peer = Http2Peer.opened(setting(4, 2 ** 20));
     for (const id of [1, 3]) {
       const { call } = peer.call(id, "/a", "");
       call.send(new Uint8Array(40_000));
       call.finish(0);
     }
-    const first = await peer.heard();
+    const first = await peer.read();
     assert.deepEqual(first, [
       ...[
         `1 ${START}`,
@@ -109,14 +109,14 @@ describe("Http2Sender", () => {
     const { call } = peer.call(5, "/a", "");
     call.send(new Uint8Array(20_000));
     widen(peer, 0, 2 ** 20);
-    assert.deepEqual(await peer.heard(), [
+    assert.deepEqual(await peer.read(), [
       `5 ${START}`,
       ...["3 data 14475", "3 headers grpc-status=0 end", "5 data 16384", "5 data 3621"],
     ]);
   });
 
   it("sends all message bytes in order, however small the window updates", () => {
-    const peer = Http2Peer.greeted(setting(4, 0));
+    const peer = Http2Peer.opened(setting(4, 0));
     const { call } = peer.call(1, "/a", "");
     const messages = [3, 0, 2_000, 1, 30_000].map((length, i) =>
       new Uint8Array(length).fill(i + 1)
@@ -137,7 +137,7 @@ describe("Http2Sender", () => {
   });
 
   it("applies backpressure from both the window and the socket buffer", async () => {
-    const peer = Http2Peer.greeted(setting(4, 0));
+    const peer = Http2Peer.opened(setting(4, 0));
     widen(peer, 0, 2 ** 30);
     peer.request(1, callHeaders("/watch"));
     const { call, events } = peer.calls[0]!;
@@ -161,13 +161,13 @@ describe("Http2Sender", () => {
     await peer.clock.pass(5);
     assert.deepEqual(events, ["drained", "drained"]);
     assert.equal(peer.stream.isPaused, false);
-    assert.deepEqual(await peer.heard(), ["1 data 100"]);
+    assert.deepEqual(await peer.read(), ["1 data 100"]);
   });
 });
 
 describe("RequestRoom", () => {
   it("extends the window before the client uses it up", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.request(1, callHeaders("/a"));
     const message = messageOf(new Uint8Array(12 * 2 ** 20));
     for (let at = 0; at < message.length; at += 16_384) {
@@ -175,29 +175,29 @@ describe("RequestRoom", () => {
     }
     peer.send(frameOf(data, 1, undefined, Flag.endStream));
     assert.deepEqual(peer.calls[0]!.events, [`message of ${12 * 2 ** 20}`, "ended"]);
-    const windows = await peer.heard();
+    const windows = await peer.read();
     assert.equal(windows[0], "1 window 1048576", "the window grows when half of it is used");
     assert.equal(windows.filter((line) => line === "1 window 540672").length, 23);
     assert.equal(windows.filter((line) => line === "0 window 8388608").length, 1);
   });
 
   it("opens the next stream's window once a request is fully received", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const first = messageOf(new Uint8Array(40_000));
     for (let id = 1; id < 100; id += 2) {
       peer.request(id, callHeaders("/put"));
       for (const at of [0, 16_000]) peer.send(frameOf(data, id, first.subarray(at, at + 16_000)));
     }
     const windowOf = /^\d+ window 10\d+$/;
-    const opened = (await peer.heard()).filter((line) => windowOf.test(line));
+    const opened = (await peer.read()).filter((line) => windowOf.test(line));
     assert.equal(opened.length, 32);
     peer.send(...[1, 3, 5].map((id) => frameOf(data, id, first.subarray(32_000), Flag.endStream)));
-    const next = (await peer.heard()).filter((line) => windowOf.test(line));
+    const next = (await peer.read()).filter((line) => windowOf.test(line));
     assert.deepEqual(next.map((line) => line.split(" ")[0]), ["65", "67", "69"]);
   });
 
   it("completes many concurrent large requests without exceeding a limit", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const count = 800;
     const message = messageOf(new Uint8Array(100_000));
     const windows = new Map<number, number>();
@@ -216,7 +216,7 @@ describe("RequestRoom", () => {
         sent.set(id, end);
         if (flags !== 0) peer.calls[(id - 1) / 2]!.call.finish(0);
       }
-      for (const line of await peer.heard()) {
+      for (const line of await peer.read()) {
         const [, id, more] = /^(\d+) window (\d+)$/.exec(line) ?? [];
         if (id !== undefined) {
           windows.set(Number(id), (windows.get(Number(id)) ?? 32_768) + Number(more));
@@ -224,6 +224,6 @@ describe("RequestRoom", () => {
       }
     }
     assert.equal(peer.calls.filter(({ events }) => events.at(-1) === "ended").length, count);
-    assert.deepEqual(peer.said, []);
+    assert.deepEqual(peer.logged, []);
   });
 });

@@ -39,31 +39,31 @@ function repeat(peer: Http2Peer, frames: (round: number) => Uint8Array): number 
 }
 
 /** Asserts that the limit was logged once and counted in the metrics. */
-function assertSaid(peer: Http2Peer, limit: LimitName): void {
-  assert.deepEqual(peer.said.map((fields) => fields["limit"]), [limit]);
-  assert.equal(peer.said[0]!["client"], "10.0.0.7");
+function assertLogged(peer: Http2Peer, limit: LimitName): void {
+  assert.deepEqual(peer.logged.map((fields) => fields["limit"]), [limit]);
+  assert.equal(peer.logged[0]!["client"], "10.0.0.7");
   assert.ok(peer.limitReports.counts[limit] >= 1);
 }
 
 describe("Http2Connection, with a hostile client,", () => {
   it("disconnects on endless CONTINUATION frames of any size", async () => {
     for (const bytes of [0, 1, 16_384]) {
-      const peer = Http2Peer.greeted();
+      const peer = Http2Peer.opened();
       peer.send(frameOf(headers, 1, request));
       repeat(peer, () => frameOf(continuation, 1, new Uint8Array(bytes)));
-      assert.match((await peer.heard()).at(-1)!, /^goAway 0 code 11$/);
-      assertSaid(peer, bytes === 0 ? "http_idle_frames" : "http_headers");
-      assert.equal(peer.complaint, null, "already logged");
+      assert.match((await peer.read()).at(-1)!, /^goAway 0 code 11$/);
+      assertLogged(peer, bytes === 0 ? "http_idle_frames" : "http_headers");
+      assert.equal(peer.closeError, null, "already logged");
     }
   });
 
   it("rejects an HPACK bomb and keeps the connection open", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const large = [0x40, 1, 0x78, ...integer(0, 7, 4_000), ...new Uint8Array(4_000).fill(0x79)];
     const bomb = Uint8Array.from([...request, ...large, ...new Uint8Array(12_000).fill(0x80 | 62)]);
     peer.send(frameOf(headers, 1, bomb, Flag.endHeaders | Flag.endStream));
-    assert.deepEqual(await peer.heard(), ["1 headers :status=431 end"]);
-    assertSaid(peer, "http_headers");
+    assert.deepEqual(await peer.read(), ["1 headers :status=431 end"]);
+    assertLogged(peer, "http_headers");
     // The dynamic table is still in sync with the client.
     const small = joinBytes([request, Uint8Array.of(0x80 | 62)]);
     peer.send(frameOf(headers, 3, small, Flag.endHeaders));
@@ -72,10 +72,10 @@ describe("Http2Connection, with a hostile client,", () => {
   });
 
   it("rejects a dynamic table size above the limit", () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const larger = Uint8Array.from([...integer(0x20, 5, 65_536), ...request]);
     peer.send(frameOf(headers, 1, larger, Flag.endHeaders));
-    assert.match(peer.complaint!, /table size update to 65536 bytes/);
+    assert.match(peer.closeError!, /table size update to 65536 bytes/);
   });
 
   it("disconnects on a flood of resets, pings or other control frames", async () => {
@@ -92,16 +92,16 @@ describe("Http2Connection, with a hostile client,", () => {
       () => frameOf(0x20, 0),
     ];
     for (const flood of floods) {
-      const peer = Http2Peer.greeted();
+      const peer = Http2Peer.opened();
       const rounds = repeat(peer, flood);
       assert.ok(Math.abs(rounds - HTTP_IDLE_FRAMES_MAX) <= AT_ONCE, `${rounds} rounds`);
-      assertSaid(peer, "http_idle_frames");
+      assertLogged(peer, "http_idle_frames");
       assert.equal(peer.clock.waiting, 0);
     }
   });
 
   it("tolerates pings and small window updates that accompany calls", () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const others = [frameOf(ping, 0, new Uint8Array(8)), frameOf(windowUpdate, 0, numbers(5))];
     const message = messageOf("");
     for (let i = 0; i < HTTP_IDLE_FRAMES_MAX / 2 + 10; i += 1) {
@@ -116,16 +116,16 @@ describe("Http2Connection, with a hostile client,", () => {
   });
 
   it("rejects calls above the concurrency limit", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     for (let i = 0; i <= CLIENT_REQUESTS_MAX; i += 1) {
       peer.send(frameOf(headers, 2 * i + 1, request, Flag.endHeaders));
     }
     assert.equal(peer.calls.length, CLIENT_REQUESTS_MAX);
-    assert.deepEqual(await peer.heard(), [`${2 * CLIENT_REQUESTS_MAX + 1} reset 7`]);
+    assert.deepEqual(await peer.read(), [`${2 * CLIENT_REQUESTS_MAX + 1} reset 7`]);
   });
 
   it("limits the memory for incomplete requests, and still accepts new ones", () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const begun = joinBytes([Uint8Array.of(0), numbers(2 ** 24), new Uint8Array(16_379)]);
     let sent = 0;
     for (let id = 1; sent < 1.5 * CLIENT_REQUEST_BYTES_MAX; id += 2) {
@@ -135,12 +135,12 @@ describe("Http2Connection, with a hostile client,", () => {
     }
     const refused = peer.calls.filter(({ events }) => events.includes("cancelled")).length;
     assert.ok(refused >= peer.calls.length / 4, `${refused} of ${peer.calls.length} are refused`);
-    assertSaid(peer, "bytes_in_flight");
+    assertLogged(peer, "bytes_in_flight");
     assert.deepEqual(peer.call(9_999, "/a", "next").events, ["message of 4", "ended"]);
   });
 
   it("rejects a second large response while total client memory is too high", async () => {
-    const peer = Http2Peer.greeted(setting(4, 0));
+    const peer = Http2Peer.opened(setting(4, 0));
     peer.isMemoryFull = true;
     for (const [i, bytes] of [2 ** 20, 2 ** 20, 100].entries()) {
       const { call } = peer.call(2 * i + 1, "/a", "");
@@ -152,11 +152,11 @@ describe("Http2Connection, with a hostile client,", () => {
       true,
       false,
     ]);
-    assert.match((await peer.heard()).join("\n"), /3 headers .*grpc-status=14/);
+    assert.match((await peer.read()).join("\n"), /3 headers .*grpc-status=14/);
   });
 
   it("limits the size and lifetime of unread responses", async () => {
-    const peer = Http2Peer.greeted(setting(4, 0));
+    const peer = Http2Peer.opened(setting(4, 0));
     const answer = new Uint8Array(2 ** 20);
     const count = 2 * WRITE_BUFFER_BYTES_MAX / answer.length;
     for (let id = 1; id < 2 * count; id += 2) {
@@ -166,16 +166,16 @@ describe("Http2Connection, with a hostile client,", () => {
     }
     const refused = peer.calls.filter(({ events }) => events.includes("cancelled"));
     assert.equal(refused.length, count / 2);
-    await peer.heard();
+    await peer.read();
     await peer.clock.pass(UNREAD_MS_MAX);
-    const resets = (await peer.heard()).filter((line) => line.endsWith("reset 2"));
+    const resets = (await peer.read()).filter((line) => line.endsWith("reset 2"));
     assert.equal(resets.length, count / 2);
-    assertSaid(peer, "http_unread_answers");
+    assertLogged(peer, "http_unread_answers");
     assert.equal(peer.clock.waiting, 0);
   });
 
   it("stops reading from a client that does not read", async () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     peer.stream.writeBufferedBytes = 2 ** 21;
     peer.send(frameOf(ping, 0, new Uint8Array(8)));
     assert.equal(peer.stream.isPaused, true);
@@ -197,7 +197,7 @@ describe("Http2Connection, with a hostile client,", () => {
   });
 
   it("allocates for the bytes received, not for the declared length", () => {
-    const peer = Http2Peer.greeted();
+    const peer = Http2Peer.opened();
     const announced = messageOf(new Uint8Array(2 ** 24)).slice(0, 6);
     const constructor = globalThis.Uint8Array;
     let allocated = 0;

@@ -14,7 +14,7 @@ import { LimitReports } from "../../../../src/core/observability/limit_reports.t
 import type { LogFields } from "../../../../src/core/observability/logger.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
-import { HandStream } from "./hand_stream.ts";
+import { ManualStream } from "./hand_stream.ts";
 
 const encoder = new TextEncoder();
 
@@ -89,7 +89,7 @@ export function messageOf(message: Uint8Array | string): Uint8Array {
 }
 
 /** Records the messages and events on the server side of a call. */
-class HeardCall implements GrpcListener {
+class RecordedCall implements GrpcListener {
   readonly call: GrpcCall;
   readonly messages: Uint8Array[] = [];
   readonly events: string[] = [];
@@ -119,15 +119,15 @@ class HeardCall implements GrpcListener {
 
 /** A raw HTTP/2 client, together with the server side of its connection. */
 export class Http2Peer {
-  readonly stream = new HandStream();
+  readonly stream = new ManualStream();
   readonly clock = new DriverClock();
-  readonly calls: HeardCall[] = [];
+  readonly calls: RecordedCall[] = [];
   readonly exchanges: HttpExchange[] = [];
   /** The fields of each logged warning. */
-  readonly said: LogFields[] = [];
+  readonly logged: LogFields[] = [];
   readonly limitReports: LimitReports;
   /** Undefined while the connection is open, and null after a close without an error. */
-  complaint: string | null | undefined = undefined;
+  closeError: string | null | undefined = undefined;
   /** Whether other connections use too much memory. */
   isMemoryFull = false;
   readonly connection: HttpConnection;
@@ -136,7 +136,7 @@ export class Http2Peer {
   constructor() {
     const logger = {
       ...silentLogger,
-      warn: (_: string, fields: LogFields = {}) => void this.said.push(fields),
+      warn: (_: string, fields: LogFields = {}) => void this.logged.push(fields),
     };
     this.limitReports = new LimitReports(this.clock, logger);
     this.connection = acceptHttp(this.stream, {
@@ -144,23 +144,23 @@ export class Http2Peer {
       limitReports: this.limitReports,
       isMemoryFull: () => this.isMemoryFull,
       handler: {
-        grpc: (call) => void this.calls.push(new HeardCall(call)),
+        grpc: (call) => void this.calls.push(new RecordedCall(call)),
         http: (exchange) => void this.exchanges.push(exchange),
       },
-      closed: (complaint) => void (this.complaint = complaint),
+      closed: (closeError) => void (this.closeError = closeError),
     });
   }
 
   /** Returns a client that has completed the handshake. */
-  static greeted(settings: Uint8Array = new Uint8Array(0)): Http2Peer {
+  static opened(settings: Uint8Array = new Uint8Array(0)): Http2Peer {
     const peer = new Http2Peer();
     peer.send(PREFACE, frameOf(FrameType.settings, 0, settings));
     peer.stream.take();
     return peer;
   }
 
-  send(...pieces: readonly Uint8Array[]): void {
-    this.stream.receive(joinBytes(pieces));
+  send(...chunks: readonly Uint8Array[]): void {
+    this.stream.receive(joinBytes(chunks));
   }
 
   request(streamId: number, headers: Headers, { isEnd = false } = {}): void {
@@ -169,14 +169,14 @@ export class Http2Peer {
   }
 
   /** Sends a unary call, and returns its server side. */
-  call(streamId: number, path: string, message: Uint8Array | string): HeardCall {
+  call(streamId: number, path: string, message: Uint8Array | string): RecordedCall {
     this.request(streamId, callHeaders(path));
     this.send(frameOf(FrameType.data, streamId, messageOf(message), Flag.endStream));
     return this.calls.at(-1)!;
   }
 
   /** Returns the server's output since the last call, one line per frame. */
-  async heard(): Promise<string[]> {
+  async read(): Promise<string[]> {
     await Promise.resolve();
     await Promise.resolve();
     const bytes = this.stream.take();
@@ -199,8 +199,8 @@ export class Http2Peer {
         return `${streamId} data ${payload.length}${end}`;
       case FrameType.headers: {
         const { fields } = this.#headers.read(payload, 0, payload.length);
-        const said = fields.map(({ name, value }) => `${name}=${value}`);
-        return `${streamId} headers ${said.join(" ")}${end}`;
+        const logged = fields.map(({ name, value }) => `${name}=${value}`);
+        return `${streamId} headers ${logged.join(" ")}${end}`;
       }
       case FrameType.goAway:
         return `goAway ${getUint32BigEndian(payload, 0)} code ${getUint32BigEndian(payload, 4)}`;

@@ -45,10 +45,10 @@ class AccessWorld extends ClusterWorld {
     return new RaftClient(runtime, { endpoints: this.cluster.addresses, timeoutMs: 10_000 });
   }
 
-  async denies(promise: Promise<unknown>, words: RegExp): Promise<void> {
+  async denies(promise: Promise<unknown>, pattern: RegExp): Promise<void> {
     const outcome = await this.settle(promise);
     assert.ok(outcome instanceof DeniedError, `${outcome}`);
-    assert.match([outcome.message, ...outcome.fix].join("\n"), words);
+    assert.match([outcome.message, ...outcome.fix].join("\n"), pattern);
   }
 
   async setRules(operator: KeyValueClient, ...rules: AccessRule[]): Promise<void> {
@@ -68,7 +68,7 @@ const PAIRS = LETTERS.flatMap((one) => LETTERS.map((two) => one + two));
 const KEYS = [...LETTERS, ...PAIRS, ...PAIRS.flatMap((two) => LETTERS.map((one) => two + one))];
 
 /** A request, and the read or write permissions that it needs. */
-interface Asked {
+interface AccessCase {
   readonly needs: readonly (readonly ["read" | "write", readonly string[]])[];
   readonly ask: (store: KeyValueClient) => Promise<unknown>;
 }
@@ -81,12 +81,12 @@ async function begin(watch: KeyValueWatch): Promise<void> {
   }
 }
 
-function randomRequest(random: Prng): Asked {
+function randomRequest(random: Prng): AccessCase {
   const [key, other] = [random.pick(WORDS), random.pick(WORDS)];
   const under = KEYS.filter((one) => one.startsWith(key));
   const between = KEYS.filter((one) => one >= key && one < "c");
   const compare = [{ key, exists: true }];
-  return random.pick<Asked>([
+  return random.pick<AccessCase>([
     { needs: [["write", [key]]], ask: (store) => store.put(key, "1") },
     { needs: [["write", [key]]], ask: (store) => store.delete(key) },
     { needs: [["write", [key]]], ask: (store) => store.increment(key) },

@@ -70,7 +70,7 @@ describe("ClientService: admin requests", () => {
       client.send({ type: "triggerSnapshot", requestId });
     }
     await world.run(50);
-    assert.deepEqual(client.answers, [`errorAnswer ${CLIENT_REQUESTS_MAX + 1}`]);
+    assert.deepEqual(client.responses, [`errorAnswer ${CLIENT_REQUESTS_MAX + 1}`]);
     const gone = await world.connect();
     gone.send({ type: "triggerSnapshot", requestId: 1 });
     await world.run(10);
@@ -79,9 +79,9 @@ describe("ClientService: admin requests", () => {
     assert.equal(world.service.connectionCount, 1);
     open();
     await world.run(50);
-    assert.equal(client.answers.length, CLIENT_REQUESTS_MAX + 1);
+    assert.equal(client.responses.length, CLIENT_REQUESTS_MAX + 1);
     client.send({ type: "triggerSnapshot", requestId: 1 });
     await world.run(10);
-    assert.equal(client.answers.at(-1), "snapshotAnswer 1");
+    assert.equal(client.responses.at(-1), "snapshotAnswer 1");
   });
 });

@@ -32,7 +32,7 @@ class HeldReader implements SnapshotReader {
     return new Promise((resolve) => this.#held.push(() => resolve(Uint8Array.of(offset & 255))));
   }
 
-  letGo(): void {
+  release(): void {
     for (const finish of this.#held.splice(0)) finish();
   }
 
@@ -82,7 +82,7 @@ describe("BackupSession", () => {
     const { session } = sessionOf([reader]);
     await session.open(open);
     const answers = Promise.all([session.read(read(5)), session.read(read(TOTAL_BYTES))]);
-    reader.letGo();
+    reader.release();
     const [piece, end] = await answers;
     assert.deepEqual(piece, {
       type: "snapshotData",
@@ -111,10 +111,10 @@ describe("BackupSession", () => {
     await assert.rejects(session.read(read(9)), OverloadedError);
     await session.open(open);
     await assert.rejects(session.read(read(9)), OverloadedError, "the old reads count");
-    readers[0]!.letGo();
+    readers[0]!.release();
     await Promise.all(reads);
     const last = session.read(read(9));
-    readers[1]!.letGo();
+    readers[1]!.release();
     assert.equal((await last).offset, 9);
   });
 
@@ -133,7 +133,7 @@ describe("BackupSession", () => {
     const reads = [session.read(read(1)), session.read(read(2))];
     await session.open(open);
     assert.equal(readers[0]!.closedCount, 0, "it is being read");
-    readers[0]!.letGo();
+    readers[0]!.release();
     await Promise.all(reads);
     session.close();
     assert.deepEqual(readers.map(({ closedCount }) => closedCount), [1, 1]);
@@ -156,7 +156,7 @@ describe("BackupSession", () => {
     const last = session.read(read(1));
     session.close();
     assert.equal(reader.closedCount, 0);
-    reader.letGo();
+    reader.release();
     await last;
     assert.equal(reader.closedCount, 1);
   });

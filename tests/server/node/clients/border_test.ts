@@ -22,7 +22,7 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (content: Uint8Array): string => new TextDecoder().decode(content);
 
 /** Counts commands, and misbehaves in the way that the command or query text names. */
-class Careless implements StateMachine {
+class FaultyMachine implements StateMachine {
   #count = 0;
 
   apply(command: Uint8Array): Uint8Array {
@@ -69,7 +69,7 @@ class World {
     const peers = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));
     const formation = { kind: "peers", peers } as const;
     const starts = peers.map(({ id }) => {
-      const options = simulatedOptions(id, { formation, stateMachine: new Careless() });
+      const options = simulatedOptions(id, { formation, stateMachine: new FaultyMachine() });
       return startNode(this.world.addMachine(`n${id}`).boot(), options);
     });
     this.nodes.push(...await this.settle(Promise.all(starts)));
@@ -86,7 +86,7 @@ class World {
   }
 
   /** Asserts that all three nodes still serve requests. */
-  async isWhole(): Promise<void> {
+  async assertHealthy(): Promise<void> {
     const outcome = await this.settle(this.client.propose(bytes("one more")));
     for (const node of this.nodes) {
       const read = this.client.query(bytes("count"), { endpoint: node.address });
@@ -107,7 +107,7 @@ describe("an application's state machine", () => {
           return reason.test(error.message);
         });
       }
-      await world.isWhole();
+      await world.assertHealthy();
       world.client.close();
     });
 
@@ -128,10 +128,10 @@ describe("an application's state machine", () => {
     const world = await new World().start();
     const asked = world.client.query(bytes("returns too much"));
     await assert.rejects(world.settle(asked), TooLargeError);
-    await world.isWhole();
+    await world.assertHealthy();
     const proposed = world.client.propose(bytes("returns too much"));
     await assert.rejects(world.settle(proposed), AnswerForgottenError);
-    await world.isWhole();
+    await world.assertHealthy();
     world.client.close();
   });
 
@@ -147,7 +147,7 @@ describe("an application's state machine", () => {
       await assert.rejects(world.settle(raft.propose(command)), InvalidRequestError);
       await assert.rejects(world.settle(world.client.propose(command)), InvalidRequestError);
     }
-    await world.isWhole();
+    await world.assertHealthy();
     world.client.close();
   });
 });
@@ -181,14 +181,14 @@ describe("startNode", () => {
       ],
     ];
     const machine = new SimulatedWorld({ seed: 1, drain }).addMachine("n1");
-    const sound = {
+    const valid = {
       nodeId: 1,
       dataPath: "/data",
       listen: { host: "n1", port: 7238 },
       formation: { kind: "bootstrap" },
     };
     for (const [options, message] of wrong) {
-      const started = startNode(machine.boot(), { ...sound, ...options } as NodeOptions);
+      const started = startNode(machine.boot(), { ...valid, ...options } as NodeOptions);
       const error = await rejectionOf(started, InvalidRequestError);
       assert.match(error.message, message);
       machine.crash("kill");

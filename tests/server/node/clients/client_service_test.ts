@@ -40,7 +40,7 @@ describe("ClientService", () => {
     const client = await connected;
     client.send({ type: "hello", hello: plainHello }, { type: "status", requestId: 8 });
     await world.run(10);
-    assert.deepEqual(client.answers, ["statusAnswer 8"]);
+    assert.deepEqual(client.responses, ["statusAnswer 8"]);
     assert.equal(world.service.connectionCount, 1);
   });
 
@@ -89,7 +89,7 @@ describe("ClientService", () => {
     assert.equal(writes(), 1);
     await world.run(10);
     assert.equal(writes(), 1);
-    assert.deepEqual(client.answers, ["queryAnswer 13", "proposeAnswer 12", "errorAnswer 11"]);
+    assert.deepEqual(client.responses, ["queryAnswer 13", "proposeAnswer 12", "errorAnswer 11"]);
     const [, query, propose, refusal] = client.received;
     assert.ok(query?.type === "queryAnswer" && propose?.type === "proposeAnswer");
     assert.deepEqual([query.servedBy, query.index, query.ageMs, ...query.result], [1, 7, 3, 1, 2]);
@@ -108,7 +108,7 @@ describe("ClientService", () => {
     };
     client.propose(1, 2, 3);
     await world.run(10);
-    assert.deepEqual(client.answers, ["proposeAnswer 1", "proposeAnswer 2", "proposeAnswer 3"]);
+    assert.deepEqual(client.responses, ["proposeAnswer 1", "proposeAnswer 2", "proposeAnswer 3"]);
     assert.equal(writes(), 1);
   });
 
@@ -181,9 +181,12 @@ describe("ClientService", () => {
         }
       }
       assert.equal(world.backend.taken.length, 1);
-      assert.ok(client.answers.every((answer) => answer === "queryAnswer 0"), `${client.answers}`);
+      assert.ok(
+        client.responses.every((answer) => answer === "queryAnswer 0"),
+        `${client.responses}`,
+      );
       assert.ok(!client.received.some(isQueryNotice));
-      const count = client.answers.length;
+      const count = client.responses.length;
       assert.ok(count >= shown / 2 && count <= shown, `protocol ${protocol}: ${count} sent`);
     }
   });
@@ -195,7 +198,7 @@ describe("ClientService", () => {
     client.stream.destroy();
     await world.run(10);
     assert.equal(world.service.connectionCount, 0);
-    world.answerAll(NOTHING);
+    world.respondAll(NOTHING);
     await world.run(10);
     assert.deepEqual(world.warnings, []);
   });
@@ -204,10 +207,10 @@ describe("ClientService", () => {
     const { world, client } = await ServiceWorld.withClient();
     client.propose(1);
     await world.run(10);
-    world.answerAll(NOTHING);
+    world.respondAll(NOTHING);
     world.service.close();
     await world.run(2_000);
-    assert.deepEqual(client.answers, ["proposeAnswer 1"]);
+    assert.deepEqual(client.responses, ["proposeAnswer 1"]);
     assert.equal(client.isClosed, true);
     const late = await world.connect();
     const [message] = late.received;
@@ -249,7 +252,7 @@ describe("ClientService: limits", () => {
     assert.equal(world.service.connectionCount, 1);
     good.send({ type: "status", requestId: 1 });
     await world.run(10);
-    assert.deepEqual(good.answers, ["statusAnswer 1"]);
+    assert.deepEqual(good.responses, ["statusAnswer 1"]);
   });
 
   it("rejects requests above the in-flight limit", async () => {
@@ -258,11 +261,11 @@ describe("ClientService: limits", () => {
     client.propose(...ids);
     await world.run(1_000);
     assert.equal(world.backend.taken.length, CLIENT_REQUESTS_MAX);
-    assert.deepEqual(client.answers, [
+    assert.deepEqual(client.responses, [
       `errorAnswer ${CLIENT_REQUESTS_MAX + 1}`,
       `errorAnswer ${CLIENT_REQUESTS_MAX + 2}`,
     ]);
-    world.answerAll(NOTHING);
+    world.respondAll(NOTHING);
     client.propose(1);
     await world.run(1_000);
     assert.equal(world.backend.taken.length, 1);
@@ -277,11 +280,11 @@ describe("ClientService: limits", () => {
     };
     const count = CLIENT_REQUEST_BYTES_MAX / command.length + 1;
     for (let requestId = 1; requestId <= count + 1; requestId += 1) await send(requestId);
-    assert.deepEqual(client.answers, [`errorAnswer ${count + 1}`]);
+    assert.deepEqual(client.responses, [`errorAnswer ${count + 1}`]);
     const [, refusal] = client.received;
     assert.ok(refusal?.type === "errorAnswer" && refusal.code === "overloaded");
     assert.match(refusal.message, /bytes of commands are in flight on this connection.*wait for/);
-    world.answerAll(NOTHING);
+    world.respondAll(NOTHING);
     await send(count + 2);
     assert.equal(world.backend.taken.length, 1);
   });
@@ -311,7 +314,7 @@ describe("ClientService: limits", () => {
     const large = new Uint8Array(VALUE_BYTES_MAX);
     client.query(1, 2, 3);
     await world.run(100);
-    world.answerAll(large);
+    world.respondAll(large);
     await world.run(100);
     const [stream] = world.accepted;
     assert.ok(stream !== undefined && stream.writeBufferedBytes > PAUSE_BYTES);
@@ -321,7 +324,7 @@ describe("ClientService: limits", () => {
     client.stream.resume();
     await world.run(10_000);
     assert.equal(world.backend.taken.length, 2, "it reads again");
-    assert.deepEqual(client.answers, ["queryAnswer 1", "queryAnswer 2", "queryAnswer 3"]);
+    assert.deepEqual(client.responses, ["queryAnswer 1", "queryAnswer 2", "queryAnswer 3"]);
     assert.deepEqual(world.warnings, []);
   });
 
@@ -347,14 +350,14 @@ describe("ClientService: limits", () => {
     client.propose(...Array.from({ length: 10 }, (_, index) => index + 100));
     await world.run(100);
     const proposals = world.backend.taken.splice(ids.length);
-    world.answerAll(large);
+    world.respondAll(large);
     await world.run(100);
     const [stream] = world.accepted;
     assert.ok(stream !== undefined && stream.writeBufferedBytes < WRITE_BUFFER_BYTES_MAX);
     assert.equal(world.service.connectionCount, 1);
     // Command results are never replaced by errors, because the commands were applied.
     world.backend.taken.push(...proposals);
-    world.answerAll(large);
+    world.respondAll(large);
     await world.run(100);
     assert.equal(world.service.connectionCount, 0);
     assert.equal(world.warnings.length, 1);

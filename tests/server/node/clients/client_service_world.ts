@@ -44,7 +44,7 @@ export const CLUSTER_ID = "0123456789abcdef0123456789abcdef";
 export const COMMAND_ID = new Uint8Array(16).fill(5);
 export const NOTHING = new Uint8Array(0);
 
-interface TakenRequest {
+interface QueuedRequest {
   readonly kind: "propose" | "query";
   readonly bytes: Uint8Array;
   readonly commandId: Uint8Array;
@@ -63,7 +63,7 @@ const META: StoredSnapshot["meta"] = {
   configuration: configurationOf([], 1),
 };
 
-interface TakenWatch {
+interface OpenWatch {
   readonly watch: Uint8Array;
   readonly freshness: QueryFreshness;
   readonly sink: WatchSink;
@@ -71,7 +71,7 @@ interface TakenWatch {
 
 /** A backend that queues requests until the test responds to them. */
 export class ManualBackend implements Requests {
-  readonly taken: TakenRequest[] = [];
+  readonly taken: QueuedRequest[] = [];
   readonly hellos: Hello[] = [];
   /** The admin requests received so far. */
   readonly administered: unknown[][] = [];
@@ -101,7 +101,7 @@ export class ManualBackend implements Requests {
   }
 
   /** Opened watches, by request id. */
-  readonly watches = new Map<number, TakenWatch>();
+  readonly watches = new Map<number, OpenWatch>();
   readonly cancelled: (number | null)[] = [];
 
   watchTo(watch: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void {
@@ -258,7 +258,7 @@ export class RawClient {
   }
 
   /** The type and request id of each message after the handshake. */
-  get answers(): string[] {
+  get responses(): string[] {
     return this.received.slice(1).map((message) =>
       `${message.type} ${"requestId" in message ? message.requestId : ""}`
     );
@@ -320,7 +320,7 @@ export class ServiceWorld {
     return client;
   }
 
-  answerAll(result: Uint8Array): void {
+  respondAll(result: Uint8Array): void {
     const taken = this.backend.taken.splice(0);
     for (const { kind, sink, requestId } of taken) {
       if (kind === "query") {

@@ -10,7 +10,7 @@ import { createEmbeddedClient } from "../../../../src/server/node/clients/embedd
 import { ClusterWorld } from "../cluster_world.ts";
 import { CLUSTER_ID, ServiceWorld } from "./client_service_world.ts";
 
-async function ledWorld(seed: number): Promise<ClusterWorld> {
+async function readyWorld(seed: number): Promise<ClusterWorld> {
   const world = new ClusterWorld(seed, { nodeCount: 3 });
   await world.until(() => world.cluster.leader !== null, "a leader");
   return world;
@@ -45,7 +45,7 @@ async function outcomes(world: ClusterWorld, store: KeyValueClient, key: string)
 
 describe("KeyValueClient embedded in a node", () => {
   it("returns the same results and errors as a remote client, on every node", async () => {
-    const world = await ledWorld(11);
+    const world = await readyWorld(11);
     const { cluster } = world;
     const runtime = world.world.addMachine("client").boot();
     const client = new RaftClient(runtime, { endpoints: cluster.addresses });
@@ -63,7 +63,7 @@ describe("KeyValueClient embedded in a node", () => {
   });
 
   it("uses its own node without a connection, and closes when the node stops", async () => {
-    const world = await ledWorld(12);
+    const world = await readyWorld(12);
     const follower = world.cluster.nodes.find((node) => node !== world.cluster.leader)!;
     const { raft, readings } = follower.running!;
     const store = new KeyValueClient(raft);
@@ -83,7 +83,7 @@ describe("KeyValueClient embedded in a node", () => {
   });
 
   it("is already closed if it is created during or after shutdown", async () => {
-    const world = await ledWorld(14);
+    const world = await readyWorld(14);
     const { raft } = world.cluster.nodes[0]!.running!;
     const stopped = raft.stop();
     for (const when of ["while it stops", "afterwards"]) {
@@ -95,7 +95,7 @@ describe("KeyValueClient embedded in a node", () => {
   });
 
   it("gets a new client if the previous one was closed", async () => {
-    const world = await ledWorld(15);
+    const world = await readyWorld(15);
     const { raft } = world.cluster.nodes[0]!.running!;
     const client = raft.client;
     assert.equal(raft.client, client);
@@ -114,7 +114,7 @@ describe("KeyValueClient embedded in a node", () => {
     await started.run(10);
     assert.equal(backend.taken.length, 20);
     // These responses are so large that the node stops reading, so the next request stays unread.
-    started.answerAll(new Uint8Array(PAUSE_BYTES / 16));
+    started.respondAll(new Uint8Array(PAUSE_BYTES / 16));
     reads.push(read());
     client.close();
     await Promise.all(reads);
@@ -125,7 +125,7 @@ describe("KeyValueClient embedded in a node", () => {
   });
 
   it("fails over after a leader crash and applies each command once", async () => {
-    const world = await ledWorld(13);
+    const world = await readyWorld(13);
     const { cluster } = world;
     const leader = cluster.leader!;
     const follower = cluster.nodes.find((node) => node !== leader)!;

@@ -17,7 +17,7 @@ import { ClusterWorld } from "../cluster_world.ts";
 const YEAR_MS = 365 * 86_400_000;
 
 /** A client whose current certificate is checked on every dial, as in a TLS handshake. */
-interface Holder {
+interface CertClient {
   readonly client: RaftClient;
   readonly store: KeyValueClient;
   readonly runtime: Runtime;
@@ -47,7 +47,7 @@ class ExpiryWorld extends ClusterWorld {
     });
   }
 
-  holder(name: string, leftMs: number): Holder {
+  addClient(name: string, leftMs: number): CertClient {
     this.certify(name, leftMs);
     const runtime = this.world.addMachine(name).boot();
     const dials = { count: 0 };
@@ -65,7 +65,7 @@ class ExpiryWorld extends ClusterWorld {
     return { client, store: new KeyValueClient(client), runtime, dials };
   }
 
-  async led(): Promise<this> {
+  async ready(): Promise<this> {
     await this.until(() => this.cluster.leader !== null, "a leader");
     return this;
   }
@@ -85,8 +85,8 @@ async function count(store: KeyValueClient, isOver: () => boolean) {
 describe("a client whose certificate expires", () => {
   it("gets an expiry error and knows the outcome of every command", async () => {
     for (let seed = 1; seed <= 2; seed += 1) {
-      const world = await new ExpiryWorld(seed).led();
-      const { store } = world.holder("alice", 100);
+      const world = await new ExpiryWorld(seed).ready();
+      const { store } = world.addClient("alice", 100);
       const watch = store.watch("other");
       const told = watch.next().catch((error) => error);
       const endMs = world.wallMs + 400;
@@ -97,14 +97,14 @@ describe("a client whose certificate expires", () => {
         assert.match(error.message, /expired at/);
       }
       assert.ok(counted > 0);
-      const found = await world.result(world.holder("bob", YEAR_MS).store.getText("count"));
+      const found = await world.result(world.addClient("bob", YEAR_MS).store.getText("count"));
       assert.equal(found, String(counted));
     }
   });
 
   it("sees no error, watch gap or lost lock if the certificate was renewed", async () => {
-    const world = await new ExpiryWorld(5).led();
-    const { client, store, runtime, dials } = world.holder("alice", 3_000);
+    const world = await new ExpiryWorld(5).ready();
+    const { client, store, runtime, dials } = world.addClient("alice", 3_000);
     const lock = await world.result(acquireLock(store, "job", { ttlMs: 1_000, runtime }));
     const watch = store.watch("count");
     await world.result(watch.ready());
@@ -130,8 +130,8 @@ describe("a client whose certificate expires", () => {
   });
 
   it("completes a slow request, but can send new ones only after a renewal", async () => {
-    const world = await new ExpiryWorld(9).led();
-    const [renewed, expired] = [world.holder("alice", 1_000), world.holder("bob", 1_000)];
+    const world = await new ExpiryWorld(9).ready();
+    const [renewed, expired] = [world.addClient("alice", 1_000), world.addClient("bob", 1_000)];
     const endMs = world.wallMs + 1_000;
     for (const { store } of [renewed, expired]) await world.result(store.put("key", "1"));
     world.certify("alice", YEAR_MS);
@@ -153,8 +153,8 @@ describe("a client whose certificate expires", () => {
   });
 
   it("finishes a snapshot download that it started earlier", async () => {
-    const world = await new ExpiryWorld(6).led();
-    const { client, store } = world.holder("alice", 5_000);
+    const world = await new ExpiryWorld(6).ready();
+    const { client, store } = world.addClient("alice", 5_000);
     await world.result(store.put("large", new Uint8Array(2 * SNAPSHOT_SEND_BYTES_MAX)));
     const download = await world.result(client.openSnapshot());
     await world.pass(6_000);
@@ -168,8 +168,8 @@ describe("a client whose certificate expires", () => {
   });
 
   it("has new requests rejected as not sent, and is later disconnected", async () => {
-    const world = await new ExpiryWorld(10).led();
-    const { runtime, store } = world.holder("alice", 1_000);
+    const world = await new ExpiryWorld(10).ready();
+    const { runtime, store } = world.addClient("alice", 1_000);
     await world.result(store.put("key", "1"));
     const address = world.cluster.addresses[world.cluster.leader!.id - 1]!;
     const ends: SendFailure[] = [];
@@ -206,8 +206,8 @@ describe("a client whose certificate expires", () => {
 
   it("is disconnected on time even if the wall clock jumps", async () => {
     for (const jumpMs of [YEAR_MS, -YEAR_MS]) {
-      const world = await new ExpiryWorld(7).led();
-      const { store } = world.holder("alice", 2_000);
+      const world = await new ExpiryWorld(7).ready();
+      const { store } = world.addClient("alice", 2_000);
       await world.result(store.put("key", "1"));
       for (const { machine } of world.cluster.nodes) machine.clock.stepWall(jumpMs);
       world.certify("alice", -1);
@@ -221,13 +221,13 @@ describe("a client whose certificate expires", () => {
 
 describe("a cluster whose certificates all expire", () => {
   it("keeps running and keeps serving clients that use a node certificate", async () => {
-    const world = await new ExpiryWorld(8, 5_000).led();
+    const world = await new ExpiryWorld(8, 5_000).ready();
     const { leader } = world.cluster;
     const { term } = leader!.running!.raft.status();
-    const inNode = world.holder("node-9", 1_000);
+    const inNode = world.addClient("node-9", 1_000);
     await world.result(inNode.store.put("key", "1"));
     // A follower forwards alice's commands over a connection that uses the follower's certificate.
-    const { store } = world.holder("alice", YEAR_MS);
+    const { store } = world.addClient("alice", YEAR_MS);
     world.world.network.cut({ from: ["alice"], to: [leader!.machine.name] });
     await world.result(store.put("key", "2"));
     const connections = leader!.running!.raft.readings().clientConnections;

@@ -12,7 +12,7 @@ import { simulatedOptions } from "../simulated_options.ts";
 
 const PEERS = [1, 2, 3].map((id) => ({ id, address: `n${id}:7238` }));
 const FLOOD = 16_000;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /** Starts a cluster and two clients on separate machines, both connected to the leader. */
 async function startWorld() {
@@ -25,7 +25,7 @@ async function startWorld() {
   const stores: KeyValueClient[] = [];
   for (const name of ["flood", "single"]) {
     const runtime = world.addMachine(name).boot();
-    const options = { endpoints: ["n1:7238"], timeoutMs: PATIENCE_MS };
+    const options = { endpoints: ["n1:7238"], timeoutMs: TIMEOUT_MS };
     stores.push(new KeyValueClient(new RaftClient(runtime, options)));
     await settle(world, stores.at(-1)!.put(name, "x"));
   }

@@ -37,9 +37,9 @@ describe("a follower with forwarding enabled", () => {
     assert.deepEqual(leader.backend.taken[0]?.commandId, COMMAND_ID);
     assert.deepEqual(leader.backend.hellos.map((hello) => hello.forwarding), ["done"]);
     assert.deepEqual(follower.backend.taken.map(({ kind }) => kind), ["query"]);
-    leader.answerAll(Uint8Array.of(1, 2, 3));
+    leader.respondAll(Uint8Array.of(1, 2, 3));
     await follower.run(20);
-    assert.deepEqual(client.answers, ["proposeAnswer 5", "proposeAnswer 6"]);
+    assert.deepEqual(client.responses, ["proposeAnswer 5", "proposeAnswer 6"]);
     const answer = client.received.at(-1);
     assert.ok(answer?.type === "proposeAnswer");
     assert.deepEqual([answer.index, answer.result], [7, Uint8Array.of(1, 2, 3)]);
@@ -53,7 +53,7 @@ describe("a follower with forwarding enabled", () => {
     await follower.run(20);
     assert.deepEqual(leader.backend.administered, [["change", [add], true], ["transfer", 3]]);
     assert.deepEqual(follower.backend.administered, [["snapshot"]]);
-    assert.deepEqual(client.answers.toSorted(byText), [
+    assert.deepEqual(client.responses.toSorted(byText), [
       "membershipAnswer 8",
       "snapshotAnswer 10",
       "transferAnswer 9",
@@ -128,10 +128,10 @@ describe("a follower with forwarding enabled", () => {
     follower.backend.leader = { id: 3, address: "n3:7238" };
     client.propose(6);
     await follower.run(20);
-    leader.answerAll(NOTHING);
-    next.answerAll(NOTHING);
+    leader.respondAll(NOTHING);
+    next.respondAll(NOTHING);
     await follower.run(20);
-    assert.deepEqual(client.answers.toSorted(byText), ["proposeAnswer 5", "proposeAnswer 6"]);
+    assert.deepEqual(client.responses.toSorted(byText), ["proposeAnswer 5", "proposeAnswer 6"]);
     assert.equal(leader.service.connectionCount, 0, "the old connection is closed");
   });
 
@@ -143,12 +143,12 @@ describe("a follower with forwarding enabled", () => {
     await follower.run(300);
     follower.backend.leader = null;
     await follower.run(300);
-    assert.deepEqual(client.answers, []);
+    assert.deepEqual(client.responses, []);
     follower.backend.leader = { id: 3, address: "n3:7238" };
     await follower.run(30);
     const { requestId, code, applied } = lastError(client);
     assert.deepEqual([requestId, code, applied], [5, "leadershipLost", "unknown"]);
-    assert.equal(client.answers.length, 1);
+    assert.equal(client.responses.length, 1);
   });
 
   it("disconnects from a former leader even with a liveness probe in flight", async () => {
@@ -162,14 +162,14 @@ describe("a follower with forwarding enabled", () => {
     follower.backend.leader = { id: 3, address: "n3:7238" };
     client.propose(6);
     await follower.run(900);
-    next.answerAll(NOTHING);
+    next.respondAll(NOTHING);
     // The liveness probe is still in flight when the former leader responds to the change.
     const latency = { minMs: 200, typicalMs: 200, tailChance: 0, tailMs: 200 };
     leader.world.network.link("n2", "n1").latency = latency;
     await follower.run(150);
     answerChange();
     await follower.run(1_000);
-    assert.deepEqual(client.answers.toSorted(byText), ["membershipAnswer 8", "proposeAnswer 6"]);
+    assert.deepEqual(client.responses.toSorted(byText), ["membershipAnswer 8", "proposeAnswer 6"]);
     assert.equal(leader.service.connectionCount, 0);
   });
 
@@ -177,7 +177,7 @@ describe("a follower with forwarding enabled", () => {
     const { leader, follower, client } = await followerWorld();
     client.propose(5);
     await follower.run(20);
-    leader.answerAll(NOTHING);
+    leader.respondAll(NOTHING);
     await follower.run(20);
     assert.equal(leader.service.connectionCount, 1);
     client.stream.close();
@@ -195,7 +195,7 @@ describe("a forwarder whose clients have disconnected", () => {
     node.proposeTo(COMMAND_ID, NOTHING, sink, 5);
     await follower.run(20);
     assert.equal(leader.service.connectionCount, 1);
-    leader.answerAll(NOTHING);
+    leader.respondAll(NOTHING);
     await follower.run(20);
     assert.equal(leader.service.connectionCount, 0);
   });

@@ -30,13 +30,13 @@ describe("ClientService: watches", () => {
     const { sink } = world.backend.watches.get(ids.at(-1)!)!;
     client.stream.pause();
     let count = 0;
-    const tell = async (): Promise<void> => {
+    const notify = async (): Promise<void> => {
       for (; sink.takesMore && count < 1_000; count += 1) {
         sink.watchEvent([{ requestId: 1 }], new Uint8Array(WATCH_RESPONSE_BYTES));
         await world.run(1);
       }
     };
-    await tell();
+    await notify();
     const unread = count * WATCH_RESPONSE_BYTES;
     assert.ok(unread >= WATCH_UNREAD_BYTES_MAX && count < 1_000, `${unread} bytes unread`);
     client.stream.resume();

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { KeyValueStore, type StateMachine } from "../../../../mod.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
-import { IDS, release, ReleaseWorld, silentRelease } from "../release_world.ts";
+import { IDS, release, ReleaseWorld, unversioned } from "../release_world.ts";
 import { addressOf } from "./membership_world.ts";
 
 const notesAt = (world: ReleaseWorld, id: NodeId): string =>
@@ -23,10 +23,10 @@ async function firstRelease(seed: string, make: () => StateMachine): Promise<Rel
 
 describe("a node whose state machine code changed", () => {
   it("warns before it applies a command, and for as long as the code differs", async () => {
-    const world = await firstRelease("warns", () => silentRelease(1));
+    const world = await firstRelease("warns", () => unversioned(1));
     await world.send(5);
     assert.equal(notesAt(world, 3), "");
-    const machine = silentRelease(1);
+    const machine = unversioned(1);
     let before: string | null = null;
     const apply: StateMachine["apply"] = (command, context) => {
       before ??= world.node(3).text;
@@ -45,7 +45,7 @@ describe("a node whose state machine code changed", () => {
       notesAt(world, 1),
       /^state machine code "B" runs on node 3, and code "A" on this node/,
     );
-    for (const id of [1, 2, 3]) await world.deploy(id, silentRelease(1), { version: "B" });
+    for (const id of [1, 2, 3]) await world.deploy(id, unversioned(1), { version: "B" });
     assert.doesNotMatch(notesAt(world, 3), /runs on/);
     assert.match(
       notesAt(world, 3),
@@ -57,16 +57,16 @@ describe("a node whose state machine code changed", () => {
   });
 
   it("does not warn about a release rolled back before its first command", async () => {
-    const world = await firstRelease("back", () => silentRelease(1));
+    const world = await firstRelease("back", () => unversioned(1));
     await world.send(5);
-    await world.deploy(3, silentRelease(1), { version: "B" });
+    await world.deploy(3, unversioned(1), { version: "B" });
     await world.lead(3);
-    await world.deploy(3, silentRelease(1), { version: "A" });
+    await world.deploy(3, unversioned(1), { version: "A" });
     assert.deepEqual(IDS.map((id) => notesAt(world, id)), ["", "", ""]);
   });
 
   it("does not warn if the state machine declares versions or is the built-in store", async () => {
-    const world = await firstRelease("said", () => silentRelease(1));
+    const world = await firstRelease("said", () => unversioned(1));
     await world.send(5);
     await world.deploy(3, release(1, 1), { version: "B" });
     assert.deepEqual(IDS.map((id) => notesAt(world, id)), ["", "", ""]);
@@ -76,9 +76,9 @@ describe("a node whose state machine code changed", () => {
   });
 
   it("is listed with its code version in the divergence alarm", async () => {
-    const world = await firstRelease("differ", () => silentRelease(1));
+    const world = await firstRelease("differ", () => unversioned(1));
     await world.send(50);
-    await world.deploy(3, silentRelease(2), { version: "B" });
+    await world.deploy(3, unversioned(2), { version: "B" });
     await world.send(1);
     const alarms: string[] = [];
     world.node(1).raft!.addEventListener("alarm", ({ alarm }) => alarms.push(alarm.message));

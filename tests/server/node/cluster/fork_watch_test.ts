@@ -17,7 +17,7 @@ function forksOf(world: MembershipWorld, id: number): readonly string[] {
 }
 
 /** Machines 1 and 2 run a cluster restored from node 1. Then the original node 3 returns. */
-async function restoredBeside(
+async function forkedByRestore(
   { isAutomatic, witness = false }: { readonly isAutomatic: boolean; readonly witness?: boolean },
 ): Promise<MembershipWorld> {
   const world = await MembershipWorld.grown("restored", 2, SHOP);
@@ -41,7 +41,7 @@ async function restoredBeside(
 
 describe("the original nodes after a restore or recovery", () => {
   it("keep running with the alarm after an automatic restore", async () => {
-    const world = await restoredBeside({ isAutomatic: true });
+    const world = await forkedByRestore({ isAutomatic: true });
     await world.pass(30_000);
     assert.equal(world.node(3).ended, null);
     assert.deepEqual(forksOf(world, 3), [world.node(1).raft!.clusterId]);
@@ -49,12 +49,12 @@ describe("the original nodes after a restore or recovery", () => {
   });
 
   it("stop after an operator's restore", async () => {
-    const world = await restoredBeside({ isAutomatic: false });
+    const world = await forkedByRestore({ isAutomatic: false });
     await world.until(() => world.node(3).ended?.error instanceof DeniedError);
   });
 
   it("stop if the node is a witness whose servers are all in the restored cluster", async () => {
-    const world = await restoredBeside({ isAutomatic: true, witness: true });
+    const world = await forkedByRestore({ isAutomatic: true, witness: true });
     await world.until(() => world.node(3).ended?.error instanceof RemovedError);
   });
 
@@ -75,7 +75,7 @@ describe("the original nodes after a restore or recovery", () => {
 
 describe("retireSide", () => {
   it("permanently retires a side without a quorum and leaves the other running", async () => {
-    const world = await restoredBeside({ isAutomatic: true });
+    const world = await forkedByRestore({ isAutomatic: true });
     await world.until(() => forksOf(world, 1).length > 0);
     const runtime = world.world.addMachine("operator").boot();
     const target = { ...SHOP, clusterId: forksOf(world, 1)[0]!, timeoutMs: 1_000 };
@@ -93,7 +93,7 @@ describe("retireSide", () => {
 
 describe("ForkWatch", () => {
   it("keeps the alarm through one failed probe", async () => {
-    const world = await restoredBeside({ isAutomatic: true });
+    const world = await forkedByRestore({ isAutomatic: true });
     await world.until(() => forksOf(world, 1).length > 0);
     world.kill(3);
     await world.pass(SEED_PROBE_MS * 1.5);
@@ -102,7 +102,7 @@ describe("ForkWatch", () => {
   });
 
   it("reports the last write of each side, and whether its time is exact", async () => {
-    const world = await restoredBeside({ isAutomatic: true });
+    const world = await forkedByRestore({ isAutomatic: true });
     await world.works([1, 2]);
     const { lastWrite, commitIndex } = world.node(1).raft!.status();
     assert.deepEqual([lastWrite?.index, lastWrite?.isReplayed], [commitIndex, false]);

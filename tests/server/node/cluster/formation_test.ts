@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { DeniedError } from "../../../../src/base/errors.ts";
 import { NetworkError, type Runtime } from "../../../../src/base/runtime/runtime.ts";
 import type { DiskVerdict } from "../../../../src/tools/simulator/world/simulated_disk.ts";
-import { dialingBy } from "../../../kit/altered_runtime.ts";
+import { withConnect } from "../../../kit/altered_runtime.ts";
 import { FormationWorld, peersOf } from "./formation_world.ts";
 import { numbersOf, sliceOf } from "../../../kit/slice.ts";
 
@@ -19,7 +19,7 @@ async function formedWorld(seed: string) {
 
 /** Accepts connections but cannot dial out, like a node behind a one-way firewall. */
 function cannotDial(runtime: Runtime): Runtime {
-  return dialingBy(
+  return withConnect(
     runtime,
     () => Promise.reject(new NetworkError("EHOSTUNREACH", "There is no route")),
   );
@@ -47,7 +47,7 @@ describe("formation", () => {
     const world = new FormationWorld("missing");
     const [one, two] = [world.start(1, three), world.start(2, three)];
     await world.pass(20_000);
-    assert.deepEqual([one.isBorn, two.isBorn], [false, false]);
+    assert.deepEqual([one.isInitialized, two.isInitialized], [false, false]);
     assert.deepEqual(one.raft!.status().notes, [
       "The cluster has not formed yet: waiting for node 3",
     ]);
@@ -91,7 +91,7 @@ describe("formation", () => {
     const world = new FormationWorld("one");
     for (let start = 0; start < 3; start += 1) {
       const node = world.start(1, { formation: peersOf(1) });
-      await world.until(() => node.isBorn);
+      await world.until(() => node.isInitialized);
       // 100 ms is well below the election timeout of one second.
       await world.until(() => node.raft!.leader !== null, 100);
       world.kill(node.id);
@@ -104,7 +104,7 @@ describe("formation", () => {
     const two = world.start(2, three);
     await world.until(() => one.ended !== null || two.ended !== null);
     await world.pass(30_000);
-    assert.deepEqual([one.isBorn, two.isBorn], [false, false]);
+    assert.deepEqual([one.isInitialized, two.isInitialized], [false, false]);
     for (const { ended } of [one, two].filter((node) => node.ended !== null)) {
       assert.ok(ended!.error instanceof DeniedError);
       assert.match(ended!.error.message, /rejected this node: .*check the addresses/);
@@ -118,7 +118,7 @@ describe("formation", () => {
     const two = world.start(2, { ...pair, clusterName: "green" });
     await world.until(() => one.ended !== null || two.ended !== null);
     await world.pass(30_000);
-    assert.deepEqual([one.isBorn, two.isBorn], [false, false]);
+    assert.deepEqual([one.isInitialized, two.isInitialized], [false, false]);
   });
 
   it("a node that is missing from its own peer list does not start", async () => {
@@ -208,7 +208,7 @@ describe("a wiped node", () => {
     const linesBefore = one.lines.length;
     world.start(2, { ...three, dataPath: "/empty", wrapRuntime: cannotDial });
     await world.pass(30_000);
-    assert.equal(two.isBorn, false, "it initialized without its votes");
+    assert.equal(two.isInitialized, false, "it initialized without its votes");
     assert.deepEqual([one.ended, other.ended], [null, null]);
     for (const { raft } of [one, other]) {
       const status = raft!.status().members.find(({ id }) => id === 2)!;
@@ -236,14 +236,14 @@ describe("a wiped node", () => {
       })
     );
     await world.pass(30_000);
-    assert.deepEqual(wiped.map(({ isBorn }) => isBorn), [false, false]);
+    assert.deepEqual(wiped.map(({ isInitialized }) => isInitialized), [false, false]);
     assert.equal(one.ended, null);
   });
 });
 
 function cannotDialHost(runtime: Runtime, host: string): Runtime {
   const blocked = cannotDial(runtime);
-  return dialingBy(runtime, (options) => {
+  return withConnect(runtime, (options) => {
     const { network } = options.host === host ? blocked : runtime;
     return network.connect(options);
   });
@@ -310,7 +310,7 @@ describe("a power loss during bootstrap", () => {
       await world.until(() => one.machine.runtime === null || (one.raft?.leader ?? null) !== null);
       if (!trap.sprung) break;
       await world.pass(200);
-      if (!two.isBorn) continue;
+      if (!two.isInitialized) continue;
       bornCount += 1;
       world.kill(two.id, "power_loss");
       world.start(1, pair);

@@ -25,7 +25,9 @@ export class FormationWorld extends MembershipWorld {
 
   /** Waits until all nodes are initialized and know a leader, then compares their first entries. */
   async formed(...nodes: MemberNode[]): Promise<void> {
-    await this.untilAtRest(() => nodes.every((node) => node.isBorn && node.raft!.leader !== null));
+    await this.untilStable(() =>
+      nodes.every((node) => node.isInitialized && node.raft!.leader !== null)
+    );
     const [first, ...others] = nodes;
     const firstEntry = this.firstEntries.get(first!.id);
     assert.ok(firstEntry !== undefined, "the first entry was not seen");

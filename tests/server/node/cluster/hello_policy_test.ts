@@ -164,47 +164,47 @@ describe("judgeHello", () => {
   });
 
   it("reports removal rather than a version mismatch to an older removed node", () => {
-    const judge = (nodeId: number) => {
+    const check = (nodeId: number) => {
       const older = { ...peer, nodeId, formatMax: 1, configurationIndex: 9 };
       return checkHello(older, { ...policy, format: 2 }).refusal;
     };
-    assert.deepEqual([judge(2), judge(4)], ["noCommonVersion", "removedMember"]);
+    assert.deepEqual([check(2), check(4)], ["noCommonVersion", "removedMember"]);
   });
 
   it("trap 38: a lagging node accepts a peer that a newer configuration may have added", () => {
     const unknown = { ...peer, nodeId: 4 };
-    const judge = (configurationIndex: number, by = policy) =>
+    const check = (configurationIndex: number, by = policy) =>
       checkHello({ ...unknown, configurationIndex }, by).refusal;
-    assert.equal(judge(11), "none", "uncommitted entries may be overwritten");
-    assert.equal(judge(30), "none");
+    assert.equal(check(11), "none", "uncommitted entries may be overwritten");
+    assert.equal(check(30), "none");
     const restarted = { ...policy, standing: { ...policy.standing, committedIndex: null } };
-    assert.equal(judge(1, restarted), "none", "nothing is known to be committed");
-    assert.equal(judge(30, forming), "unknownMember", "only the list counts");
+    assert.equal(check(1, restarted), "none", "nothing is known to be committed");
+    assert.equal(check(30, forming), "unknownMember", "only the list counts");
   });
 
   it("trap 14: accepts a known id with a new directory only from a newer configuration", () => {
     const other = { ...peer, instanceId: OTHER_INSTANCE };
-    const judge = (configurationIndex: number, by = policy) =>
+    const check = (configurationIndex: number, by = policy) =>
       checkHello({ ...other, configurationIndex }, by).refusal;
-    assert.deepEqual([judge(0), judge(20), judge(21)], ["wrongInstance", "wrongInstance", "none"]);
-    assert.equal(judge(21, forming), "wrongInstance");
+    assert.deepEqual([check(0), check(20), check(21)], ["wrongInstance", "wrongInstance", "none"]);
+    assert.equal(check(21, forming), "wrongInstance");
   });
 
   it("trap 14: a handshake cannot claim a free slot, even by its former member", () => {
     const free: HelloPolicy = { ...policy, instanceOf: () => "" };
-    const judge = (configurationIndex: number) =>
+    const check = (configurationIndex: number) =>
       checkHello({ ...peer, configurationIndex }, free).refusal;
-    assert.deepEqual([judge(0), judge(10)], ["unknownMember", "removedMember"]);
-    assert.equal(judge(21), "none", "a newer configuration may have given it the slot");
+    assert.deepEqual([check(0), check(10)], ["unknownMember", "removedMember"]);
+    assert.equal(check(21), "none", "a newer configuration may have given it the slot");
   });
 
   it("trap 14: a joiner rejects peers that may mistake it for its predecessor", () => {
-    const judge = (configurationIndex: number, by = joining) =>
+    const check = (configurationIndex: number, by = joining) =>
       checkHello({ ...peer, configurationIndex }, by).refusal;
-    assert.deepEqual([judge(0), judge(24), judge(25)], ["notReady", "notReady", "none"]);
+    assert.deepEqual([check(0), check(24), check(25)], ["notReady", "notReady", "none"]);
     const asking = { ...joining, standing: { ...joining.standing, latestIndex: 0 } };
-    assert.equal(judge(0, asking), "notReady", "it was not added yet");
-    assert.equal(judge(9, asking), "notReady");
+    assert.equal(check(0, asking), "notReady", "it was not added yet");
+    assert.equal(check(9, asking), "notReady");
   });
 
   it("rejects every handshake if the node has no cluster yet", () => {

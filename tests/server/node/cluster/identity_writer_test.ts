@@ -13,7 +13,7 @@ import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
 const WRITTEN: Identity = { ...SAMPLE_IDENTITY, clusterName: "writer" };
 
 /** An IdentityWriter whose disk is full until the test clears `error`. */
-class Writing {
+class Fixture {
   readonly clock = new DriverClock();
   readonly failures: Error[] = [];
   error: Error | null = new NoSpaceError(512, new FileError("ENOSPC", "identity", "It is full"));
@@ -36,37 +36,37 @@ class Writing {
 
 describe("IdentityWriter", () => {
   it("waits for free space and keeps the changes in order", async () => {
-    const writing = new Writing();
-    void writing.writer.save((before) => ({ ...before, clusterName: "first" }));
-    void writing.writer.save((before) => ({
+    const fixture = new Fixture();
+    void fixture.writer.save((before) => ({ ...before, clusterName: "first" }));
+    void fixture.writer.save((before) => ({
       ...before,
       clusterName: `${before.clusterName}, second`,
     }));
-    await writing.clock.settle();
-    await writing.clock.pass(3 * SPACE_RETRY_MS);
-    assert.equal(writing.directory.identity.clusterName, "writer");
-    assert.ok(writing.tries >= 3, `tried ${writing.tries} times`);
-    writing.error = null;
-    await writing.clock.pass(SPACE_RETRY_MS);
-    assert.equal(writing.directory.identity.clusterName, "first, second");
-    assert.deepEqual([writing.failures, writing.clock.waiting], [[], 0]);
+    await fixture.clock.settle();
+    await fixture.clock.pass(3 * SPACE_RETRY_MS);
+    assert.equal(fixture.directory.identity.clusterName, "writer");
+    assert.ok(fixture.tries >= 3, `tried ${fixture.tries} times`);
+    fixture.error = null;
+    await fixture.clock.pass(SPACE_RETRY_MS);
+    assert.equal(fixture.directory.identity.clusterName, "first, second");
+    assert.deepEqual([fixture.failures, fixture.clock.waiting], [[], 0]);
   });
 
   it("stops with the node and leaves no timer running", async () => {
-    const writing = new Writing();
-    writing.writer.save((before) => before).catch(() => {});
-    await writing.clock.settle();
-    assert.equal(writing.clock.waiting, 1);
-    await writing.writer.settled();
-    assert.deepEqual([writing.clock.waiting, writing.tries], [0, 2]);
+    const fixture = new Fixture();
+    fixture.writer.save((before) => before).catch(() => {});
+    await fixture.clock.settle();
+    assert.equal(fixture.clock.waiting, 1);
+    await fixture.writer.settled();
+    assert.deepEqual([fixture.clock.waiting, fixture.tries], [0, 2]);
   });
 
   it("does not retry errors other than a full disk", async () => {
-    const writing = new Writing();
-    writing.error = new FileError("EIO", "identity", "It is broken");
-    writing.writer.save((before) => before).catch(() => {});
-    await writing.clock.settle();
-    await writing.clock.pass(3 * SPACE_RETRY_MS);
-    assert.deepEqual([writing.tries, writing.failures], [1, [writing.error]]);
+    const fixture = new Fixture();
+    fixture.error = new FileError("EIO", "identity", "It is broken");
+    fixture.writer.save((before) => before).catch(() => {});
+    await fixture.clock.settle();
+    await fixture.clock.pass(3 * SPACE_RETRY_MS);
+    assert.deepEqual([fixture.tries, fixture.failures], [1, [fixture.error]]);
   });
 });

@@ -13,7 +13,7 @@ const FORMER = { ...FOREIGN, refusal: "formerCluster", reason: "it was recovered
 const JOINING = { ...OWN, refusal: "notReady", clusterId: "", clusterName: "" } as HelloReply;
 
 /** Feeds responses to a joining node of the cluster "own". */
-function answersOf(endpoints: readonly string[]) {
+function joinerOf(endpoints: readonly string[]) {
   const identity = { nodeId: 3, clusterId: "own", clusterName: "raft" } as Identity;
   const answers = new ForeignReplies(identity, endpoints);
   let nowMs = 1;
@@ -39,7 +39,7 @@ const isText = (answer: unknown): boolean => typeof answer === "string";
 
 describe("ForeignAnswers", () => {
   it("skips another cluster, and gives up if no other endpoint responds in time", () => {
-    const { ask, after } = answersOf(["n1:1", "n2:1"]);
+    const { ask, after } = joinerOf(["n1:1", "n2:1"]);
     assert.match(String(ask("n1:1", FOREIGN)), /Cannot join cluster "raft" \(other\) at n1:1/);
     after(FOREIGN_TIMEOUT_MS);
     assert.ok(isText(ask("n1:1", FOREIGN)), "node 2 was not tried yet");
@@ -52,7 +52,7 @@ describe("ForeignAnswers", () => {
   });
 
   it("gives up on a certificate error, unless it is about the validity period", () => {
-    const { untrusted, after } = answersOf(["n1:1"]);
+    const { untrusted, after } = joinerOf(["n1:1"]);
     const twice = (what: ReasonCode): void => {
       untrusted("n1:1", what);
       after(FOREIGN_TIMEOUT_MS);
@@ -68,7 +68,7 @@ describe("ForeignAnswers", () => {
   });
 
   it("never gives up because of another cluster after it has reached its own", () => {
-    const { ask, after } = answersOf(["n1:1", "n2:1"]);
+    const { ask, after } = joinerOf(["n1:1", "n2:1"]);
     assert.equal(ask("n2:1", OWN), null);
     for (let round = 0; round < 5; round += 1) {
       assert.ok(isText(ask("n1:1", FOREIGN)));
@@ -78,7 +78,7 @@ describe("ForeignAnswers", () => {
   });
 
   it("resets the timeout after any other response", () => {
-    const { ask, after } = answersOf(["n1:1", "n2:1"]);
+    const { ask, after } = joinerOf(["n1:1", "n2:1"]);
     for (let round = 0; round < 5; round += 1) {
       assert.ok(isText(ask("n1:1", FOREIGN)));
       assert.equal(ask("n2:1", JOINING), null);
@@ -87,7 +87,7 @@ describe("ForeignAnswers", () => {
   });
 
   it("reports the cluster that replaced its own, regardless of other responses", () => {
-    const { ask, after } = answersOf(["n1:1", "n2:1"]);
+    const { ask, after } = joinerOf(["n1:1", "n2:1"]);
     assert.equal(ask("n2:1", OWN), null);
     assert.ok(isText(ask("n1:1", FORMER)));
     after(FOREIGN_TIMEOUT_MS);

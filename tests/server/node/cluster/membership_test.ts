@@ -394,10 +394,10 @@ describe("membership changes in a simulated cluster", () => {
     const world = new MembershipWorld("nobody");
     const endpoints = [addressOf(9)];
     const node = world.start(2, { formation: { kind: "join", endpoints, learner: false } });
-    const isTold = (): boolean => /Still unable to join/.test(node.text);
+    const hasWarned = (): boolean => /Still unable to join/.test(node.text);
     await world.pass(3_000);
-    assert.equal(isTold(), false, "the cluster may be starting");
-    await world.until(isTold);
+    assert.equal(hasWarned(), false, "the cluster may be starting");
+    await world.until(hasWarned);
     world.start(9, { formation: { kind: "bootstrap" } });
     await world.settled([2, 9]);
   });

@@ -68,7 +68,7 @@ export class MemberNode {
   raft: Raft | null = null;
   ended: { readonly error: Error | null } | null = null;
   lines: string[] = [];
-  life = 0;
+  bootCount = 0;
 
   constructor(id: NodeId, machine: SimulatedMachine) {
     this.id = id;
@@ -76,7 +76,7 @@ export class MemberNode {
   }
 
   /** True if the node is running and has a configuration. */
-  get isBorn(): boolean {
+  get isInitialized(): boolean {
     return this.raft !== null && this.ended === null && this.raft.status().configurationIndex > 0;
   }
 
@@ -133,8 +133,8 @@ export class MembershipWorld extends WaitingWorld {
     this.nodes.set(id, node);
     node.machine.crash("kill");
     const runtime = node.machine.boot();
-    node.life += 1;
-    const { life } = node;
+    node.bootCount += 1;
+    const { bootCount } = node;
     node.raft = null;
     node.ended = null;
     node.counter.machine = new CounterMachine();
@@ -144,7 +144,7 @@ export class MembershipWorld extends WaitingWorld {
     const note = (message: string, fields: object = {}) =>
       void node.lines.push(`${message} ${JSON.stringify(fields)}`);
     const end = (error: Error | null) => {
-      if (node.life === life) node.ended = { error };
+      if (node.bootCount === bootCount) node.ended = { error };
     };
     Raft.start(wrapRuntime?.(runtime) ?? runtime, {
       nodeId: id,
@@ -165,7 +165,7 @@ export class MembershipWorld extends WaitingWorld {
       },
       ...(isForeign ? {} : { observer: watch }),
     }).then((raft) => {
-      if (node.life === life) node.raft = raft;
+      if (node.bootCount === bootCount) node.raft = raft;
       void raft.stopped.then(({ error }) => end(error));
     }, end);
     return node;
@@ -186,20 +186,20 @@ export class MembershipWorld extends WaitingWorld {
 
   kill(id: NodeId, kind: CrashKind = "kill"): void {
     const node = this.node(id);
-    node.life += 1;
+    node.bootCount += 1;
     node.raft = null;
     node.machine.crash(kind);
   }
 
   /** Partitions node `id` from `others`, or repairs that partition. */
-  cut(id: NodeId, others: readonly NodeId[], isMended = false): void {
+  cut(id: NodeId, others: readonly NodeId[], isRepaired = false): void {
     const names = (ids: readonly NodeId[]) => ids.map((other) => `node-${other}`);
     const selection = { from: names([id]), to: names(others), bothWays: true };
-    if (isMended) this.world.network.mend(selection);
+    if (isRepaired) this.world.network.mend(selection);
     else this.world.network.cut(selection);
   }
 
-  override get story(): string {
+  override get timeline(): string {
     return [...this.nodes.values()].map(({ id, lines, failure }) =>
       `node ${id}: ${failure}\n  ${lines.slice(-8).join("\n  ")}`
     ).join("\n");
@@ -227,7 +227,7 @@ export class MembershipWorld extends WaitingWorld {
   /** Waits until the nodes agree on exactly this membership and a leader, and are caught up. */
   async settled(voters: readonly NodeId[], learners: readonly NodeId[] = []): Promise<void> {
     const want = JSON.stringify([voters, learners]);
-    await this.untilAtRest(() => {
+    await this.untilStable(() => {
       const { leader } = this;
       if (leader === null || !voters.includes(leader.id)) return false;
       const { commitIndex } = leader.raft!.status();

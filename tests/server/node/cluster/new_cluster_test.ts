@@ -22,7 +22,7 @@ function begin(machine: SimulatedMachine, id: number): Promise<unknown> {
 }
 
 /** Loses two of three nodes and recovers node 1. Returns the ids that clients saw before. */
-async function lose(seed: number) {
+async function loseAndRecover(seed: number) {
   const run = new CountingWorld(seed);
   await run.settle(Promise.all(PEERS.map(({ id }) => run.boot(id))));
   await run.run(3_000);
@@ -86,7 +86,7 @@ describe("a restored cluster", () => {
 
 describe("a recovered cluster", () => {
   it("numbers revisions, leases and sessions 10^12 higher, also on joiners", async () => {
-    const { run, machine, revision, newest, lease } = await lose(21);
+    const { run, machine, revision, newest, lease } = await loseAndRecover(21);
     assert.ok(newest !== null && newest >= revision + LEAP && newest < revision + LEAP + 10);
     await run.settle(begin(machine, 1));
     await run.settle(begin(run.machines[1]!, 2));

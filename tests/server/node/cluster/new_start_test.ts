@@ -27,10 +27,10 @@ describe("a new machine with an id that is in use", () => {
   const peers = [{ id: 1, address: addressOf(1) }, { id: 3, address: "new:7238" }];
   for (const formation of [JOIN, { kind: "peers", peers } as const]) {
     it(`is shown where that node runs, and a free id: ${formation.kind}`, async () => {
-      const said = await refusalOf(await MembershipWorld.grown("up", 3), formation);
-      assert.match(said, /^[^:]*: Node 3 is running at node-3:7238/);
-      assert.ok(said.endsWith(OFFER), said);
-      assert.doesNotMatch(said, /remove|replace/);
+      const text = await refusalOf(await MembershipWorld.grown("up", 3), formation);
+      assert.match(text, /^[^:]*: Node 3 is running at node-3:7238/);
+      assert.ok(text.endsWith(OFFER), text);
+      assert.doesNotMatch(text, /remove|replace/);
     });
   }
 
@@ -38,9 +38,9 @@ describe("a new machine with an id that is in use", () => {
     const world = await MembershipWorld.grown("down", 3);
     world.kill(3);
     await world.pass(5_000);
-    const said = await refusalOf(world, JOIN);
-    assert.match(said, /^[^:]*: Node 3 is registered at node-3:7238 and is unreachable/);
-    assert.ok(said.split("\n")[1]!.endsWith(OFFER), said);
-    assert.doesNotMatch(said, /raft member (?:remove|replace)/);
+    const text = await refusalOf(world, JOIN);
+    assert.match(text, /^[^:]*: Node 3 is registered at node-3:7238 and is unreachable/);
+    assert.ok(text.split("\n")[1]!.endsWith(OFFER), text);
+    assert.doesNotMatch(text, /raft member (?:remove|replace)/);
   });
 });

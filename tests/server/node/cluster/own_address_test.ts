@@ -29,7 +29,7 @@ function configurationOf(...voters: readonly Member[]): Configuration {
 }
 
 /** Stubs node 1 at "n1:1" and records the membership changes that it requests. */
-class Addressed {
+class Fixture {
   readonly clock = new DriverClock();
   isLeader = true;
   /** Errors for the next changes. A change succeeds if this list is empty. */
@@ -78,7 +78,7 @@ class Addressed {
 describe("OwnAddress", () => {
   it("is set by a sole member that was restored or has moved", async () => {
     for (const before of ["", "elsewhere:9"]) {
-      const world = new Addressed(configurationOf(memberAt(1, before)));
+      const world = new Fixture(configurationOf(memberAt(1, before)));
       world.own.check();
       await world.clock.pass(0);
       const change = { action: "setAddress", id: 1, address: "n1:1", instanceId: "" };
@@ -90,11 +90,11 @@ describe("OwnAddress", () => {
   });
 
   it("is unchanged if correct, on a follower, or if the operator must set it", () => {
-    const right = new Addressed(configurationOf(memberAt(1, "n1:1")));
-    const other = new Addressed(configurationOf(memberAt(2, "")));
-    const follower = new Addressed(configurationOf(memberAt(1, "")));
+    const right = new Fixture(configurationOf(memberAt(1, "n1:1")));
+    const other = new Fixture(configurationOf(memberAt(2, "")));
+    const follower = new Fixture(configurationOf(memberAt(1, "")));
     follower.isLeader = false;
-    const moved = new Addressed(configurationOf(memberAt(1, "elsewhere:9"), memberAt(2, "n2:1")));
+    const moved = new Fixture(configurationOf(memberAt(1, "elsewhere:9"), memberAt(2, "n2:1")));
     for (const world of [right, other, follower, moved]) {
       world.own.check();
       assert.deepEqual(world.asked, []);
@@ -102,13 +102,13 @@ describe("OwnAddress", () => {
   });
 
   it("is set in a larger cluster if no address is registered", () => {
-    const world = new Addressed(configurationOf(memberAt(1, ""), memberAt(2, "n2:1")));
+    const world = new Fixture(configurationOf(memberAt(1, ""), memberAt(2, "n2:1")));
     world.own.check();
     assert.equal(world.asked.length, 1);
   });
 
   it("sends one request at a time, and retries if another change is in progress", async () => {
-    const world = new Addressed(configurationOf(memberAt(1, "")));
+    const world = new Fixture(configurationOf(memberAt(1, "")));
     world.outcomes.push(new ChangeInProgressError("nothing is committed yet"));
     world.own.check();
     world.own.check();
@@ -123,7 +123,7 @@ describe("OwnAddress", () => {
   });
 
   it("waits for the next election after losing leadership", async () => {
-    const world = new Addressed(configurationOf(memberAt(1, "")));
+    const world = new Fixture(configurationOf(memberAt(1, "")));
     world.outcomes.push(new NotLeaderError(null, null));
     world.own.check();
     await world.clock.pass(0);

@@ -43,7 +43,7 @@ class RejoinWorld extends ClusterWorld {
   }
 
   /** Starts a node on the directory that `rejoin` has reset. */
-  startAnew(node: SimulatedNode): void {
+  startFresh(node: SimulatedNode): void {
     node.machine.crash("power_loss");
     node.rot = null;
     node.rules.startAnew();
@@ -77,7 +77,7 @@ describe("a node with a damaged directory", () => {
     const again = await world.rejoin(node, false);
     assert.ok(!(again instanceof Error) && again.kept === null, String(again));
     assert.equal(again.identity.instanceId, outcome.identity.instanceId);
-    world.startAnew(node);
+    world.startFresh(node);
     await world.until(() => !world.isVoter(3), "the lost instance has lost its vote");
     await world.until(() => world.isVoter(3), "node 3 votes again");
     await world.until(() => node.watch.lastApplied >= 12, "it has caught up");
@@ -98,7 +98,7 @@ describe("a node with a damaged directory", () => {
     world.cluster.crash(node, "power_loss");
     world.cluster.crash(world.node(2), "kill");
     assert.ok(!(await world.rejoin(node) instanceof Error));
-    world.startAnew(node);
+    world.startFresh(node);
     await world.pass(10_000);
     assert.equal(node.running?.raft.leader ?? null, null, "it does not participate");
     world.cluster.start(world.node(2));

@@ -40,7 +40,7 @@ class OrphanWorld extends MembershipWorld {
   }
 }
 
-function checkTold({ ended, failure }: MemberNode): void {
+function checkRemoved({ ended, failure }: MemberNode): void {
   assert.ok(ended?.error instanceof DeniedError, String(ended?.error));
   assert.match(failure, /Node 2 was removed from its cluster: .*with an empty data directory/);
 }
@@ -52,10 +52,10 @@ describe("a joiner that was added and removed before the leader reached it", () 
     await world.pass(5_000);
     world.cut(2, [1], true);
     await world.until(() => world.node(2).ended !== null);
-    checkTold(world.node(2));
+    checkRemoved(world.node(2));
     assert.equal(await world.isRemoved(), true);
     const again = await world.startUntilEnded(2);
-    checkTold(again);
+    checkRemoved(again);
     assert.equal(membersSeen(world.node(1)), "[[1],[]]", "it was not added again");
   });
 
@@ -65,7 +65,7 @@ describe("a joiner that was added and removed before the leader reached it", () 
     await world.change(REMOVAL);
     world.cut(2, [1], true);
     const node = await world.startUntilEnded(2);
-    checkTold(node);
+    checkRemoved(node);
     assert.equal(membersSeen(world.node(1)), "[[1],[]]");
   });
 

@@ -9,7 +9,7 @@ import type { HelloReply } from "../../../../src/core/wire/messages/hello.ts";
 import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
 
-const PATIENCE_MS = 900;
+const TIMEOUT_MS = 900;
 const REPLY = {
   reason: "it was recovered",
   address: "n1:7238",
@@ -28,28 +28,28 @@ const VOTERS: Configuration = configurationOf(
   1,
 );
 
-function told(isLed: () => boolean) {
+function setUp(hasLeader: () => boolean) {
   const clock = new DriverClock();
   const former = new SupersededCluster({
     clock,
     identity: { nodeId: 3, clusterId: "old", clusterName: "raft" } as Identity,
     get leader() {
-      return isLed() ? { id: 1, address: "n1:7238" } : null;
+      return hasLeader() ? { id: 1, address: "n1:7238" } : null;
     },
-    timing: { electionTimeoutMs: PATIENCE_MS / 3 },
+    timing: { electionTimeoutMs: TIMEOUT_MS / 3 },
   } as unknown as ThisNode);
-  const tell = (peer = 1, reply = REPLY) => former.rejected(peer, reply, VOTERS);
-  return { clock, former, tell };
+  const report = (peer = 1, reply = REPLY) => former.rejected(peer, reply, VOTERS);
+  return { clock, former, tell: report };
 }
 
 describe("SupersededCluster", () => {
   it("stops the node after a timeout without a leader, and suggests a fix", () => {
-    const { clock, tell } = told(() => false);
-    assert.equal(tell(), null);
-    clock.atMs += PATIENCE_MS - 1;
-    assert.equal(tell(), null);
+    const { clock, tell: report } = setUp(() => false);
+    assert.equal(report(), null);
+    clock.atMs += TIMEOUT_MS - 1;
+    assert.equal(report(), null);
     clock.atMs += 1;
-    const error = tell();
+    const error = report();
     assert.match(
       error?.message ?? "",
       /Node 3 belongs to a former cluster that has been replaced: it was recov/,
@@ -59,82 +59,82 @@ describe("SupersededCluster", () => {
   });
 
   it("starts the timeout at the first report, not at startup", () => {
-    const { clock, tell } = told(() => false);
-    clock.atMs += 10 * PATIENCE_MS;
-    assert.equal(tell(), null);
+    const { clock, tell: report } = setUp(() => false);
+    clock.atMs += 10 * TIMEOUT_MS;
+    assert.equal(report(), null);
   });
 
   it("keeps running while there is a leader, and then restarts the timeout", () => {
-    let isLed = false;
-    const { clock, tell } = told(() => isLed);
-    tell();
-    clock.atMs += PATIENCE_MS;
-    isLed = true;
-    assert.equal(tell(), null);
-    isLed = false;
-    clock.atMs += PATIENCE_MS;
-    assert.equal(tell(), null, "the time before the leader does not count");
-    clock.atMs += PATIENCE_MS;
-    assert.notEqual(tell(), null);
+    let hasLeader = false;
+    const { clock, tell: report } = setUp(() => hasLeader);
+    report();
+    clock.atMs += TIMEOUT_MS;
+    hasLeader = true;
+    assert.equal(report(), null);
+    hasLeader = false;
+    clock.atMs += TIMEOUT_MS;
+    assert.equal(report(), null, "the time before the leader does not count");
+    clock.atMs += TIMEOUT_MS;
+    assert.notEqual(report(), null);
   });
 
   it("stops only if so many peers are in another cluster that no quorum remains", () => {
-    const { clock, former, tell } = told(() => false);
+    const { clock, former, tell: report } = setUp(() => false);
     const after = (ms: number): void => void (clock.atMs += ms);
-    assert.equal(tell(1, FOREIGN), null);
-    after(PATIENCE_MS);
-    assert.equal(tell(1, FOREIGN), null, "one peer is not enough");
-    assert.equal(tell(2, FOREIGN), null);
-    after(PATIENCE_MS - 1);
-    assert.equal(tell(2, FOREIGN), null);
+    assert.equal(report(1, FOREIGN), null);
+    after(TIMEOUT_MS);
+    assert.equal(report(1, FOREIGN), null, "one peer is not enough");
+    assert.equal(report(2, FOREIGN), null);
+    after(TIMEOUT_MS - 1);
+    assert.equal(report(2, FOREIGN), null);
     former.accepted(1);
     after(1);
-    assert.equal(tell(2, FOREIGN), null, "node 1 is a member again");
-    assert.equal(tell(1, FOREIGN), null);
-    after(PATIENCE_MS);
-    const error = tell(1, FOREIGN);
+    assert.equal(report(2, FOREIGN), null, "node 1 is a member again");
+    assert.equal(report(1, FOREIGN), null);
+    after(TIMEOUT_MS);
+    const error = report(1, FOREIGN);
     assert.match(error?.message ?? "", /Node 3 .*"raft" \(old\).* nodes 1, 2 .*"new" \(restored\)/);
     assert.match(commandFixOf(error!).join("\n"), /raft start --id 3 --data NEW --join n1:7238/);
   });
 
   it("keeps running if no two rejecting peers belong to the same other cluster", () => {
-    const { clock, former, tell } = told(() => false);
+    const { clock, former, tell: report } = setUp(() => false);
     const pair = { ...VOTERS, voters: VOTERS.voters.slice(1) };
     for (let round = 0; round < 5; round += 1) {
       assert.equal(former.rejected(2, FOREIGN, pair), null, "one peer of two is not enough");
-      clock.atMs += PATIENCE_MS;
+      clock.atMs += TIMEOUT_MS;
     }
     former.accepted(2);
     for (let round = 0; round < 5; round += 1) {
-      assert.equal(tell(1, FOREIGN), null);
+      assert.equal(report(1, FOREIGN), null);
       assert.equal(
-        tell(2, { ...FOREIGN, clusterId: "another" }),
+        report(2, { ...FOREIGN, clusterId: "another" }),
         null,
         "their clusters differ",
       );
-      clock.atMs += PATIENCE_MS;
+      clock.atMs += TIMEOUT_MS;
     }
   });
 
   it("stops only if so many peers report wrongInstance that no quorum remains", () => {
-    let isLed = true;
-    const { clock, former, tell } = told(() => isLed);
+    let hasLeader = true;
+    const { clock, former, tell: report } = setUp(() => hasLeader);
     const after = (ms: number): void => void (clock.atMs += ms);
     for (const peer of [1, 2, 1, 2]) {
-      assert.equal(tell(peer, REPLACED), null, "it has a leader");
-      after(PATIENCE_MS);
+      assert.equal(report(peer, REPLACED), null, "it has a leader");
+      after(TIMEOUT_MS);
     }
-    isLed = false;
-    assert.equal(tell(1, REPLACED), null);
-    after(PATIENCE_MS);
-    assert.equal(tell(1, REPLACED), null, "one peer is not enough");
-    assert.equal(tell(2, REPLACED), null, "node 2 may be wrong for a moment");
+    hasLeader = false;
+    assert.equal(report(1, REPLACED), null);
+    after(TIMEOUT_MS);
+    assert.equal(report(1, REPLACED), null, "one peer is not enough");
+    assert.equal(report(2, REPLACED), null, "node 2 may be wrong for a moment");
     former.accepted(1);
-    after(PATIENCE_MS);
-    assert.equal(tell(2, REPLACED), null, "node 1 accepts it");
-    assert.equal(tell(1, REPLACED), null);
-    after(PATIENCE_MS);
-    const error = tell(2, REPLACED);
+    after(TIMEOUT_MS);
+    assert.equal(report(2, REPLACED), null, "node 1 accepts it");
+    assert.equal(report(1, REPLACED), null);
+    after(TIMEOUT_MS);
+    const error = report(2, REPLACED);
     assert.match(
       error?.message ?? "",
       /Nodes 1, 2 rejected this node, .*no quorum without them: Node 3 is known with/,
@@ -152,28 +152,28 @@ describe("SupersededCluster", () => {
   });
 
   it("does not add up rejections of different kinds", () => {
-    const { clock, tell } = told(() => false);
+    const { clock, tell: report } = setUp(() => false);
     for (let round = 0; round < 3; round += 1) {
-      assert.equal(tell(1, REPLACED), null);
-      assert.equal(tell(2, FOREIGN), null);
-      clock.atMs += PATIENCE_MS;
+      assert.equal(report(1, REPLACED), null);
+      assert.equal(report(2, FOREIGN), null);
+      clock.atMs += TIMEOUT_MS;
     }
   });
 
   it("ignores wrongInstance rejections while its log lists no voters", () => {
-    const { clock, former } = told(() => false);
+    const { clock, former } = setUp(() => false);
     for (let round = 0; round < 3; round += 1) {
       assert.equal(former.rejected(1, REPLACED, { ...VOTERS, voters: [] }), null);
-      clock.atMs += PATIENCE_MS;
+      clock.atMs += TIMEOUT_MS;
     }
   });
 
   it("discards old reports", () => {
-    const { clock, tell } = told(() => false);
-    tell(1, FOREIGN);
+    const { clock, tell: report } = setUp(() => false);
+    report(1, FOREIGN);
     clock.atMs += 60_000;
-    tell(2, FOREIGN);
-    clock.atMs += PATIENCE_MS;
-    assert.equal(tell(2, FOREIGN), null);
+    report(2, FOREIGN);
+    clock.atMs += TIMEOUT_MS;
+    assert.equal(report(2, FOREIGN), null);
   });
 });

@@ -15,10 +15,10 @@ import { encodePeerMessage } from "../../../../src/core/wire/messages/peer_codec
 import { SAMPLE_IDENTITY } from "../../../core/storage/sample_identity.ts";
 import {
   dial,
-  type HandEnd,
   helloFrom,
   instanceOf,
   PORT,
+  type RawEnd,
   TransportWorld,
 } from "../../../core/transport/transport_world.ts";
 
@@ -95,19 +95,19 @@ class PortWorld extends TransportWorld {
   }
 
   /** Dials node 1, performs a handshake as node 2 with these overrides, and disconnects. */
-  async greet(changes: Partial<Hello> = {}): Promise<void> {
+  async handshake(changes: Partial<Hello> = {}): Promise<void> {
     const end = await this.dial();
     await this.hello(end, changes);
     end.stream.destroy();
   }
 
   /** Dials node 1 without sending anything. */
-  dial(): Promise<HandEnd> {
+  dial(): Promise<RawEnd> {
     return this.result(dial(this.#dialer, "node-1"));
   }
 
   /** Sends node 2's handshake with these overrides, and returns the refusal code. */
-  async hello(end: HandEnd, changes: Partial<Hello>): Promise<string> {
+  async hello(end: RawEnd, changes: Partial<Hello>): Promise<string> {
     end.write(encodePeerMessage({ type: "hello", hello: { ...helloFrom(2, 1), ...changes } }));
     await this.until(() => end.types.includes("helloReply"));
     const [reply] = end.received;
@@ -164,7 +164,7 @@ describe("a port that rejects a peer", () => {
 
   it("logs the rejection once, however often the peer dials", () =>
     inWorld("once", async (world) => {
-      for (let times = 0; times < 20; times += 1) await world.greet(replaced);
+      for (let times = 0; times < 20; times += 1) await world.handshake(replaced);
       assert.equal(world.refusals.length, 1);
       assert.equal(world.refusals[0]?.["nodeId"], 2);
       assert.match(String(world.refusals[0]?.["reason"]), /another data directory/);
@@ -172,25 +172,25 @@ describe("a port that rejects a peer", () => {
 
   it("logs again for a new reason or id, or after accepting the peer", () =>
     inWorld("again", async (world) => {
-      await world.greet(replaced);
-      await world.greet({ targetNodeId: 9 });
-      await world.greet({ nodeId: 3, targetNodeId: 9 });
-      await world.greet(replaced);
+      await world.handshake(replaced);
+      await world.handshake({ targetNodeId: 9 });
+      await world.handshake({ nodeId: 3, targetNodeId: 9 });
+      await world.handshake(replaced);
       assert.deepEqual(world.refusals.map(({ nodeId }) => nodeId), [2, 2, 3, 2]);
-      await world.greet();
-      await world.greet(replaced);
+      await world.handshake();
+      await world.handshake(replaced);
       assert.equal(world.refusals.length, 5);
     }));
 
   it("remembers a bounded number of ids", () =>
     inWorld("bounded", async (world) => {
       for (let nodeId = 2; nodeId < 2 + MEMBERS_MAX + 1; nodeId += 1) {
-        await world.greet({ nodeId, targetNodeId: 9 });
+        await world.handshake({ nodeId, targetNodeId: 9 });
       }
       const before = world.refusals.length;
-      await world.greet({ nodeId: 3, targetNodeId: 9 });
+      await world.handshake({ nodeId: 3, targetNodeId: 9 });
       assert.equal(world.refusals.length, before);
-      await world.greet({ nodeId: 2, targetNodeId: 9 });
+      await world.handshake({ nodeId: 2, targetNodeId: 9 });
       assert.equal(world.refusals.length, before + 1);
     }));
 });

@@ -51,7 +51,7 @@ class SkippingClock extends SystemClock {
 }
 
 /** A port and the first request to send to it. */
-interface Door {
+interface Target {
   readonly port: number;
   readonly question: Uint8Array;
 }
@@ -75,7 +75,7 @@ const GET_2 = joinBytes([
 ]);
 
 /** Opens every kind of port. Each trusts the node's own CA and `authorities`. */
-async function openDoors(authorities: readonly string[]) {
+async function openPorts(authorities: readonly string[]) {
   const directory = mkdtempSync(join(tmpdir(), "raft-expired-"));
   const write = (others: readonly string[]): void => {
     const ca = [own.ca, ...others].join("\n");
@@ -107,7 +107,7 @@ async function openDoors(authorities: readonly string[]) {
   const portOf = (address: string | null): number => Number(address!.split(":")[1]);
   return {
     clock,
-    doors: [
+    targets: [
       { port: portOf(node.address), question: HELLO },
       { port: portOf(port.address), question: HELLO },
       { port: portOf(node.etcdAddress), question: GET },
@@ -130,7 +130,7 @@ async function openDoors(authorities: readonly string[]) {
  * Sends a request to each port and prints the responses. This script runs on Node, because a Deno
  * client does not resume TLS sessions.
  */
-const VISITOR = `
+const CLIENT_SCRIPT = `
   const { visits, answer } = JSON.parse(process.argv[1]);
   Promise.all(visits.map(({ question, session, ...options }) => new Promise((resolve, reject) => {
     const socket = require("node:tls").connect(
@@ -145,18 +145,18 @@ const VISITOR = `
 `;
 
 /** A client that resumes its last TLS session on each port, if it has one. */
-interface Visitor {
+interface TlsUser {
   readonly texts: CertificateTexts;
   sessions?: readonly (string | undefined)[];
 }
 
 /** Connects each client to every port, and checks that all responses match its pattern. */
-async function visit(
-  doors: readonly Door[],
-  wanted: readonly (readonly [Visitor, RegExp])[],
+async function probe(
+  targets: readonly Target[],
+  wanted: readonly (readonly [TlsUser, RegExp])[],
 ): Promise<void> {
   const visits = wanted.flatMap(([{ texts: { certificate: cert, key }, sessions }]) =>
-    doors.map(({ port, question }, at) => ({
+    targets.map(({ port, question }, at) => ({
       host: HOST,
       port,
       ca: own.ca,
@@ -167,10 +167,10 @@ async function visit(
     }))
   );
   const input = JSON.stringify({ visits, answer: ANSWER });
-  const { stdout } = await promisify(execFile)("node", ["-e", VISITOR, input]);
+  const { stdout } = await promisify(execFile)("node", ["-e", CLIENT_SCRIPT, input]);
   const all: { heard: string; session?: string }[] = JSON.parse(stdout);
   for (const [visitor, words] of wanted) {
-    const answers = all.splice(0, doors.length);
+    const answers = all.splice(0, targets.length);
     for (const [at, { heard }] of answers.entries()) assert.match(`${at}: ${heard}`, words);
     visitor.sessions = answers.map(({ session }) => session);
   }
@@ -189,66 +189,77 @@ async function later(days: number, act: () => Promise<void>): Promise<void> {
 
 const brief = await TestAuthority.create({ name: "brief", toDays: 30 });
 /** Each chain expires in 30 days: at the leaf, the intermediate and the root, respectively. */
-const ending = [
+const expiring = [
   await ours.issue({ name: "alice", toDays: 30 }),
   await (await ours.intermediate(30)).issue({ name: "bob" }),
   await brief.issue({ name: "carol" }),
 ];
-const LET_IN = RegExp(WELCOME);
+const ACCEPTED = RegExp(WELCOME);
 
 describe("every port of a node", () => {
   it("checks the dates and issuer of a chain on new and resumed connections", async () => {
     const former = await TestAuthority.create({ name: "former" });
-    const removed: Visitor = { texts: await former.issue({ name: "dave" }) };
-    const unfit: Visitor = { texts: await (await TestAuthority.create()).issue({ name: "eve" }) };
+    const removed: TlsUser = { texts: await former.issue({ name: "dave" }) };
+    const unfit: TlsUser = { texts: await (await TestAuthority.create()).issue({ name: "eve" }) };
     // This certificate has the right CA, but fails a check that only the runtime performs.
-    const misused: Visitor = { texts: await ours.issue({ name: "gus", isForClients: false }) };
-    const stays: Visitor = { texts: await ours.issue({ name: "fred" }) };
-    const visitors = ending.map((texts): Visitor => ({ texts }));
-    await using world = await openDoors([brief.ca, removed.texts.ca]);
+    const misused: TlsUser = { texts: await ours.issue({ name: "gus", isForClients: false }) };
+    const stays: TlsUser = { texts: await ours.issue({ name: "fred" }) };
+    const visitors = expiring.map((texts): TlsUser => ({ texts }));
+    await using world = await openPorts([brief.ca, removed.texts.ca]);
     const foreign = /none of the trusted authorities/;
-    const welcome = [...visitors, removed, stays].map((one) => [one, LET_IN] as const);
-    await visit(world.doors, [...welcome, [unfit, foreign], [misused, /lacks clientAuth/]]);
+    const welcome = [...visitors, removed, stays].map((one) => [one, ACCEPTED] as const);
+    await probe(world.targets, [...welcome, [unfit, foreign], [misused, /lacks clientAuth/]]);
     await world.trust([brief.ca]);
-    await visit(world.doors, [[removed, foreign], [unfit, foreign], [misused, /lacks clientAuth/], [
-      stays,
-      LET_IN,
-    ]]);
-    const fresh = ending.map((texts): Visitor => ({ texts }));
+    await probe(world.targets, [
+      [removed, foreign],
+      [unfit, foreign],
+      [misused, /lacks clientAuth/],
+      [
+        stays,
+        ACCEPTED,
+      ],
+    ]);
+    const fresh = expiring.map((texts): TlsUser => ({ texts }));
     const refused = [...visitors, ...fresh].map((one) => [one, /expired/] as const);
-    await later(31, () => visit(world.doors, [...refused, [stays, LET_IN]]));
+    await later(31, () => probe(world.targets, [...refused, [stays, ACCEPTED]]));
     // The old certificate of a renewed CA may stay in the trust list.
     const renewed = await TestAuthority.create({ name: "brief", renews: brief });
     await world.trust([brief.ca, renewed.ca]);
-    await later(31, () => visit(world.doors, [[visitors[2]!, LET_IN]]));
+    await later(31, () => probe(world.targets, [[visitors[2]!, ACCEPTED]]));
   });
 
   it("closes a connection as soon as any certificate in its chain expires", async () => {
-    await using world = await openDoors([brief.ca]);
+    await using world = await openPorts([brief.ca]);
     let release = (): void => {};
     const released = new Promise<void>((resolve) => release = resolve);
-    const open = async ({ port, question }: Door, texts: CertificateTexts) => {
+    const open = async ({ port, question }: Target, texts: CertificateTexts) => {
       const { certificate: cert, key } = texts;
       const socket = connect({ host: HOST, port, ca: own.ca, cert, key });
       let heard = "";
       const closed = once(socket, "close").then(() => heard);
       await new Promise<void>((resolve) => {
         socket.on("secureConnect", () => socket.write(question));
-        socket.on("data", (chunk) => LET_IN.test(heard += chunk) && resolve());
+        socket.on("data", (chunk) => ACCEPTED.test(heard += chunk) && resolve());
         // Hold the HTTP response, so that it is in flight when the certificate expires.
-        if (port !== world.doors.at(-1)!.port) return;
+        if (port !== world.targets.at(-1)!.port) return;
         world.holdPages(() => (resolve(), released));
       });
       return { closed };
     };
     const connections = [];
-    for (const texts of ending) {
-      for (const door of world.doors) connections.push(await open(door, texts));
+    for (const texts of expiring) {
+      for (const target of world.targets) connections.push(await open(target, texts));
     }
     world.clock.skip(30);
     release();
     const heard = await Promise.all(connections.map(({ closed }) => closed));
-    const told = [/expired at/, /expired at/, LET_IN, /expired at/, /connection: close[^]*welcome/];
+    const told = [
+      /expired at/,
+      /expired at/,
+      ACCEPTED,
+      /expired at/,
+      /connection: close[^]*welcome/,
+    ];
     for (const [at, text] of heard.entries()) assert.match(text, told[at % told.length]!);
   });
 });

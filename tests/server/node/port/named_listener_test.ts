@@ -10,7 +10,7 @@ class NameWorld extends TransportWorld {
   readonly machine = new FakeMachine();
   readonly exposed: string[] = [];
   /** Warnings and errors. */
-  readonly said: string[] = [];
+  readonly logged: string[] = [];
   readonly #clock = this.boot(1).clock;
 
   constructor() {
@@ -26,8 +26,8 @@ class NameWorld extends TransportWorld {
     host: string,
     { nodes = [], own = `${host}:7`, port = 7 }: { nodes?: string[]; own?: string; port?: number },
   ): Promise<NamedListener<Opened>> {
-    const say = (message: string): void => void this.said.push(message);
-    const logger = { debug: () => {}, info: () => {}, warn: say, error: say };
+    const log = (message: string): void => void this.logged.push(message);
+    const logger = { debug: () => {}, info: () => {}, warn: log, error: log };
     const { open, routes } = this.machine;
     const options = { open, routes, clock: this.#clock, logger };
     const listener = await NamedListener.open({ host, port }, options);
@@ -48,7 +48,7 @@ describe("NamedListener", () => {
     await listener.close();
     world.machine.addresses = ["127.0.0.1"];
     await world.listen("localhost", {});
-    assert.deepEqual([world.listening, world.exposed, world.said], [["127.0.0.1:7"], [], []]);
+    assert.deepEqual([world.listening, world.exposed, world.logged], [["127.0.0.1:7"], [], []]);
   });
 
   it("binds neither loopback address if one is in use", async () => {
@@ -62,7 +62,7 @@ describe("NamedListener", () => {
     const world = new NameWorld();
     const listener = await world.listen("n1", { nodes: ["n2:7", "n3:7", "10.0.0.4:7"] });
     assert.deepEqual(world.listening, ["127.0.1.1:7", "10.0.0.1:7", "[fd00::1]:7"]);
-    assert.deepEqual([world.exposed, world.said], [["10.0.0.1:7", "[fd00::1]:7"], []]);
+    assert.deepEqual([world.exposed, world.logged], [["10.0.0.1:7", "[fd00::1]:7"], []]);
     await listener.close();
     await world.pass(2 * ROUTE_CACHE_MS);
     assert.deepEqual(world.listening, []);
@@ -80,7 +80,7 @@ describe("NamedListener", () => {
     ) {
       const world = new NameWorld();
       await world.listen(host, { ...options, nodes: [...options.nodes] });
-      assert.deepEqual([world.listening.length, world.exposed, world.said], [1, [], []], host);
+      assert.deepEqual([world.listening.length, world.exposed, world.logged], [1, [], []], host);
     }
   });
 
@@ -127,7 +127,7 @@ describe("NamedListener", () => {
     const world = new NameWorld();
     const { names } = world.machine;
     await world.listen("n1", { nodes: ["late:7"] });
-    assert.match(world.said.join(), /^Other machines cannot reach this node/);
+    assert.match(world.logged.join(), /^Other machines cannot reach this node/);
     assert.deepEqual(world.exposed, []);
     names["late"] = ["10.0.0.5"];
     await world.pass(2 * ROUTE_RETRY_MS);
@@ -155,6 +155,6 @@ describe("NamedListener", () => {
     await world.pass(2 * ROUTE_CACHE_MS);
     world.machine.listening.delete("10.0.0.1:7");
     await world.pass(2 * ROUTE_CACHE_MS);
-    assert.deepEqual([world.said.length, world.exposed], [1, ["10.0.0.1:7"]]);
+    assert.deepEqual([world.logged.length, world.exposed], [1, ["10.0.0.1:7"]]);
   });
 });

@@ -17,9 +17,9 @@ import { writeTlsRefusal } from "../../../../src/core/transport/tls_refusal.ts";
 import { encodePeerMessage } from "../../../../src/core/wire/messages/peer_codec.ts";
 import {
   dial,
-  type HandEnd,
   helloFrom,
   PORT,
+  type RawEnd,
   replyOf,
   TransportWorld,
 } from "../../../core/transport/transport_world.ts";
@@ -33,12 +33,12 @@ const CLIENT_HELLO = encodePeerMessage({
 
 /** A node that listens and a machine that dials it. */
 class PortWorld extends TransportWorld {
-  readonly greeted: InboundConnection[] = [];
+  readonly accepted: InboundConnection[] = [];
   readonly rejected: LogFields[] = [];
   /** What each connection received after its handshake. */
   readonly later: { bytes: number; isClosed: boolean }[] = [];
   /** Log entries about the total connection limit. */
-  readonly crowds: LogFields[] = [];
+  readonly capacityLogs: LogFields[] = [];
   /** Log entries about per-client limits. */
   readonly limits: LogFields[] = [];
   readonly port: Port;
@@ -52,12 +52,12 @@ class PortWorld extends TransportWorld {
       listen: { host: "0.0.0.0", port: PORT },
       logger: {
         debug: () => {},
-        info: (_, fields = {}) => void this.crowds.push(fields),
+        info: (_, fields = {}) => void this.capacityLogs.push(fields),
         warn: (message, fields = {}) => {
           if (message === "Closed a connection") this.rejected.push(fields);
           if (message.startsWith("A client reached a limit")) this.limits.push(fields);
         },
-        error: (_, fields = {}) => void this.crowds.push(fields),
+        error: (_, fields = {}) => void this.capacityLogs.push(fields),
       },
     });
     this.port.offer({
@@ -65,7 +65,7 @@ class PortWorld extends TransportWorld {
         if (connection.hello === null) return false;
         const later = { bytes: connection.decoder.takeRest().length, isClosed: false };
         this.later.push(later);
-        this.greeted.push(connection);
+        this.accepted.push(connection);
         connection.handOver({
           data: (chunk) => void (later.bytes += chunk.length),
           closed: () => void (later.isClosed = true),
@@ -81,7 +81,7 @@ class PortWorld extends TransportWorld {
     return this;
   }
 
-  dial(from: SimulatedRuntime = this.dialer): Promise<HandEnd> {
+  dial(from: SimulatedRuntime = this.dialer): Promise<RawEnd> {
     return this.result(dial(from, "node-1"));
   }
 }
@@ -159,7 +159,7 @@ describe("Port", () => {
     end.write(HELLO);
     end.write(new Uint8Array(100));
     await world.until(() => world.later[0]?.bytes === 100);
-    assert.deepEqual(world.greeted[0]!.hello, helloFrom(2, 1));
+    assert.deepEqual(world.accepted[0]!.hello, helloFrom(2, 1));
     end.write(new Uint8Array(11));
     await world.until(() => world.later[0]?.bytes === 111);
     end.stream.close();
@@ -172,8 +172,8 @@ describe("Port", () => {
     world.world.network.faults.joinChance = 0;
     const end = await world.dial();
     for (const byte of HELLO) end.write(Uint8Array.of(byte));
-    await world.until(() => world.greeted.length === 1);
-    assert.deepEqual(world.greeted[0]!.hello, helloFrom(2, 1));
+    await world.until(() => world.accepted.length === 1);
+    assert.deepEqual(world.accepted[0]!.hello, helloFrom(2, 1));
   });
 
   for (const { name, bytes, reason } of foreign) {
@@ -181,7 +181,7 @@ describe("Port", () => {
       const world = await start(name);
       const good = await world.dial();
       good.write(HELLO);
-      await world.until(() => world.greeted.length === 1);
+      await world.until(() => world.accepted.length === 1);
       const bad = await world.dial();
       bad.write(bytes);
       await world.until(() => bad.isClosed);
@@ -190,7 +190,7 @@ describe("Port", () => {
       assert.match(String(world.rejected[0]!["remoteAddress"]), /^node-2:\d+$/);
       good.write(new Uint8Array(5));
       await world.until(() => world.later[0]?.bytes === 5);
-      assert.equal(world.greeted.length, 1);
+      assert.equal(world.accepted.length, 1);
     });
   }
 
@@ -245,7 +245,7 @@ describe("Port", () => {
 
   it("rejects a connection over the limit, and accepts one after another closes", async () => {
     const world = await start("many");
-    const ends: HandEnd[] = [];
+    const ends: RawEnd[] = [];
     // Dial from two machines, because one address cannot take all slots.
     const dialers = [world.dialer, world.boot(3)];
     for (let i = 0; i < CONNECTIONS_MAX; i += 1) {
@@ -254,16 +254,16 @@ describe("Port", () => {
     await world.until(() => ends.length === CONNECTIONS_MAX);
     const tooMany = await world.dial();
     await world.until(() => tooMany.isClosed);
-    const crowd = { connectionsMax: CONNECTIONS_MAX, clientsMax: CONNECTIONS_MAX - MEMBERS_MAX };
-    assert.deepEqual(world.crowds, [{
-      ...crowd,
+    const limits = { connectionsMax: CONNECTIONS_MAX, clientsMax: CONNECTIONS_MAX - MEMBERS_MAX };
+    assert.deepEqual(world.capacityLogs, [{
+      ...limits,
       fix: "check which clients open so many connections",
     }]);
     ends[0]!.stream.destroy();
     await world.pass(100);
     const next = await world.dial();
     next.write(HELLO);
-    await world.until(() => world.greeted.length === 1);
+    await world.until(() => world.accepted.length === 1);
   });
 
   it("applies the per-address limit only to clients from that address", async () => {
@@ -271,7 +271,7 @@ describe("Port", () => {
     const ends = [await world.dial(), await world.dial(), await world.dial(), await world.dial()];
     for (const end of ends) end.write(CLIENT_HELLO);
     await world.until(() => ends.filter(({ isClosed }) => isClosed).length === 2);
-    assert.equal(world.greeted.length, 2);
+    assert.equal(world.accepted.length, 2);
     const [refusal] = ends.find(({ isClosed }) => isClosed)!.received;
     assert.match(
       refusal?.type === "helloReply" ? refusal.reply.reason : "",
@@ -286,17 +286,17 @@ describe("Port", () => {
     peer.write(HELLO);
     const other = await world.dial(world.boot(3));
     other.write(CLIENT_HELLO);
-    await world.until(() => world.greeted.length === 4);
+    await world.until(() => world.accepted.length === 4);
     ends.find(({ isClosed }) => !isClosed)!.stream.destroy();
     await world.pass(100);
     const next = await world.dial();
     next.write(CLIENT_HELLO);
-    await world.until(() => world.greeted.length === 5);
+    await world.until(() => world.accepted.length === 5);
   });
 
   it("limits the connections per address that have sent no handshake", async () => {
     const world = await new PortWorld("silent", { connectionsPerAddress: 2 }).start();
-    const ends: HandEnd[] = [];
+    const ends: RawEnd[] = [];
     for (let i = 0; i < MEMBERS_MAX + 3; i += 1) ends.push(await world.dial());
     await world.until(() => ends.some(({ isClosed }) => isClosed));
     assert.equal(ends.filter(({ isClosed }) => isClosed).length, 1);
@@ -306,11 +306,11 @@ describe("Port", () => {
     const world = new PortWorld("files");
     world.world.network.openFilesMax = 48;
     await world.start();
-    const ends: HandEnd[] = [];
+    const ends: RawEnd[] = [];
     for (let i = 0; i < 20; i += 1) ends.push(await world.dial());
     await world.until(() => ends.filter(({ isClosed }) => isClosed).length === 4);
-    const crowd = { connectionsMax: 16, clientsMax: 12, openFilesMax: 48 };
-    assert.deepEqual(world.crowds.map(({ fix: _, ...fields }) => fields), [crowd]);
+    const limits = { connectionsMax: 16, clientsMax: 12, openFilesMax: 48 };
+    assert.deepEqual(world.capacityLogs.map(({ fix: _, ...fields }) => fields), [limits]);
     const open = ends.filter(({ isClosed }) => !isClosed);
     // The remaining slots are reserved for peers.
     const client = open.shift()!;
@@ -320,11 +320,11 @@ describe("Port", () => {
     for (const end of open.splice(0, 3)) end.stream.destroy();
     await world.pass(100);
     open[0]!.write(CLIENT_HELLO);
-    await world.until(() => world.greeted.length === 1);
-    assert.equal(world.crowds.length, 1, "it is still almost full");
+    await world.until(() => world.accepted.length === 1);
+    assert.equal(world.capacityLogs.length, 1, "it is still almost full");
     for (const end of open.splice(0, 3)) end.stream.destroy();
     await world.pass(100);
-    assert.deepEqual(world.crowds[1], { refusedCount: 5 });
+    assert.deepEqual(world.capacityLogs[1], { refusedCount: 5 });
     assert.deepEqual(world.rejected, []);
   });
 
@@ -332,7 +332,7 @@ describe("Port", () => {
     const world = await start("close");
     const ends = [await world.dial(), await world.dial()];
     ends[0]!.write(HELLO);
-    await world.until(() => world.greeted.length === 1);
+    await world.until(() => world.accepted.length === 1);
     await world.result(world.port.close());
     await world.until(() => ends.every((end) => end.isClosed));
     await assert.rejects(world.dial(), { code: "ECONNREFUSED" });

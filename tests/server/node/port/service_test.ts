@@ -45,16 +45,16 @@ describe("an additional service on the port", () => {
     }));
     await world.result(peer.ready("leader"));
 
-    const heard: string[] = [];
+    const chunks: string[] = [];
     const dialed = machine.network.connect({ host: "node-1", port: PORT, timeoutMs: 1_000 });
     const stream = await world.result(dialed);
     let isClosed = false;
     stream.start({
-      data: (chunk) => void heard.push(new TextDecoder().decode(chunk)),
+      data: (chunk) => void chunks.push(new TextDecoder().decode(chunk)),
       closed: () => void (isClosed = true),
     });
     stream.write(new TextEncoder().encode("GET /keys HTTP/1.1\r\n\r\n"));
-    await world.until(() => heard.join("").endsWith("bytes, "));
+    await world.until(() => chunks.join("").endsWith("bytes, "));
 
     const client = new RaftClient(machine, { endpoints: [node.address], timeoutMs: 5_000 });
     const store = new KeyValueClient(client);
@@ -62,8 +62,8 @@ describe("an additional service on the port", () => {
     assert.ok(await world.result(store.get("greeting")) !== null);
 
     stream.write(new TextEncoder().encode("and more"));
-    await world.until(() => heard.join("").endsWith("and more"));
-    assert.match(heard.join(""), /^you said \d+ bytes, .*and more$/s);
+    await world.until(() => chunks.join("").endsWith("and more"));
+    assert.match(chunks.join(""), /^you said \d+ bytes, .*and more$/s);
     client.close();
     await world.result(peer.stop());
     await world.result(node.stop());

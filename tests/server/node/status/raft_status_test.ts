@@ -4,13 +4,13 @@ import { describe, it } from "node:test";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { notesOf } from "../../../../src/core/wire/messages/status_notes.ts";
 import { FleetWorld, idOf, REPLACE_AFTER_MS } from "../../autopilot/fleet_world.ts";
-import { BackupWorld, PLACE } from "../../backup/backup_world.ts";
+import { BackupWorld, SHARE } from "../../backup/backup_world.ts";
 import { nodeAddress } from "../../../tools/cli/node_lines.ts";
 import { ClusterWorld } from "../cluster_world.ts";
 
 describe("RaftNode.status", () => {
   it("predicts a replacement after a disconnect, then lists the outgoing voters", async () => {
-    const world = await FleetWorld.found(4);
+    const world = await FleetWorld.create(4);
     const node = world.leader.node!;
     const [dead] = world.followers;
     const id = idOf(dead);
@@ -34,7 +34,7 @@ describe("RaftNode.status", () => {
   });
 
   it("reports a replacement that is due and has no spare", async () => {
-    const world = await FleetWorld.found(3);
+    const world = await FleetWorld.create(3);
     const node = world.leader.node!;
     const [dead, other] = world.followers;
     const id = idOf(dead);
@@ -61,7 +61,7 @@ describe("RaftNode.status", () => {
 
   it("reports the age of the last backup, and a late backup", async () => {
     const world = await BackupWorld.create(1);
-    world.startNode(1, `--peers 1=${nodeAddress(1)} --backup ${PLACE} --backup-every 10s --new`);
+    world.startNode(1, `--peers 1=${nodeAddress(1)} --backup ${SHARE} --backup-every 10s --new`);
     await world.nextBackup();
     const runtime = world.world.addMachine("client").boot();
     const client = new RaftClient(runtime, { endpoints: [nodeAddress(1)] });

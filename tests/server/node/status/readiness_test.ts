@@ -7,40 +7,40 @@ import { type Readiness, ReadinessWaiters } from "../../../../src/server/node/st
 function createWaiters() {
   const reached = new Set<Readiness>();
   const waiters = new ReadinessWaiters((readiness) => reached.has(readiness));
-  const told: string[] = [];
+  const outcomes: string[] = [];
   const wait = (readiness: Readiness) =>
     waiters.wait(readiness).then(
-      () => void told.push(readiness),
-      (error) => void told.push(`${readiness}: ${error.message}`),
+      () => void outcomes.push(readiness),
+      (error) => void outcomes.push(`${readiness}: ${error.message}`),
     );
-  return { reached, waiters, told, wait };
+  return { reached, waiters, told: outcomes, wait };
 }
 
 describe("ReadinessWaiters", () => {
   it("resolve when the node reaches the stage, or at once if it already has", async () => {
-    const { reached, waiters, told, wait } = createWaiters();
+    const { reached, waiters, told: outcomes, wait } = createWaiters();
     reached.add("listening");
     const waiting = [wait("leader"), wait("joined"), wait("listening")];
     await waiting[2];
-    assert.deepEqual(told, ["listening"]);
+    assert.deepEqual(outcomes, ["listening"]);
     reached.add("joined");
     waiters.check();
     await waiting[1];
-    assert.deepEqual(told, ["listening", "joined"]);
+    assert.deepEqual(outcomes, ["listening", "joined"]);
     reached.add("leader");
     waiters.check();
     await waiting[0];
-    assert.deepEqual(told, ["listening", "joined", "leader"]);
+    assert.deepEqual(outcomes, ["listening", "joined", "leader"]);
   });
 
   it("reject pending and later waits after the node stops", async () => {
-    const { reached, waiters, told, wait } = createWaiters();
+    const { reached, waiters, told: outcomes, wait } = createWaiters();
     const waiting = wait("leader");
     waiters.fail(new ShutdownError("The node was stopped"));
     await waiting;
     reached.add("leader");
     await wait("leader");
-    assert.deepEqual(told, Array(2).fill("leader: The node was stopped"));
+    assert.deepEqual(outcomes, Array(2).fill("leader: The node was stopped"));
   });
 
   it("check readiness only once per waiter if many are waiting", async () => {

@@ -11,21 +11,21 @@ const FULL = "The store is full, and rejects writes";
 
 /** Creates a leader whose store holds 2,000 bytes and has no quota. */
 function leader() {
-  const said: string[] = [];
-  const say = (text: string) => void said.push(text);
+  const logged: string[] = [];
+  const log = (text: string) => void logged.push(text);
   const afterApplied = new Set<() => void>();
   const running = { consensus: { isLeader: true } };
   const store = new KeyValueStore();
   store.useFormat(4);
-  const node = { afterApplied, running, logger: { warn: say, info: say } };
+  const node = { afterApplied, running, logger: { warn: log, info: log } };
   const room = new QuotaWatch(node as unknown as ThisNode, store);
   let index = 0;
   const apply = (command: KvCommand) => {
     store.apply(encodeKvCommand(command), { index: ++index, term: 1, logTimeMs: 1 });
-    afterApplied.forEach((tell) => tell());
+    afterApplied.forEach((notify) => notify());
   };
   apply(plainPut(Uint8Array.of(1), new Uint8Array(2_000)));
-  return { room, said, afterApplied, store, apply };
+  return { room, said: logged, afterApplied, store, apply };
 }
 
 describe("StoreRoom", () => {
@@ -39,11 +39,11 @@ describe("StoreRoom", () => {
   });
 
   it("checks applied entries only while a quota is set", () => {
-    const { said, afterApplied, apply } = leader();
+    const { said: logged, afterApplied, apply } = leader();
     assert.equal(afterApplied.size, 0);
     apply({ type: "setQuota", quotaBytes: 1_000 });
     apply({ type: "setQuota", quotaBytes: 0 });
-    assert.deepEqual(said, [FULL, "Store usage has dropped relative to its quota"]);
+    assert.deepEqual(logged, [FULL, "Store usage has dropped relative to its quota"]);
     assert.equal(afterApplied.size, 0);
   });
 
@@ -53,7 +53,7 @@ describe("StoreRoom", () => {
     await to.store.restoreSnapshot((async function* () {
       yield* { [Symbol.iterator]: () => from.store.takeSnapshot() };
     })());
-    to.afterApplied.forEach((tell) => tell());
+    to.afterApplied.forEach((notify) => notify());
     assert.deepEqual(to.said, [FULL]);
   });
 });

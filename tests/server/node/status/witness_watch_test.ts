@@ -10,10 +10,10 @@ function watching(): (seen: { promotions: NodeId[]; standsInFor: NodeId[] }) => 
   const lines: string[] = [];
   const log = (line: string): void => void lines.push(line);
   const configuration = { witness: 3, voters: [], votersOld: [], learners: [] };
-  let look = (): void => {};
+  let check = (): void => {};
   let status = {};
   const node = {
-    clock: { wallMs: () => 0, setTimer: (next: () => void) => look = next },
+    clock: { wallMs: () => 0, setTimer: (next: () => void) => check = next },
     timing: { electionTimeoutMs: 1_000 },
     logger: { info: log, warn: log, error: log },
     running: { consensus: { configuration, status: () => ({ configuration, commitIndex: 0 }) } },
@@ -30,20 +30,20 @@ function watching(): (seen: { promotions: NodeId[]; standsInFor: NodeId[] }) => 
       members: [1, 2, 3].map((id) => ({ id, voter: true, reachable: true })),
       witness: { ...UNKNOWN_WITNESS, id: 3, isCalled: true, standsInFor },
     };
-    look();
+    check();
     return lines.splice(0);
   };
 }
 
 describe("WitnessWatch", () => {
   it("does not report a demoted server as caught up during joint consensus", () => {
-    const look = watching();
-    look({ promotions: [], standsInFor: [2] });
-    assert.deepEqual(look({ promotions: [2], standsInFor: [] }), [
+    const check = watching();
+    check({ promotions: [], standsInFor: [2] });
+    assert.deepEqual(check({ promotions: [2], standsInFor: [] }), [
       "A server that missed writes loses its vote until it catches up, so the witness no " +
       "longer acknowledges writes in its place",
     ]);
-    assert.deepEqual(look({ promotions: [], standsInFor: [] }), [
+    assert.deepEqual(check({ promotions: [], standsInFor: [] }), [
       "A server has caught up and is a voter again",
     ]);
   });

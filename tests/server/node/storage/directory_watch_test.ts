@@ -91,7 +91,7 @@ class LoneNode {
   }
 
   /** Tries a put. Resolves to its error, or to null if it succeeds. */
-  refusal(): Promise<unknown> {
+  putError(): Promise<unknown> {
     const { store } = this;
     return this.settle(store.put("key", "lost").then(() => null, (error: unknown) => error));
   }
@@ -141,9 +141,9 @@ describe("A node whose data directory disappears at runtime", () => {
     const lone = await LoneNode.start();
     await lone.move("/data", "/gone");
     await lone.until(() => lone.notes !== "");
-    const refusal = await lone.refusal();
-    assert.ok(refusal instanceof RefusedError, String(refusal));
-    assert.equal(refusal.applied, "no");
+    const putError = await lone.putError();
+    assert.ok(putError instanceof RefusedError, String(putError));
+    assert.equal(putError.applied, "no");
     assert.equal(await lone.settle(lone.store.getText("key")), "kept");
     assert.match(lone.notes, /"\/data" was removed or renamed while the node was running/);
     assert.match(lone.notes, /put it back, or back up/);
@@ -167,8 +167,8 @@ describe("A node whose data directory disappears at runtime", () => {
       failure.message,
       /"\/data" was replaced by another directory while the node was running/,
     );
-    const refusal = await lone.refusal();
-    assert.ok(refusal instanceof RefusedError, String(refusal));
+    const putError = await lone.putError();
+    assert.ok(putError instanceof RefusedError, String(putError));
     assert.match(lone.notes, /"\/data" was replaced by another directory/);
     await lone.stop();
     assert.deepEqual(contentsOf(disk, "/data"), before);

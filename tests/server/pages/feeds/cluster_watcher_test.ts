@@ -74,12 +74,12 @@ describe("ClusterWatcher", () => {
     await world.pass(3_000);
     cluster.crash(first, "kill");
     const killedMs = scheduler.nowMs;
-    const lookUntil = async (isSeen: () => boolean): Promise<number> => {
+    const pollUntil = async (isSeen: () => boolean): Promise<number> => {
       while (!isSeen()) view = await world.look(watcher, { seen: view.look });
       return scheduler.nowMs - killedMs;
     };
-    const goneMs = await lookUntil(() => view.members[first.id - 1]!.status === null);
-    const electedMs = await lookUntil(() => rolesOf(view)["leader"] === 1);
+    const goneMs = await pollUntil(() => view.members[first.id - 1]!.status === null);
+    const electedMs = await pollUntil(() => rolesOf(view)["leader"] === 1);
     assert.ok(goneMs < 50 && electedMs < 200, `down in ${goneMs}, elected in ${electedMs} ms`);
   });
 
@@ -133,7 +133,7 @@ describe("ClusterWatcher", () => {
     const store = new KeyValueClient(client);
     const watcher = new ClusterWatcher({ client, clock: machine.runtime!.clock, servedBy: 1 });
     let view = await world.look(watcher);
-    const looksIn = async (putsPerLook: number): Promise<number> => {
+    const countPolls = async (putsPerLook: number): Promise<number> => {
       const firstLook = view.look;
       const untilMs = world.world.scheduler.nowMs + 3_000;
       while (world.world.scheduler.nowMs < untilMs) {
@@ -143,7 +143,7 @@ describe("ClusterWatcher", () => {
       }
       return view.look - firstLook;
     };
-    const [before, busy, after] = [await looksIn(0), await looksIn(300), await looksIn(0)];
+    const [before, busy, after] = [await countPolls(0), await countPolls(300), await countPolls(0)];
     assert.ok(busy <= 8 && Math.min(before, after) >= 10, `${[before, busy, after]} polls`);
   });
 

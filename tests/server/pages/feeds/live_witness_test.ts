@@ -9,7 +9,7 @@ import type { LiveView } from "../../../../src/core/wire/messages/live_view.ts";
 import { memberOf, statusOf } from "../../../tools/cli/fake_status.ts";
 import { PORT, TransportWorld } from "../../../core/transport/transport_world.ts";
 
-const LOOKS_MAX = 100;
+const POLLS_MAX = 100;
 
 /** Starts two servers and a witness that runs the watcher. Node 1 is the leader. */
 async function openCluster(serverVersion: string) {
@@ -33,39 +33,39 @@ async function openCluster(serverVersion: string) {
   const { clock } = runtimes[2]!;
   const watcher = new ClusterWatcher({ client: nodes[2]!.client, clock, servedBy: 3 });
   let seen = 0;
-  const lookUntil = async (isSo: (view: LiveView) => unknown): Promise<LiveView> => {
+  const pollUntil = async (isSo: (view: LiveView) => unknown): Promise<LiveView> => {
     for (let looks = 0;; looks += 1) {
       const view = await world.result(watcher.view(true, seen));
       seen = view.look;
       if (isSo(view)) return view;
-      assert.ok(looks < LOOKS_MAX, `not ${isSo}: ${JSON.stringify(view.witness)}`);
+      assert.ok(looks < POLLS_MAX, `not ${isSo}: ${JSON.stringify(view.witness)}`);
     }
   };
-  await lookUntil(({ members, witness }) => members[2]?.isVoter && witness?.isCalled === false);
+  await pollUntil(({ members, witness }) => members[2]?.isVoter && witness?.isCalled === false);
   const put = (key: string, value = "") =>
     world.result(new KeyValueClient(nodes[0]!).put(key, value));
-  return { lookUntil, put, stop: (id: number) => world.result(nodes[id - 1]!.stop()) };
+  return { lookUntil: pollUntil, put, stop: (id: number) => world.result(nodes[id - 1]!.stop()) };
 }
 
 describe("ClusterWatcher at a witness", () => {
   it("reports key changes, and the witness as idle, then active, then full", async () => {
-    const { lookUntil, put, stop } = await openCluster("1.2.3");
+    const { lookUntil: pollUntil, put, stop } = await openCluster("1.2.3");
     await put("color");
-    const atRest = await lookUntil(({ changes }) => changes?.[0]?.key === "color");
-    assert.deepEqual(atRest.members.map(({ lag }) => lag), [0, 0, null]);
+    const idle = await pollUntil(({ changes }) => changes?.[0]?.key === "color");
+    assert.deepEqual(idle.members.map(({ lag }) => lag), [0, 0, null]);
     const well = { id: 3, isCalled: false, doing: "idle", risk: null, hasOneCopy: false };
-    assert.deepEqual(atRest.witness, well);
+    assert.deepEqual(idle.witness, well);
 
     await stop(2);
     await put("large", "x".repeat(2_500));
-    const called = await lookUntil(({ alarms }) => alarms.length > 0);
+    const called = await pollUntil(({ alarms }) => alarms.length > 0);
     assert.match(called.witness!.doing, /^stores 2\.\dKiB of 4KiB for node 2/);
     assert.match(called.witness!.risk!, /one more failure stops writes$/);
     assert.deepEqual([called.witness!.isCalled, called.members[2]!.lag], [true, 0]);
     assert.deepEqual(called.notes, []);
 
     await put("large", "x".repeat(2_500));
-    const alone = await lookUntil(({ witness, alarms }) =>
+    const alone = await pollUntil(({ witness, alarms }) =>
       witness?.hasOneCopy && alarms.length === 1
     );
     assert.match(alone.witness!.risk!, /only node 1 has all the data/);
@@ -73,8 +73,8 @@ describe("ClusterWatcher at a witness", () => {
   });
 
   it("requests no keys if the servers run a different state machine", async () => {
-    const { lookUntil } = await openCluster("1.2.3+counter");
-    assert.equal((await lookUntil(() => true)).changes, null);
+    const { lookUntil: pollUntil } = await openCluster("1.2.3+counter");
+    assert.equal((await pollUntil(() => true)).changes, null);
   });
 });
 
@@ -83,10 +83,10 @@ describe("liveWitnessOf", () => {
     const leaderless = { role: "follower", members: [1, 2, 3].map((id) => memberOf(id)) } as const;
     const witness = { ...UNKNOWN_WITNESS, id: 3 };
     const own = { ...witness, isCalled: true, storedBytes: 96, storeBytesMax: 4_096 };
-    const told = liveWitnessOf([
+    const reported = liveWitnessOf([
       statusOf({ ...leaderless, nodeId: 1, witness }).status!,
       statusOf({ ...leaderless, nodeId: 3, witness: own }).status!,
     ]).witness!;
-    assert.deepEqual([told.isCalled, told.doing], [true, "stores 96B of 4KiB"]);
+    assert.deepEqual([reported.isCalled, reported.doing], [true, "stores 96B of 4KiB"]);
   });
 });

@@ -20,7 +20,7 @@ const SETTLED = `(async () => {
 })()`;
 
 /** Runs axe-core (about one second per view) and asserts that there is no horizontal scrolling. */
-export async function assertOpenToAll(page: Page): Promise<void> {
+export async function assertAccessible(page: Page): Promise<void> {
   await page.evaluate(axe);
   for (const [width, colorScheme] of sliceOf(views, { oneIn: 2 })) {
     await page.emulateMedia({ colorScheme });

@@ -14,7 +14,7 @@ import {
   type Page,
 } from "playwright-core";
 import { bundlePage, type PageName } from "../../../../scripts/pages/bundle_page.ts";
-import { PATIENCE_MS } from "../../../e2e/kit/eventually.ts";
+import { WAIT_MAX_MS } from "../../../e2e/kit/eventually.ts";
 import { findChromium } from "../../../kit/tools.ts";
 
 export async function launchBrowser(): Promise<Browser> {
@@ -24,7 +24,7 @@ export async function launchBrowser(): Promise<Browser> {
   return await chromium.launch({
     executablePath,
     args: ["--no-sandbox"],
-    timeout: PATIENCE_MS,
+    timeout: WAIT_MAX_MS,
   });
 }
 
@@ -34,7 +34,7 @@ async function openContext(
   options: BrowserContextOptions = {},
 ): Promise<BrowserContext> {
   const context = await browser.newContext(options);
-  context.setDefaultTimeout(PATIENCE_MS);
+  context.setDefaultTimeout(WAIT_MAX_MS);
   return context;
 }
 
@@ -51,7 +51,7 @@ export interface OpenOptions extends Pick<BrowserContextOptions, "viewport"> {
   /** Returns the JSON response for a path, or undefined for 404. A promise delays the response. */
   readonly answers?: (path: string, headers: Readonly<Record<string, string>>) => unknown;
   /** Set this if the test changes tab state, such as the clock. The tab is then not reused. */
-  readonly spoilsTab?: boolean;
+  readonly discardTab?: boolean;
 }
 
 export interface OpenedPage {
@@ -63,7 +63,7 @@ export interface OpenedPage {
 const ORIGIN = "http://raft.test";
 
 /** The default viewport. */
-const DESK = { width: 1280, height: 720 };
+const DESKTOP = { width: 1280, height: 720 };
 
 /** A page is bundled once for all tests. */
 const bundles = new Map<PageName, Promise<string>>();
@@ -83,11 +83,11 @@ export async function openLink(
 ): Promise<OpenedPage> {
   const context = await openContext(browser, options);
   const { origin } = new URL(link);
-  const complaints: string[] = [];
+  const problems: string[] = [];
   context.on("request", (request) => {
-    if (new URL(request.url()).origin !== origin) complaints.push(`asked ${request.url()}`);
+    if (new URL(request.url()).origin !== origin) problems.push(`asked ${request.url()}`);
   });
-  return await openIn(context, link, complaints);
+  return await openIn(context, link, problems);
 }
 
 /** A tab that tests reuse, because opening a new one takes longer than most tests. */
@@ -95,7 +95,7 @@ interface Tab {
   readonly context: BrowserContext;
   readonly page: Page;
   /** Collects the problems of the current page. */
-  complaints: string[];
+  problems: string[];
 }
 
 const tabs = new WeakMap<Browser, Tab>();
@@ -114,12 +114,12 @@ export async function openPage(
   // Take the tab out of the pool, so that a concurrently opened page gets its own.
   tabs.delete(browser);
   const { context, page } = tab;
-  const complaints: string[] = [];
-  tab.complaints = complaints;
+  const problems: string[] = [];
+  tab.problems = problems;
   await context.route("**", async (route) => {
     const { origin, pathname } = new URL(route.request().url());
     if (origin !== own.origin) {
-      complaints.push(`asked ${route.request().url()}`);
+      problems.push(`asked ${route.request().url()}`);
       return await route.abort();
     }
     if (pathname === own.pathname) return await route.fulfill({ contentType, body: text });
@@ -127,7 +127,7 @@ export async function openPage(
     if (answer === undefined) return await route.fulfill({ status: 404, body: "" });
     await route.fulfill({ json: answer });
   });
-  await page.setViewportSize(viewport ?? DESK);
+  await page.setViewportSize(viewport ?? DESKTOP);
   const reducedMotion = isMoving ? "no-preference" : "reduce";
   await page.emulateMedia({ reducedMotion, colorScheme: null });
   await page.goto(`${address}${fragment === "" ? "" : `#${fragment}`}`);
@@ -136,11 +136,11 @@ export async function openPage(
     async close() {
       await page.evaluate("localStorage.clear(), sessionStorage.clear()");
       // Copy the list first: navigating away fails pending requests, and those errors are expected.
-      const heard = [...complaints];
+      const reported = [...problems];
       await page.goto("about:blank");
       await context.unrouteAll({ behavior: "ignoreErrors" });
-      assert.deepEqual(heard, []);
-      if (options.spoilsTab === true) await context.close();
+      assert.deepEqual(reported, []);
+      if (options.discardTab === true) await context.close();
       else tabs.set(browser, tab);
     },
   };
@@ -148,31 +148,31 @@ export async function openPage(
 
 async function openTab(browser: Browser): Promise<Tab> {
   const context = await openContext(browser);
-  const tab: Tab = { context, page: await context.newPage(), complaints: [] };
-  listen(tab.page, (complaint) => tab.complaints.push(complaint));
+  const tab: Tab = { context, page: await context.newPage(), problems: [] };
+  listen(tab.page, (problem) => tab.problems.push(problem));
   return tab;
 }
 
-function listen(page: Page, hear: (complaint: string) => void): void {
-  page.on("pageerror", (error) => hear(String(error)));
+function listen(page: Page, report: (problem: string) => void): void {
+  page.on("pageerror", (error) => report(String(error)));
   page.on("console", (message) => {
-    if (["error", "warning"].includes(message.type())) hear(message.text());
+    if (["error", "warning"].includes(message.type())) report(message.text());
   });
 }
 
 async function openIn(
   context: BrowserContext,
   address: string,
-  complaints: string[],
+  problems: string[],
 ): Promise<OpenedPage> {
   const page = await context.newPage();
-  listen(page, (complaint) => complaints.push(complaint));
+  listen(page, (problem) => problems.push(problem));
   await page.goto(address);
   return {
     page,
     async close() {
       await context.close();
-      assert.deepEqual(complaints, []);
+      assert.deepEqual(problems, []);
     },
   };
 }

@@ -15,7 +15,7 @@ import type {
 import type { ShownMessage } from "../../../../src/core/wire/messages/node_activity.ts";
 import { memberOf, statusOf } from "../../cli/fake_status.ts";
 
-export interface PaperOptions {
+export interface MockOptions {
   readonly members?: number;
   readonly leader?: number;
   readonly entriesPerSecond?: number;
@@ -25,7 +25,7 @@ const REFUSED = "no connection: connection refused";
 const HEARTBEAT_MS = 100;
 const HOUR_MS = 3_600_000;
 
-export class PaperCluster {
+export class MockCluster {
   readonly #startMs = Date.now();
   readonly #entriesPerSecond: number;
   readonly #events: LiveEvent[] = [];
@@ -34,20 +34,25 @@ export class PaperCluster {
   #firstOfTerm = 1_000;
   #leader: number | null = null;
   readonly ids: number[];
-  readonly #silent = new Map<number, string>();
+  readonly #down = new Map<number, string>();
   #sides: readonly (readonly number[])[];
   #witness: LiveWitness | null = null;
   /** Fields that override those of later views. */
-  also: Partial<LiveView> = {};
+  extra: Partial<LiveView> = {};
 
-  constructor({ members = 3, leader = 2, entriesPerSecond = 12 }: PaperOptions = {}) {
+  constructor({ members = 3, leader = 2, entriesPerSecond = 12 }: MockOptions = {}) {
     this.ids = Array.from({ length: members }, (_, position) => position + 1);
     this.#sides = [this.ids];
     this.#entriesPerSecond = entriesPerSecond;
-    this.#tell("started", [1], "node 1 started, version 0.1.0", HOUR_MS);
-    this.#tell("members", [1], `the members are nodes ${this.ids.join(", ")}`, HOUR_MS - 400);
+    this.#addEvent("started", [1], "node 1 started, version 0.1.0", HOUR_MS);
+    this.#addEvent("members", [1], `the members are nodes ${this.ids.join(", ")}`, HOUR_MS - 400);
     this.#leader = leader;
-    this.#tell("leader", [leader], `node ${leader} became leader, term ${this.#term}`, HOUR_MS / 3);
+    this.#addEvent(
+      "leader",
+      [leader],
+      `node ${leader} became leader, term ${this.#term}`,
+      HOUR_MS / 3,
+    );
   }
 
   /** Starts a new term. Pass null for an election that has no winner yet. */
@@ -55,16 +60,16 @@ export class PaperCluster {
     this.#firstOfTerm = this.#lastIndex();
     this.#term += 1;
     this.#leader = leader;
-    if (leader === null) this.#tell("no_leader", [1], "node 1 has no leader");
-    else this.#tell("leader", [leader], `node ${leader} became leader, term ${this.#term}`);
+    if (leader === null) this.#addEvent("no_leader", [1], "node 1 has no leader");
+    else this.#addEvent("leader", [leader], `node ${leader} became leader, term ${this.#term}`);
   }
 
   /** Makes exactly these members unreachable. An empty list restores all members. */
-  silence(ids: readonly number[], problem = REFUSED): void {
-    this.#silent.clear();
-    for (const id of ids) this.#silent.set(id, problem);
+  setDown(ids: readonly number[], problem = REFUSED): void {
+    this.#down.clear();
+    for (const id of ids) this.#down.set(id, problem);
     for (const id of ids) {
-      this.#tell("disconnected", [1], `node 1 lost the connection to node ${id}`);
+      this.#addEvent("disconnected", [1], `node 1 lost the connection to node ${id}`);
     }
   }
 
@@ -75,8 +80,8 @@ export class PaperCluster {
 
   /** Makes the last member a witness, idle by default. An active one stores the last 3 entries. */
   witness(fields: Partial<LiveWitness> = {}): void {
-    const atRest = { isCalled: false, doing: "idle", risk: null, hasOneCopy: false };
-    this.#witness = { id: this.ids.length, ...atRest, ...fields };
+    const idle = { isCalled: false, doing: "idle", risk: null, hasOneCopy: false };
+    this.#witness = { id: this.ids.length, ...idle, ...fields };
   }
 
   view(): LiveView {
@@ -95,7 +100,7 @@ export class PaperCluster {
       changes: this.#changes(),
       refusal: null,
       takesToken: false,
-      ...this.also,
+      ...this.extra,
     };
     const state = clusterStateOf(view.members.map((member) => probeOf(member, view)));
     return { ...view, health: assessCluster(state), leaderId: state?.leaderId ?? null };
@@ -115,13 +120,13 @@ export class PaperCluster {
 
   #member(id: number): LiveMember {
     const address = addressOf(id);
-    const problem = this.#silent.get(id);
+    const problem = this.#down.get(id);
     if (problem !== undefined) {
       const unknown = { status: null, activity: null, lag: null, ageMs: 4_200 };
       return { id, address, isVoter: true, problem, ...unknown };
     }
     const side = this.#sides.find((side) => side.includes(id)) ?? [id];
-    const reaches = side.filter((other) => other !== id && !this.#silent.has(other));
+    const reaches = side.filter((other) => other !== id && !this.#down.has(other));
     const isLed = this.#leader !== null && side.includes(this.#leader) &&
       side.length > this.ids.length / 2;
     const isLeader = isLed && id === this.#leader;
@@ -196,17 +201,17 @@ export class PaperCluster {
 
   #changes(): LiveView["changes"] {
     const last = this.#lastIndex();
-    const words = ["packed", "sent", "a".repeat(120), "paid", "open"];
+    const values = ["packed", "sent", "a".repeat(120), "paid", "open"];
     return Array.from({ length: 8 }, (_, position) => {
       const revision = last - 7 + position;
       const key = `orders/${4_000 + revision % 17}`;
       return revision % 5 === 0
         ? { revision, operation: "delete", key, value: null }
-        : { revision, operation: "put", key, value: words[revision % words.length]! };
+        : { revision, operation: "put", key, value: values[revision % values.length]! };
     });
   }
 
-  #tell(name: string, nodes: readonly number[], message: string, agoMs = 0): void {
+  #addEvent(name: string, nodes: readonly number[], message: string, agoMs = 0): void {
     const key = String(this.#events.length);
     this.#events.push({ key, atMs: Date.now() - agoMs, nodes, name, message });
   }

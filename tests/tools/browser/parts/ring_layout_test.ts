@@ -7,13 +7,13 @@ const widths = [100, 260, 328, 640];
 
 /** The smallest edge-to-edge distance between a node in `ones` and a node in `others`. */
 function gap({ centers, radius }: RingLayout, ones: number[], others: number[]): number {
-  const ways = ones.flatMap((one) =>
+  const distances = ones.flatMap((one) =>
     others.filter((other) => other !== one).map((other) => {
       const [a, b] = [centers.get(one)!, centers.get(other)!];
       return Math.hypot(a.x - b.x, a.y - b.y) - 2 * radius;
     })
   );
-  return Math.min(...ways);
+  return Math.min(...distances);
 }
 
 describe("layOutRing()", () => {

@@ -10,11 +10,11 @@ import { runtimeCommand } from "../../../kit/runtime_command.ts";
 import { needsTool } from "../../../kit/tools.ts";
 
 const program = join(dirname(fileURLToPath(import.meta.url)), "child_program.ts");
-const [runtime, ...firstWords] = runtimeCommand(program);
+const [runtime, ...runtimeArgs] = runtimeCommand(program);
 
 /** Runs a command as the child of child_program.ts. */
 function run(command: readonly string[], input = "") {
-  return spawnSync(runtime, [...firstWords, ...command], { encoding: "utf8", input });
+  return spawnSync(runtime, [...runtimeArgs, ...command], { encoding: "utf8", input });
 }
 
 function firstLine(child: ChildProcess): Promise<string> {
@@ -48,11 +48,11 @@ describe("startChild", () => {
     assert.equal(run(["sh", "-c", "kill -KILL $$"]).status, 137);
   });
 
-  const isDeaf = "deno" in process.versions ? "Deno hears signals only after a while" : false;
-  it("forwards signals to the command's descendants", { skip: isDeaf }, async () => {
-    const story = 'trap "wait; exit 5" TERM; (trap "echo gone; exit" TERM; echo up; ' +
+  const skipOnDeno = "deno" in process.versions ? "Deno hears signals only after a while" : false;
+  it("forwards signals to the command's descendants", { skip: skipOnDeno }, async () => {
+    const script = 'trap "wait; exit 5" TERM; (trap "echo gone; exit" TERM; echo up; ' +
       "while :; do sleep 0.01; done) 2>&- & wait";
-    const child = spawn(runtime, [...firstWords, "sh", "-c", story], {
+    const child = spawn(runtime, [...runtimeArgs, "sh", "-c", script], {
       stdio: ["ignore", "pipe", "inherit"],
     });
     const ended = new Promise((resolve) => child.once("exit", resolve));
@@ -65,9 +65,9 @@ describe("startChild", () => {
 
   const skip = needsTool("script");
   it("gives the command the terminal, including Ctrl-C", { skip }, async () => {
-    const story = 'trap "exit 3" INT; echo ready; read -r word < /dev/tty; echo "read $word"; ' +
+    const script = 'trap "exit 3" INT; echo ready; read -r word < /dev/tty; echo "read $word"; ' +
       "while :; do sleep 0.01; done";
-    const line = [runtime, ...firstWords, "sh", "-c", story].map((word) => `'${word}'`).join(" ");
+    const line = [runtime, ...runtimeArgs, "sh", "-c", script].map((word) => `'${word}'`).join(" ");
     // `exec` replaces the outer shell. Some shells exit on Ctrl-C even if their child handles it.
     const terminal = spawn("script", ["-eqc", `exec ${line}`, "/dev/null"], {
       env: { ...process.env, SHELL: "/bin/sh" },

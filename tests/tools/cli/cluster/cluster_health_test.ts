@@ -6,11 +6,11 @@ import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { memberOf, statusOf } from "../fake_status.ts";
 import { runLine } from "../run_line.ts";
-import { clusterOf, whole } from "../sample_cluster.ts";
+import { allHealthy, clusterOf } from "../sample_cluster.ts";
 
 describe("raft health", () => {
   it("prints one word for a healthy cluster, and keeps the first JSON fields", async () => {
-    const cluster = clusterOf(whole);
+    const cluster = clusterOf(allHealthy);
     assert.equal((await runLine("health", { cluster })).output, "healthy\n");
     const { output } = await runLine("health --json", { cluster });
     assert.deepEqual(Object.keys(JSON.parse(output)).slice(0, 2), ["status", "reasons"]);
@@ -36,7 +36,7 @@ describe("raft health", () => {
   });
 
   it("does not trust a leader that cannot serve a linearizable read", async () => {
-    const cluster = clusterOf(whole);
+    const cluster = clusterOf(allHealthy);
     cluster.query = () => Promise.reject(new NoQuorumError("No quorum"));
     const { exit, output } = await runLine("health --json", { cluster });
     assert.equal(exit, 6);
@@ -48,7 +48,7 @@ describe("raft health", () => {
 });
 
 describe("raft wait safe-to-stop", () => {
-  const exitOf = async (statuses: typeof whole, words: string[], advertise?: string) => {
+  const exitOf = async (statuses: typeof allHealthy, words: string[], advertise?: string) => {
     const host = new FakeHost();
     host.environment = { "RAFT_ADVERTISE": advertise };
     const line = ["wait", "safe-to-stop", ...words, "-t", "40ms"];

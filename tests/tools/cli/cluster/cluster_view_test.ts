@@ -2,14 +2,14 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { viewCluster, voteOf } from "../../../../src/tools/cli/cluster/cluster_view.ts";
 import { DeniedError } from "../../../../src/base/errors.ts";
-import { memberOf, silentNode, statusOf } from "../fake_status.ts";
+import { downNode, memberOf, statusOf } from "../fake_status.ts";
 import { survey } from "../../../client/health/sample_states.ts";
 import { runLine } from "../run_line.ts";
-import { clusterOf, follower, leader, members, whole } from "../sample_cluster.ts";
+import { allHealthy, clusterOf, follower, leader, members } from "../sample_cluster.ts";
 
 describe("viewCluster", () => {
   it("merges each member's own status with the leader's view", () => {
-    const view = viewCluster([leader, follower, silentNode(3)]);
+    const view = viewCluster([leader, follower, downNode(3)]);
     assert.deepEqual(view.leader, { id: 1, address: "127.0.0.1:7238" });
     assert.deepEqual(
       view.members.map(({ id, role, reachable, matchIndex, lag, version }) =>
@@ -38,14 +38,14 @@ describe("viewCluster", () => {
   });
 
   it("reports a leader that a follower knows but the client cannot reach", () => {
-    const view = viewCluster([silentNode(1), follower, silentNode(3)]);
+    const view = viewCluster([downNode(1), follower, downNode(3)]);
     assert.deepEqual(view.leader, { id: 1, address: "127.0.0.1:7238" });
     assert.deepEqual(view.members.map(({ role }) => role), ["leader", "follower", "unknown"]);
   });
 
   it("shows a node that is not in any configuration", () => {
     const stranger = statusOf({ nodeId: 9, role: "learner", members: [], term: 0 });
-    const view = viewCluster([...whole, stranger]);
+    const view = viewCluster([...allHealthy, stranger]);
     assert.deepEqual(view.members.map(({ id }) => id), [1, 2, 3, 9]);
     assert.equal(view.voterCount, 3);
   });
@@ -66,15 +66,15 @@ describe("viewCluster", () => {
       message: "no endpoint responded",
       why: ["127.0.0.1:7238  connection refused"],
     };
-    assert.throws(() => viewCluster([silentNode(1)]), silence);
-    const denied = { ...silentNode(1), error: new DeniedError("Wrong cluster") };
+    assert.throws(() => viewCluster([downNode(1)]), silence);
+    const denied = { ...downNode(1), error: new DeniedError("Wrong cluster") };
     assert.throws(() => viewCluster([denied]), /refused by every endpoint/);
   });
 });
 
 describe("raft status", () => {
   it("has the documented JSON fields", async () => {
-    const { output } = await runLine("status -o json", { cluster: clusterOf(whole) });
+    const { output } = await runLine("status -o json", { cluster: clusterOf(allHealthy) });
     const document = JSON.parse(output);
     assert.deepEqual(
       Object.keys(document).slice(0, 6),
@@ -95,7 +95,7 @@ describe("raft status", () => {
   it("marks unreachable members, and exits with code 5 if none responds", async () => {
     const { output } = await runLine("status", { cluster: clusterOf(survey({ down: [3] })) });
     assert.match(output, /3 +127\.0\.0\.1:7258 +unknown +yes +NO/);
-    assert.equal((await runLine("status", { cluster: clusterOf([silentNode(1)]) })).exit, 5);
+    assert.equal((await runLine("status", { cluster: clusterOf([downNode(1)]) })).exit, 5);
   });
 
   it("shows the age of the newest backup, and when a replacement is due", async () => {

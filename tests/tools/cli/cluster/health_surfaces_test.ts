@@ -10,7 +10,7 @@ import { NodePages } from "../../../../src/server/pages/node_pages.ts";
 import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
 import type { LiveView } from "../../../../src/core/wire/messages/live_view.ts";
 import { note, type StateOptions, survey } from "../../../client/health/sample_states.ts";
-import { HandClock } from "../../../kit/hand_clock.ts";
+import { ManualClock } from "../../../kit/hand_clock.ts";
 import { nodeReadings } from "../../../core/observability/fake_readings.ts";
 import { assertAlerts, type Series } from "../../../core/observability/promtool.ts";
 import { needsTool } from "../../../kit/tools.ts";
@@ -127,7 +127,7 @@ async function liveViewOf(probes: readonly MemberStatus[]): Promise<LiveView> {
     query: () => new Promise(() => {}),
     events: () => new Promise(() => {}),
   } as unknown as RaftClient;
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const watcher = new ClusterWatcher({ client, clock, servedBy: 2 });
   const view = watcher.view(false);
   // The watcher waits two rounds for nodes that have never responded.

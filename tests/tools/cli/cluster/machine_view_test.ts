@@ -11,10 +11,10 @@ import {
   legacyErrorArgs,
   legacyErrorCode,
 } from "../../../../src/core/wire/messages/legacy_text.ts";
-import { silentNode, statusOf } from "../fake_status.ts";
+import { downNode, statusOf } from "../fake_status.ts";
 import { survey, verdictOf } from "../../../client/health/sample_states.ts";
 import { runLine } from "../run_line.ts";
-import { clusterOf, members, whole } from "../sample_cluster.ts";
+import { allHealthy, clusterOf, members } from "../sample_cluster.ts";
 
 const node = (nodeId: number, fields: Partial<StatusResponse>): MemberStatus =>
   statusOf({ nodeId, role: nodeId === 1 ? "leader" : "follower", members, ...fields });
@@ -31,7 +31,7 @@ describe("the versions of a state machine", () => {
         machine: { ...machine, waits: [{ id: 3, reason: UNREACHABLE, code: "unreachable" }] },
       }),
       node(2, { machine: { ...machine, needed: 1 } }),
-      silentNode(3),
+      downNode(3),
     ];
     const text = await status(statuses);
     assert.match(
@@ -49,7 +49,7 @@ describe("the versions of a state machine", () => {
   });
 
   it("are not shown if the state machine declares none", async () => {
-    assert.doesNotMatch(await status(whole) + await status(whole, "--json"), /machine/i);
+    assert.doesNotMatch(await status(allHealthy) + await status(allHealthy, "--json"), /machine/i);
   });
 });
 
@@ -85,7 +85,7 @@ describe("stuck nodes", () => {
   });
 
   it("leave the cluster degraded if another node can serve", () => {
-    const { status, reasons } = verdictOf([...whole.slice(0, 2), stuck(3, "Why")]);
+    const { status, reasons } = verdictOf([...allHealthy.slice(0, 2), stuck(3, "Why")]);
     assert.equal(status, "degraded");
     assert.match(reasons[0]!, /^Node 3 is stuck. Why. Nodes 1, 2 have got past/);
   });

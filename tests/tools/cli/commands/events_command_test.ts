@@ -7,11 +7,11 @@ import type { TimerHandle } from "../../../../src/base/runtime/runtime.ts";
 import { SystemClock } from "../../../../src/base/runtime/system_clock.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
-import { silentNode } from "../fake_status.ts";
+import { downNode } from "../fake_status.ts";
 import { runLine } from "../run_line.ts";
 
 /** Skips the delay for which the command buffers events before it prints them. */
-class HurriedClock extends SystemClock {
+class SkippingClock extends SystemClock {
   #skippedMs = 0;
 
   override nowMs(): number {
@@ -25,7 +25,7 @@ class HurriedClock extends SystemClock {
   }
 }
 
-function storyteller(): FakeCluster {
+function clusterWithEvents(): FakeCluster {
   const cluster = new FakeCluster();
   const event = { message: "", ageMs: 3_600_000 };
   cluster.told = [
@@ -37,7 +37,7 @@ function storyteller(): FakeCluster {
 
 describe("raft events", () => {
   it("prints each event as a line of text, as JSON or as one field", async () => {
-    const cluster = storyteller();
+    const cluster = clusterWithEvents();
     const { output } = await runLine("events", { cluster });
     assert.match(output, /^\S+Z {2}node 1 started\n\S+Z {2}node 1 became leader, term 3\n$/);
     const json = await runLine("events -o json", { cluster });
@@ -51,7 +51,7 @@ describe("raft events", () => {
   });
 
   it("requests new events before it prints past events with --follow", async () => {
-    const cluster = storyteller();
+    const cluster = clusterWithEvents();
     const host = new FakeHost();
     const stop = new AbortController();
     const write = host.standardOutput.write.bind(host.standardOutput);
@@ -66,24 +66,24 @@ describe("raft events", () => {
   });
 
   it("exits with code 8 if the certificate expires during --follow", async () => {
-    const cluster = storyteller();
+    const cluster = clusterWithEvents();
     const host = new FakeHost();
     const write = host.standardOutput.write.bind(host.standardOutput);
     host.standardOutput.write = (text) => {
       const detail = "it expired at noon";
       const failure = { code: "denied", detail, reasonCode: "certificate_expired" } as const;
-      cluster.statuses = [{ ...silentNode(1), error: new DeniedError(detail), failure }];
+      cluster.statuses = [{ ...downNode(1), error: new DeniedError(detail), failure }];
       return write(text);
     };
-    const runtime = { ...await detectRuntime(), clock: new HurriedClock() };
+    const runtime = { ...await detectRuntime(), clock: new SkippingClock() };
     const { exit, errors } = await runLine("events --follow", { cluster, host, runtime });
     assert.equal(exit, 8);
     assert.match(errors, /expired at noon[^]*--renew/);
   });
 
   it("fails if no node responds", async () => {
-    const cluster = storyteller();
-    cluster.statuses = [silentNode(1)];
+    const cluster = clusterWithEvents();
+    cluster.statuses = [downNode(1)];
     assert.equal((await runLine("events", { cluster })).exit, 5);
   });
 });

@@ -13,10 +13,10 @@ type Files = Readonly<Record<string, Uint8Array>>;
 const JOIN = `--join ${nodeAddress(1)}`;
 const encoder = new TextEncoder();
 
-class Recorded extends NodeLines {
+class RecordedWorld extends NodeLines {
   /** Starts servers 1 and 2 and witness 3. */
-  static async formed(secondFlags = ""): Promise<Recorded> {
-    const world = new Recorded(1);
+  static async formed(secondFlags = ""): Promise<RecordedWorld> {
+    const world = new RecordedWorld(1);
     world.startNode(1, "--bootstrap");
     world.startNode(2, `${JOIN} ${secondFlags}`.trim());
     world.startNode(3, `--witness ${JOIN}`);
@@ -55,7 +55,7 @@ function simulate(file: Uint8Array, flags: readonly string[] = []): Promise<Ran>
 
 describe("raft incident save", () => {
   it("handles a witness, a node without a quorum and a disabled flight recorder", async () => {
-    const world = await Recorded.formed("--black-box-bytes 0");
+    const world = await RecordedWorld.formed("--black-box-bytes 0");
     assert.equal(world.boxOf(2), null);
     const all = await world.save();
     assert.equal(all.exit, 0, all.errors);
@@ -79,7 +79,7 @@ describe("raft incident save", () => {
   });
 
   it("works from files if all nodes are down, and reports invalid files", async () => {
-    const world = await Recorded.formed();
+    const world = await RecordedWorld.formed();
     for (const id of [1, 2, 3]) world.machineOf(id).crash("kill");
     const files = { box: world.boxOf(1)!, junk: new Uint8Array(9_000).fill(1) };
     assert.equal((await world.save()).exit, 5);
@@ -101,7 +101,7 @@ describe("raft incident save", () => {
   // This test takes seconds, so only one test slice in twenty runs it.
   if (numbersOf({ oneIn: 20 }).next().value === 1) {
     it("fetches a flight recorder file that spans several responses", async () => {
-      const world = await Recorded.formed();
+      const world = await RecordedWorld.formed();
       world.endpoints = [nodeAddress(1)];
       // Each start of the node begins a new page in the flight recorder file.
       const starts = 70;
@@ -124,7 +124,7 @@ describe("raft incident save", () => {
 
 describe("raft simulate --incident", () => {
   it("reports divergence, a fixed failure and damage with the right exit codes", async () => {
-    const { file } = await (await Recorded.formed()).save();
+    const { file } = await (await RecordedWorld.formed()).save();
     const text = `${gunzipSync(file)}`;
     const other = encoder.encode(text.replace('"role":"leader"', '"role":"follower"'));
     const differs = await simulate(other);

@@ -15,7 +15,7 @@ async function clusterOfThree(): Promise<FakeCluster> {
 }
 
 /** Returns a host with a terminal at which the user types `answer`. */
-function person(answer: string): FakeHost {
+function terminalHost(answer: string): FakeHost {
   const host = new FakeHost();
   host.standardInput.isTerminal = true;
   host.standardError.isTerminal = true;
@@ -45,28 +45,34 @@ describe("raft del --prefix ''", () => {
 
   it("prompts at a terminal and deletes nothing unless the user confirms", async () => {
     for (const answer of ["\n", "no\n", "", "yesterday\n"]) {
-      const ran = await runLine(ALL, { cluster: await clusterOfThree(), host: person(answer) });
+      const ran = await runLine(ALL, {
+        cluster: await clusterOfThree(),
+        host: terminalHost(answer),
+      });
       assert.deepEqual([ran.exit, ran.cluster.items.size], [10, 3], answer);
       assert.match(ran.errors, /delete all 3 keys of the cluster\? \[y\/N\]/);
     }
     for (const answer of ["y\n", "Yes\r\n"]) {
-      const ran = await runLine(ALL, { cluster: await clusterOfThree(), host: person(answer) });
+      const ran = await runLine(ALL, {
+        cluster: await clusterOfThree(),
+        host: terminalHost(answer),
+      });
       assert.deepEqual([ran.exit, ran.cluster.items.size], [0, 0], answer);
     }
   });
 
   it("does not prompt with --yes, --dry-run, a non-empty prefix or no keys", async () => {
     const cluster = await clusterOfThree();
-    const one = await runLine("del --prefix a", { cluster, host: person("") });
+    const one = await runLine("del --prefix a", { cluster, host: terminalHost("") });
     assert.deepEqual([one.exit, cluster.items.size], [0, 2]);
     assert.match(
       one.errors,
       /^to restore it before the history is compacted: raft undelete --prefix a /,
     );
-    const look = await runLine([...ALL, "--dry-run"], { cluster, host: person("") });
+    const look = await runLine([...ALL, "--dry-run"], { cluster, host: terminalHost("") });
     assert.deepEqual([look.exit, look.errors, cluster.items.size], [0, "", 2]);
-    assert.equal((await runLine([...ALL, "--yes"], { cluster, host: person("") })).exit, 0);
-    const none = await runLine(ALL, { cluster, host: person("") });
+    assert.equal((await runLine([...ALL, "--yes"], { cluster, host: terminalHost("") })).exit, 0);
+    const none = await runLine(ALL, { cluster, host: terminalHost("") });
     assert.deepEqual([none.exit, none.errors, cluster.items.size], [0, "", 0]);
   });
 });

@@ -6,33 +6,33 @@ import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
 
-const NO_TEXT = new Uint8Array([0, 255, 10, 128]);
+const BINARY = new Uint8Array([0, 255, 10, 128]);
 
 /** The fake cluster echoes each command as its result. */
 describe("raft propose and raft query", () => {
   it("print the exact result bytes for input from an argument, file or stdin", async () => {
     const host = new FakeHost();
-    host.files.contents.set("order", NO_TEXT);
-    host.standardInput.bytes = NO_TEXT;
+    host.files.contents.set("order", BINARY);
+    host.standardInput.bytes = BINARY;
     for (const command of ["propose", "query"]) {
       assert.equal((await runLine([command, "5"])).output, "5");
       assert.equal((await runLine([command, "--literal", "@order"])).output, "@order");
       host.standardOutput.chunks.length = 0;
       await runLine([command, "@order"], { host });
       await runLine([command, "-"], { host });
-      assert.deepEqual(host.standardOutput.chunks, [NO_TEXT, NO_TEXT]);
+      assert.deepEqual(host.standardOutput.chunks, [BINARY, BINARY]);
     }
   });
 
   it("encode a binary result as base64 in JSON output", async () => {
     const host = new FakeHost();
-    host.files.contents.set("order", NO_TEXT);
+    host.files.contents.set("order", BINARY);
     const { output } = await runLine("propose @order -o json", { host });
     const answer = { result: "AP8KgA==", encoding: "base64", index: 10, term: 3, duplicate: false };
     assert.deepEqual(JSON.parse(output), answer);
     host.standardOutput.chunks.length = 0;
     await runLine("propose @order --field result", { host });
-    assert.deepEqual(host.standardOutput.chunks, [NO_TEXT]);
+    assert.deepEqual(host.standardOutput.chunks, [BINARY]);
     const stale = await runLine("query n -o json --consistency stale");
     assert.deepEqual(JSON.parse(stale.output), { result: "n", servedBy: 1, index: 10, ageMs: 7 });
   });

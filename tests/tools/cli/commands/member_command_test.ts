@@ -14,13 +14,13 @@ import type { Ran } from "../run_line.ts";
 import { runVirtualLine } from "../virtual_line.ts";
 
 /** Returns the options of the last call of `name`, or undefined if there was none. */
-function asked({ cluster }: Ran, name = "changeMembership"): unknown {
+function lastCall({ cluster }: Ran, name = "changeMembership"): unknown {
   return cluster.asked.findLast((call) => call.name === name)?.options;
 }
 
 /** Returns each requested membership change as a short string. */
 function changesOf(ran: Ran): string[] {
-  const { changes } = asked(ran) as {
+  const { changes } = lastCall(ran) as {
     changes: { action: string; id: number; address: string }[];
   };
   return changes.map(({ action, id, address }) => `${action} ${id} ${address}`.trim());
@@ -127,7 +127,7 @@ describe("raft member add", () => {
       const ran = await runVirtualLine(["member", "add", id, address]);
       assert.equal(ran.exit, exit, `${id} ${address}`);
       assert.match(ran.errors, message);
-      assert.equal(asked(ran), undefined);
+      assert.equal(lastCall(ran), undefined);
     }
   });
 
@@ -191,7 +191,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
       const ran = await runVirtualLine(line);
       assert.equal(ran.exit, 3, line);
       assert.match(ran.errors, /node 9 is not a member[^]*the members are 1, 2, 3/);
-      assert.equal(asked(ran), undefined);
+      assert.equal(lastCall(ran), undefined);
     }
   });
 
@@ -233,7 +233,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     const forced = await runVirtualLine("member remove 3 --force", {
       cluster: withoutNode2(),
     });
-    assert.equal((asked(forced) as { force: boolean }).force, true);
+    assert.equal((lastCall(forced) as { force: boolean }).force, true);
   });
 
   it("set exits with code 10, the reason and a --force hint if it is refused", async () => {
@@ -246,7 +246,7 @@ describe("raft member promote, demote, remove, replace and set", () => {
     assert.match(errors, /Node 2 does not answer at a:1[^]*connection refused/);
     assert.match(errors, /raft member set 2 --address 127\.0\.0\.1:1 --force/);
     const forced = await runVirtualLine("member set 2 --address 127.0.0.1:1 --force");
-    assert.equal((asked(forced) as { force: boolean }).force, true);
+    assert.equal((lastCall(forced) as { force: boolean }).force, true);
   });
 
   it("do not suggest --force for a command that has no such flag", async () => {
@@ -278,11 +278,11 @@ describe("raft member promote, demote, remove, replace and set", () => {
 describe("raft transfer, drain and snapshot trigger", () => {
   it("transfer reports the new leader", async () => {
     const { ran, document } = await json(["transfer", "2"]);
-    assert.equal((asked(ran, "transferLeadership") as { target: number }).target, 2);
+    assert.equal((lastCall(ran, "transferLeadership") as { target: number }).target, 2);
     const leader = { id: 2, address: "127.0.0.1:7248" };
     assert.deepEqual(document, { leader, term: 4, previous: 1 });
     const anybody = await json(["transfer"]);
-    assert.equal("target" in (asked(anybody.ran, "transferLeadership") as object), false);
+    assert.equal("target" in (lastCall(anybody.ran, "transferLeadership") as object), false);
     assert.notEqual(anybody.document.leader.id, 1);
   });
 
@@ -315,7 +315,7 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.ok(names.indexOf("transferLeadership") < names.indexOf("changeMembership"));
     assert.deepEqual(changesOf(ran), ["demote 1"]);
     const other = await json(["drain", "2"]);
-    assert.equal(asked(other.ran, "transferLeadership"), undefined);
+    assert.equal(lastCall(other.ran, "transferLeadership"), undefined);
   });
 
   it("drain does not transfer leadership if the quorum would be lost", async () => {
@@ -325,13 +325,13 @@ describe("raft transfer, drain and snapshot trigger", () => {
     assert.match(ran.errors, /the quorum would be lost: nothing was changed/);
     assert.match(ran.errors, /1 of the 2 remaining voters would be up, and 2 are needed/);
     assert.match(ran.errors, /node 2 at 127\.0\.0\.1:7248 is not connected to the leader/);
-    assert.deepEqual([asked(ran, "transferLeadership"), asked(ran)], [undefined, undefined]);
+    assert.deepEqual([lastCall(ran, "transferLeadership"), lastCall(ran)], [undefined, undefined]);
   });
 
   it("snapshot trigger targets the given member, or the leader by default", async () => {
     const { ran, document } = await json(["snapshot", "trigger"]);
     const endpointOf = (one: Ran) =>
-      (asked(one, "triggerSnapshot") as { endpoint: string }).endpoint;
+      (lastCall(one, "triggerSnapshot") as { endpoint: string }).endpoint;
     assert.equal(endpointOf(ran), "127.0.0.1:7238");
     assert.deepEqual(document, { id: 1, address: "127.0.0.1:7238", index: 100 });
     assert.equal(endpointOf((await json(["snapshot", "trigger", "3"])).ran), "127.0.0.1:7258");

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
-import { memberOf, silentNode, statusOf } from "../fake_status.ts";
+import { downNode, memberOf, statusOf } from "../fake_status.ts";
 import { runVirtualLine } from "../virtual_line.ts";
 
 /** Returns a cluster of two members, one of which applies 1,000 entries between polls. */
@@ -38,7 +38,7 @@ describe("raft top", () => {
   it("fails if no node responds at first, but survives a later outage", async () => {
     const cluster = new FakeCluster();
     cluster.onAsk = (count) => {
-      if (count > 0) cluster.statuses = [silentNode(1)];
+      if (count > 0) cluster.statuses = [downNode(1)];
     };
     const { output, exit } = await runVirtualLine(["top", "-o", "json", ...TWICE], { cluster });
     assert.equal(exit, 0);
@@ -74,9 +74,9 @@ describe("raft status --watch", () => {
     const host = new FakeHost();
     host.standardOutput.isTerminal = true;
     const { output } = await runVirtualLine(["status", "--watch", ...TWICE], { host });
-    const pictures = output.split("\x1b[2J\x1b[H").slice(1);
-    assert.equal(pictures.length, 2);
-    for (const picture of pictures) assert.match(picture, /^\S+Z\ncluster .*test/);
+    const frames = output.split("\x1b[2J\x1b[H").slice(1);
+    assert.equal(frames.length, 2);
+    for (const frame of frames) assert.match(frame, /^\S+Z\ncluster .*test/);
     const plain = new FakeHost();
     plain.standardOutput.isTerminal = true;
     plain.environment["TERM"] = "dumb";

@@ -7,10 +7,10 @@ import { catalogue } from "../../../../src/tools/cli/catalogue.ts";
 const LITERAL = /"(?:[^"\\\n]|\\.)*"|`(?:[^`\\]|\\.)*`/g;
 
 /** Returns the string literals in the selected source files, ignoring comments. */
-function texts(isMeant = (_name: string): boolean => true): string[] {
+function texts(isSelected = (_name: string): boolean => true): string[] {
   return readdirSync("src", { recursive: true, encoding: "utf8" })
     .filter((name) =>
-      name.endsWith(".ts") && !/^tools.(?:simulator|testing)/.test(name) && isMeant(name)
+      name.endsWith(".ts") && !/^tools.(?:simulator|testing)/.test(name) && isSelected(name)
     )
     .flatMap((name) => {
       const code = readFileSync(`src/${name}`, "utf8").replace(/^ *(\/\/|\*|\/\*).*$/gm, "");
@@ -28,9 +28,9 @@ describe("advice", () => {
 
   it("mentions no commands or flags in library code outside the allowed modules", () => {
     // These modules, including the web pages, may show command lines to users.
-    const speaksInCommands =
+    const mayNameCommands =
       /^\w+.(?:advice|backup|browser|cli|config|runtime|pages.generated)|^client.health|_catalogue|_advice/;
-    const below = texts((name) => !speaksInCommands.test(name));
+    const below = texts((name) => !mayNameCommands.test(name));
     const names = catalogue.map(({ name }) => name).join("|");
     const isNaming = new RegExp(`\\braft (?:${names})\\b|(?<![\\w-])--[a-z]`);
     assert.deepEqual(below.filter((text) => isNaming.test(text)), []);

@@ -102,22 +102,22 @@ describe("reportError", () => {
 
   it("distinguishes a wrong cluster, an unready node and a wrong protocol", () => {
     const fields = { commandId: null, attempts: 1, elapsedMs: 5000 };
-    const told = (code: ProbeFailureCode) => {
+    const reportFor = (code: ProbeFailureCode) => {
       const observations = [{ ...report.observations[1]!, failure: { code, detail: "x" } }];
       const cause = new RequestReport({ ...fields, observations });
       const { exit, message, fix } = reportError(new UnreachableError("x", { cause }));
       return [exit, message, fix[0]];
     };
-    assert.deepEqual(told("cluster_not_on_port"), [
+    assert.deepEqual(reportFor("cluster_not_on_port"), [
       5,
       "no node serves the requested cluster: nothing was applied",
       "select an existing cluster with --cluster NAME or RAFT_CLUSTER",
     ]);
-    assert.deepEqual(told("not_ready").slice(0, 2), [
+    assert.deepEqual(reportFor("not_ready").slice(0, 2), [
       5,
       "no node is ready: nothing was applied",
     ]);
-    const other = told("wrong_protocol");
+    const other = reportFor("wrong_protocol");
     assert.match(
       String(other[2]),
       /^this port belongs to another program, or .* --http or --etcd port/,

@@ -6,14 +6,14 @@ import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
-import { HandClock } from "../../../kit/hand_clock.ts";
+import { ManualClock } from "../../../kit/hand_clock.ts";
 
 function seen(id: number, text: string, reached: boolean): EndpointObservation {
   return { id, nodeId: id, voter: true, address: `10.0.0.${id}:7238`, reached, text };
 }
 
 function watched(timeoutMs = 5_000) {
-  const clock = new HandClock();
+  const clock = new ManualClock();
   const cluster = new FakeCluster();
   const lines: string[] = [];
   const notice = new WaitingNotice({
@@ -77,10 +77,10 @@ describe("WaitingNotice", () => {
   });
 
   it("prints only on a terminal, and not with --quiet", async () => {
-    const told = async (isTerminal: boolean, ...words: string[]): Promise<string> => {
+    const errorsOf = async (isTerminal: boolean, ...words: string[]): Promise<string> => {
       const host = new FakeHost();
       host.standardError.isTerminal = isTerminal;
-      const clock = new HandClock();
+      const clock = new ManualClock();
       const cluster = new FakeCluster();
       cluster.requestCounts = { open: 1, settled: 0 };
       cluster.onAsk = () => clock.advance(clock.atMs + 1_500);
@@ -90,8 +90,8 @@ describe("WaitingNotice", () => {
       assert.deepEqual([exit, clock.waiting], [0, 0]);
       return errors;
     };
-    assert.match(await told(true), /^waiting for a response, timeout in 5s/);
-    assert.equal(await told(false), "");
-    assert.equal(await told(true, "--quiet"), "");
+    assert.match(await errorsOf(true), /^waiting for a response, timeout in 5s/);
+    assert.equal(await errorsOf(false), "");
+    assert.equal(await errorsOf(true, "--quiet"), "");
   });
 });

@@ -6,13 +6,13 @@ import type { CrashKind } from "../../../../src/tools/simulator/world/simulated_
 import { machineName } from "../../../../src/tools/simulator/cluster/simulated_cluster.ts";
 import type { NodeId } from "../../../../src/base/types.ts";
 import { sliceOf } from "../../../kit/slice.ts";
-import { type Size, storyOf, StoryWorld } from "./story_world.ts";
+import { reportOf, ReportWorld, type Size } from "./story_world.ts";
 
 interface Case {
   readonly name: string;
   readonly size?: Size;
   /** Injects the faults. Node 1 is the leader at first. */
-  readonly harm: (world: StoryWorld) => Promise<unknown>;
+  readonly inject: (world: ReportWorld) => Promise<unknown>;
   /** The nodes whose recordings are left out of the file. */
   readonly without?: readonly NodeId[];
   /** The outages as `describeOutage` prints them, oldest first. */
@@ -28,12 +28,12 @@ function describeOutage({ cause, nodes, certainty, isOngoing, isUndated }: Outag
     .filter(Boolean).join(" ");
 }
 
-function crash(world: StoryWorld, ids: readonly NodeId[], kind: CrashKind = "kill"): void {
+function crash(world: ReportWorld, ids: readonly NodeId[], kind: CrashKind = "kill"): void {
   for (const id of ids) world.cluster.crash(world.node(id), kind);
 }
 
 /** Starts the nodes 400 ms apart, and waits for the cluster to recover. */
-async function restart(world: StoryWorld, ids: readonly NodeId[]): Promise<void> {
+async function restart(world: ReportWorld, ids: readonly NodeId[]): Promise<void> {
   for (const id of ids) {
     world.cluster.start(world.node(id));
     await world.write(400);
@@ -42,7 +42,7 @@ async function restart(world: StoryWorld, ids: readonly NodeId[]): Promise<void>
 }
 
 async function downFor5s(
-  world: StoryWorld,
+  world: ReportWorld,
   ids: readonly NodeId[],
   kind?: CrashKind,
 ): Promise<void> {
@@ -52,7 +52,7 @@ async function downFor5s(
 }
 
 /** Separates the groups from each other for 4 s. */
-async function partition(world: StoryWorld, ...groups: NodeId[][]): Promise<void> {
+async function partition(world: ReportWorld, ...groups: NodeId[][]): Promise<void> {
   const selections = groups.slice(1).map((group, index) => ({
     from: group.map(machineName),
     to: groups.slice(0, index + 1).flat().map(machineName),
@@ -64,7 +64,7 @@ async function partition(world: StoryWorld, ...groups: NodeId[][]): Promise<void
   await world.write(4_000);
 }
 
-async function pause(world: StoryWorld, id: NodeId): Promise<void> {
+async function pause(world: ReportWorld, id: NodeId): Promise<void> {
   const { process } = world.node(id).machine.runtime!;
   process.pause();
   await world.write(4_000);
@@ -73,26 +73,26 @@ async function pause(world: StoryWorld, id: NodeId): Promise<void> {
 }
 
 /** The simulator restarts a stopped node after 500 ms. */
-async function stopAll(world: StoryWorld): Promise<void> {
+async function stopAll(world: ReportWorld): Promise<void> {
   for (const id of [3, 2, 1]) await world.result(world.node(id).running!.stop({ handOver: false }));
 }
 
 const cases: readonly Case[] = [{
   name: "a follower that is down, as no outage",
-  harm: (world) => downFor5s(world, [2]),
+  inject: (world) => downFor5s(world, [2]),
   outages: [],
 }, {
   name: "an isolated follower, as no outage",
-  harm: (world) => partition(world, [1, 2], [3]),
+  inject: (world) => partition(world, [1, 2], [3]),
   outages: [],
 }, {
   name: "a restart of the only recorded node, as no outage",
-  harm: (world) => downFor5s(world, [2]),
+  inject: (world) => downFor5s(world, [2]),
   without: [1, 3],
   outages: [],
 }, {
   name: "a node that has long been down as a cause, beside a paused one",
-  async harm(world) {
+  async inject(world) {
     crash(world, [3]);
     await world.write(6_000);
     await pause(world, 2);
@@ -102,7 +102,7 @@ const cases: readonly Case[] = [{
 }, {
   name: "the leader as the only cause, if the other fault leaves a quorum",
   size: { nodeCount: 5 },
-  async harm(world) {
+  async inject(world) {
     crash(world, [5]);
     await world.write(1_000);
     await pause(world, 1);
@@ -110,47 +110,47 @@ const cases: readonly Case[] = [{
   outages: ["leader_lost 1 exact"],
 }, {
   name: "an isolated leader",
-  harm: (world) => partition(world, [1], [2, 3]),
+  inject: (world) => partition(world, [1], [2, 3]),
   outages: ["leader_lost 1 exact"],
   seconds: [1, 2.5],
 }, {
   name: "a partition without a majority",
-  harm: (world) => partition(world, [1], [2], [3]),
+  inject: (world) => partition(world, [1], [2], [3]),
   outages: ["quorum_lost 1,2,3 exact"],
   seconds: [4, 7],
 }, {
   name: "a partition while a node is down",
-  async harm(world) {
+  async inject(world) {
     crash(world, [3]);
     await partition(world, [1], [2]);
   },
   outages: ["quorum_lost 1,2,3 exact"],
 }, {
   name: "no certain outage if only the minority is recorded",
-  harm: (world) => partition(world, [1], [2, 3]),
+  inject: (world) => partition(world, [1], [2, 3]),
   without: [2, 3],
   outages: ["quorum_lost 2,3 unconfirmed"],
 }, {
   name: "a witness that is down, as no outage",
   size: { witness: true },
-  harm: (world) => downFor5s(world, [3]),
+  inject: (world) => downFor5s(world, [3]),
   outages: [],
 }, {
   name: "a server and the witness that are down",
   size: { witness: true },
-  harm: (world) => downFor5s(world, [2, 3]),
+  inject: (world) => downFor5s(world, [2, 3]),
   outages: ["quorum_lost 2,3 exact"],
   seconds: [5, 8],
 }, {
   name: "both servers of a witness that are down",
   size: { witness: true },
-  harm: (world) => downFor5s(world, [1, 2]),
+  inject: (world) => downFor5s(world, [1, 2]),
   without: [3],
   outages: ["quorum_lost 1,2 at_most"],
   seconds: [5, 8],
 }, {
   name: "the longest of several outages first",
-  async harm(world) {
+  async inject(world) {
     await downFor5s(world, [2, 3]);
     await world.write(2_000);
     crash(world, [world.cluster.leader!.id]);
@@ -160,7 +160,7 @@ const cases: readonly Case[] = [{
   main: 0,
 }, {
   name: "an outage that has not ended before a longer one",
-  async harm(world) {
+  async inject(world) {
     await downFor5s(world, [2, 3]);
     crash(world, [2, 3]);
     await world.write(2_000);
@@ -170,12 +170,12 @@ const cases: readonly Case[] = [{
   seconds: [1.5, 2.1],
 }, {
   name: "the whole time in which all nodes were down",
-  harm: (world) => downFor5s(world, [2, 1, 3]),
+  inject: (world) => downFor5s(world, [2, 1, 3]),
   outages: ["quorum_lost 1,2,3 at_most"],
   seconds: [5, 8],
 }, {
   name: "a power failure of all nodes, one of which has no recording",
-  async harm(world) {
+  async inject(world) {
     // The recorder syncs its file one second after the first election.
     await world.write(1_000);
     await downFor5s(world, [2, 1, 3], "power_loss");
@@ -185,17 +185,17 @@ const cases: readonly Case[] = [{
   seconds: [5, 9],
 }, {
   name: "no start of an outage if a power failure has erased the earlier recordings",
-  harm: (world) => downFor5s(world, [2, 3, 1], "power_loss"),
+  inject: (world) => downFor5s(world, [2, 3, 1], "power_loss"),
   without: [3],
   outages: ["unknown unconfirmed undated"],
 }, {
   name: "no start of an outage that only one node has recorded",
-  harm: (world) => downFor5s(world, [2, 1, 3]),
+  inject: (world) => downFor5s(world, [2, 1, 3]),
   without: [1, 3],
   outages: ["quorum_lost 1,2,3 at_least undated"],
 }, {
   name: "no start of an outage after the recorders were idle",
-  async harm(world) {
+  async inject(world) {
     await world.pass(70_000);
     await downFor5s(world, [2, 1, 3]);
   },
@@ -203,7 +203,7 @@ const cases: readonly Case[] = [{
   seconds: [0, 3],
 }, {
   name: "the exact length of a clean shutdown of all nodes",
-  async harm(world) {
+  async inject(world) {
     await stopAll(world);
     await world.write(3_000);
   },
@@ -211,17 +211,17 @@ const cases: readonly Case[] = [{
   seconds: [0.5, 3],
 }, {
   name: "a cluster that was shut down when the recording ended",
-  harm: stopAll,
+  inject: stopAll,
   outages: ["quorum_lost 2,3 at_least ongoing"],
 }];
 
 describe("the report of an incident", () => {
   for (const one of sliceOf(cases, { oneIn: 5 })) {
     it(`shows ${one.name}`, async () => {
-      const world = await StoryWorld.open(one.size);
+      const world = await ReportWorld.open(one.size);
       assert.equal(world.first.id, 1);
-      await one.harm(world);
-      const story = await storyOf(await world.save(one.without?.map((id) => world.node(id))));
+      await one.inject(world);
+      const story = await reportOf(await world.save(one.without?.map((id) => world.node(id))));
       const { verdict, episodes, outages, moments } = story;
       const report = [verdict, ...episodes.flatMap(({ sentences }) => sentences)].join("\n  ");
       assert.deepEqual(outages.map(describeOutage), one.outages, report);
@@ -239,9 +239,9 @@ describe("the report of an incident", () => {
   }
 
   it("dates a failure by the last contact if the observer restarted", async () => {
-    const world = await StoryWorld.open();
+    const world = await ReportWorld.open();
     await downFor5s(world, [2, 1, 3]);
-    const { moments } = await storyOf(await world.save());
+    const { moments } = await reportOf(await world.save());
     const times = moments.filter(({ kind }) => kind === "ended").map(({ atMs }) => atMs);
     assert.equal(times.length, 3);
     assert.ok(Math.max(...times) - Math.min(...times) < 500, `${times}`);
@@ -250,13 +250,13 @@ describe("the report of an incident", () => {
   it("dates an outage only by the time that the recordings cover", async () => {
     // With this seed, the power loss takes the last two seconds of the leader's recording.
     const size = { nodeCount: 3, witness: true, segmentBytes: 65_536, blackBoxBytes: 4 << 20 };
-    const world = new StoryWorld(4, size);
+    const world = new ReportWorld(4, size);
     await world.until(() => world.cluster.leader !== null, "a leader");
     await world.write(3_000);
     crash(world, [1], "power_loss");
     await world.write(500);
     await restart(world, [1]);
-    const { outages } = await storyOf(await world.save([world.node(2)]));
+    const { outages } = await reportOf(await world.save([world.node(2)]));
     assert.equal(outages.length, 1);
     const { span, durationMs } = outages[0]!;
     assert.ok(span[1] - span[0] <= durationMs + 1, `${span} is longer than ${durationMs} ms`);

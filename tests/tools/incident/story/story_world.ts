@@ -23,7 +23,7 @@ function put(key: string, bytes: number): Uint8Array {
   });
 }
 
-export async function storyOf(file: Uint8Array): Promise<IncidentReport> {
+export async function reportOf(file: Uint8Array): Promise<IncidentReport> {
   return await buildReport(await openIncident(file));
 }
 
@@ -33,20 +33,20 @@ export interface Size {
   readonly witness?: boolean;
 }
 
-export class StoryWorld extends ClusterWorld {
+export class ReportWorld extends ClusterWorld {
   /** The first leader, and one other node. */
   first!: SimulatedNode;
   other!: SimulatedNode;
 
   /** Starts a cluster that has elected a leader and served writes for at least a second. */
-  static async open({ nodeCount = 3, witness = false }: Size = {}): Promise<StoryWorld> {
+  static async open({ nodeCount = 3, witness = false }: Size = {}): Promise<ReportWorld> {
     const options = {
       nodeCount,
       witness,
       segmentBytes: 65_536,
       blackBoxBytes: BLACK_BOX_BYTES_DEFAULT,
     };
-    const world = new StoryWorld(1, options);
+    const world = new ReportWorld(1, options);
     await world.propose(put("first", 1));
     world.first = world.cluster.leader!;
     world.other = world.cluster.nodes.find((node) => node !== world.first)!;
@@ -76,7 +76,7 @@ export class StoryWorld extends ClusterWorld {
 
 /** An incident file in which the leader, node 1, is killed and never restarted. */
 export async function killedLeaderFile(): Promise<Uint8Array> {
-  const world = await StoryWorld.open();
+  const world = await ReportWorld.open();
   world.cluster.crash(world.first, "kill");
   await world.write(2_000);
   return await world.save();

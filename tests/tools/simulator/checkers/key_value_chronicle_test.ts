@@ -104,21 +104,21 @@ describe("WatchRule", () => {
 
 describe("checkFencing", () => {
   const grant: KvCommand = { type: "leaseGrant", ttlMs: 60_000 };
-  const places = [grant, put("l/1", ""), put("l/2", "")];
+  const waiters = [grant, put("l/1", ""), put("l/2", "")];
 
   it("accepts writes by successive lock holders", () => {
     const gone: KvCommand = { type: "delete", key: encoder.encode("l/1"), condition: NO_CONDITION };
-    const writes = [...places, put("k", "2 ann"), put("k", "2 ann"), gone, put("k", "3 bob")];
+    const writes = [...waiters, put("k", "2 ann"), put("k", "2 ann"), gone, put("k", "3 bob")];
     checkFencing(worldOf(writes).chronicle, "l", "k");
   });
 
   it("detects a write without the lock or with another holder's token", () => {
-    const early = worldOf([...places, put("k", "3 bob")]).chronicle;
+    const early = worldOf([...waiters, put("k", "3 bob")]).chronicle;
     assert.throws(
       () => checkFencing(early, "l", "k"),
       /bob wrote .* 3 of l, but did not hold the lock/,
     );
-    const both = worldOf([...places, put("k", "2 ann"), put("k", "2 bob")]).chronicle;
+    const both = worldOf([...waiters, put("k", "2 ann"), put("k", "2 bob")]).chronicle;
     assert.throws(() => checkFencing(both, "l", "k"), /bob wrote with fencing token 2 .* did ann/);
   });
 });

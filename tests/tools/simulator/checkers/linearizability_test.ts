@@ -22,10 +22,10 @@ const model = keyValueModel;
 function historyOf(
   spans: readonly (readonly [number, number | null, KeyValueInput, KeyValueOutput | null])[],
 ): KeyValueOperation[] {
-  return spans.map(([callOrder, returned, input, output], place) => {
+  return spans.map(([callOrder, returned, input, output], slot) => {
     const returnOrder = returned ?? Infinity;
     const times = { callMs: callOrder, returnMs: returnOrder };
-    return { client: `c${place}`, key: "k", input, output, callOrder, returnOrder, ...times };
+    return { client: `c${slot}`, key: "k", input, output, callOrder, returnOrder, ...times };
   });
 }
 
@@ -168,7 +168,7 @@ test("linearizability prints a minimal failing history", () => {
 test("linearizability reports a key as undecided at the step limit", () => {
   const unknown = Array.from(
     { length: 40 },
-    (_, place) => [place, null, { kind: "increment", by: 2 ** place }, null] as const,
+    (_, slot) => [slot, null, { kind: "increment", by: 2 ** slot }, null] as const,
   );
   const impossible = [100, 101, get, found("-1")] as const;
   const operations = historyOf([...unknown, impossible]);
@@ -215,8 +215,8 @@ const plans = fc.array(
   { minLength: 1, maxLength: 40 },
 );
 
-function inputOf(plan: Plan, place: number, revision: number): KeyValueInput {
-  const value = `v${place}`;
+function inputOf(plan: Plan, slot: number, revision: number): KeyValueInput {
+  const value = `v${slot}`;
   const inputs: readonly KeyValueInput[] = [
     get,
     get,
@@ -225,7 +225,7 @@ function inputOf(plan: Plan, place: number, revision: number): KeyValueInput {
     { kind: "put", value, condition: { kind: "absent" } },
     { kind: "delete" },
     { kind: "delete", condition: { kind: "present" } },
-    { kind: "increment", by: place },
+    { kind: "increment", by: slot },
   ];
   return inputs[plan.kind] as KeyValueInput;
 }
@@ -269,10 +269,10 @@ class Register {
 function execute(all: readonly Plan[]): KeyValueOperation[] {
   const register = new Register();
   const moments = all
-    .map((plan, place) => ({ plan, place, moment: plan.startsAt + plan.worksFor + 0.5 }))
+    .map((plan, slot) => ({ plan, place: slot, moment: plan.startsAt + plan.worksFor + 0.5 }))
     .sort((one, other) => one.moment - other.moment || one.place - other.place);
-  return moments.map(({ plan, place, moment }) => {
-    const input = inputOf(plan, place, register.revision);
+  return moments.map(({ plan, place: slot, moment }) => {
+    const input = inputOf(plan, slot, register.revision);
     const output = plan.loss === "request" ? null : register.apply(input);
     const returned = plan.loss === "none" ? moment + 0.5 + plan.returnsAfter : null;
     return historyOf([
@@ -297,8 +297,8 @@ test("linearizability rejects every history with one wrong read", () => {
         historyOf([[call, call + 1, get, output]])[0] as KeyValueOperation;
       // Kind 0 reads a value that was never written, 1 a wrong final state, and 2 loses a write.
       if (kind === 0) {
-        const place = at % good.length;
-        good.splice(place, 0, read((good[place] as KeyValueOperation).callOrder, found("mutant")));
+        const slot = at % good.length;
+        good.splice(slot, 0, read((good[slot] as KeyValueOperation).callOrder, found("mutant")));
       } else if (kind === 1) {
         const wrong = isLinearizable([...good, read(last + 1, { kind: "absent" })])
           ? found("v0")

@@ -125,19 +125,19 @@ describe("PromiseRule", () => {
   }
 
   it("trap 42: detects a vote during a promise, timed from the leader's send", () => {
-    const said = { nodeId: 2, instanceId: "b", message: vote, to: 3 };
-    assert.throws(() => promised().onSaid({ ...said, nowMs: 1_140 }), /for another 10 ms/);
-    promised().onSaid({ ...said, nowMs: 1_200 });
-    promised().onSaid({ ...said, nowMs: 1_140, instanceId: "its successor" });
+    const sent = { nodeId: 2, instanceId: "b", message: vote, to: 3 };
+    assert.throws(() => promised().onSaid({ ...sent, nowMs: 1_140 }), /for another 10 ms/);
+    promised().onSaid({ ...sent, nowMs: 1_200 });
+    promised().onSaid({ ...sent, nowMs: 1_140, instanceId: "its successor" });
   });
 
   it("detects a campaign during a promise, except in a leadership transfer", () => {
-    const said = { nodeId: 2, instanceId: "b", to: 3, nowMs: 1_140 };
+    const sent = { nodeId: 2, instanceId: "b", to: 3, nowMs: 1_140 };
     assert.throws(
-      () => promised().onSaid({ ...said, message: candidacy }),
+      () => promised().onSaid({ ...sent, message: candidacy }),
       /votes for 2 in term 3/,
     );
-    promised().onSaid({ ...said, message: { ...candidacy, leadershipTransfer: true } });
+    promised().onSaid({ ...sent, message: { ...candidacy, leadershipTransfer: true } });
   });
 
   it("accepts a vote for the target of a leadership transfer", () => {
@@ -153,13 +153,13 @@ describe("AcknowledgementRule", () => {
     const terms = [0, 1, 2, 4];
     const rule = new AcknowledgementRule();
     rule.onRole(1, 4, { lastIndex: 3, termAt: (index) => terms[index] ?? null });
-    const said = { nodeId: 2, leaderId: 1, term: 4, index: 2, entryTerm: 2 };
-    rule.onAcknowledged(said);
-    assert.throws(() => rule.onAcknowledged({ ...said, entryTerm: 3 }), /which has term 2 there/);
-    assert.throws(() => rule.onAcknowledged({ ...said, index: 4 }), /which has nothing there/);
-    rule.onAcknowledged({ ...said, term: 3, index: 4 });
+    const sent = { nodeId: 2, leaderId: 1, term: 4, index: 2, entryTerm: 2 };
+    rule.onAcknowledged(sent);
+    assert.throws(() => rule.onAcknowledged({ ...sent, entryTerm: 3 }), /which has term 2 there/);
+    assert.throws(() => rule.onAcknowledged({ ...sent, index: 4 }), /which has nothing there/);
+    rule.onAcknowledged({ ...sent, term: 3, index: 4 });
     rule.onRole(1, 0, { lastIndex: 0, termAt: () => null });
-    rule.onAcknowledged({ ...said, index: 4 });
+    rule.onAcknowledged({ ...sent, index: 4 });
   });
 });
 

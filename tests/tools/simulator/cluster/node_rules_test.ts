@@ -44,7 +44,7 @@ class Node {
     this.rules.opened({ currentTerm: 2, votedFor: 1 }, "instance", true);
   }
 
-  turns(role: "leader" | "follower", term: number): void {
+  becomes(role: "leader" | "follower", term: number): void {
     this.eventCount += 1;
     this.watch.roleChanged({ role, term, leaderId: 1 });
     this.rules.roleChanged({ role, term, leaderId: 1 });
@@ -54,9 +54,9 @@ class Node {
 describe("NodeRules", () => {
   it("counts a commit made while stepping down as a leader's commit", () => {
     const node = new Node(formation(), createBatch({ firstIndex: 2, count: 1, term: 2 }));
-    node.turns("leader", 2);
+    node.becomes("leader", 2);
     node.commitIndex = 2;
-    node.turns("follower", 2);
+    node.becomes("follower", 2);
     node.rules.committed(2);
     assert.throws(() => node.rules.committed(3), /considers entry 3 committed/);
   });
@@ -66,29 +66,29 @@ describe("NodeRules", () => {
     const message = appendEntries({ term: 2, prevLogIndex: 1, prevLogTerm: 1 });
     // A leader sends its first entries before it reports its new role.
     node.rules.sentEntries(message);
-    node.turns("leader", 2);
+    node.becomes("leader", 2);
     node.rules.sentEntries(message);
-    node.turns("follower", 3);
+    node.becomes("follower", 3);
     assert.throws(() => node.rules.sentEntries(message), /Sender rule.*after 1.*term 2/);
-    node.turns("leader", 4);
+    node.becomes("leader", 4);
     node.rules.sentEntries({ ...message, term: 4 });
   });
 
   it("checks an acknowledgement against the leader's log only while it runs", () => {
     const leader = new Node(formation());
-    leader.turns("leader", 2);
-    const answer = { nodeId: 2, leaderId: 1, term: 2, index: 7, entryTerm: 2 };
+    leader.becomes("leader", 2);
+    const response = { nodeId: 2, leaderId: 1, term: 2, index: 7, entryTerm: 2 };
     const { acknowledgementRule } = leader.checkers;
-    assert.throws(() => acknowledgementRule.onAcknowledged(answer), /nothing there/);
+    assert.throws(() => acknowledgementRule.onAcknowledged(response), /nothing there/);
     leader.rules.ended();
-    acknowledgementRule.onAcknowledged(answer);
+    acknowledgementRule.onAcknowledged(response);
   });
 });
 
 describe("NodeWatch", () => {
   it("uses the term given with a commit, even before the role change", () => {
     const node = new Node(createBatch({ firstIndex: 1, count: 1, term: 1 }));
-    node.turns("follower", 1);
+    node.becomes("follower", 1);
     // The leader of term 2 may lack an entry that was committed in term 3.
     const log = { lastIncludedIndex: 0, lastIncludedTerm: 0, entries: [] };
     node.checkers.onLeader({ nodeId: 2, term: 2, log });

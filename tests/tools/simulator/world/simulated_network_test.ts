@@ -198,12 +198,12 @@ test("a half-open reset is detected by the next write", async () => {
   const { world, accepted, dialed } = await connectPair(8);
   assert.equal(world.network.reset({ hosts: ["client"], halfOpen: true }), 1);
   await world.scheduler.run({ untilMs: 60_000 });
-  const deaf = accepted.end === null ? accepted : dialed;
-  const knowing = deaf === accepted ? dialed : accepted;
-  assert.deepEqual([deaf.end, knowing.end], [null, "ECONNRESET"]);
-  deaf.stream.write(pattern(10));
+  const unaware = accepted.end === null ? accepted : dialed;
+  const knowing = unaware === accepted ? dialed : accepted;
+  assert.deepEqual([unaware.end, knowing.end], [null, "ECONNRESET"]);
+  unaware.stream.write(pattern(10));
   await world.scheduler.run();
-  assert.equal(deaf.end, "ECONNRESET");
+  assert.equal(unaware.end, "ECONNRESET");
 });
 
 test("a paused process receives buffered bytes after it resumes", async () => {

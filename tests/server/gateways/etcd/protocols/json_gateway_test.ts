@@ -88,7 +88,7 @@ class Gateway {
       ? `GET ${path} HTTP/1.1\r\nHost: node\r\n${headers}\r\n`
       : post(body).replace("/v3/kv/range", path).replace("\r\n", `\r\n${headers}`);
     this.peer.send(text);
-    return await this.heard();
+    return await this.read();
   }
 
   /** How many calls of each method have ended with each status. */
@@ -99,9 +99,9 @@ class Gateway {
   }
 
   /** Returns the output since the last call: the status, if any, and the body. */
-  async heard(): Promise<string> {
+  async read(): Promise<string> {
     await this.peer.clock.settle();
-    return this.peer.heard().replace(/^HTTP\/1.1 (\d+).*?\r\n\r\n/s, "$1 ");
+    return this.peer.read().replace(/^HTTP\/1.1 (\d+).*?\r\n\r\n/s, "$1 ");
   }
 }
 
@@ -136,7 +136,7 @@ describe("answerHttp", () => {
     const gateway = new Gateway();
     assert.equal(await gateway.ask("/v3/watch", '{"create_request":{"key":"YQ=="}}'), "");
     gateway.responses!.send({ created: true });
-    assert.equal(await gateway.heard(), '200 1c\r\n{"result":{"created":true}}\n\r\n');
+    assert.equal(await gateway.read(), '200 1c\r\n{"result":{"created":true}}\n\r\n');
     gateway.peer.stream.end();
     gateway.responses!.send({ created: true });
     assert.deepEqual(gateway.events, ["watch 97", "cancelled"]);
@@ -147,10 +147,10 @@ describe("answerHttp", () => {
     const gateway = new Gateway();
     await gateway.ask("/v3/watch", "{}");
     gateway.responses!.send({ created: true });
-    await gateway.heard();
+    await gateway.read();
     gateway.stopping.begin();
     assert.match(
-      await gateway.heard(),
+      await gateway.read(),
       /{"error":{"grpc_code":14,"http_code":503,.*\r\n0\r\n\r\n$/s,
     );
     assert.deepEqual(gateway.events, ["watch undefined", "cancelled"]);

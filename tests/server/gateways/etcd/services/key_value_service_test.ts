@@ -16,7 +16,7 @@ import { RangeRequest, TxnRequest } from "../../../../../src/core/wire/etcd/key_
 import { NO_CONDITION } from "../../../../../src/core/wire/messages/kv_messages.ts";
 import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/protobuf/binary.ts";
 import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
-import { readableAnswer, readStory, toGateway } from "../etcd_story.ts";
+import { fromGateway, readSteps, toGateway } from "../etcd_story.ts";
 import { JsonClient } from "../json_client.ts";
 import { temporaryFolder } from "../../../../kit/temporary_folder.ts";
 
@@ -33,7 +33,7 @@ const SERVICE = new URL(
   "../../../../../src/server/gateways/etcd/services/key_value_service.ts",
   import.meta.url,
 );
-const STORY = new URL("../../../../testdata/etcd/keys.txt", import.meta.url);
+const TRANSCRIPT = new URL("../../../../testdata/etcd/keys.txt", import.meta.url);
 
 /** Loads a copy of the service whose `checkPut` and `checkRange` deny the key "secret". */
 async function serviceWithRule(): Promise<EtcdCalls> {
@@ -50,9 +50,9 @@ async function serviceWithRule(): Promise<EtcdCalls> {
 describe("KV", () => {
   it("returns exactly the responses recorded from etcd", async () => {
     const client = new JsonClient();
-    for (const { call, request, answer } of readStory(readFileSync(STORY, "utf8"))) {
+    for (const { call, request, response } of readSteps(readFileSync(TRANSCRIPT, "utf8"))) {
       const found = await client.call(KEY_VALUE_CALLS, `kv/${call}`, toGateway(request));
-      assert.deepEqual(readableAnswer(found), answer, `${call} ${JSON.stringify(request)}`);
+      assert.deepEqual(fromGateway(found), response, `${call} ${JSON.stringify(request)}`);
     }
   });
 
@@ -123,9 +123,9 @@ describe("KV", () => {
       compare: [{ target: "MOD", key, modRevision: 0 }],
       success: [{ requestPut: { key } }],
     });
-    const answer = reply.run(client, decodeMessage(TxnRequest, create));
+    const response = reply.run(client, decodeMessage(TxnRequest, create));
     // The call must fail. Otherwise it would never be counted as finished.
-    const ended = assert.rejects(answer, EtcdError);
+    const ended = assert.rejects(response, EtcdError);
     reply.abort();
     held.shift()!();
     await client.clock.settle();
@@ -147,8 +147,8 @@ describe("KV", () => {
     };
     const compare = [{ key: "YQ==", target: "LEASE", lease: "77" }];
     const success = [{ requestPut: { key: "YQ==" } }];
-    const answer = await client.call(KEY_VALUE_CALLS, "kv/txn", { compare, success });
-    assert.deepEqual(answer, { code: 14, message: "etcdserver: no leader" });
+    const response = await client.call(KEY_VALUE_CALLS, "kv/txn", { compare, success });
+    assert.deepEqual(response, { code: 14, message: "etcdserver: no leader" });
   });
 
   it("reads linearizably if the node has not applied the requested revision", async () => {
@@ -187,7 +187,7 @@ describe("KV", () => {
         await call("txn", { success: write }),
         await call("txn", { compare: never, success: write }),
       ];
-      codes.push(answers.map((answer) => (answer as { code?: number }).code ?? 0));
+      codes.push(answers.map((response) => (response as { code?: number }).code ?? 0));
     }
     assert.deepEqual(codes, [[11, 11, 0], [0, 0, 0]]);
   });
@@ -210,11 +210,11 @@ describe("KV", () => {
         client.beforeQuery = () => void client.command(DELETE_ALL);
       };
       const range = { key: "AA==", rangeEnd: "AA==", ...order };
-      const answer = await client.call(KEY_VALUE_CALLS, "kv/range", range) as RangeJson;
-      const keys = answer.kvs.map(({ key }) => atob(key));
-      const { limit, more } = { limit: 2400, more: false, ...order, ...answer };
+      const response = await client.call(KEY_VALUE_CALLS, "kv/range", range) as RangeJson;
+      const keys = response.kvs.map(({ key }) => atob(key));
+      const { limit, more } = { limit: 2400, more: false, ...order, ...response };
       assert.deepEqual([keys[0], keys.at(-1), keys.length], [first, last, limit]);
-      assert.deepEqual([new Set(keys).size, answer.count, more], [limit, "2400", limit < 2400]);
+      assert.deepEqual([new Set(keys).size, response.count, more], [limit, "2400", limit < 2400]);
       assert.equal(client.replica.store.keyCount, 0, "the keys are deleted during the read");
     }
   });

@@ -100,7 +100,7 @@ class WatchStreamWorld {
   }
 
   async sent(): Promise<string[]> {
-    this.client.replica.tell();
+    this.client.replica.notify();
     await this.client.clock.settle();
     return this.responses.sent.splice(0).map((response) => {
       const { header, watchId, events = [], created, canceled, compactRevision } = response;
@@ -319,7 +319,7 @@ describe("Watch", () => {
         return { responses, stream };
       });
       for (const { responses } of readers) responses.takesMore = true;
-      client.replica.tell();
+      client.replica.notify();
       await client.clock.settle();
       for (const { stream } of readers) stream.cancelled();
       assert.ok(told.every((bytes) => bytes === told[0] && bytes > 1_000 * 1_024));

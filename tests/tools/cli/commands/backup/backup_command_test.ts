@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FileError } from "../../../../../src/base/runtime/runtime.ts";
-import { BackupWorld, PLACE } from "../../../../server/backup/backup_world.ts";
+import { BackupWorld, SHARE } from "../../../../server/backup/backup_world.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { runLine } from "../../run_line.ts";
 
@@ -15,19 +15,19 @@ async function serving(seed: number): Promise<BackupWorld> {
 describe("raft backup", () => {
   it("writes a file that raft snapshot accepts, and lists it as verified", async () => {
     const world = await serving(1);
-    assert.equal((await world.run(`backup ls ${PLACE}`)).output, "no backups at /backups\n");
-    const { file, index } = await world.document(`backup run ${PLACE}/`);
-    assert.equal((await world.document(`snapshot verify ${PLACE}/${file}`)).index, index);
-    const { backups: [one, ...others] } = await world.document(`backup ls ${PLACE}`);
+    assert.equal((await world.run(`backup ls ${SHARE}`)).output, "no backups at /backups\n");
+    const { file, index } = await world.document(`backup run ${SHARE}/`);
+    assert.equal((await world.document(`snapshot verify ${SHARE}/${file}`)).index, index);
+    const { backups: [one, ...others] } = await world.document(`backup ls ${SHARE}`);
     assert.deepEqual([one.file, one.cluster, one.verified, one.latest], [file, "shop", true, true]);
     assert.deepEqual(others, []);
-    assert.deepEqual((await world.document(`backup ls ${PLACE} --cluster sho`)).backups, []);
+    assert.deepEqual((await world.document(`backup ls ${SHARE} --cluster sho`)).backups, []);
   });
 
   it("does not create a missing destination folder", async () => {
     const world = await serving(2);
     for (const line of ["ls", "run", "run --every 1m"]) {
-      const { exit, errors } = await world.run(`backup ${line} ${PLACE}/disk`);
+      const { exit, errors } = await world.run(`backup ${line} ${SHARE}/disk`);
       assert.deepEqual([exit, /its disk is mounted/.test(errors)], [3, true], errors);
     }
     assert.deepEqual(world.names, []);
@@ -35,41 +35,41 @@ describe("raft backup", () => {
 
   it("discards a backup that fails verification, and keeps the older ones", async () => {
     const world = await serving(3);
-    await world.document(`backup run ${PLACE}`);
+    await world.document(`backup run ${SHARE}`);
     const before = world.names;
     const { disk } = world.store;
     disk.faults.onCall = ({ kind, path }) => {
       if (kind === "read") disk.corrupt({ path, offset: 300, mask: 1 });
       return "ok";
     };
-    const { exit, errors } = await world.run(`backup run ${PLACE} --keep 1s`);
+    const { exit, errors } = await world.run(`backup run ${SHARE} --keep 1s`);
     assert.deepEqual([exit, /Backup verification failed/.test(errors)], [9, true], errors);
     assert.deepEqual(world.names, before);
   });
 
   it("removes the snapshot if its .verified marker cannot be written", async () => {
     const world = await serving(3);
-    const { file } = await world.document(`backup run ${PLACE}`);
+    const { file } = await world.document(`backup run ${SHARE}`);
     world.store.disk.faults.onCall = ({ kind, path }) =>
       kind === "open" && path.includes(".verified")
         ? new FileError("EACCES", path, "It is refused")
         : "ok";
     for (let count = 0; count < 4; count += 1) {
-      assert.notEqual((await world.run(`backup run ${PLACE}`)).exit, 0);
+      assert.notEqual((await world.run(`backup run ${SHARE}`)).exit, 0);
     }
     assert.deepEqual([world.backups.map(({ file }) => file), world.names.length], [[file], 2]);
   });
 
   it("removes only its own old backups and the leftovers of crashed runs", async () => {
     const world = await serving(4);
-    const { file, clusterId } = await world.document(`backup run ${PLACE}`);
+    const { file, clusterId } = await world.document(`backup run ${SHARE}`);
     const foreign = file.replace(clusterId, "0".repeat(32));
     const others = ["notes", `${file}.gz`, foreign, foreign.replace(/snapshot$/, "verified")];
     const left = file.replace(/\w+\.snapshot$/, "00000000.snapshot");
     for (const name of [...others, left, `${left}.00000000.partial`]) {
-      await world.result(world.storeFiles.open(`${PLACE}/${name}`, "create"));
+      await world.result(world.storeFiles.open(`${SHARE}/${name}`, "create"));
     }
-    const runner = world.start(`backup run ${PLACE} --every 2s --keep 2s`);
+    const runner = world.start(`backup run ${SHARE} --every 2s --keep 2s`);
     await world.pass(9_000);
     runner.host.signal("SIGTERM");
     assert.equal((await world.outcome(runner)).exit, 0);
@@ -79,7 +79,7 @@ describe("raft backup", () => {
 
   it("always keeps a verified backup, even with two runners whose clocks jump", async () => {
     const world = await serving(5);
-    const runners = [1, 2].map(() => world.start(`backup run ${PLACE} --every 2s --keep 2s`));
+    const runners = [1, 2].map(() => world.start(`backup run ${SHARE} --every 2s --keep 2s`));
     await world.nextBackup();
     for (const [turn, jumpMs] of [0, 1e11, -1e11, -2e11, 1e11].entries()) {
       runners[turn % 2]!.machine.clock.stepWall(jumpMs);

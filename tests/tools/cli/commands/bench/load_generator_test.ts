@@ -6,7 +6,7 @@ import {
   type LoadReport,
 } from "../../../../../src/tools/cli/commands/bench/load_generator.ts";
 import type { Clock } from "../../../../../src/base/runtime/runtime.ts";
-import { HandClock } from "../../../../kit/hand_clock.ts";
+import { ManualClock } from "../../../../kit/hand_clock.ts";
 
 type Done = (error: Error | null) => void;
 
@@ -25,18 +25,18 @@ function after(delayMs: number): Load["respond"] {
 }
 
 async function measure({ respond, ...load }: Load): Promise<LoadReport & { peak: number }> {
-  const clock = new HandClock();
-  let underWay = 0;
+  const clock = new ManualClock();
+  let pending = 0;
   let peak = 0;
   const report = generateLoad({
     clock,
     ...load,
     durationMs: 1000,
     start: (slot) => {
-      underWay += 1;
-      peak = Math.max(peak, underWay);
+      pending += 1;
+      peak = Math.max(peak, pending);
       respond(clock, (error) => {
-        underWay -= 1;
+        pending -= 1;
         if (error === null) slot.succeeded();
         else slot.failed(error);
       });

@@ -16,7 +16,7 @@ class UndoWorld extends LineWorld {
   readonly store = new KeyValueClient(
     new RaftClient(this.runtime, { endpoints: this.cluster.addresses }),
   );
-  readonly desk = this.world.addMachine("desk");
+  readonly admin = this.world.addMachine("desk");
 
   /** Enables a history of `changesMax` changes, and writes the keys k0, k1 and so on. */
   async fill({ keys, changesMax = 1_000 }: { keys: number; changesMax?: number }): Promise<this> {
@@ -29,7 +29,7 @@ class UndoWorld extends LineWorld {
   }
 
   type(line: string | readonly string[]): Promise<RanLine> {
-    return this.outcome(this.start(line, this.desk));
+    return this.outcome(this.start(line, this.admin));
   }
 
   /** Runs the first printed undelete command, without usable default endpoints. */
@@ -50,7 +50,7 @@ class UndoWorld extends LineWorld {
 
   get files(): string[] {
     try {
-      return this.desk.disk.list(FOLDER).map((name) => `${FOLDER}/${name}`);
+      return this.admin.disk.list(FOLDER).map((name) => `${FOLDER}/${name}`);
     } catch {
       return [];
     }
@@ -68,8 +68,8 @@ for (const [source, changesMax] of [["the history", 1_000], ["a file", 20]] as c
       for (const key of ["k1", "k2", "new"]) await world.result(store.put(key, "since"));
       await world.result(store.delete("k2"));
       const since = { k1: "since", new: "since" };
-      const looked = await world.undo(deleted, "--dry-run");
-      assert.deepEqual([looked.output, await world.content()], ["would restore 28 keys\n", since]);
+      const dryRun = await world.undo(deleted, "--dry-run");
+      assert.deepEqual([dryRun.output, await world.content()], ["would restore 28 keys\n", since]);
       const { exit, output, errors } = await world.undo(deleted);
       assert.deepEqual([exit, output], [0, "restored 28 keys\n"]);
       assert.equal(errors, "skipped 2 keys created again after the deletion\n");
@@ -115,7 +115,7 @@ describe("raft del --prefix, with more keys than the history holds", () => {
   it("loses no key that is written while it saves the undo file", async () => {
     const world = await new UndoWorld(3).fill({ keys: 30, changesMax: 20 });
     const { store } = world;
-    world.desk.disk.faults.syncLatency = { minMs: 30, typicalMs: 30, tailChance: 0, tailMs: 30 };
+    world.admin.disk.faults.syncLatency = { minMs: 30, typicalMs: 30, tailChance: 0, tailMs: 30 };
     const written: string[] = [];
     let isOver = false;
     const writing = (async () => {
@@ -128,7 +128,7 @@ describe("raft del --prefix, with more keys than the history holds", () => {
     const deleted = await world.type(ALL);
     isOver = true;
     await world.result(writing);
-    const file = decoder.decode(world.desk.disk.content(world.files[0]!)!);
+    const file = decoder.decode(world.admin.disk.content(world.files[0]!)!);
     assert.match(file, /isComplete[^]*"w\d+"[^]*deletedAt/, "no concurrent write was saved");
     assert.doesNotMatch((await world.undo(deleted)).errors, /may miss/);
     const content = await world.content();
@@ -149,7 +149,7 @@ describe("raft del --prefix, with more keys than the history holds", () => {
 
   it("refuses an empty prefix, but no other, if the keys cannot be saved", async () => {
     const world = await new UndoWorld(5).fill({ keys: 30, changesMax: 20 });
-    world.desk.disk.faults.capacityBytes = 100;
+    world.admin.disk.faults.capacityBytes = 100;
     const refused = await world.type(ALL);
     assert.deepEqual([refused.exit, world.files], [10, []]);
     assert.match(refused.errors, /saving them to a file failed[^]*--force/);
@@ -161,12 +161,12 @@ describe("raft del --prefix, with more keys than the history holds", () => {
 
   it("removes expired undo files and no other files", async () => {
     const world = await new UndoWorld(6).fill({ keys: 30, changesMax: 20 });
-    const { files } = world.desk.boot();
+    const { files } = world.admin.boot();
     await world.result(files.makeDirectory(FOLDER));
     for (const name of ["deleted-2020-01-01T000000Z-0123abcd.jsonl", "mine.jsonl"]) {
       await world.result(files.open(`${FOLDER}/${name}`, "create"));
     }
-    world.desk.crash("kill");
+    world.admin.crash("kill");
     const first = JSON.parse((await world.type("del --prefix k1 --json")).output).file;
     const second = JSON.parse((await world.type("del --prefix k2 --json")).output).file;
     assert.deepEqual(new Set(world.files), new Set([first, second, `${FOLDER}/mine.jsonl`]));
@@ -243,9 +243,9 @@ describe("raft undelete", () => {
       { key: "k", value: "old" },
       { isComplete: true, hasLifetimes: true },
     ];
-    const file = await world.result(world.desk.boot().files.open("/saved", "create"));
+    const file = await world.result(world.admin.boot().files.open("/saved", "create"));
     file.write([new TextEncoder().encode(lines.map((one) => JSON.stringify(one)).join("\n"))], 0);
-    world.desk.crash("kill");
+    world.admin.crash("kill");
     await world.result(store.put("k", "newer"));
     await world.result(store.delete("k"));
     assert.equal((await world.type("undelete --file /saved")).exit, 0);
@@ -296,7 +296,7 @@ describe("raft undelete", () => {
   it("reads history only for the file's keys, and warns if it is incomplete", async () => {
     const world = await new UndoWorld(11).fill({ keys: 30, changesMax: 20 });
     const deleted = await world.type("del --prefix k");
-    assert.match(decoder.decode(world.desk.disk.content(world.files[0]!)!), /^.*"key":"k"\}\n/);
+    assert.match(decoder.decode(world.admin.disk.content(world.files[0]!)!), /^.*"key":"k"\}\n/);
     assert.equal((await world.undo(deleted)).errors, "");
     assert.match(
       (await world.undo(deleted)).errors,
@@ -309,9 +309,9 @@ describe("raft undelete", () => {
     const before = await world.content();
     const { revision } = await world.result(world.store.deletePrefix("k"));
     const line = `undelete --prefix k --revision ${revision - 1}`;
-    const cutShort = world.start(line, world.desk);
+    const cutShort = world.start(line, world.admin);
     await world.until(() => cutShort.host.standardError.text !== "", "the file");
-    world.desk.crash("kill");
+    world.admin.crash("kill");
     await world.result(world.store.put("other", "x"));
     const forgotten = await world.type(line);
     assert.deepEqual([forgotten.exit, /has been compacted/.test(forgotten.errors)], [3, true]);
@@ -322,12 +322,12 @@ describe("raft undelete", () => {
   it("restores nothing from a damaged file or a file of another cluster", async () => {
     const world = await new UndoWorld(9).fill({ keys: 30, changesMax: 20 });
     await world.type(ALL);
-    const text = decoder.decode(world.desk.disk.content(world.files[0]!)!);
+    const text = decoder.decode(world.admin.disk.content(world.files[0]!)!);
     const typeWith = async (content: string, flags = ""): Promise<RanLine> => {
-      const file = await world.result(world.desk.boot().files.open("/copy", "write"));
+      const file = await world.result(world.admin.boot().files.open("/copy", "write"));
       await world.result(file.truncate(0));
       file.write([new TextEncoder().encode(content)], 0);
-      world.desk.crash("kill");
+      world.admin.crash("kill");
       return await world.type(`undelete --file /copy${flags}`);
     };
     const foreign = text.replace(/"clusterId":"\w+"/, '"clusterId":"other"');

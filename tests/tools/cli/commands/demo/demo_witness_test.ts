@@ -16,9 +16,9 @@ function clusterOf(count: number): LocalCluster {
 describe("a demo with a witness", () => {
   it("bootstraps the servers and joins the witness to them", () => {
     const { nodes, witness } = clusterOf(3);
-    const founds = "--peers 1=host:1,2=host:2";
+    const peers = "--peers 1=host:1,2=host:2";
     const formations = nodes.map(({ formation }) => formation.join(" "));
-    assert.deepEqual(formations, [founds, founds, "--witness --join host:1,host:2"]);
+    assert.deepEqual(formations, [peers, peers, "--witness --join host:1,host:2"]);
     assert.equal(witness, nodes[2]);
   });
 

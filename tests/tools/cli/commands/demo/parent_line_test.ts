@@ -11,11 +11,11 @@ import { FakeInput } from "../../fake_host.ts";
 describe("heedParent", () => {
   it("blocks the addresses that the parent sends, until it clears the list", async () => {
     const input = new FakeInput();
-    let hear: (words: string) => void = () => {};
+    let receive: (text: string) => void = () => {};
     let end: () => void = () => {};
     input.onEnd = (callback, data) => {
       end = callback;
-      hear = (words) => data!(new TextEncoder().encode(words));
+      receive = (text) => data!(new TextEncoder().encode(text));
     };
     const { runtime: { network }, released } = attachParent(input, await detectRuntime());
     const peer = await network.listen({
@@ -29,13 +29,13 @@ describe("heedParent", () => {
 
     const stream = await dial();
     const ended = new Promise((closed) => stream.start({ data: () => {}, closed }));
-    const words = blockCommand(["127.0.0.1:1", address]);
-    hear(`hello\n${words.slice(0, 7)}`);
-    hear(words.slice(7));
+    const text = blockCommand(["127.0.0.1:1", address]);
+    receive(`hello\n${text.slice(0, 7)}`);
+    receive(text.slice(7));
     await ended;
     await assert.rejects(dial(), ({ code }: NetworkError) => code === "EHOSTUNREACH");
 
-    hear(blockCommand([]));
+    receive(blockCommand([]));
     (await dial()).destroy();
     await peer.close();
     end();

@@ -4,7 +4,7 @@ import { describe, it } from "node:test";
 import { encodeConfiguration } from "../../../../../src/core/wire/messages/storage_codec.ts";
 import { FakeCluster } from "../../fake_cluster.ts";
 import { FakeHost } from "../../fake_host.ts";
-import { memberOf, silentNode, statusOf } from "../../fake_status.ts";
+import { downNode, memberOf, statusOf } from "../../fake_status.ts";
 import {
   CLUSTER_ID,
   configurationEntry,
@@ -142,13 +142,13 @@ describe("raft doctor", () => {
     const one = statusOf({ nodeId: 1, role: "leader", members });
     const late = { logTimeMs: 60_000, version: "1.1.0" };
     const two = statusOf({ nodeId: 2, role: "follower", members, ...late });
-    const degraded = await examine([], { cluster: clusterOf(one, two, silentNode(3)) });
+    const degraded = await examine([], { cluster: clusterOf(one, two, downNode(3)) });
     assert.equal(degraded.exit, 0);
     const warned = ["versions", "log time", "node 3", "quorum"];
     assert.deepEqual(warned.map((name) => degraded.statuses[name]), warned.map(() => "warning"));
     assert.equal(degraded.statuses["node 1"], "ok");
     const alone = statusOf({ nodeId: 2, role: "candidate", members, leaderId: 0 });
-    const noQuorum = await examine([], { cluster: clusterOf(silentNode(1), alone, silentNode(3)) });
+    const noQuorum = await examine([], { cluster: clusterOf(downNode(1), alone, downNode(3)) });
     assert.deepEqual([noQuorum.exit, noQuorum.statuses["quorum"]], [6, "problem"]);
     const other = statusOf({ nodeId: 2, role: "leader", clusterId: "d".repeat(32) });
     const mixed = await examine([], { cluster: clusterOf(one, other) });
@@ -196,7 +196,7 @@ describe("raft doctor", () => {
   });
 
   it("fails on unreachable endpoints only if they were given explicitly", async () => {
-    const cluster = clusterOf(silentNode(1));
+    const cluster = clusterOf(downNode(1));
     assert.equal((await examine([], { cluster })).exit, 0);
     const named = await examine(["-e", "127.0.0.1:9"], { cluster });
     assert.deepEqual([named.exit, named.statuses["endpoints"]], [5, "problem"]);

@@ -32,10 +32,10 @@ class FakeEtcd {
   readonly keys = Array.from({ length: 50 }, (_, at) => `k${String(at).padStart(2, "0")}`);
 
   constructor() {
-    this.host.requestHttp = (options) => Promise.resolve().then(() => this.#answer(options));
+    this.host.requestHttp = (options) => Promise.resolve().then(() => this.#respond(options));
   }
 
-  #answer({ path, body = "" }: HttpRequestOptions): HttpReply {
+  #respond({ path, body = "" }: HttpRequestOptions): HttpReply {
     if (path === "/version") return { status: 200, text: this.version };
     if (this.fault !== null) return { status: 400, text: "", ...this.fault };
     const asked = JSON.parse(body);
@@ -186,27 +186,27 @@ describe("raft import --from-etcd", () => {
   });
 
   it("reports the cause and the fix if it cannot read from etcd", async () => {
-    const said = async (change: (etcd: FakeEtcd) => void): Promise<string> => {
+    const errorOf = async (change: (etcd: FakeEtcd) => void): Promise<string> => {
       const etcd = new FakeEtcd();
       change(etcd);
       const { exit, errors } = await runLine(FROM, { host: etcd.host });
       return `${exit} ${errors.replaceAll(/\s+/g, " ")}`;
     };
     const refused = () => Promise.reject(new NetworkError("ECONNREFUSED", "nobody listens"));
-    const isGone = await said((etcd) => etcd.host.requestHttp = refused);
+    const isGone = await errorOf((etcd) => etcd.host.requestHttp = refused);
     assert.match(isGone, /^5 .*"old:2379" is unreachable.*nobody listens.*--etcd-ca/);
-    assert.match(await said((etcd) => etcd.version = "<html>"), /^10 .*is not an etcd server/);
-    const old = await said((etcd) => etcd.version = '{"etcdserver":"3.3.25"}');
+    assert.match(await errorOf((etcd) => etcd.version = "<html>"), /^10 .*is not an etcd server/);
+    const old = await errorOf((etcd) => etcd.version = '{"etcdserver":"3.3.25"}');
     assert.match(old, /^10 .*etcd 3\.3, which has no \/v3.*make-mirror/);
     const text = '{"error":"etcdserver: user name is empty","code":3}';
-    const locked = await said((etcd) => etcd.fault = { text });
+    const locked = await errorOf((etcd) => etcd.fault = { text });
     assert.match(
       locked,
       /^8 .*requires a user name and password.*--etcd-user NAME --etcd-password/,
     );
     assert.match(locked, /why: etcdserver: user name is empty fix:/);
     const compacted = "etcdserver: mvcc: required revision has been compacted";
-    assert.match(await said((etcd) => etcd.fault = { text: compacted }), /^1 .*import again/);
+    assert.match(await errorOf((etcd) => etcd.fault = { text: compacted }), /^1 .*import again/);
   });
 
   it("logs in to etcd and requests a new token after the old one expires", async () => {

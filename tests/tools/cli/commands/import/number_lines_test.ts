@@ -6,16 +6,16 @@ import {
 } from "../../../../../src/tools/cli/commands/import/number_lines.ts";
 import { IMPORT_LINE_BYTES_MAX } from "../../../../../src/base/limits.ts";
 
-async function linesOf(pieces: Iterable<Uint8Array>): Promise<NumberedLine[]> {
+async function linesOf(chunks: Iterable<Uint8Array>): Promise<NumberedLine[]> {
   const drawn = (async function* () {
-    yield* pieces;
+    yield* chunks;
   })();
   const lines: NumberedLine[] = [];
   for await (const line of numberLines(drawn)) lines.push(line);
   return lines;
 }
 
-function cut(bytes: Uint8Array, size: number): Uint8Array[] {
+function toChunks(bytes: Uint8Array, size: number): Uint8Array[] {
   const count = Math.ceil(bytes.length / size);
   return Array.from({ length: count }, (_, i) => bytes.subarray(i * size, (i + 1) * size));
 }
@@ -31,7 +31,7 @@ describe("numberLines", () => {
       { number: 5, text: "last", fault: null, endBytes: bytes.length },
     ];
     for (let size = 1; size <= bytes.length; size += 1) {
-      assert.deepEqual(await linesOf(cut(bytes, size)), wanted, `chunks of ${size}`);
+      assert.deepEqual(await linesOf(toChunks(bytes, size)), wanted, `chunks of ${size}`);
     }
   });
 
@@ -44,7 +44,7 @@ describe("numberLines", () => {
 
   it("reports a line that is not UTF-8 and continues", async () => {
     const bytes = Uint8Array.of(...encode("good\n"), 0xc3, 0x28, 10, ...encode("again"));
-    const lines = await linesOf(cut(bytes, 3));
+    const lines = await linesOf(toChunks(bytes, 3));
     assert.deepEqual(lines.map(({ number, text, fault }) => [number, text, fault]), [
       [1, "good", null],
       [2, "", "it is not UTF-8"],
@@ -53,22 +53,22 @@ describe("numberLines", () => {
   });
 
   it("reports a line that is too long and stops reading", async () => {
-    const piece = new Uint8Array(1024 * 1024).fill(97);
+    const chunk = new Uint8Array(1024 * 1024).fill(97);
     let drawn = 0;
     const endless = function* () {
       yield encode("one\n");
-      for (;; drawn += 1) yield piece;
+      for (;; drawn += 1) yield chunk;
     };
     const lines = await linesOf(endless());
     assert.deepEqual(lines.map(({ number }) => number), [1, 2]);
     assert.match(lines[1]!.fault ?? "", /longer than 67108864 bytes/);
-    assert.equal(drawn, IMPORT_LINE_BYTES_MAX / piece.length);
+    assert.equal(drawn, IMPORT_LINE_BYTES_MAX / chunk.length);
   });
 
   it("applies the length limit to each line, not to the total", async () => {
-    const piece = new Uint8Array(IMPORT_LINE_BYTES_MAX / 8).fill(97);
-    piece[0] = 10;
-    const lines = await linesOf(Array.from({ length: 10 }, () => piece));
+    const chunk = new Uint8Array(IMPORT_LINE_BYTES_MAX / 8).fill(97);
+    chunk[0] = 10;
+    const lines = await linesOf(Array.from({ length: 10 }, () => chunk));
     assert.deepEqual(lines.map(({ fault }) => fault), Array.from({ length: 10 }, () => null));
   });
 });

@@ -8,13 +8,13 @@ import { LineWorld, type Program, type RunningLine } from "../../line_world.ts";
 const TTL_MS = 6_000;
 
 /** How late the holder may notice a deadline. It checks the time 50 times per TTL. */
-const LOOK_MS = TTL_MS / 50 + 10;
+const POLL_MS = TTL_MS / 50 + 10;
 
 /** Starts a program that holds lock "a", and a second command that waits for the lock. */
-async function working(seed: number, isDeaf = false) {
+async function startHolder(seed: number, ignoresSignals = false) {
   // These tests wait for leases, and idle heartbeats would take most of their CPU time.
   const world = new LineWorld(seed, { heartbeatMs: 400 });
-  world.isDeaf = isDeaf;
+  world.ignoresSigterm = ignoresSignals;
   await world.formed();
   const line = `lock a --ttl ${TTL_MS}ms -- work`;
   const holder = world.start(line);
@@ -26,36 +26,36 @@ async function working(seed: number, isDeaf = false) {
 }
 
 /** Returns the time at which the program first received `signal`. */
-function heardAt({ heard }: Program, signal: SignalName): number {
-  return heard.find((one) => one.signal === signal)?.atMs ?? Infinity;
+function signalAt({ received }: Program, signal: SignalName): number {
+  return received.find((one) => one.signal === signal)?.atMs ?? Infinity;
 }
 
-const fates: Readonly<Record<string, (world: LineWorld, holder: RunningLine) => void>> = {
+const faults: Readonly<Record<string, (world: LineWorld, holder: RunningLine) => void>> = {
   killed: (_, { machine }) => machine.crash("kill"),
   stopped: (_, { machine }) => machine.runtime!.process.pause(),
   "cut off": (world, holder) => world.cutOff(holder),
 };
 
 describe("raft lock -- CMD", () => {
-  for (const [fate, befall] of Object.entries(fates)) {
+  for (const [fate, inject] of Object.entries(faults)) {
     it(`never runs two CMDs if the holder is ${fate} and CMD ignores SIGTERM`, async () => {
-      const { world, holder, next, work } = await working(1, true);
-      const befellMs = world.nowMs;
-      befall(world, holder);
+      const { world, holder, next, work } = await startHolder(1, true);
+      const faultMs = world.nowMs;
+      inject(world, holder);
       await world.until(() => world.programs.length === 2, "the next one at work");
       const [, successor] = world.programs as [Program, Program];
-      const [askedMs, killedMs] = [heardAt(work, "SIGTERM"), heardAt(work, "SIGKILL")];
+      const [askedMs, killedMs] = [signalAt(work, "SIGTERM"), signalAt(work, "SIGKILL")];
       // The holder renews every TTL/4. It sends SIGTERM with TTL/3 left and SIGKILL with TTL/10
       // left.
-      const isTold = fate === "killed";
-      const earliestMs = isTold ? 0 : TTL_MS * (2 / 3 - 1 / 4);
-      const latestMs = isTold ? LOOK_MS : TTL_MS * 2 / 3 + LOOK_MS;
-      const askedAfterMs = askedMs - befellMs;
+      const isNotified = fate === "killed";
+      const earliestMs = isNotified ? 0 : TTL_MS * (2 / 3 - 1 / 4);
+      const latestMs = isNotified ? POLL_MS : TTL_MS * 2 / 3 + POLL_MS;
+      const askedAfterMs = askedMs - faultMs;
       assert.ok(askedAfterMs >= earliestMs && askedAfterMs <= latestMs, `after ${askedAfterMs} ms`);
       assert.equal(work.endedAtMs, killedMs);
       const spareMs = successor.startedAtMs - killedMs;
-      assert.ok(spareMs >= TTL_MS / 10 - LOOK_MS, `killed ${spareMs} ms before the next start`);
-      assert.ok(successor.startedAtMs - befellMs <= TTL_MS * 1.1);
+      assert.ok(spareMs >= TTL_MS / 10 - POLL_MS, `killed ${spareMs} ms before the next start`);
+      assert.ok(successor.startedAtMs - faultMs <= TTL_MS * 1.1);
       const tokens = [work, successor].map(({ environment }) =>
         Number(environment["RAFT_LOCK_TOKEN"])
       );
@@ -70,9 +70,9 @@ describe("raft lock -- CMD", () => {
     });
   }
 
-  for (const [fate, befall] of Object.entries(fates)) {
+  for (const [fate, inject] of Object.entries(faults)) {
     it(`reports that it cannot stop another user's CMD if the holder is ${fate}`, async () => {
-      const { world, holder, work } = await working(1);
+      const { world, holder, work } = await startHolder(1);
       const said = holder.host.standardError;
       work.isOfOtherUser = true;
       await world.pass(2_000);
@@ -80,7 +80,7 @@ describe("raft lock -- CMD", () => {
         said.text,
         /^process 77 \(sudo\) runs as another user, so raft may be unable to stop it if/,
       );
-      befall(world, holder);
+      inject(world, holder);
       await world.until(() => said.text.includes("sudo kill 77"), "a word of it");
       assert.match(
         said.text,
@@ -123,7 +123,7 @@ describe("raft lock -- CMD", () => {
   });
 
   it("kills CMD at once after lock break, and the next waiter gets the lock", async () => {
-    const { world, holder, next, work } = await working(2, true);
+    const { world, holder, next, work } = await startHolder(2, true);
     const brokenMs = world.nowMs;
     const answer = await world.run("lock break a --confirm a -o json");
     assert.deepEqual([answer.exit, JSON.parse(answer.output).isGivenUp], [0, true]);
@@ -137,9 +137,9 @@ describe("raft lock -- CMD", () => {
   });
 
   it("holds the lock while CMD runs, then passes it to the next waiter", async () => {
-    const { world, holder, next, work } = await working(3);
+    const { world, holder, next, work } = await startHolder(3);
     await world.pass(10 * TTL_MS);
-    assert.deepEqual([world.programs.length, work.heard], [1, []]);
+    assert.deepEqual([world.programs.length, work.received], [1, []]);
     const endedMs = world.nowMs;
     work.end(3);
     assert.equal((await world.outcome(holder)).exit, 3);
@@ -150,14 +150,14 @@ describe("raft lock -- CMD", () => {
   });
 
   it("keeps CMD running if its watchdog process pauses while the lock is held", async () => {
-    const { world, holder, work } = await working(4);
+    const { world, holder, work } = await startHolder(4);
     const partner = world.world.machines.find(({ name }) => name.endsWith("partner"))!;
     partner.runtime!.process.pause();
     await world.pass(3 * TTL_MS);
     // After it resumes, the process reads a stale message before the current one.
     partner.runtime!.process.resume();
     await world.pass(TTL_MS);
-    assert.deepEqual(work.heard, []);
+    assert.deepEqual(work.received, []);
     work.end(5);
     assert.equal((await world.outcome(holder)).exit, 5);
   });
@@ -244,7 +244,7 @@ describe("raft lease keep ID -- CMD", () => {
     const id = (await world.run("lease grant 3s")).output.trim();
     const keeper = world.start(`lease keep ${id} -- work`);
     await world.pass(10_000);
-    assert.deepEqual(world.programs[0]!.heard, []);
+    assert.deepEqual(world.programs[0]!.received, []);
     world.programs[0]!.end(5);
     assert.equal((await world.outcome(keeper)).exit, 5);
     assert.equal((await world.run(`lease show ${id}`)).exit, 0);
@@ -258,7 +258,7 @@ describe("a holder whose cluster was replaced", () => {
   for (const line of ["lock a", "elect a", "once a --within 1h"]) {
     it(`stops the command of raft ${line} long before the lease expires`, async () => {
       const world = new LineWorld(9, { heartbeatMs: 400 });
-      world.isDeaf = true;
+      world.ignoresSigterm = true;
       await world.formed();
       const holder = world.start(`${line} --ttl 1h -- work`);
       await world.until(() => world.programs.length === 1, "the command to start");
@@ -266,7 +266,7 @@ describe("a holder whose cluster was replaced", () => {
       const replacedMs = world.nowMs;
       assert.equal((await world.outcome(holder)).exit, 123);
       const work = world.programs[0]!;
-      const [askedMs, killedMs] = [heardAt(work, "SIGTERM"), heardAt(work, "SIGKILL")];
+      const [askedMs, killedMs] = [signalAt(work, "SIGTERM"), signalAt(work, "SIGKILL")];
       assert.ok(askedMs - replacedMs < 2_000, `SIGTERM after ${askedMs - replacedMs} ms`);
       const graceMs = killedMs - askedMs;
       assert.ok(graceMs > 1_000 && graceMs < 3_000, `SIGKILL after ${graceMs} ms`);

@@ -5,7 +5,7 @@ import { LineWorld } from "../../line_world.ts";
 const LINE = "once job --within 1m --ttl 2s -- work";
 
 /** Starts the job on one machine, and on a second machine that waits for the first. */
-async function working(seed: number) {
+async function startJob(seed: number) {
   const world = new LineWorld(seed);
   await world.formed();
   const first = world.start(LINE);
@@ -18,7 +18,7 @@ async function working(seed: number) {
 describe("raft once", () => {
   for (const [code, said] of [[0, "was already done"], [3, "already failed"]] as const) {
     it(`exits with CMD's code ${code}, and other callers skip the job and exit 0`, async () => {
-      const { world, first, second, work } = await working(1);
+      const { world, first, second, work } = await startJob(1);
       work.end(code);
       assert.deepEqual((await world.outcome(first)).exit, code);
       const { exit, output, errors } = await world.outcome(second);
@@ -34,21 +34,21 @@ describe("raft once", () => {
     });
   }
 
-  type Scene = Awaited<ReturnType<typeof working>>;
-  const ends: Readonly<Record<string, (scene: Scene) => void>> = {
+  type Context = Awaited<ReturnType<typeof startJob>>;
+  const faults: Readonly<Record<string, (context: Context) => void>> = {
     "its machine dies": ({ first }) => first.machine.crash("kill"),
     "CMD is killed": ({ work }) => work.signal("SIGKILL"),
     "it is stopped, and CMD ends with 0 by that": ({ world, first, work }) => {
-      world.isDeaf = true;
+      world.ignoresSigterm = true;
       first.host.signal("SIGTERM");
       world.world.scheduler.schedule(() => work.end(0), 100);
     },
   };
-  for (const [fate, befall] of Object.entries(ends)) {
+  for (const [fate, inject] of Object.entries(faults)) {
     it(`reruns the job on the next machine if ${fate}`, async () => {
-      const scene = await working(2);
-      const { world, second, work } = scene;
-      befall(scene);
+      const context = await startJob(2);
+      const { world, second, work } = context;
+      inject(context);
       await world.until(() => world.programs.length === 2, "the next one at work");
       const again = world.programs[1]!;
       assert.ok(work.endedAtMs <= again.startedAtMs);
@@ -76,7 +76,7 @@ describe("raft once", () => {
   });
 
   it("does not run again after its keys are deleted and restored", async () => {
-    const { world, second, work } = await working(5);
+    const { world, second, work } = await startJob(5);
     work.end(0);
     await world.outcome(second);
     const { errors } = await world.run("del --prefix job");
@@ -85,7 +85,7 @@ describe("raft once", () => {
   });
 
   it("exits soon after a signal even if it cannot record that CMD finished", async () => {
-    const { world, first, work } = await working(6);
+    const { world, first, work } = await startJob(6);
     world.cutOff(first);
     work.end(0);
     await world.pass(500);
@@ -98,7 +98,7 @@ describe("raft once", () => {
   });
 
   it("times out after --wait, and requires --within and a command", async () => {
-    const { world } = await working(4);
+    const { world } = await startJob(4);
     const impatient = await world.run("once job --within 1m --wait 3s -- work");
     assert.deepEqual([impatient.exit, Math.round(impatient.tookMs / 1000)], [124, 3]);
     const spanless = await world.run("once job -- work");
@@ -108,7 +108,7 @@ describe("raft once", () => {
   });
 
   it("warns despite --quiet if it skips a run because the cluster's clock stopped", async () => {
-    const { world, second, work } = await working(7);
+    const { world, second, work } = await startJob(7);
     work.end(0);
     await world.outcome(second);
     for (const node of world.cluster.nodes) world.cluster.crash(node, "kill");

@@ -173,7 +173,7 @@ describe("raft recover rejoin", () => {
 
   it("repairs a member whose entire log was overwritten with zeros", async () => {
     await using world = await fresh(3);
-    await makeFounder(world);
+    await markInitialMember(world);
     await world.change(world.segment(), (bytes) => void bytes.fill(0, 512));
     const verified = await runLine(["log", "verify", world.path]);
     assert.equal(verified.exit, 9);
@@ -188,7 +188,7 @@ describe("raft recover rejoin", () => {
 
   it("discards a log from another data directory, which log verify detects", async () => {
     await using world = await fresh(3);
-    await makeFounder(world);
+    await markInitialMember(world);
     await using other = await DataWorld.create(UNITS, 3);
     await cp(other.segment(), world.segment());
     const verified = await runLine(["log", "verify", world.path]);
@@ -213,7 +213,7 @@ describe("raft recover rejoin", () => {
 });
 
 /** Marks the node as an initial member of its cluster. */
-async function makeFounder({ path, runtime }: DataWorld): Promise<void> {
+async function markInitialMember({ path, runtime }: DataWorld): Promise<void> {
   const directory = await openDataDirectory(runtime, { path, nodeId: 1 });
   const { identity } = directory;
   const members = configurationOf(identity.instanceId, 3).voters;

@@ -12,11 +12,11 @@ import { DataWorld, putEntry } from "./data_world.ts";
 type Mistake = readonly [words: readonly string[], exit: number, says: RegExp];
 
 async function assertMistakes(mistakes: readonly Mistake[]): Promise<void> {
-  for (const [words, exit, says] of mistakes) {
+  for (const [words, exit, pattern] of mistakes) {
     const { exit: found, output, errors } = await runLine(words);
     const all = output + errors;
     assert.equal(found, exit, `${words.join(" ")}: ${all}`);
-    assert.match(all, says, words.join(" "));
+    assert.match(all, pattern, words.join(" "));
     assert.match(all, /fix: /, words.join(" "));
     assert.doesNotMatch(all, /this is a bug|\n\s+at /, words.join(" "));
   }

@@ -17,8 +17,8 @@ const FILES: Readonly<Record<string, Release>> = {
 
 let traded: Promise<ShopWorld> | undefined;
 
-/** Runs a command line next to a node that was started with the state machine file `noted`. */
-async function run(line: string, noted = "old.ts"): Promise<Ran> {
+/** Runs a command line next to a node that was started with the state machine file `deployed`. */
+async function run(line: string, deployed = "old.ts"): Promise<Ran> {
   const world = await (traded ??= ShopWorld.opened().then(async (opened) => {
     await opened.trade(20);
     return opened;
@@ -32,7 +32,7 @@ async function run(line: string, noted = "old.ts"): Promise<Ran> {
     host.files.contents.set(path, encode(path));
     host.modules.set(path, () => Promise.resolve({ default: () => shop(release) }));
   }
-  host.files.contents.set("/data/state-machine", encode(`${noted}\n`));
+  host.files.contents.set("/data/state-machine", encode(`${deployed}\n`));
   return await world.result(runLine(line, { host, catalogue, runtime: world.runtime }));
 }
 

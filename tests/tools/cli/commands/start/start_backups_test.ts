@@ -2,28 +2,28 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { INDEX_LEAP } from "../../../../../src/base/limits.ts";
-import { BackupWorld, IDS, PEERS, PLACE } from "../../../../server/backup/backup_world.ts";
+import { BackupWorld, IDS, PEERS, SHARE } from "../../../../server/backup/backup_world.ts";
 import { nodeAddress } from "../../node_lines.ts";
 import { sliceOf } from "../../../../kit/slice.ts";
 
-const CALM = "--heartbeat 500ms --election-timeout 2s";
-const BACKUP = `${CALM} --backup ${PLACE}`;
+const TIMING = "--heartbeat 500ms --election-timeout 2s";
+const BACKUP = `${TIMING} --backup ${SHARE}`;
 const OFTEN = `${BACKUP} --backup-every 10s`;
 
 /** Selects which three-node tests run, because each takes almost a second. */
-const TRIED = sliceOf([0, 1, 2, 3, 4, 5, 6], { oneIn: 7 });
+const SELECTED = sliceOf([0, 1, 2, 3, 4, 5, 6], { oneIn: 7 });
 let longCount = 0;
 
 function long(name: string, body: () => Promise<void>): void {
-  if (TRIED.includes(longCount++ % 7)) it(name, body);
+  if (SELECTED.includes(longCount++ % 7)) it(name, body);
 }
 
 /** Returns a world with a stopped cluster whose backup misses the last write. */
-async function bereft(seed: number): Promise<BackupWorld> {
+async function lostCluster(seed: number): Promise<BackupWorld> {
   const world = await BackupWorld.create(seed);
-  world.startNode(1, `--bootstrap ${CALM} --data old`);
+  world.startNode(1, `--bootstrap ${TIMING} --data old`);
   await world.document("put key saved");
-  await world.document(`backup run ${PLACE}`);
+  await world.document(`backup run ${SHARE}`);
   await world.document("put key lost");
   world.stopAll();
   return world;
@@ -55,8 +55,8 @@ describe("raft start --backup", () => {
     assert.doesNotMatch(await eventsIn(world), /backup_late|backup_failed/);
   });
 
-  type Trouble = readonly [name: string, reason: RegExp, begin: (w: BackupWorld) => () => void];
-  const troubles: readonly Trouble[] = [
+  type Fault = readonly [name: string, reason: RegExp, begin: (w: BackupWorld) => () => void];
+  const faults: readonly Fault[] = [
     ["is full", /the disk is full/, ({ store: { disk } }) => {
       disk.faults.capacityBytes = disk.usedBytes;
       return () => disk.faults.capacityBytes = Infinity;
@@ -70,7 +70,7 @@ describe("raft start --backup", () => {
       return () => {};
     }],
   ];
-  for (const [name, reason, begin] of troubles) {
+  for (const [name, reason, begin] of faults) {
     long(`keeps serving writes and alerts while the destination ${name}`, async () => {
       const world = await BackupWorld.create(2);
       await world.startAll(`${OFTEN} --backup-keep 10s`);
@@ -99,7 +99,7 @@ describe("raft start --backup", () => {
   long("reports a late backup if the leader takes none, except on a witness", async () => {
     const world = await BackupWorld.create(3);
     const join = `${OFTEN} --join ${nodeAddress(1)}`;
-    world.startNode(1, `--bootstrap ${CALM}`);
+    world.startNode(1, `--bootstrap ${TIMING}`);
     world.startNode(2, join);
     await world.document("wait healthy --voters 2 --timeout 20s");
     world.startNode(3, `${join} --witness`);
@@ -112,7 +112,7 @@ describe("raft start --backup", () => {
 
 describe("raft start --restore", () => {
   it("is required, or --new, if backups exist for the new cluster's name", async () => {
-    const world = await bereft(4);
+    const world = await lostCluster(4);
     for (const forms of ["--bootstrap", PEERS]) {
       const { exit, errors } = await world.outcome(world.startNode(1, `${forms} ${BACKUP}`));
       assert.deepEqual([exit, /--restore\s+latest\s+or\s+--new/.test(errors)], [10, true], errors);
@@ -147,8 +147,8 @@ describe("raft start --restore", () => {
   });
 
   it("restores even if an earlier start began to bootstrap an empty cluster", async () => {
-    const world = await bereft(11);
-    world.startNode(1, `${PEERS} ${CALM}`);
+    const world = await lostCluster(11);
+    world.startNode(1, `${PEERS} ${TIMING}`);
     await world.pass(1_000);
     world.stopNode(1);
     await world.startAll(`${BACKUP} --restore latest --new`);
@@ -156,7 +156,7 @@ describe("raft start --restore", () => {
   });
 
   it("prints the command that skips the wait for a recorded member, then restores", async () => {
-    const world = await bereft(14);
+    const world = await lostCluster(14);
     const flags = `--bootstrap ${BACKUP} --restore latest`;
     const { host } = world.startNode(2, `${flags} --restore-after 10s --log-level warn`);
     await world.pass(9_000);
@@ -177,13 +177,13 @@ describe("raft start --restore", () => {
   });
 
   it("is ignored by an initialized node, even if the destination is missing", async () => {
-    const world = await bereft(6);
+    const world = await lostCluster(6);
     world.startNode(1, `--bootstrap ${BACKUP}/gone --restore latest --data old`);
     assert.equal(await valueIn(world), "lost");
   });
 
   it("never reuses a revision if the same backup is restored twice", async () => {
-    const world = await bereft(7);
+    const world = await lostCluster(7);
     const revisions: number[] = [];
     for (const data of ["first", "second"]) {
       world.startNode(1, `--bootstrap ${BACKUP} --restore latest --new --data ${data}`);
@@ -197,15 +197,15 @@ describe("raft start --restore", () => {
   });
 
   it("rejects a corrupt backup and explains how to use the previous one", async () => {
-    const world = await bereft(8);
-    world.store.disk.corrupt({ path: `${PLACE}/${world.backups[0]!.file}`, offset: 300, mask: 1 });
+    const world = await lostCluster(8);
+    world.store.disk.corrupt({ path: `${SHARE}/${world.backups[0]!.file}`, offset: 300, mask: 1 });
     const started = world.startNode(1, `--bootstrap ${BACKUP} --restore latest --new`);
     const { exit, errors } = await world.outcome(started);
     assert.deepEqual([exit, /delete\s+\S+\.verified/.test(errors)], [9, true], errors);
   });
 
   it("waits for an unreachable node of --peers, which may have newer data", async () => {
-    const world = await bereft(12);
+    const world = await lostCluster(12);
     const restored = (): number => world.names.filter((name) => name.endsWith(".restored")).length;
     for (const id of [1, 2]) world.startNode(id, `${PEERS} ${BACKUP} --restore latest`);
     await world.pass(20_000);
@@ -216,7 +216,7 @@ describe("raft start --restore", () => {
   });
 
   long("restores on the lowest id of --peers, unless the cluster is running", async () => {
-    const world = await bereft(9);
+    const world = await lostCluster(9);
     const flags = `${BACKUP} --restore latest`;
     await world.startAll(flags);
     assert.equal(await valueIn(world), "saved");
@@ -231,7 +231,7 @@ describe("raft start --restore", () => {
   });
 
   long("is required with --find, where one node restores and the others join", async () => {
-    const world = await bereft(10);
+    const world = await lostCluster(10);
     const addresses = IDS.map((id) => `found-${id}:7238`);
     const machines = IDS.map((id) => world.world.addMachine(`found-${id}`));
     const startAll = (flags: string) =>

@@ -17,7 +17,7 @@ async function serving(seed: number, flags = "") {
   return { world, nodes: nodes.map(({ line }) => line) };
 }
 
-const fates: Readonly<Record<string, (line: RunningLine) => void>> = {
+const faults: Readonly<Record<string, (line: RunningLine) => void>> = {
   up: () => {},
   paused: ({ machine }) => machine.runtime!.process.pause(),
   dead: ({ machine }) => machine.crash("kill"),
@@ -25,13 +25,13 @@ const fates: Readonly<Record<string, (line: RunningLine) => void>> = {
 };
 
 describe("raft start", () => {
-  for (const [fate, befall] of Object.entries(fates)) {
+  for (const [fate, inject] of Object.entries(faults)) {
     for (const role of ["leader", "follower"] as const) {
       it(`stops cleanly and in time as a ${role} whose peers are ${fate}`, async () => {
         // With this timeout, a leadership transfer that no peer accepts does not expire first.
         const { world, nodes } = await serving(1, " --election-timeout 10s");
         const [stopped, ...others] = role === "leader" ? nodes : nodes.toReversed();
-        for (const line of others) befall(line);
+        for (const line of others) inject(line);
         const signalledMs = world.nowMs;
         stopped!.host.signal("SIGTERM");
         const { exit } = await world.outcome(stopped!);

@@ -57,8 +57,8 @@ describe("a user-defined state machine", () => {
       [{ apply: () => {} }, /: it has no query\(\) method$/],
       [() => "no", /: it evaluates to "no"$/],
     ];
-    for (const [exported, says] of wrong) {
-      await assert.rejects(load(exported), { name: "UsageError", message: says });
+    for (const [exported, pattern] of wrong) {
+      await assert.rejects(load(exported), { name: "UsageError", message: pattern });
     }
     const thrower = (): never => {
       throw new Error("no licence");

@@ -53,12 +53,12 @@ export class ForeignAuthority {
   readonly #folder: string;
   readonly #name: string;
   /** The intermediate certificates to append to each issued certificate. */
-  readonly #between: string;
+  readonly #chain: string;
 
   private constructor(folder: string, name: string, between: string) {
     this.#folder = folder;
     this.#name = name;
-    this.#between = between;
+    this.#chain = between;
   }
 
   static create(folder: string, name: string, key: keyof typeof KEYS = "ec"): ForeignAuthority {
@@ -70,7 +70,7 @@ export class ForeignAuthority {
 
   intermediate(name: string, key: keyof typeof KEYS = "ec"): ForeignAuthority {
     this.#sign(name, { subject: `/CN=${name}`, key, extensions: AUTHORITY });
-    return new ForeignAuthority(this.#folder, name, this.#read(`${name}.crt`) + this.#between);
+    return new ForeignAuthority(this.#folder, name, this.#read(`${name}.crt`) + this.#chain);
   }
 
   get certificate(): string {
@@ -81,7 +81,7 @@ export class ForeignAuthority {
   issue(fields: CertificateFields): { certificate: string; key: string } {
     const name = `leaf-${fields.key ?? "ec"}`;
     this.#sign(name, { extensions: LEAF, ...fields });
-    const certificate = this.#read(`${name}.crt`) + this.#between;
+    const certificate = this.#read(`${name}.crt`) + this.#chain;
     return { certificate, key: this.#read(`${name}.key`) };
   }
 

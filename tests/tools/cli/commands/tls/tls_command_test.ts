@@ -24,7 +24,7 @@ import { ForeignAuthority, foreignCertificates, openssl } from "./foreign_certif
 const skip = { skip: needsTool("openssl") };
 
 /** A temporary folder in which `raft tls` commands run. */
-class Desk {
+class TlsDir {
   readonly folder = mkdtempSync(join(tmpdir(), "raft-tls-"));
 
   path(...names: readonly string[]): string {
@@ -61,24 +61,24 @@ class Desk {
 }
 
 /** Defines a test with its own folder, which has a CA in `tls`. */
-function itAtDesk(name: string, body: (desk: Desk) => Promise<void>, options = {}): void {
+function itWithCa(name: string, body: (dir: TlsDir) => Promise<void>, options = {}): void {
   it(name, options, async () => {
-    const desk = new Desk();
+    const dir = new TlsDir();
     try {
-      await desk.make("ca --cluster prod --out @tls");
-      await body(desk);
+      await dir.make("ca --cluster prod --out @tls");
+      await body(dir);
     } finally {
-      rmSync(desk.folder, { recursive: true });
+      rmSync(dir.folder, { recursive: true });
     }
   });
 }
 
 describe("raft tls", () => {
-  itAtDesk("issues certificates that pass strict openssl verification", async (desk) => {
-    await desk.make("issue 1 --san 10.0.0.1,db1.example:7238,[::2] --ca @tls");
-    await desk.make("client alice --role writer --ca @tls");
-    const files = [desk.path("tls/node-1/node.crt"), desk.path("tls/alice/client.crt")];
-    const authority = ["-CAfile", desk.path("tls/ca.crt")];
+  itWithCa("issues certificates that pass strict openssl verification", async (dir) => {
+    await dir.make("issue 1 --san 10.0.0.1,db1.example:7238,[::2] --ca @tls");
+    await dir.make("client alice --role writer --ca @tls");
+    const files = [dir.path("tls/node-1/node.crt"), dir.path("tls/alice/client.crt")];
+    const authority = ["-CAfile", dir.path("tls/ca.crt")];
     openssl("verify", "-x509_strict", ...authority, ...files);
     openssl("verify", "-x509_strict", ...authority, "-purpose", "sslserver", files[0]!);
     const [node, client] = files.map((file) =>
@@ -89,48 +89,48 @@ describe("raft tls", () => {
     assert.match(client!, /O = prod, OU = writer, CN = alice/);
   }, skip);
 
-  itAtDesk("makes keys readable only by the owner and overwrites no file", async (desk) => {
-    await desk.make("issue 1 --ca @tls");
+  itWithCa("makes keys readable only by the owner and overwrites no file", async (dir) => {
+    await dir.make("issue 1 --ca @tls");
     const files = ["tls/ca.crt", "tls/ca.key", "tls/node-1/node.crt", "tls/node-1/node.key"];
-    const before = files.map((file) => desk.read(file));
+    const before = files.map((file) => dir.read(file));
     for (
       const line of ["ca --out @tls", "issue 1 --ca @tls", "issue 1 --ca @tls --out @tls/node-1"]
     ) {
-      assert.equal((await desk.run(line)).exit, 10, line);
+      assert.equal((await dir.run(line)).exit, 10, line);
     }
-    assert.deepEqual(files.map((file) => desk.read(file)), before);
+    assert.deepEqual(files.map((file) => dir.read(file)), before);
     for (const file of files.filter((name) => name.endsWith(".key"))) {
-      assert.equal(statSync(desk.path(file)).mode & 0o777, 0o600, file);
+      assert.equal(statSync(dir.path(file)).mode & 0o777, 0o600, file);
     }
   });
 
-  itAtDesk("renews with the same names, role and key", async (desk) => {
-    await desk.make("issue 1 --san 10.0.0.1 --ca @tls --valid 2d");
-    await desk.make("client alice --role reader --ca @tls");
-    const key = desk.read("tls/node-1/node.key");
-    const node = JSON.parse((await desk.make("issue 1 --renew --ca @tls -o json")).output);
+  itWithCa("renews with the same names, role and key", async (dir) => {
+    await dir.make("issue 1 --san 10.0.0.1 --ca @tls --valid 2d");
+    await dir.make("client alice --role reader --ca @tls");
+    const key = dir.read("tls/node-1/node.key");
+    const node = JSON.parse((await dir.make("issue 1 --renew --ca @tls -o json")).output);
     assert.deepEqual(node.files, ["node.crt"]);
     assert.deepEqual(node.hosts, ["10.0.0.1", "localhost", "127.0.0.1", "::1"]);
     assert.ok(Date.parse(node.expires) > Date.now() + 300 * 86_400_000);
-    const client = JSON.parse((await desk.make("client alice --renew --ca @tls -o json")).output);
+    const client = JSON.parse((await dir.make("client alice --renew --ca @tls -o json")).output);
     assert.equal(client.role, "reader");
-    assert.equal(desk.read("tls/node-1/node.key"), key);
-    await desk.make("issue 1 --renew --new-key --ca @tls");
-    assert.notEqual(desk.read("tls/node-1/node.key"), key);
-    await desk.make("ca --renew --out @tls");
-    assert.deepEqual(await desk.check("@tls/node-1"), { exit: 0, problems: "" });
+    assert.equal(dir.read("tls/node-1/node.key"), key);
+    await dir.make("issue 1 --renew --new-key --ca @tls");
+    assert.notEqual(dir.read("tls/node-1/node.key"), key);
+    await dir.make("ca --renew --out @tls");
+    assert.deepEqual(await dir.check("@tls/node-1"), { exit: 0, problems: "" });
   });
 
-  itAtDesk("keeps trusting the old CA after renewal with a new one", async (desk) => {
-    await desk.make("issue 1 --ca @tls");
-    await desk.make("ca --cluster prod --out @new");
-    await desk.make("issue 1 --renew --ca @new --out @tls/node-1");
-    const trusted = desk.read("tls/node-1/ca.crt");
-    assert.equal(trusted, desk.read("new/ca.crt") + desk.read("tls/ca.crt"));
-    assert.deepEqual(await desk.check("@tls/node-1"), { exit: 0, problems: "" });
+  itWithCa("keeps trusting the old CA after renewal with a new one", async (dir) => {
+    await dir.make("issue 1 --ca @tls");
+    await dir.make("ca --cluster prod --out @new");
+    await dir.make("issue 1 --renew --ca @new --out @tls/node-1");
+    const trusted = dir.read("tls/node-1/ca.crt");
+    assert.equal(trusted, dir.read("new/ca.crt") + dir.read("tls/ca.crt"));
+    assert.deepEqual(await dir.check("@tls/node-1"), { exit: 0, problems: "" });
   });
 
-  itAtDesk("rejects invalid arguments and suggests a fix", async (desk) => {
+  itWithCa("rejects invalid arguments and suggests a fix", async (dir) => {
     const refused: readonly (readonly [string, number, RegExp])[] = [
       ["client node-2 --ca @tls", 2, /raft tls issue 2/],
       ["client a/b --ca @tls", 2, /--out DIR/],
@@ -141,7 +141,7 @@ describe("raft tls", () => {
       ["issue 1 --renew --ca @tls", 3, /Cannot renew.*does not exist/],
     ];
     for (const [line, exit, message] of refused) {
-      const ran = await desk.run(line);
+      const ran = await dir.run(line);
       assert.equal(ran.exit, exit, line);
       assert.match(ran.errors, message);
     }
@@ -149,22 +149,22 @@ describe("raft tls", () => {
 });
 
 describe("raft tls check", () => {
-  itAtDesk("accepts certificates from third-party issuers", async (desk) => {
-    for (const { maker, root, certificate, key } of foreignCertificates(desk.folder, [1, 2, 3])) {
-      const folder = desk.path(maker);
+  itWithCa("accepts certificates from third-party issuers", async (dir) => {
+    for (const { maker, root, certificate, key } of foreignCertificates(dir.folder, [1, 2, 3])) {
+      const folder = dir.path(maker);
       mkdirSync(folder.replaceAll(" ", "-"));
       const write = (name: string, text: string): void =>
         writeFileSync(join(folder.replaceAll(" ", "-"), name), text, { mode: 0o600 });
       write("ca.crt", root);
       write("tls.crt", certificate);
       write("tls.key", key);
-      const found = await desk.check(`@${maker.replaceAll(" ", "-")}`);
+      const found = await dir.check(`@${maker.replaceAll(" ", "-")}`);
       assert.deepEqual(found, { exit: 0, problems: "" }, maker);
     }
   }, skip);
 
-  itAtDesk("detects certificates that a peer would reject", async (desk) => {
-    const authority = ForeignAuthority.create(desk.path("own"), "root");
+  itWithCa("detects certificates that a peer would reject", async (dir) => {
+    const authority = ForeignAuthority.create(dir.path("own"), "root");
     const between = authority.intermediate("between");
     const usual = "subjectAltName = DNS:localhost\n";
     const subject = "/CN=node-1";
@@ -193,39 +193,39 @@ describe("raft tls check", () => {
       ["expired", authority.issue({ subject, days: 0 }), /expired/],
       [
         "stranger",
-        ForeignAuthority.create(desk.path("other"), "stranger").issue({ subject }),
+        ForeignAuthority.create(dir.path("other"), "stranger").issue({ subject }),
         /"CN=stranger", which issued .* is missing/,
       ],
       [
         "same name",
-        ForeignAuthority.create(desk.path("third"), "root").issue({ subject }),
+        ForeignAuthority.create(dir.path("third"), "root").issue({ subject }),
         /different key .* "CN=root"/,
       ],
       [
         "no chain",
-        { ...between.issue({ subject }), certificate: desk.read("own/leaf-ec.crt") },
+        { ...between.issue({ subject }), certificate: dir.read("own/leaf-ec.crt") },
         /"CN=between", which issued .* is missing/,
       ],
     ];
-    mkdirSync(desk.path("node"));
-    writeFileSync(desk.path("node/ca.crt"), authority.certificate);
+    mkdirSync(dir.path("node"));
+    writeFileSync(dir.path("node/ca.crt"), authority.certificate);
     for (const [name, { certificate, key }, message] of cases) {
-      writeFileSync(desk.path("node/node.crt"), certificate);
-      writeFileSync(desk.path("node/node.key"), key, { mode: 0o600 });
-      const { exit, problems } = await desk.check("@node");
+      writeFileSync(dir.path("node/node.crt"), certificate);
+      writeFileSync(dir.path("node/node.key"), key, { mode: 0o600 });
+      const { exit, problems } = await dir.check("@node");
       assert.match(problems, message, name);
       assert.equal(exit, 8, name);
     }
   }, skip);
 
-  itAtDesk("trusts an intermediate CA, but not its root or siblings", async (desk) => {
+  itWithCa("trusts an intermediate CA, but not its root or siblings", async (dir) => {
     const root = await TestAuthority.create({ name: "root" });
     const servers = await root.intermediate(300, { name: "servers" });
     const check = async (signer: TestAuthority, more = "") => {
-      const directory = await signer.node(desk.path("node"), 1);
+      const directory = await signer.node(dir.path("node"), 1);
       writeFileSync(join(directory, "ca.crt"), servers.ca);
       writeFileSync(join(directory, "node.crt"), `\n${more}`, { flag: "a" });
-      return await desk.check("@node");
+      return await dir.check("@node");
     };
     assert.equal((await check(servers)).exit, 0);
     assert.equal((await check(servers, root.ca)).exit, 0);
@@ -234,54 +234,54 @@ describe("raft tls check", () => {
     }
   });
 
-  itAtDesk("prints the local time if a certificate is expired or not yet valid", async (desk) => {
+  itWithCa("prints the local time if a certificate is expired or not yet valid", async (dir) => {
     const authority = await TestAuthority.create();
     for (const [fromDays, toDays] of [[1, 9], [-9, -1]] as const) {
-      await authority.node(desk.path("node"), 1, { fromDays, toDays });
-      const { exit, output } = await desk.run("check @node");
+      await authority.node(dir.path("node"), 1, { fromDays, toDays });
+      const { exit, output } = await dir.run("check @node");
       assert.equal(exit, 8);
       assert.match(output, /clock of this machine may be wrong: it shows/);
     }
   });
 
-  itAtDesk("detects an address that the certificate does not cover", async (desk) => {
-    await desk.make("issue 1 --san db1.example,*.db.example --ca @tls");
-    const shown = parseCertificates(desk.read("tls/node-1/node.crt"));
-    const judge = async (address: string): Promise<string> => {
+  itWithCa("detects an address that the certificate does not cover", async (dir) => {
+    await dir.make("issue 1 --san db1.example,*.db.example --ca @tls");
+    const shown = parseCertificates(dir.read("tls/node-1/node.crt"));
+    const check = async (address: string): Promise<string> => {
       const options = { name: "node", nowMs: Date.now(), address };
       return (await checkCertificate(shown, null, options)).map(({ status }) => status).join();
     };
-    assert.equal(await judge("db1.example:7238"), "ok");
-    assert.equal(await judge("two.db.example:7238"), "ok");
-    assert.equal(await judge("db2.example:7238"), "ok,problem");
+    assert.equal(await check("db1.example:7238"), "ok");
+    assert.equal(await check("two.db.example:7238"), "ok");
+    assert.equal(await check("db2.example:7238"), "ok,problem");
   });
 
-  itAtDesk(
+  itWithCa(
     "detects files that are missing, world-readable or mixed up",
-    async (desk) => {
-      await desk.make("issue 1 --ca @tls");
-      await desk.make("issue 2 --ca @tls");
-      copyFileSync(desk.path("tls/node-2/node.key"), desk.path("tls/node-1/node.key"));
-      assert.match((await desk.check("@tls/node-1")).problems, /does not match node\.crt/);
-      copyFileSync(desk.path("tls/node-2/node.key"), desk.path("tls/node-2/node.crt"));
-      assert.match((await desk.check("@tls/node-2")).problems, /it is a private key/);
-      rmSync(desk.path("tls/node-2/node.crt"));
-      assert.equal((await desk.check("@tls/node-2")).exit, 3);
-      writeFileSync(desk.path("open.key"), desk.read("tls/ca.key"), { mode: 0o644 });
-      assert.match((await desk.check("@open.key")).problems, /other users can read/);
+    async (dir) => {
+      await dir.make("issue 1 --ca @tls");
+      await dir.make("issue 2 --ca @tls");
+      copyFileSync(dir.path("tls/node-2/node.key"), dir.path("tls/node-1/node.key"));
+      assert.match((await dir.check("@tls/node-1")).problems, /does not match node\.crt/);
+      copyFileSync(dir.path("tls/node-2/node.key"), dir.path("tls/node-2/node.crt"));
+      assert.match((await dir.check("@tls/node-2")).problems, /it is a private key/);
+      rmSync(dir.path("tls/node-2/node.crt"));
+      assert.equal((await dir.check("@tls/node-2")).exit, 3);
+      writeFileSync(dir.path("open.key"), dir.read("tls/ca.key"), { mode: 0o644 });
+      assert.match((await dir.check("@open.key")).problems, /other users can read/);
     },
   );
 });
 
 describe("raft tls host", () => {
-  itAtDesk("issues a certificate without a node id, even for a host named node-1", async (desk) => {
-    await desk.make("host node-1,10.0.0.1 --ca @tls --valid 1h");
-    const { output } = await desk.run("check @tls/host-node-1");
+  itWithCa("issues a certificate without a node id, even for a host named node-1", async (dir) => {
+    await dir.make("host node-1,10.0.0.1 --ca @tls --valid 1h");
+    const { output } = await dir.run("check @tls/host-node-1");
     assert.match(output, /any node of "prod" for node-1, 10\.0\.0\.1, localhost/);
-    const renewed = JSON.parse((await desk.make("host node-1 --renew --ca @tls -o json")).output);
+    const renewed = JSON.parse((await dir.make("host node-1 --renew --ca @tls -o json")).output);
     assert.deepEqual(renewed.hosts.slice(0, 2), ["node-1", "10.0.0.1"]);
     assert.deepEqual([renewed.name, renewed.files], ["host-node-1", ["node.crt"]]);
-    const shown = parseCertificates(desk.read("tls", "host-node-1", "node.crt"));
+    const shown = parseCertificates(dir.read("tls", "host-node-1", "node.crt"));
     const nowMs = shown[0]!.expiresAtMs;
     const [expired] = await checkCertificate(shown, null, { name: "node.crt", nowMs });
     assert.match(expired!.fix[0]!, /raft tls host node-1 --renew/);

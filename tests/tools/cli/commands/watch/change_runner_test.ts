@@ -14,7 +14,7 @@ import { FakeHost } from "../../fake_host.ts";
 import { changeOf } from "../../fake_watches.ts";
 
 /** A host whose programs run until the test ends them. */
-class HandHost extends FakeHost {
+class ManualHost extends FakeHost {
   readonly runs: { readonly options: GroupOptions; readonly end: (exit: number) => void }[] = [];
   readonly signals: SignalName[] = [];
 
@@ -38,9 +38,9 @@ const settle = () => new Promise<void>((resolve) => clock.setTimer(resolve, 1));
 
 /** Feeds three changes to a runner, then ends the run for the first change. */
 async function run(mode: ExecMode) {
-  const host = new HandHost();
-  const said: number[] = [];
-  const ended = (exit: number): void => void said.push(exit);
+  const host = new ManualHost();
+  const exits: number[] = [];
+  const ended = (exit: number): void => void exits.push(exit);
   const command = ["program"];
   const runner = new ChangeRunner({ host, clock, command, mode, withPrevious: false, ended });
   const given = (async () => {
@@ -52,7 +52,7 @@ async function run(mode: ExecMode) {
   assert.deepEqual(host.keys, ["a"]);
   host.runs[0]!.end(mode === "restart" ? 143 : 1);
   await settle();
-  return { host, runner, given, said };
+  return { host, runner, given, said: exits };
 }
 
 describe("ChangeRunner", () => {
@@ -67,7 +67,7 @@ describe("ChangeRunner", () => {
   });
 
   it("runs the program once per change, in order, in queue mode", async () => {
-    const { host, runner, given, said } = await run("queue");
+    const { host, runner, given, said: exits } = await run("queue");
     assert.deepEqual(host.keys, ["a", "b"]);
     host.runs[1]!.end(0);
     await settle();
@@ -75,7 +75,7 @@ describe("ChangeRunner", () => {
     await given;
     assert.deepEqual(host.keys, ["a", "b", "c"]);
     assert.equal((await runner.end()).exit, 7);
-    assert.deepEqual(said, [1, 0, 7]);
+    assert.deepEqual(exits, [1, 0, 7]);
   });
 
   it("skips superseded changes in latest mode", async () => {
@@ -88,8 +88,8 @@ describe("ChangeRunner", () => {
   });
 
   it("stops the program on a change without reporting its exit in restart mode", async () => {
-    const { host, said } = await run("restart");
-    assert.deepEqual([host.keys, host.signals, said], [["a", "c"], ["SIGTERM"], []]);
+    const { host, said: exits } = await run("restart");
+    assert.deepEqual([host.keys, host.signals, exits], [["a", "c"], ["SIGTERM"], []]);
   });
 
   it("stops the running program when it is aborted in restart mode", async () => {

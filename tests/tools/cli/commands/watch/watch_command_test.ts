@@ -12,7 +12,7 @@ async function watch(words: readonly string[], ...lines: readonly string[]): Pro
   const cluster = new FakeCluster();
   await cluster.keyValue.put("color", "red");
   await cluster.keyValue.put("size", "7");
-  cluster.watches.onWatch = (reader) => FakeWatches.tell(reader, 50, ...lines);
+  cluster.watches.onWatch = (reader) => FakeWatches.send(reader, 50, ...lines);
   return await runVirtualLine(["watch", ...words], { cluster });
 }
 
@@ -76,7 +76,7 @@ describe("raft watch", () => {
       const cluster = new FakeCluster();
       const host = new FakeHost();
       const abort = new AbortController();
-      cluster.watches.onWatch = (reader) => FakeWatches.tell(reader, 50, ...CHANGES);
+      cluster.watches.onWatch = (reader) => FakeWatches.send(reader, 50, ...CHANGES);
       const action = { atMs: 10, act: () => isInShell ? abort.abort() : host.signal("SIGTERM") };
       const world = { cluster, host, action, ...(isInShell ? { signal: abort.signal } : {}) };
       const { exit, output } = await runVirtualLine("watch", world);
@@ -104,10 +104,10 @@ describe("raft wait key", () => {
     const cluster = new FakeCluster();
     let act = (): void => assert.fail("the command has opened no watch");
     cluster.watches.onWatch = (reader) => {
-      FakeWatches.tell(reader, 40);
+      FakeWatches.send(reader, 40);
       act = () => {
         void cluster.keyValue.put("color", "red");
-        FakeWatches.tell(reader, 41, "41 put color red");
+        FakeWatches.send(reader, 41, "41 put color red");
       };
     };
     const action = { atMs: 200, act: () => act() };
