@@ -129,7 +129,7 @@ export type {
   RaftEvents,
   RaftListener,
 } from "./src/server/node/status/node_events.ts";
-export type { WaitOptions } from "./src/server/node/patience.ts";
+export type { WaitOptions } from "./src/server/node/wait_limiter.ts";
 export type {
   ClusterFormation,
   EtcdOptions,
@@ -161,7 +161,7 @@ export type {
   SnapshotSource,
 } from "./src/client/administration/snapshot_download.ts";
 export type { ProbeFailure, ProbeFailureCode } from "./src/client/pending/probe_failure.ts";
-export type { MemberStatus } from "./src/client/administration/ask_every_member.ts";
+export type { MemberStatus } from "./src/client/administration/probe_members.ts";
 export type {
   Consistency,
   QueryFreshness,
@@ -193,7 +193,7 @@ export type { ProposeOutcome, Proposer } from "./src/client/proposer.ts";
 export {
   ConditionFailedError,
   LeaseNotFoundError,
-} from "./src/client/key_value/key_value_answer.ts";
+} from "./src/client/key_value/key_value_response.ts";
 export { KeyValueClient } from "./src/client/key_value/key_value_client.ts";
 export type {
   AccessRule,

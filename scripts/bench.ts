@@ -29,7 +29,7 @@ import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { raftSystem } from "./bench/against/raft_system.ts";
 import type { System } from "./bench/cluster.ts";
-import { exitOnSignal } from "./bench/end_on_signal.ts";
+import { exitOnSignal } from "./bench/exit_on_signal.ts";
 import { WARM_UP_MS_DEFAULT } from "./bench/load_plan.ts";
 import { describeMachine } from "./bench/machine.ts";
 import { Results, tablesOf } from "./bench/results.ts";

@@ -18,7 +18,7 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { raftSystem } from "./bench/against/raft_system.ts";
-import { exitOnSignal } from "./bench/end_on_signal.ts";
+import { exitOnSignal } from "./bench/exit_on_signal.ts";
 import { mediansOf } from "./bench/figures.ts";
 import { plotsOf } from "./bench/growth_plots.ts";
 import { type Growth, growths, type Point } from "./bench/growths.ts";

@@ -27,7 +27,7 @@ import { mountSkip, SmallDisk } from "../tests/e2e/kit/small_disk.ts";
 import { TestCluster } from "../tests/e2e/kit/test_cluster.ts";
 import type { TestNode } from "../tests/e2e/kit/test_node.ts";
 import { needsTool } from "../tests/kit/tools.ts";
-import { exitOnSignal } from "./bench/end_on_signal.ts";
+import { exitOnSignal } from "./bench/exit_on_signal.ts";
 import { readOptions, readWholeNumber, refuse } from "./command_line.ts";
 
 /** How long the cluster runs normally before and after the fault. */

@@ -26,7 +26,7 @@ import { RaftClient } from "../src/client/raft_client.ts";
 import { detectRuntime } from "../src/base/runtime/detect.ts";
 import { findFreePorts } from "../tests/e2e/kit/free_ports.ts";
 import { OwnProcess } from "../tests/e2e/kit/own_process.ts";
-import { exitOnSignal } from "./bench/end_on_signal.ts";
+import { exitOnSignal } from "./bench/exit_on_signal.ts";
 import { measureIdleGroups } from "./bench/idle_groups.ts";
 import { describeMachine } from "./bench/machine.ts";
 import { readOptions, readPositive, readWholeNumber, refuse } from "./command_line.ts";

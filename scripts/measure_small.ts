@@ -41,12 +41,12 @@ import { SmallDisk } from "../tests/e2e/kit/small_disk.ts";
 import { etcdSystem } from "./bench/against/etcd_system.ts";
 import { raftSystem } from "./bench/against/raft_system.ts";
 import type { Cluster, ClusterNode, System } from "./bench/cluster.ts";
-import { exitOnSignal } from "./bench/end_on_signal.ts";
+import { exitOnSignal } from "./bench/exit_on_signal.ts";
 import type { LoadPlan } from "./bench/load_plan.ts";
 import { MemoryGroup } from "./bench/memory_group.ts";
 import { anonMebibytes, memoryMebibytes } from "./bench/processes.ts";
 import { binaryPath } from "./bench/repository.ts";
-import { printRow } from "./bench/say.ts";
+import { printRow } from "./bench/print_row.ts";
 import { readDuration, readOptions, readWholeNumber, refuse } from "./command_line.ts";
 
 const DAY_SECONDS = 86_400;

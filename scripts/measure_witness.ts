@@ -21,10 +21,10 @@ import process from "node:process";
 import { elapse, eventually } from "../tests/e2e/kit/eventually.ts";
 import { findFreePorts } from "../tests/e2e/kit/free_ports.ts";
 import { raftCommand } from "../tests/e2e/kit/run_raft.ts";
-import { exitOnSignal } from "./bench/end_on_signal.ts";
+import { exitOnSignal } from "./bench/exit_on_signal.ts";
 import { median } from "./bench/figures.ts";
 import { anonMebibytes, trafficBytes, writtenBytes } from "./bench/processes.ts";
-import { printRow } from "./bench/say.ts";
+import { printRow } from "./bench/print_row.ts";
 import { Trio, TRIO_PORTS, type TrioOptions } from "./bench/trio.ts";
 import { readDuration, readOptions, readWholeNumber, refuse } from "./command_line.ts";
 

@@ -32,7 +32,7 @@ import { bundlePage } from "./pages/bundle_page.ts";
 import { makeArchive } from "./release/archives.ts";
 import { makeDebianPackages } from "./release/debian.ts";
 import { type Maker, Release, type Target, targets } from "./release/release.ts";
-import { checkClean, checkReady } from "./release/why_unready.ts";
+import { checkClean, checkReady } from "./release/release_checks.ts";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const SUMS = "SHA256SUMS";

@@ -25,7 +25,7 @@ import {
   NEWCOMER_FILE,
   readNewcomer,
   writeNewcomer,
-} from "../src/core/storage/directory/newcomer_file.ts";
+} from "../src/core/storage/directory/bootstrap_file.ts";
 import { FORMAT_MAX } from "../src/base/types.ts";
 import { CrashDisk } from "../tests/kit/crash_disk.ts";
 import { decodeKvResult, encodeKvCommand } from "../src/core/wire/messages/kv_codec.ts";

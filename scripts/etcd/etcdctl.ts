@@ -14,7 +14,7 @@ import { healthy, startEtcdNodes } from "../../tests/e2e/kit/etcd_nodes.ts";
 import { findFreePorts } from "../../tests/e2e/kit/free_ports.ts";
 import { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
 import { resultOf } from "../../tests/e2e/kit/run_raft.ts";
-import { exitOnSignal } from "../bench/end_on_signal.ts";
+import { exitOnSignal } from "../bench/exit_on_signal.ts";
 import { readOptions } from "../command_line.ts";
 
 /**

@@ -27,7 +27,7 @@ import { dirname, join } from "node:path";
 import process from "node:process";
 import { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
 import { raftCommand } from "../../tests/e2e/kit/run_raft.ts";
-import { exitOnSignal } from "../bench/end_on_signal.ts";
+import { exitOnSignal } from "../bench/exit_on_signal.ts";
 import { readOptions, readWholeNumber } from "../command_line.ts";
 import { countedTests } from "./counted_tests.ts";
 

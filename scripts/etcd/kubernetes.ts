@@ -20,7 +20,7 @@ import { type EtcdNode, killLeader, startEtcdNodes } from "../../tests/e2e/kit/e
 import { eventually } from "../../tests/e2e/kit/eventually.ts";
 import { findFreePorts } from "../../tests/e2e/kit/free_ports.ts";
 import type { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
-import { exitOnSignal } from "../bench/end_on_signal.ts";
+import { exitOnSignal } from "../bench/exit_on_signal.ts";
 import { readOptions } from "../command_line.ts";
 import { ControlPlane } from "./control_plane.ts";
 import { readNames, violationsOf } from "./written_objects.ts";

@@ -21,7 +21,7 @@ import { eventually } from "../../tests/e2e/kit/eventually.ts";
 import { findFreePorts } from "../../tests/e2e/kit/free_ports.ts";
 import { OwnProcess } from "../../tests/e2e/kit/own_process.ts";
 import { assertExit, raftCommand, runRaft } from "../../tests/e2e/kit/run_raft.ts";
-import { exitOnSignal } from "../bench/end_on_signal.ts";
+import { exitOnSignal } from "../bench/exit_on_signal.ts";
 import { readOptions } from "../command_line.ts";
 import { ControlPlane } from "./control_plane.ts";
 import { readNames } from "./written_objects.ts";

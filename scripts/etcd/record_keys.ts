@@ -6,7 +6,11 @@
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { fromGateway, readSteps, toGateway } from "../../tests/server/gateways/etcd/etcd_story.ts";
+import {
+  fromGateway,
+  readSteps,
+  toGateway,
+} from "../../tests/server/gateways/etcd/etcd_transcript.ts";
 import { readArgs } from "../command_line.ts";
 
 const [endpoint] = readArgs(import.meta.url);

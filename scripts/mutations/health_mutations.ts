@@ -12,7 +12,7 @@ const mutations: readonly Mutation[] = [
   {
     name: "verdict_ignores_joint_state",
     fault: "the verdict counts all voters as one set during a membership change",
-    file: "src/client/health/survey.ts",
+    file: "src/client/health/cluster_state.ts",
     find: "probes.flatMap(({ status }) => status ?? []);",
     replace: "probes.flatMap(({ status }) => status ?? []).map((status) => " +
       "({ ...status, joint: false, outgoingVoters: undefined, incomingVoters: undefined }));",

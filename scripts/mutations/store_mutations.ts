@@ -16,14 +16,14 @@ export const storeMutations: readonly Mutation[] = [
   {
     name: "etcd_watch_repeats",
     fault: "a watch of etcd's API whose node had no leader tells a revision twice",
-    file: "src/server/gateways/etcd/watches/lasting_watch.ts",
+    file: "src/server/gateways/etcd/watches/resuming_watch.ts",
     find: "this.#toldTo + 1",
     replace: "this.#toldTo",
   },
   {
     name: "etcd_revision_split",
     fault: "a watch of etcd's API tells a revision in parts, and that it was whole",
-    file: "src/server/gateways/etcd/watches/lasting_watch.ts",
+    file: "src/server/gateways/etcd/watches/resuming_watch.ts",
     find: "change.revision <= revision",
     replace: "change.revision > 0 || revision > 0",
   },

@@ -23,14 +23,14 @@ const mutations: readonly Mutation[] = [
   {
     name: "older_entries_by_newer_rules",
     fault: "entries before the raise are applied by the newest rules",
-    file: "src/core/state_machine/version_in_force.ts",
+    file: "src/core/state_machine/active_version.ts",
     find: "return { index, term, logTimeMs, version };",
     replace: "return { index, term, logTimeMs, version: this.versions.newest };",
   },
   {
     name: "snapshot_of_newest_version",
     fault: "a snapshot is written by the newest version, not by that in force",
-    file: "src/core/state_machine/version_in_force.ts",
+    file: "src/core/state_machine/active_version.ts",
     find: "    return this.told;\n",
     replace: "    return this.isTold ? [{ version: this.versions.newest }] : [];\n",
   },

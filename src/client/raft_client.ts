@@ -38,7 +38,7 @@ import type {
 } from "../core/wire/messages/client_messages.ts";
 import { EVENTS_PROTOCOL } from "../core/wire/messages/hello.ts";
 import { type NodeStatus, nodeStatusOf } from "../core/wire/messages/node_status.ts";
-import { type MemberStatus, probeMembers } from "./administration/ask_every_member.ts";
+import { type MemberStatus, probeMembers } from "./administration/probe_members.ts";
 import {
   changeMembership,
   findLeader,
@@ -63,7 +63,7 @@ import { ProposeOperation } from "./operations/propose_operation.ts";
 import { QueryOperation, type ReadRoute } from "./operations/read_operation.ts";
 import { type RequestCounts, RequestScheduler } from "./operations/request_scheduler.ts";
 import { WatchOperation } from "./operations/watch_operation.ts";
-import { WatchLimiter } from "./operations/watch_turns.ts";
+import { WatchLimiter } from "./operations/watch_limiter.ts";
 import type { EndpointObservation } from "./pending/request_report.ts";
 import {
   handOver,

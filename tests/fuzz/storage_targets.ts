@@ -10,7 +10,7 @@ import { encodeCommandPayload } from "../../src/core/state_machine/exactly_once/
 import { CHECKED_HEADER_BYTES } from "../../src/core/storage/checked_message.ts";
 import { HardStateFile } from "../../src/core/storage/directory/hard_state_file.ts";
 import { readIdentity, writeIdentity } from "../../src/core/storage/directory/identity_file.ts";
-import { readNewcomer, writeNewcomer } from "../../src/core/storage/directory/newcomer_file.ts";
+import { readNewcomer, writeNewcomer } from "../../src/core/storage/directory/bootstrap_file.ts";
 import { verifyDirectory } from "../../src/core/storage/inspection/verify_directory.ts";
 import { recoverLog } from "../../src/core/storage/log/log_recovery.ts";
 import { recordBytes, verifyRecords } from "../../src/core/storage/log/record.ts";

@@ -13,7 +13,7 @@ import { makeArchive } from "../../scripts/release/archives.ts";
 import { packFolder } from "../../scripts/release/pack_folder.ts";
 import { Release } from "../../scripts/release/release.ts";
 import { signForMacos } from "../../scripts/release/sign_for_macos.ts";
-import { checkReady } from "../../scripts/release/why_unready.ts";
+import { checkReady } from "../../scripts/release/release_checks.ts";
 import { needsTool } from "../kit/tools.ts";
 
 /** A repository that is ready to release version 1.2.0. */

@@ -10,7 +10,7 @@ import type { Consistency } from "../../core/wire/messages/client_messages.ts";
 import { isFromWitness } from "../../core/wire/messages/node_status.ts";
 import type { EndpointContext } from "../connections/endpoint.ts";
 import type { CallContext, OperationHost } from "../operations/operation.ts";
-import { probeMembers } from "./ask_every_member.ts";
+import { probeMembers } from "./probe_members.ts";
 import { findLeader } from "./membership.ts";
 import { SnapshotDownload } from "./snapshot_download.ts";
 

@@ -19,7 +19,7 @@ import {
   type ConnectionRequest,
   type SendFailure,
 } from "./client_connection.ts";
-import { liveLeader } from "./heard_leader.ts";
+import { liveLeader } from "./live_leader.ts";
 import { isName } from "./name_check.ts";
 import { type ProbeFailure, probeFailureOf } from "../pending/probe_failure.ts";
 

@@ -12,7 +12,7 @@ import type { DialingRuntime } from "../../base/runtime/runtime.ts";
 import type { Address, ClusterId } from "../../base/types.ts";
 import type { ClientResponse, ErrorResponse } from "../../core/wire/messages/client_messages.ts";
 import { ClientConnection, type OutgoingRequest, type SendFailure } from "./client_connection.ts";
-import { responseError } from "./answer_error.ts";
+import { responseError } from "./response_error.ts";
 import { ProcessHold } from "../pending/process_hold.ts";
 
 interface LinkOptions {

@@ -10,7 +10,7 @@ import type { HealthAction, HealthFinding } from "../../core/wire/messages/healt
 import { lagOf, type PendingReplacement } from "../../core/wire/messages/node_status.ts";
 import { action, alternatives, finding } from "./finding.ts";
 import { replaceAction, startAction, undrainAction } from "./health_advice.ts";
-import { type ClusterState, lacksConnection, type MemberState } from "./survey.ts";
+import { type ClusterState, lacksConnection, type MemberState } from "./cluster_state.ts";
 import { LAG_MAX } from "./tolerance.ts";
 
 export function memberFindings(state: ClusterState): HealthFinding[] {

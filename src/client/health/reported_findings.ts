@@ -13,7 +13,7 @@ import { divergenceAlarms, stuckEntries } from "../administration/cluster_alarms
 import { viewWitness, type WitnessView } from "../administration/witness_view.ts";
 import { finding } from "./finding.ts";
 import { actionsFor, SAME_MACHINE_FIX } from "./health_advice.ts";
-import type { ClusterState } from "./survey.ts";
+import type { ClusterState } from "./cluster_state.ts";
 
 const STORE_NOTES: readonly FindingCode[] = ["store_full", "store_nearly_full"];
 

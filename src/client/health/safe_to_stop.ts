@@ -6,7 +6,7 @@
  */
 import type { NodeId } from "../../base/types.ts";
 import type { HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
-import type { ClusterState } from "./survey.ts";
+import type { ClusterState } from "./cluster_state.ts";
 import { survivesLossOf } from "./tolerance.ts";
 
 /** If `id` is null, checks every member. */

@@ -12,7 +12,7 @@ import { lagOf } from "../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../core/wire/messages/note_codes.ts";
 import { notesOf } from "../../core/wire/messages/status_notes.ts";
 import { divergenceAlarms, stuckEntries } from "../administration/cluster_alarms.ts";
-import { type ClusterState, lacksConnection, type MemberState } from "./survey.ts";
+import { type ClusterState, lacksConnection, type MemberState } from "./cluster_state.ts";
 
 /** A follower that is behind by more than this many entries has not caught up. */
 export const LAG_MAX = 100_000;

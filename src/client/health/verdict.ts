@@ -13,7 +13,7 @@ import { nodeStatusOf, type WireStatus } from "../../core/wire/messages/node_sta
 import { action, finding } from "./finding.ts";
 import { memberFindings } from "./member_findings.ts";
 import { reportedFindings } from "./reported_findings.ts";
-import { type ClusterState, clusterStateOf } from "./survey.ts";
+import { type ClusterState, clusterStateOf } from "./cluster_state.ts";
 import { failuresTolerated } from "./tolerance.ts";
 import { writeFindings } from "./write_findings.ts";
 

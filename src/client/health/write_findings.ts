@@ -14,7 +14,7 @@ import {
   CONTACT_AGE_MS_MAX,
   hasConnection,
   type MemberState,
-} from "./survey.ts";
+} from "./cluster_state.ts";
 import { canStore, connectedVoters, quorumMargin } from "./tolerance.ts";
 
 export function writeFindings(state: ClusterState): HealthFinding[] {

@@ -65,7 +65,12 @@ import {
   type ZeroCopyProposer,
 } from "../proposer.ts";
 import { watchOpenerOf } from "../watch_opener.ts";
-import { ConditionFailedError, olderNodeError, readResult, resultOf } from "./key_value_answer.ts";
+import {
+  ConditionFailedError,
+  olderNodeError,
+  readResult,
+  resultOf,
+} from "./key_value_response.ts";
 import { KeyValueWatch, type WatchOptions } from "./key_value_watch.ts";
 import {
   checkLifetime,

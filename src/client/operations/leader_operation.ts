@@ -24,7 +24,7 @@ import type {
   StatusResponse,
 } from "../../core/wire/messages/client_messages.ts";
 import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
-import { responseError } from "../connections/answer_error.ts";
+import { responseError } from "../connections/response_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
 
 /** A request follows this many redirects before it waits for the next probing round. */

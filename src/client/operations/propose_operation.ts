@@ -29,7 +29,7 @@ import type { ClientResponse, ErrorResponse } from "../../core/wire/messages/cli
 import type { SendFailure } from "../connections/client_connection.ts";
 import type { ProposeOutcome } from "../proposer.ts";
 import { retryError } from "../retry_error.ts";
-import { responseError } from "../connections/answer_error.ts";
+import { responseError } from "../connections/response_error.ts";
 import { LeaderOperation } from "./leader_operation.ts";
 import type { OperationOptions } from "./operation.ts";
 

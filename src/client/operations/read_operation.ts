@@ -14,7 +14,7 @@ import type {
 } from "../../core/wire/messages/client_messages.ts";
 import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
 import type { Endpoint } from "../connections/endpoint.ts";
-import { responseError } from "../connections/answer_error.ts";
+import { responseError } from "../connections/response_error.ts";
 import { Operation, type OperationOptions } from "./operation.ts";
 
 export interface ReadRoute {

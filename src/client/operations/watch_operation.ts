@@ -20,7 +20,7 @@ import { formatSpan } from "../pending/request_report.ts";
 import type { OpenWatch, WatchReader } from "../watch_opener.ts";
 import type { OperationOptions } from "./operation.ts";
 import { ReadOperation, type ReadRoute } from "./read_operation.ts";
-import type { WatchLimiter } from "./watch_turns.ts";
+import type { WatchLimiter } from "./watch_limiter.ts";
 
 /** The probing rounds to wait for the chosen node to connect, before another node is used. */
 const CONNECT_ROUNDS = 2;

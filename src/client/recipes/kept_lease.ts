@@ -18,7 +18,7 @@ import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { Clock, Runtime, TimerHandle } from "../../base/runtime/runtime.ts";
 import type { Index } from "../../base/types.ts";
 import type { KvLease } from "../../core/wire/messages/kv_messages.ts";
-import { LeaseNotFoundError } from "../key_value/key_value_answer.ts";
+import { LeaseNotFoundError } from "../key_value/key_value_response.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import { OPTIONS, warnOfOptions } from "../known_options.ts";
 import type { ProposeOptions } from "../proposer.ts";

@@ -15,7 +15,7 @@ import { AbortedError, RevisionCompactedError } from "../../base/errors.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
 import type { Bytes, BytesOrText, Index } from "../../base/types.ts";
 import type { KvEntry } from "../../core/wire/messages/kv_messages.ts";
-import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value_answer.ts";
+import { ConditionFailedError, LeaseNotFoundError } from "../key_value/key_value_response.ts";
 import type { KeyValueClient } from "../key_value/key_value_client.ts";
 import { OPTIONS, warnOfOptions, warnOnce } from "../known_options.ts";
 import type { QueryOptions, RequestOptions } from "../proposer.ts";

@@ -18,7 +18,7 @@ import {
 import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, Term } from "../../base/types.ts";
-import { LeaseNotFoundError } from "../key_value/key_value_answer.ts";
+import { LeaseNotFoundError } from "../key_value/key_value_response.ts";
 import type { PutStep, Transaction } from "../key_value/transaction.ts";
 import { OPTIONS } from "../known_options.ts";
 import {

@@ -24,8 +24,8 @@ import { RaftError } from "../../base/errors.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import type { Index, NodeId } from "../../base/types.ts";
 import { BoxFile, type SavedFile } from "./box_file.ts";
-import type { BoxEvent, BoxOwner, BoxRecord } from "./happening.ts";
-import { RecordBuffer } from "./notebook.ts";
+import type { BoxEvent, BoxOwner, BoxRecord } from "./box_record.ts";
+import { RecordBuffer } from "./record_buffer.ts";
 import { Packer } from "./packing.ts";
 import { Pages, type PagesRead } from "./pages.ts";
 

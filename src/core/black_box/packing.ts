@@ -18,8 +18,8 @@
  *
  * @module
  */
-import type { BoxRecord } from "./happening.ts";
-import type { BufferItem } from "./notebook.ts";
+import type { BoxRecord } from "./box_record.ts";
+import type { BufferItem } from "./record_buffer.ts";
 import { FIRST_PEER_KIND, type Row } from "./rows.ts";
 
 const TIME = 0;

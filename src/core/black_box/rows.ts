@@ -13,7 +13,7 @@ import type { Effects, RoundPromised, Send } from "../consensus/effects.ts";
 import type { Input, Timer } from "../consensus/input.ts";
 import type { AppendEntriesRequest, Message } from "../consensus/messages.ts";
 import type { EntryKind, Index, NodeId } from "../../base/types.ts";
-import type { BoxRecord } from "./happening.ts";
+import type { BoxRecord } from "./box_record.ts";
 
 /** An array of integers from 0 to 2^53 - 1. */
 export type Row = readonly number[];

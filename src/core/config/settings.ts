@@ -16,7 +16,7 @@ import {
   parsePeers,
   type Peer,
 } from "./address.ts";
-import { parseRetention, type RetentionPolicy } from "./keep_rule.ts";
+import { parseRetention, type RetentionPolicy } from "./retention_policy.ts";
 import { nearestMatch } from "./nearest_match.ts";
 import {
   DURATION_FORMS,

@@ -62,7 +62,7 @@ import { sendBase } from "./snapshots/base_sender.ts";
 import { type ReceivedSnapshot, SnapshotIntake } from "./snapshots/snapshot_intake.ts";
 import { SnapshotSender } from "./snapshots/snapshot_sender.ts";
 import { SnapshotTaker } from "./snapshots/snapshot_taker.ts";
-import { SnapshotFaults } from "./snapshots/snapshot_trouble.ts";
+import { SnapshotFaults } from "./snapshots/snapshot_faults.ts";
 import { TailCache } from "./tail_cache.ts";
 import { Timers } from "./timers.ts";
 import { TurnSchedule } from "./turns.ts";

@@ -23,19 +23,19 @@ import type { ClusterFormation } from "../node/options/node_options.ts";
 import type { LogFields } from "../../core/observability/logger.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { identityPath, readIdentity } from "../../core/storage/directory/identity_file.ts";
-import { resetToJoiner } from "../../core/storage/repair/old_files.ts";
+import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
 import type { Address } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
-import { provision, provisionNamed } from "./arrival.ts";
+import { provision, provisionNamed } from "./provision.ts";
 import type {
   AutopilotOptions,
   BackupOptions,
   FindOptions,
   NodeOverrides,
 } from "./autopilot_options.ts";
-import { DiscoveryLoop } from "./lookout.ts";
+import { DiscoveryLoop } from "./discovery_loop.ts";
 import { selfRepair } from "./self_repair.ts";
-import { WaitReporter } from "./waiting.ts";
+import { WaitReporter } from "./wait_reporter.ts";
 
 /**
  * Runs the node, and restarts it after each repair or replacement, until the node is stopped.

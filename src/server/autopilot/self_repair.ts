@@ -29,7 +29,7 @@ import {
   findQuarantines,
   resetForRejoin,
   resetToJoiner,
-} from "../../core/storage/repair/old_files.ts";
+} from "../../core/storage/repair/quarantine.ts";
 import {
   NoRoomToKeepError,
   quarantineName,
@@ -47,9 +47,9 @@ import {
 } from "../../base/types.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
-import { AdminClient, type LeaderProbe, NoMemberError, type ProbeOutcome } from "./envoy.ts";
-import { findCandidates } from "./forgotten_member.ts";
-import { WaitReporter } from "./waiting.ts";
+import { AdminClient, type LeaderProbe, NoMemberError, type ProbeOutcome } from "./admin_client.ts";
+import { findCandidates } from "./lost_id.ts";
+import { WaitReporter } from "./wait_reporter.ts";
 
 /** The kinds of problem that can only be caused by corrupted bytes. */
 const PROVEN: ReadonlySet<ProblemKind> = new Set(

@@ -30,19 +30,19 @@ import {
   type StartupOptions,
 } from "../startup/startup_facts.ts";
 import { syncAncestors } from "../../core/storage/directory/directory_steps.ts";
-import { readNewcomer, writeNewcomer } from "../../core/storage/directory/newcomer_file.ts";
+import { readNewcomer, writeNewcomer } from "../../core/storage/directory/bootstrap_file.ts";
 import type { InboundConnection } from "../../core/transport/transport.ts";
 import { type Address, ANY_ID, type ClusterId, type NodeId } from "../../base/types.ts";
 import { type HelloReply, refuseHello } from "../../core/wire/messages/hello.ts";
 import { encodeHandshake } from "../../core/wire/messages/hello_codec.ts";
 import { withUninitializedPrefix } from "../../core/wire/messages/legacy_text.ts";
-import type { BootstrapState } from "../../core/wire/messages/newcomer.ts";
+import type { BootstrapState } from "../../core/wire/messages/bootstrap_state.ts";
 import type { Identity } from "../../core/wire/messages/storage_codec.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
-import type { ProbeOutcome } from "./envoy.ts";
+import type { ProbeOutcome } from "./admin_client.ts";
 import { type Listed, StartupListing } from "./startup_listing.ts";
 import { StartupProbes } from "./startup_probes.ts";
-import { WaitReporter } from "./waiting.ts";
+import { WaitReporter } from "./wait_reporter.ts";
 
 /** The handshake reply must also have space for the list of initial members. */
 const REASON_LENGTH_MAX = 500;

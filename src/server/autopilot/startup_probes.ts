@@ -13,7 +13,7 @@ import { type Address, ANY_ID } from "../../base/types.ts";
 import type { Hello } from "../../core/wire/messages/hello.ts";
 import type { AutopilotOptions } from "./autopilot_options.ts";
 import { isIpAddress } from "./discovery.ts";
-import { AdminClient, type ProbeOutcome } from "./envoy.ts";
+import { AdminClient, type ProbeOutcome } from "./admin_client.ts";
 
 /** How long peer connections from an existing cluster can delay a bootstrap. See `noteDial`. */
 const MEMBER_DIAL_MS = 15_000;

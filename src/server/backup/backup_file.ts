@@ -8,7 +8,7 @@ import { BACKUP_READ_BYTES } from "../../base/limits.ts";
 import type { File, Runtime } from "../../base/runtime/runtime.ts";
 import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { Backup } from "./backup_names.ts";
-import type { DestinationIo } from "./backup_place.ts";
+import type { DestinationIo } from "./destination.ts";
 
 type ReadFile = Pick<File, "path" | "size" | "read" | "close">;
 

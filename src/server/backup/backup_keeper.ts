@@ -11,7 +11,7 @@
  * @module
  */
 import { cliText } from "../../base/advice.ts";
-import type { RetentionPolicy } from "../../core/config/keep_rule.ts";
+import type { RetentionPolicy } from "../../core/config/retention_policy.ts";
 import { formatDuration } from "../../core/config/units.ts";
 import { errorText } from "../../base/errors.ts";
 import { BACKUP_POLL_MS, BACKUP_RETRY_MS_MAX, BACKUP_TICK_MS } from "../../base/limits.ts";
@@ -22,7 +22,7 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import type { Backup } from "./backup_names.ts";
-import type { Destination, DestinationIo } from "./backup_place.ts";
+import type { Destination, DestinationIo } from "./destination.ts";
 import { longestSpanMs } from "./retention.ts";
 import {
   type BackupSource,

@@ -16,7 +16,7 @@
  * @module
  */
 import type { ClusterId, Index } from "../../base/types.ts";
-import type { StoredFile } from "./backup_place.ts";
+import type { StoredFile } from "./destination.ts";
 
 export interface BackupName {
   readonly clusterName: string;

@@ -8,7 +8,7 @@ import { NotFoundError, RefusedError } from "../../base/errors.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import { ambiguityAdvice } from "./backup_advice.ts";
 import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
-import type { Destination } from "./backup_place.ts";
+import type { Destination } from "./destination.ts";
 import { surveyDestination } from "./destination_survey.ts";
 
 export interface BackupSelection {

@@ -8,7 +8,7 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { ClusterId } from "../../base/types.ts";
 import { type Backup, backupsOf, prefixOf } from "./backup_names.ts";
-import type { DestinationIo, StoredFile } from "./backup_place.ts";
+import type { DestinationIo, StoredFile } from "./destination.ts";
 import { isMissing, readHead, readHeader } from "./file_head.ts";
 import { type History, type LatestBackup, resolveHistories } from "./histories.ts";
 import {

@@ -22,7 +22,7 @@ import {
 } from "./backup_advice.ts";
 import { reasonOf } from "./backup_keeper.ts";
 import { type Backup, prefixOf } from "./backup_names.ts";
-import type { Destination, DestinationIo } from "./backup_place.ts";
+import type { Destination, DestinationIo } from "./destination.ts";
 import { membersOf, readHistories, SurveyCache } from "./destination_survey.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import {

@@ -9,7 +9,7 @@ import { FileError } from "../../base/runtime/runtime.ts";
 import { SnapshotScanner } from "../../core/storage/snapshots/snapshot_file.ts";
 import { SnapshotFault, type SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.ts";
 import type { Backup } from "./backup_names.ts";
-import type { DestinationIo } from "./backup_place.ts";
+import type { DestinationIo } from "./destination.ts";
 
 /** The maximum size of a membership record or a snapshot header. */
 const HEAD_BYTES_MAX = 1_048_576;

@@ -20,7 +20,7 @@ import type { SnapshotMeta } from "../../core/storage/snapshots/snapshot_format.
 import type { Configuration, Index, LogTimeMs } from "../../base/types.ts";
 import { foreignBackupFix } from "./backup_advice.ts";
 import { type Backup, latestOf } from "./backup_names.ts";
-import type { DestinationIo } from "./backup_place.ts";
+import type { DestinationIo } from "./destination.ts";
 import { readHeader } from "./file_head.ts";
 
 /**

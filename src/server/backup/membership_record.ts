@@ -17,7 +17,7 @@
 import { Sha256 } from "../../base/runtime/sha256.ts";
 import type { Address, ClusterId, Index, NodeId } from "../../base/types.ts";
 import { prefixOf } from "./backup_names.ts";
-import type { DestinationIo } from "./backup_place.ts";
+import type { DestinationIo } from "./destination.ts";
 
 export interface RecordedMember {
   readonly id: NodeId;

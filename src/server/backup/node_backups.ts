@@ -4,13 +4,13 @@
  *
  * @module
  */
-import type { RetentionPolicy } from "../../core/config/keep_rule.ts";
+import type { RetentionPolicy } from "../../core/config/retention_policy.ts";
 import { SNAPSHOT_SEND_BYTES_MAX } from "../../base/limits.ts";
 import type { BackedUpNode, NodeBackups } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import type { Runtime } from "../../base/runtime/runtime.ts";
 import { BackupKeeper } from "./backup_keeper.ts";
-import type { Destination } from "./backup_place.ts";
+import type { Destination } from "./destination.ts";
 import { DestinationWatch } from "./destination_watch.ts";
 import { retireCluster } from "./membership_record.ts";
 import type { OpenedSnapshot } from "./take_backup.ts";

@@ -30,8 +30,8 @@ import {
   prefixOf,
   restoredFileOf,
 } from "./backup_names.ts";
-import type { Destination, DestinationIo } from "./backup_place.ts";
-import { issuedRevisions } from "./given_revisions.ts";
+import type { Destination, DestinationIo } from "./destination.ts";
+import { issuedRevisions } from "./issued_revisions.ts";
 
 export interface RestoreContext {
   readonly runtime: Runtime;

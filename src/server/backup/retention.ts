@@ -15,7 +15,7 @@
  *
  * @module
  */
-import type { RetentionPeriod, RetentionPolicy } from "../../core/config/keep_rule.ts";
+import type { RetentionPeriod, RetentionPolicy } from "../../core/config/retention_policy.ts";
 import type { ClusterId } from "../../base/types.ts";
 import { type Backup, latestOf } from "./backup_names.ts";
 

@@ -14,7 +14,7 @@ import type { EnvironmentProxy } from "../../base/runtime/fetch_behavior.ts";
 import { md5Base64 } from "../../base/runtime/md5.ts";
 import { pause } from "../../base/runtime/pause.ts";
 import { NetworkError, type Random } from "../../base/runtime/runtime.ts";
-import { type ByteRange, throwIfAborted } from "./backup_place.ts";
+import { type ByteRange, throwIfAborted } from "./destination.ts";
 import type { S3Credentials } from "./s3_credentials.ts";
 import { isThrottled, rejectionError, unreachableError } from "./s3_errors.ts";
 import { exchange, type ExchangeOptions, type S3Response } from "./s3_exchange.ts";

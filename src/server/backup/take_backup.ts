@@ -5,7 +5,7 @@
  * @module
  */
 import { assert } from "../../base/assert.ts";
-import type { RetentionPolicy } from "../../core/config/keep_rule.ts";
+import type { RetentionPolicy } from "../../core/config/retention_policy.ts";
 import { BadDataError } from "../../base/errors.ts";
 import {
   BACKUP_LEFTOVER_MS,
@@ -21,7 +21,7 @@ import type { ClusterId, Index } from "../../base/types.ts";
 import { shortRetentionAdvice } from "./backup_advice.ts";
 import { matchesName } from "./backup_file.ts";
 import { type Backup, backupsOf, fileOf, parseBackupName, prefixOf } from "./backup_names.ts";
-import type { DestinationIo } from "./backup_place.ts";
+import type { DestinationIo } from "./destination.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import { expiredBackups, expiredUnmarked, longestSpanMs, medianIntervalMs } from "./retention.ts";
 import { checkComplete, verifySnapshot } from "./verified_state.ts";

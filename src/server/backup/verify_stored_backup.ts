@@ -10,7 +10,7 @@ import { checkFormatVersion, NewerFormatError } from "../../core/storage/storage
 import { FORMAT_MAX } from "../../base/types.ts";
 import { matchesName } from "./backup_file.ts";
 import { type Backup, fileOf } from "./backup_names.ts";
-import type { DestinationIo } from "./backup_place.ts";
+import type { DestinationIo } from "./destination.ts";
 import { isMissing, isUnreadable } from "./file_head.ts";
 import { readBack } from "./take_backup.ts";
 

@@ -45,7 +45,7 @@ import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
 import type { Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import { type NodeStatus, nodeStatusOf } from "../../core/wire/messages/node_status.ts";
 import { awaitProposal, awaitQuery } from "../node/awaited_requests.ts";
-import type { WaitOptions } from "../node/patience.ts";
+import type { WaitOptions } from "../node/wait_limiter.ts";
 import { Port } from "../node/port/port.ts";
 import { RaftNode, type StopOptions, type StopReason } from "../node/raft_node.ts";
 import { checkStartNames, withListen } from "../node/options/check_options.ts";

@@ -10,7 +10,7 @@ import { DriverLoop } from "../../core/driver/driver_loop.ts";
 import type { DriverNode } from "../../core/driver/driver_options.ts";
 import type { AppliedPosition } from "../../core/driver/inbox.ts";
 import type { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
-import type { Initialization } from "./cluster/birth.ts";
+import type { Initialization } from "./cluster/initialization.ts";
 import { declarationOf, heartbeatsPerAnswerOf } from "./options/derived_options.ts";
 import { owedMsOf, promiseMsOf, wasAlwaysAlone } from "./storage/remembered_promises.ts";
 import type { Running, ThisNode } from "./this_node.ts";

@@ -45,7 +45,7 @@ import {
   makeRequestId,
   REQUEST_ID_RANDOM_BYTES,
 } from "../../core/state_machine/exactly_once/command_id.ts";
-import { acquireMachine } from "../../core/state_machine/machine_service.ts";
+import { acquireMachine } from "../../core/state_machine/machine_reuse.ts";
 import type {
   SnapshotReader,
   StoredSnapshot,
@@ -72,7 +72,7 @@ import { NodeParts } from "./node_parts.ts";
 import { nodeReadings, nodeStatus } from "./node_report.ts";
 import { checkNodeOptions } from "./options/check_options.ts";
 import type { NodeOptions } from "./options/node_options.ts";
-import { WaitLimiter, type WaitOptions } from "./patience.ts";
+import { WaitLimiter, type WaitOptions } from "./wait_limiter.ts";
 import type { Port } from "./port/port.ts";
 import type { NodeEmitter } from "./status/node_events.ts";
 import type { Readiness } from "./status/readiness.ts";

@@ -18,8 +18,8 @@
  * @module
  */
 import { viewWitness, witnessFields } from "../../client/administration/witness_view.ts";
-import { liveLeader } from "../../client/connections/heard_leader.ts";
-import type { Presence } from "../../client/health/survey.ts";
+import { liveLeader } from "../../client/connections/live_leader.ts";
+import type { Presence } from "../../client/health/cluster_state.ts";
 import { assessFromNode, unknownVerdict } from "../../client/health/verdict.ts";
 import { type VerdictFields, verdictFields } from "../../client/health/verdict_text.ts";
 import { type HttpResponse, JSON_TYPE, TEXT_TYPE } from "../gateways/http/calls.ts";

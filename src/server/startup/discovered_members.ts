@@ -16,7 +16,7 @@
  */
 import { isSameMembers } from "../../core/consensus/quorum.ts";
 import { type Address, ANY_ID, type InstanceId, type Member } from "../../base/types.ts";
-import type { BootstrapState } from "../../core/wire/messages/newcomer.ts";
+import type { BootstrapState } from "../../core/wire/messages/bootstrap_state.ts";
 import type { Origin } from "./choose_origin.ts";
 import { type StartupDecision, type StartupReason, wait } from "./startup_decision.ts";
 import type { EmptyNodeFacts, Probe } from "./startup_facts.ts";

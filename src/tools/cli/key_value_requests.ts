@@ -6,7 +6,7 @@
 import {
   ConditionFailedError,
   LeaseNotFoundError,
-} from "../../client/key_value/key_value_answer.ts";
+} from "../../client/key_value/key_value_response.ts";
 import type { ProposeOptions, QueryOptions } from "../../client/raft_client.ts";
 import { integer, optional, type Setting, text } from "../../core/config/settings.ts";
 import { RaftError } from "../../base/errors.ts";
@@ -15,7 +15,7 @@ import type { KvCondition, KvLifetime } from "../../core/wire/messages/kv_messag
 import { printable, toBytes } from "./bytes_text.ts";
 import type { CommandContext } from "./command.ts";
 import { CommandFailure, ExitCode } from "./errors/exit_codes.ts";
-import { commandHint } from "./line/typed_again.ts";
+import { commandHint } from "./line/suggested_command.ts";
 
 /** Characters that commonly separate the segments of a key, as in `jobs/7`. */
 const SEPARATORS = "/:.";

@@ -5,7 +5,7 @@
  */
 import type { HostProcess } from "../../base/runtime/process.ts";
 import { catalogue } from "./catalogue.ts";
-import { SUPERVISOR_FLAG } from "./child/partner_messages.ts";
+import { SUPERVISOR_FLAG } from "./child/supervisor_messages.ts";
 import type { ProgramVersion } from "./command.ts";
 import { LineSession } from "./line_session.ts";
 
@@ -15,7 +15,7 @@ import { LineSession } from "./line_session.ts";
  */
 export async function main(host: HostProcess, program: ProgramVersion): Promise<void> {
   if (host.arguments[0] === SUPERVISOR_FLAG) {
-    const { runSupervisor: runGuardPartner } = await import("./child/guard_partner.ts");
+    const { runSupervisor: runGuardPartner } = await import("./child/supervisor.ts");
     return await runGuardPartner(host);
   }
   const session = new LineSession({

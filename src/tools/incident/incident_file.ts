@@ -7,7 +7,7 @@
  * [TRACK, MILLISECONDS, [RECORD, …], [CAUSE, …]]
  * ```
  *
- * A record is either an object (see black_box/happening.ts) or a row of numbers whose fields are
+ * A record is either an object (see black_box/box_record.ts) or a row of numbers whose fields are
  * named in the header.
  *
  * Each message that arrives in the turn has one CAUSE, which identifies its send by counting sends
@@ -16,7 +16,7 @@
  * @module
  */
 import { NO_INCIDENT_FIX } from "./incident_advice.ts";
-import type { BoxRecord, Output } from "../../core/black_box/happening.ts";
+import type { BoxRecord, Output } from "../../core/black_box/box_record.ts";
 import type { Stored } from "../../core/black_box/packing.ts";
 import { ROW_FIELDS } from "../../core/black_box/rows.ts";
 import { BadDataError } from "../../base/errors.ts";

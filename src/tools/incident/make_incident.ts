@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { BoxRecord } from "../../core/black_box/happening.ts";
+import type { BoxRecord } from "../../core/black_box/box_record.ts";
 import type { Stored, StoredTurn } from "../../core/black_box/packing.ts";
 import { findSections } from "../../core/black_box/pages.ts";
 import { ROW_FIELDS } from "../../core/black_box/rows.ts";

@@ -9,8 +9,8 @@
  *
  * @module
  */
-import type { BeginRecord, BoxRecord } from "../../core/black_box/happening.ts";
-import { jsonOf, RecordBuffer } from "../../core/black_box/notebook.ts";
+import type { BeginRecord, BoxRecord } from "../../core/black_box/box_record.ts";
+import { jsonOf, RecordBuffer } from "../../core/black_box/record_buffer.ts";
 import { recordOf, type Row } from "../../core/black_box/rows.ts";
 import { Consensus } from "../../core/consensus/consensus.ts";
 import { INCIDENT_FINDINGS_MAX } from "../../base/limits.ts";

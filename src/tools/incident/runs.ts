@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { BeginRecord, BoxRecord } from "../../core/black_box/happening.ts";
+import type { BeginRecord, BoxRecord } from "../../core/black_box/box_record.ts";
 import { type Stored, type StoredTurn, unpack } from "../../core/black_box/packing.ts";
 import { contentOf, findSections } from "../../core/black_box/pages.ts";
 import { recordOf } from "../../core/black_box/rows.ts";

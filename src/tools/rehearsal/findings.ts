@@ -11,7 +11,7 @@ import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
 import { MachineRun, type RunContext, type StepResult } from "./machine_run.ts";
 import type { Step } from "./recording.ts";
 import type { RehearsalCheck, RehearsalFinding } from "./rehearsal_report.ts";
-import { escaped, shown } from "./shown_bytes.ts";
+import { escaped, shown } from "./format_bytes.ts";
 import { type StateDifference, stateDifference } from "./state_difference.ts";
 
 /** A reference run, and the run that is checked against it. */
@@ -204,6 +204,6 @@ function stackOf(error: unknown): string[] {
   if (!(error instanceof Error)) return [];
   if (error.cause instanceof Error) return stackOf(error.cause);
   const frames = topFrames(error);
-  const own = frames.findIndex((line) => /command_gate|version_in_force|machine_run/.test(line));
+  const own = frames.findIndex((line) => /command_gate|active_version|machine_run/.test(line));
   return own < 0 ? frames : frames.slice(0, own);
 }

@@ -13,7 +13,7 @@ import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.
 import { beginSnapshot, type ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { Format, MachineVersion, MachineVersions } from "../../base/types.ts";
-import { FakeGlobals } from "./surroundings.ts";
+import { FakeGlobals } from "./fake_globals.ts";
 
 /** Creates a state machine in its initial state. */
 export type MachineMaker = () => StateMachine | Promise<StateMachine>;

@@ -24,7 +24,7 @@ import {
   snapshotOf,
 } from "./machine_code.ts";
 import type { RecordedSnapshot, Step } from "./recording.ts";
-import { type ClockMode, FakeGlobals } from "./surroundings.ts";
+import { type ClockMode, FakeGlobals } from "./fake_globals.ts";
 
 /** The inputs and services shared by all runs of a rehearsal. */
 export interface RunContext {

@@ -24,7 +24,7 @@ import type { MachineCode } from "./machine_code.ts";
 import { MachineRun, type RunContext, type RunPlan } from "./machine_run.ts";
 import type { Recording, Step } from "./recording.ts";
 import type { RehearsalReport, RehearsedVersion } from "./rehearsal_report.ts";
-import { shown } from "./shown_bytes.ts";
+import { shown } from "./format_bytes.ts";
 import { checkSpeed } from "./speed_check.ts";
 
 export interface RehearsalInput {

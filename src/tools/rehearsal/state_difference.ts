@@ -11,7 +11,7 @@ import { isSameBytes } from "../../base/bytes.ts";
 import { toText } from "../../base/runtime/escaped_text.ts";
 import { type MachineCode, snapshotOf } from "./machine_code.ts";
 import type { ObservedState, StepResult } from "./machine_run.ts";
-import { shown } from "./shown_bytes.ts";
+import { shown } from "./format_bytes.ts";
 
 export interface StateDifference {
   /** The value that differs, such as "snapshot". It follows "has a different" in a message. */

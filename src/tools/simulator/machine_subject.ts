@@ -18,7 +18,7 @@ import {
 import { Rollout } from "./rollout.ts";
 import type { SimulatedNode } from "./cluster/simulated_cluster.ts";
 import { isExpected } from "./expected_error.ts";
-import { type CheckerOptions, MachineChecker } from "./machine_watch.ts";
+import { type CheckerOptions, MachineChecker } from "./machine_checker.ts";
 import type { Prng } from "./prng.ts";
 
 /** Number of recently applied entries that a failure report shows. */

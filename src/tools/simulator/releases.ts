@@ -3,7 +3,7 @@ import { checkMethods, invalid } from "../../base/checks.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import type { ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
-import { ActiveVersion } from "../../core/state_machine/version_in_force.ts";
+import { ActiveVersion } from "../../core/state_machine/active_version.ts";
 import { describeVersions } from "../../core/state_machine/versioned_state_machine.ts";
 import type { MachineVersion, MachineVersions } from "../../base/types.ts";
 import { MACHINE_METHODS } from "./machine_checks.ts";

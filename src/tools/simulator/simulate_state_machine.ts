@@ -8,7 +8,7 @@ import type { StateMachine } from "../../core/state_machine/state_machine.ts";
 import type { FaultKind } from "./faults/fault_table.ts";
 import { checkMachineTest } from "./machine_checks.ts";
 import { LINES_SHOWN, machineSubject, type MachineTest } from "./machine_subject.ts";
-import type { ModelMachine } from "./machine_watch.ts";
+import type { ModelMachine } from "./machine_checker.ts";
 import type { Prng } from "./prng.ts";
 import { releasesOf } from "./releases.ts";
 import type { SimulationFailure, SimulationOptions } from "./simulation_report.ts";

@@ -9,7 +9,7 @@ import { InvalidRequestError } from "../../base/errors.ts";
 import { MEMBERS_MAX } from "../../base/limits.ts";
 import { preloadEtcdPort } from "../../server/library/gateways.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
-import { mixedWorkload } from "./clients/key_value_parties.ts";
+import { mixedWorkload } from "./clients/mixed_workload.ts";
 import { SimulatedClients } from "./clients/simulated_clients.ts";
 import type { SubjectContext, Workload } from "./clients/workload.ts";
 import { isRefusing, SimulatedCluster, type SimulatedNode } from "./cluster/simulated_cluster.ts";

@@ -1,7 +1,7 @@
 /** Wraps a versioned state machine so that tests can use it like an unversioned one. */
 import type { ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
 import type { ApplyContext, StateMachine } from "../../core/state_machine/state_machine.ts";
-import { ActiveVersion } from "../../core/state_machine/version_in_force.ts";
+import { ActiveVersion } from "../../core/state_machine/active_version.ts";
 import type { MachineVersion } from "../../base/types.ts";
 
 /** The extra methods are present only if the state machine declares versions. */

@@ -101,7 +101,7 @@ export {
   type StateMachineSimulationOptions,
   type StateMachineSimulationReport,
 } from "../simulator/simulate_state_machine.ts";
-export type { ModelMachine } from "../simulator/machine_watch.ts";
+export type { ModelMachine } from "../simulator/machine_checker.ts";
 export { type RehearsalOptions, rehearse } from "../rehearsal/rehearse.ts";
 export type { RehearsedCluster } from "../rehearsal/cluster_recording.ts";
 export type { MachineMaker } from "../rehearsal/machine_code.ts";

@@ -1,6 +1,6 @@
 /** Builds the statuses that the nodes of a cluster would report in a given state. */
-import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
-import { clusterStateOf } from "../../../src/client/health/survey.ts";
+import type { MemberStatus } from "../../../src/client/administration/probe_members.ts";
+import { clusterStateOf } from "../../../src/client/health/cluster_state.ts";
 import { assessCluster } from "../../../src/client/health/verdict.ts";
 import { type VerdictFields, verdictFields } from "../../../src/client/health/verdict_text.ts";
 import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";

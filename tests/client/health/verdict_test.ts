@@ -1,7 +1,7 @@
 /** See tests/tools/cli/cluster/health_surfaces_test.ts for how the verdict is rendered. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
+import type { MemberStatus } from "../../../src/client/administration/probe_members.ts";
 import { UNKNOWN_WITNESS } from "../../../src/server/node/status/witness_watch.ts";
 import { downNode, memberOf, statusOf } from "../../tools/cli/fake_status.ts";
 import { note, type StateOptions, survey, verdictOf } from "./sample_states.ts";

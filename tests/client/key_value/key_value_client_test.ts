@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { describe, it } from "node:test";
-import { ConditionFailedError } from "../../../src/client/key_value/key_value_answer.ts";
+import { ConditionFailedError } from "../../../src/client/key_value/key_value_response.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import type { Compare, Transaction } from "../../../src/client/key_value/transaction.ts";
 import {

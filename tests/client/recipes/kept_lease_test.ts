@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { LeaseNotFoundError } from "../../../src/client/key_value/key_value_answer.ts";
+import { LeaseNotFoundError } from "../../../src/client/key_value/key_value_response.ts";
 import { campaign } from "../../../src/client/recipes/election.ts";
 import { keepLease, type KeptLease } from "../../../src/client/recipes/kept_lease.ts";
 import { acquireLock } from "../../../src/client/recipes/lock.ts";

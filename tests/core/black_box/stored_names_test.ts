@@ -10,7 +10,7 @@ import { it } from "node:test";
 import { fileURLToPath } from "node:url";
 import ts from "typescript";
 
-const SOURCE = fileURLToPath(new URL("../../../src/core/black_box/happening.ts", import.meta.url));
+const SOURCE = fileURLToPath(new URL("../../../src/core/black_box/box_record.ts", import.meta.url));
 
 const byCodePoint = (a: string, b: string): number => a < b ? -1 : 1;
 

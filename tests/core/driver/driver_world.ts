@@ -31,7 +31,7 @@ import { type Configuration, EntryKind, type Index } from "../../../src/base/typ
 import type { ProposalOutcome } from "../../../src/core/wire/messages/client_messages.ts";
 import { encodeConfiguration } from "../../../src/core/wire/messages/storage_codec.ts";
 import { CounterMachine } from "../state_machine/counter_machine.ts";
-import { ManualClock } from "../../kit/hand_clock.ts";
+import { ManualClock } from "../../kit/manual_clock.ts";
 import { configurationWith } from "../../kit/configurations.ts";
 
 export const ELECTION_TIMEOUT_MS = 1_000;

@@ -6,7 +6,7 @@ import type { Log } from "../../../src/core/storage/log/log.ts";
 import type { SnapshotMeta } from "../../../src/core/storage/snapshots/snapshot_format.ts";
 import { discardStaleLog } from "../../../src/core/storage/stores.ts";
 import { batchTimestampMs } from "../../../src/tools/testing/log_batches.ts";
-import { configurationAt, recoveredLog, snapshotAt } from "../storage/found_log.ts";
+import { configurationAt, recoveredLog, snapshotAt } from "../storage/recovered_log.ts";
 
 /** Returns the core's initial log state on an existing member. */
 function contentsOf(log: Log, snapshot: SnapshotMeta | null): LogContents {

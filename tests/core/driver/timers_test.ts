@@ -5,7 +5,7 @@ import { SuccessionTurns, Timers } from "../../../src/core/driver/timers.ts";
 import type { Random } from "../../../src/base/runtime/runtime.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { MembershipWorld } from "../../server/node/cluster/membership_world.ts";
-import { ManualClock } from "../../kit/hand_clock.ts";
+import { ManualClock } from "../../kit/manual_clock.ts";
 import { configurationWith } from "../../kit/configurations.ts";
 
 const OPTIONS = { heartbeatMs: 100, electionTimeoutMs: 1_000 };

@@ -9,7 +9,7 @@ import { crc32 } from "../../../src/base/runtime/checksum.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import { openDataDirectory } from "../../../src/core/storage/directory/data_directory.ts";
 import { readIdentity } from "../../../src/core/storage/directory/identity_file.ts";
-import { readNewcomer } from "../../../src/core/storage/directory/newcomer_file.ts";
+import { readNewcomer } from "../../../src/core/storage/directory/bootstrap_file.ts";
 import {
   decodeHeader,
   encodeHeader,

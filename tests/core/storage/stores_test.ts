@@ -6,7 +6,7 @@ import type { Log } from "../../../src/core/storage/log/log.ts";
 import type { MemoryLog } from "../../../src/core/storage/log/memory_log.ts";
 import type { SnapshotMeta } from "../../../src/core/storage/snapshots/snapshot_format.ts";
 import { checkNoGap, checkTerm, discardStaleLog } from "../../../src/core/storage/stores.ts";
-import { recoveredLog, snapshotAt } from "./found_log.ts";
+import { recoveredLog, snapshotAt } from "./recovered_log.ts";
 
 /** Runs `discardStaleLog`, and checks that a log that is kept still has the same first index. */
 async function isDiscarded(log: MemoryLog, snapshot: SnapshotMeta): Promise<boolean> {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { SimulatedRuntime } from "../../../src/tools/simulator/world/simulated_runtime.ts";
-import { callNode } from "../../../src/core/transport/ask_node.ts";
+import { callNode } from "../../../src/core/transport/call_node.ts";
 import { Dial, type DialedConnection } from "../../../src/core/transport/dial.ts";
 import { writeTlsRefusal } from "../../../src/core/transport/tls_refusal.ts";
 import { encodePeerMessage } from "../../../src/core/wire/messages/peer_codec.ts";

@@ -14,7 +14,7 @@ import { ByteBuilder } from "../../../src/core/wire/format/byte_builder.ts";
 import { writeClientMessage } from "../../../src/core/wire/messages/client_codec.ts";
 import type { ClientMessage } from "../../../src/core/wire/messages/client_messages.ts";
 import type { Handshake, Hello, HelloReply } from "../../../src/core/wire/messages/hello.ts";
-import type { BootstrapState } from "../../../src/core/wire/messages/newcomer.ts";
+import type { BootstrapState } from "../../../src/core/wire/messages/bootstrap_state.ts";
 import type {
   KvAccessRule,
   KvCommand,

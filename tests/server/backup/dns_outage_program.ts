@@ -6,7 +6,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { writeSync } from "node:fs";
 import process from "node:process";
-import { s3Destination } from "../../../src/server/backup/s3_place.ts";
+import { s3Destination } from "../../../src/server/backup/s3_destination.ts";
 import { detectRuntime } from "../../../src/base/runtime/detect.ts";
 import { lookUpBySystem } from "../../../src/base/runtime/shared/system_look_up.ts";
 

@@ -6,7 +6,7 @@ import {
   type DestinationSurvey,
   surveyDestination,
 } from "../../../src/server/backup/destination_survey.ts";
-import { FolderDestination } from "../../../src/server/backup/folder_place.ts";
+import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";
 import { BackupWorld, SHARE } from "./backup_world.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { fileOf } from "../../../src/server/backup/backup_names.ts";
-import { FolderDestination } from "../../../src/server/backup/folder_place.ts";
+import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { restoreBackup } from "../../../src/server/backup/restore_backup.ts";
 import { BadDataError } from "../../../src/base/errors.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";

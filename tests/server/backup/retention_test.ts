@@ -9,7 +9,7 @@ import {
   prefixOf,
 } from "../../../src/server/backup/backup_names.ts";
 import { expiredBackups } from "../../../src/server/backup/retention.ts";
-import { parseRetention } from "../../../src/core/config/keep_rule.ts";
+import { parseRetention } from "../../../src/core/config/retention_policy.ts";
 import { fc } from "../../kit/fast_check.ts";
 import { valuesOf } from "../../kit/slice.ts";
 

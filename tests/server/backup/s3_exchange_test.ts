@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { exchange, type S3Response } from "../../../src/server/backup/s3_exchange.ts";
 import { S3_BYTES_PER_MS_MIN, S3_TIMEOUT_MS } from "../../../src/base/limits.ts";
-import { ManualClock } from "../../kit/hand_clock.ts";
+import { ManualClock } from "../../kit/manual_clock.ts";
 
 /** Lets time pass, and throws if the request has timed out. */
 type Wait = (delayMs: number) => void;

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { BackupKeeper } from "../../../src/server/backup/backup_keeper.ts";
-import type { Destination } from "../../../src/server/backup/backup_place.ts";
-import { FolderDestination } from "../../../src/server/backup/folder_place.ts";
+import type { Destination } from "../../../src/server/backup/destination.ts";
+import { FolderDestination } from "../../../src/server/backup/folder_destination.ts";
 import { type LogFields, silentLogger } from "../../../src/core/observability/logger.ts";
 import { FileError } from "../../../src/base/runtime/runtime.ts";
 import { nodeAddress } from "../../tools/cli/node_lines.ts";

@@ -15,7 +15,7 @@ import { type ListenOptions, NetworkError } from "../../../src/base/runtime/runt
 import { Credentials } from "../../../src/core/transport/credentials.ts";
 import { DriverClock } from "../../core/driver/driver_world.ts";
 import { type CertificateTexts, TestAuthority } from "../../e2e/kit/certificates.ts";
-import { ManualStream } from "../gateways/http/hand_stream.ts";
+import { ManualStream } from "../gateways/http/manual_stream.ts";
 import { rejectionOf } from "../../kit/rejection_of.ts";
 
 const HOST = "127.0.0.1";

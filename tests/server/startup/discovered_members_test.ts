@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { clusterIdOf } from "../../../src/server/startup/cluster_id.ts";
 import { decideStartup } from "../../../src/server/startup/decide_startup.ts";
 import type { BackupFacts, Probe } from "../../../src/server/startup/startup_facts.ts";
-import type { BootstrapState } from "../../../src/core/wire/messages/newcomer.ts";
+import type { BootstrapState } from "../../../src/core/wire/messages/bootstrap_state.ts";
 import {
   addressOf,
   emptyNode,

@@ -10,7 +10,7 @@ import { clusterIdOf } from "../../../src/server/startup/cluster_id.ts";
 import { decideStartup } from "../../../src/server/startup/decide_startup.ts";
 import type { StartupDecision } from "../../../src/server/startup/startup_decision.ts";
 import type { Probe, ProbeResult } from "../../../src/server/startup/startup_facts.ts";
-import type { BootstrapState } from "../../../src/core/wire/messages/newcomer.ts";
+import type { BootstrapState } from "../../../src/core/wire/messages/bootstrap_state.ts";
 import { addressOf, probe, RESTORE_AFTER_MS, stateOf, UNREACHABLE } from "./startup_kit.ts";
 
 /** The cluster that existed before the disaster. */

@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Browser, Page } from "playwright-core";
 import { Axis } from "../../../src/tools/browser/incident/axis.ts";
-import type { IncidentReport } from "../../../src/tools/incident/story/story.ts";
-import { timeOfDay } from "../../../src/tools/incident/story/wording.ts";
-import { incidentPage } from "../../../src/server/pages/story_page.ts";
-import { killedLeaderFile, reportOf, ReportWorld } from "../incident/story/story_world.ts";
+import type { IncidentReport } from "../../../src/tools/incident/report/report.ts";
+import { timeOfDay } from "../../../src/tools/incident/report/wording.ts";
+import { incidentPage } from "../../../src/server/pages/incident_page.ts";
+import { killedLeaderFile, reportOf, ReportWorld } from "../incident/report/report_world.ts";
 import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenedPage, type OpenOptions, openPage } from "./kit/browser.ts";
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { perform, sendAction } from "../../../src/tools/browser/learn/deeds.ts";
+import { perform, sendAction } from "../../../src/tools/browser/learn/user_actions.ts";
 import { leaderOf } from "../../../src/tools/browser/parts/picture.ts";
 import { lessons } from "../../../src/tools/browser/learn/lessons.ts";
 import { LearnSession } from "../../../src/tools/browser/learn/learn_session.ts";

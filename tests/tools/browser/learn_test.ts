@@ -6,7 +6,7 @@ import { pathToFileURL } from "node:url";
 import { describe, it } from "node:test";
 import type { Locator, Page } from "playwright-core";
 import { lessons } from "../../../src/tools/browser/learn/lessons.ts";
-import { isLocalUrl } from "../../../src/tools/browser/parts/own_machine.ts";
+import { isLocalUrl } from "../../../src/tools/browser/parts/local_url.ts";
 import { sharedText } from "../browser_unit/shared_text.ts";
 import { sliceOf } from "../../kit/slice.ts";
 import { assertAccessible } from "./kit/accessibility.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { LivePicture } from "../../../src/tools/browser/live/live_picture.ts";
-import { rateText } from "../../../src/tools/browser/live/measures.ts";
+import { rateText } from "../../../src/tools/browser/live/sampler.ts";
 import { missingTexts } from "../../../src/tools/browser/live/missing_logs.ts";
 import { commandsIn, situationOf } from "../../../src/tools/browser/live/situation.ts";
 import { MockCluster } from "./kit/live_views.ts";

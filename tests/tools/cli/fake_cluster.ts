@@ -1,8 +1,8 @@
 import type { Cluster, KeyValueAccess } from "../../../src/tools/cli/cluster_client.ts";
 import type { Membership } from "../../../src/client/administration/membership.ts";
-import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
+import type { MemberStatus } from "../../../src/client/administration/probe_members.ts";
 import type { ProposeOptions, ProposeOutcome, QueryOptions } from "../../../src/client/proposer.ts";
-import { ConditionFailedError } from "../../../src/client/key_value/key_value_answer.ts";
+import { ConditionFailedError } from "../../../src/client/key_value/key_value_response.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import type { EndpointObservation } from "../../../src/client/pending/request_report.ts";
 import { InvalidRequestError, UnreachableError } from "../../../src/base/errors.ts";

@@ -1,4 +1,4 @@
-import type { MemberStatus } from "../../../src/client/administration/ask_every_member.ts";
+import type { MemberStatus } from "../../../src/client/administration/probe_members.ts";
 import { UnreachableError } from "../../../src/base/errors.ts";
 import type { StatusResponse } from "../../../src/core/wire/messages/client_messages.ts";
 import { nodeStatusOf, type StatusMember } from "../../../src/core/wire/messages/node_status.ts";

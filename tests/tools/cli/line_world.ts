@@ -14,7 +14,7 @@
  */
 import assert from "node:assert/strict";
 import { checkClientDates } from "../../../src/tools/cli/certificate_dates.ts";
-import { runSupervisor } from "../../../src/tools/cli/child/guard_partner.ts";
+import { runSupervisor } from "../../../src/tools/cli/child/supervisor.ts";
 import { connectCluster } from "../../../src/tools/cli/cluster_client.ts";
 import { LineSession } from "../../../src/tools/cli/line_session.ts";
 import type {

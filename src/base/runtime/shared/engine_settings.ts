@@ -12,7 +12,7 @@
  */
 import process from "node:process";
 import { setTimeout } from "node:timers";
-import { hasInvalidUtf8 } from "./exact_words.ts";
+import { hasInvalidUtf8 } from "./exact_arguments.ts";
 import { heapSettings } from "./heap_settings.ts";
 
 /** A value set by the user takes precedence. */

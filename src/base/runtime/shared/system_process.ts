@@ -32,9 +32,9 @@ import type {
   UserModuleOptions,
 } from "../process.ts";
 import { isCompiled } from "./engine_settings.ts";
-import { exactArguments, exactEnvironment } from "./exact_words.ts";
+import { exactArguments, exactEnvironment } from "./exact_arguments.ts";
 import { isAtTerminal, signalGroup, startSystemGroup } from "./system_group.ts";
-import { openParentPipe, startSystemHelper } from "./system_partner.ts";
+import { openParentPipe, startSystemHelper } from "./helper_process.ts";
 import { fileError } from "./system_error.ts";
 import { systemMachine } from "./system_machine.ts";
 import { SystemInput, SystemOutput } from "./system_streams.ts";

@@ -31,7 +31,7 @@ import type {
   WireEvent,
 } from "../../wire/messages/client_messages.ts";
 import type { NodeActivity } from "../../wire/messages/node_activity.ts";
-import type { WatchConnection } from "./unread_news.ts";
+import type { WatchConnection } from "./unread_events.ts";
 
 export interface LeaderHint {
   readonly id: NodeId;

@@ -22,7 +22,7 @@ import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
 import { type Query, READ_POINT, type Reads, staleReadError } from "./reads.ts";
 import type { WatchSink } from "./requests.ts";
-import { UnreadEvents } from "./unread_news.ts";
+import { UnreadEvents } from "./unread_events.ts";
 
 /** How long lagging watches may catch up before other events are processed. */
 const CATCH_UP_SLICE_MS = 2;

@@ -20,7 +20,7 @@ import type {
 import type { NodeId } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView, Inbox } from "../inbox.ts";
-import type { SnapshotFaults } from "./snapshot_trouble.ts";
+import type { SnapshotFaults } from "./snapshot_faults.ts";
 
 type SnapshotIntakeOptions = Pick<DriverOptions, "clock" | "transport" | "logger"> & {
   readonly snapshots: Pick<SnapshotStore, "receive"> & Partial<Pick<SnapshotStore, "latest">>;

@@ -10,7 +10,7 @@
  *
  * The file stays open for a while, even if it is deleted, so that the next attempt can resume it if
  * it is still useful. After a rejection or a read error, the next attempt is delayed until it has a
- * chance to succeed (snapshot_trouble.ts).
+ * chance to succeed (snapshot_faults.ts).
  *
  * Chunks and responses are matched to an attempt by term, session and snapshot id. The follower
  * accepts a chunk only at the end of its stored bytes, so duplicate or late chunks are harmless.
@@ -30,7 +30,7 @@ import type {
 import type { NodeId } from "../../../base/types.ts";
 import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView, Inbox } from "../inbox.ts";
-import type { SnapshotFaults } from "./snapshot_trouble.ts";
+import type { SnapshotFaults } from "./snapshot_faults.ts";
 
 const PROBE_RETRIES_MAX = 5;
 

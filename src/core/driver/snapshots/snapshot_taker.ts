@@ -36,7 +36,7 @@ import {
 import type { SnapshotReadings } from "../../observability/node_readings.ts";
 import { randomHexId, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import { historyWithin, type RetainedHistory } from "../../storage/snapshots/older_snapshots.ts";
-import { openStreamedSnapshot } from "../../storage/snapshots/passing_snapshot.ts";
+import { openStreamedSnapshot } from "../../storage/snapshots/streamed_snapshot.ts";
 import type { SnapshotMeta } from "../../storage/snapshots/snapshot_format.ts";
 import type {
   SnapshotReader,

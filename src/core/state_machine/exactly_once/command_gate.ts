@@ -44,7 +44,7 @@ import {
   type StateHash,
   type StateMachine,
 } from "../state_machine.ts";
-import { ActiveVersion } from "../version_in_force.ts";
+import { ActiveVersion } from "../active_version.ts";
 import {
   COMMAND_ID_BYTES,
   decodeOpenSession,

@@ -44,7 +44,7 @@ import {
   ResultQueue,
   type ResultQueueView,
   slotOf,
-} from "./answer_queue.ts";
+} from "./result_queue.ts";
 import { requestIssueTimeMs } from "./command_id.ts";
 
 export const STALE_EVICTIONS_MAX = 16;

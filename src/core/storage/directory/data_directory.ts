@@ -10,7 +10,7 @@
  *   snapshots/     snapshots (snapshot_directory.ts)
  *   black_box      the flight recorder; not needed to run (black_box/pages.ts)
  *   lock.*         identifies the process that is using the directory
- *   newcomer       only until the cluster has assigned a node id (newcomer_file.ts)
+ *   newcomer       only until the cluster has assigned a node id (bootstrap_file.ts)
  *   creating       only while the directory is being created
  *   restoring      only while it is being restored from a snapshot (restore_directory.ts)
  * ```
@@ -76,7 +76,7 @@ import { checkUsable } from "./foreign_files.ts";
 import { refuseEtcdDirectory } from "./etcd_directory.ts";
 import { HardStateFile } from "./hard_state_file.ts";
 import { readIdentity, writeIdentity } from "./identity_file.ts";
-import { NEWCOMER_FILE } from "./newcomer_file.ts";
+import { NEWCOMER_FILE } from "./bootstrap_file.ts";
 import { OwnDirectory } from "./own_directory.ts";
 import { type ProbeDepth, probeWrites } from "./write_probe.ts";
 

@@ -17,7 +17,7 @@ import type { Identity } from "../../wire/messages/storage_codec.ts";
 import { refuseEtcdDirectory } from "../directory/etcd_directory.ts";
 import { type HardStateReading, readHardState } from "../directory/hard_state_file.ts";
 import { readIdentity } from "../directory/identity_file.ts";
-import { NEWCOMER_FILE } from "../directory/newcomer_file.ts";
+import { NEWCOMER_FILE } from "../directory/bootstrap_file.ts";
 import { readSnapshotEnds } from "../snapshots/snapshot_file.ts";
 import { parseSnapshotName, type SnapshotName } from "../snapshots/snapshot_format.ts";
 import type { StoredSnapshot } from "../snapshots/snapshot_store.ts";

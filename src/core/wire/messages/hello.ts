@@ -16,7 +16,7 @@ import {
   type MachineVersions,
   type NodeId,
 } from "../../../base/types.ts";
-import type { BootstrapState } from "./newcomer.ts";
+import type { BootstrapState } from "./bootstrap_state.ts";
 
 /** A `Hello` starts with the magic bytes "RAFT2026". This is "RAFT" as a little-endian number. */
 export const HELLO_MAGIC_FIRST = 0x54464152;

@@ -42,7 +42,7 @@ import {
   type NodeProcess,
 } from "./hello.ts";
 import { legacyHandshakeCode } from "./legacy_text.ts";
-import { BOOTSTRAP_STATE } from "./newcomer.ts";
+import { BOOTSTRAP_STATE } from "./bootstrap_state.ts";
 import { reasonCodeField } from "./reason_fields.ts";
 
 /**

@@ -42,7 +42,7 @@ import { bytesToId, bytesToIds, idsToBytes, idToBytes } from "../format/id_bytes
 import { integers } from "../format/struct_codec.ts";
 import { type StructView, viewFramed } from "../format/struct_view.ts";
 import { buildFramed, type StructSize, type StructWriter } from "../format/struct_writer.ts";
-import { BOOTSTRAP_STATE, type BootstrapState } from "./newcomer.ts";
+import { BOOTSTRAP_STATE, type BootstrapState } from "./bootstrap_state.ts";
 
 /**
  * The contents of the identity file. A node writes it when it creates its data directory, and again

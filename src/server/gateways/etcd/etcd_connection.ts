@@ -9,7 +9,7 @@
  */
 import { hostOf } from "../../../base/address.ts";
 import { ETCD_TLS_FIX } from "./etcd_advice.ts";
-import type { WatchConnection } from "../../../core/driver/requests/unread_news.ts";
+import type { WatchConnection } from "../../../core/driver/requests/unread_events.ts";
 import { HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
 import type { ByteStream, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type {

@@ -6,7 +6,7 @@
  */
 import { hostOf } from "../../../base/address.ts";
 import type { Requests } from "../../../core/driver/requests/requests.ts";
-import type { WatchConnection } from "../../../core/driver/requests/unread_news.ts";
+import type { WatchConnection } from "../../../core/driver/requests/unread_events.ts";
 import { ENTRY_BYTES_MAX, ETCD_WATCH_PROGRESS_MS } from "../../../base/limits.ts";
 import { etcdMetrics } from "../../../core/observability/etcd_metrics.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";

@@ -32,7 +32,7 @@ import type {
   Requests,
   WatchSink,
 } from "../../../core/driver/requests/requests.ts";
-import type { WatchConnection } from "../../../core/driver/requests/unread_news.ts";
+import type { WatchConnection } from "../../../core/driver/requests/unread_events.ts";
 import {
   AnswerForgottenError,
   DeniedError,

@@ -23,7 +23,7 @@ import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { CommandGate } from "../../../core/state_machine/exactly_once/command_gate.ts";
 import { COMMAND_ID_BYTES } from "../../../core/state_machine/exactly_once/command_id.ts";
 import type { MachineVersion } from "../../../base/types.ts";
-import type { WaitLimiter } from "../patience.ts";
+import type { WaitLimiter } from "../wait_limiter.ts";
 import type { ThisNode } from "../this_node.ts";
 
 /** Placeholder for a command id that the client has not generated yet. */

@@ -14,7 +14,7 @@
 import { splitAddress } from "../../../base/address.ts";
 import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX, SEED_PROBE_MS } from "../../../base/limits.ts";
 import { pause } from "../../../base/runtime/pause.ts";
-import { callNode } from "../../../core/transport/ask_node.ts";
+import { callNode } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, ClusterId } from "../../../base/types.ts";
 import type { Hello, HelloReply } from "../../../core/wire/messages/hello.ts";

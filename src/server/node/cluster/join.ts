@@ -26,7 +26,7 @@ import { HANDSHAKE_TIMEOUT_MS, MEMBERS_MAX } from "../../../base/limits.ts";
 import { isValidityCode } from "../../../base/reason_codes.ts";
 import { NetworkError, type TimerHandle } from "../../../base/runtime/runtime.ts";
 import { adviseOnTwoClusters } from "../../startup/startup_advice.ts";
-import { callNode } from "../../../core/transport/ask_node.ts";
+import { callNode } from "../../../core/transport/call_node.ts";
 import { Backoff } from "../../../core/transport/backoff.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, ClusterId, Index, MemberChange } from "../../../base/types.ts";

@@ -17,7 +17,7 @@ import { keepingRole, lostDirectoryFix, WRONG_CLUSTER_FIX } from "../membership_
 import { DeniedError } from "../../../base/errors.ts";
 import { FREE_PATH_TRIES_MAX, HANDSHAKE_TIMEOUT_MS } from "../../../base/limits.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
-import { callNode, type NodeCall } from "../../../core/transport/ask_node.ts";
+import { callNode, type NodeCall } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address } from "../../../base/types.ts";
 import type { StatusResponse } from "../../../core/wire/messages/client_messages.ts";

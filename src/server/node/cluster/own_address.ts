@@ -16,7 +16,7 @@ import { splitAddress } from "../../../base/address.ts";
 import { allMembers, memberOf } from "../../../core/consensus/quorum.ts";
 import { ChangeInProgressError, ProtocolError, RefusedError } from "../../../base/errors.ts";
 import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
-import { callNode, type NodeCall } from "../../../core/transport/ask_node.ts";
+import { callNode, type NodeCall } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, MemberChange, NodeId } from "../../../base/types.ts";
 import type { HelloReply } from "../../../core/wire/messages/hello.ts";

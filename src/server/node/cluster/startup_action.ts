@@ -10,7 +10,7 @@ import { decideStartup } from "../../startup/decide_startup.ts";
 import { classifyReply } from "../../startup/probe_result.ts";
 import type { StartupDecision } from "../../startup/startup_decision.ts";
 import { blankState, type Probe } from "../../startup/startup_facts.ts";
-import { callNode } from "../../../core/transport/ask_node.ts";
+import { callNode } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address } from "../../../base/types.ts";
 import type { Identity } from "../../../core/wire/messages/storage_codec.ts";

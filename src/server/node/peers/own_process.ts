@@ -6,7 +6,7 @@
  */
 import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
 import { randomHexId } from "../../../base/runtime/runtime.ts";
-import { callNode } from "../../../core/transport/ask_node.ts";
+import { callNode } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import type {

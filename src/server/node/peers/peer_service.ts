@@ -26,9 +26,9 @@ import {
 } from "../../../core/wire/messages/hello.ts";
 import type { PeerFrame } from "../../../core/wire/messages/peer_codec.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
-import type { Initialization } from "../cluster/birth.ts";
+import type { Initialization } from "../cluster/initialization.ts";
 import type { Members } from "../cluster/members.ts";
-import { BootstrapGuard } from "../cluster/mistaken_founder.ts";
+import { BootstrapGuard } from "../cluster/bootstrap_guard.ts";
 import { declarationOf } from "../options/derived_options.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import { OwnProcess } from "./own_process.ts";

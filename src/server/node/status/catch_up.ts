@@ -14,7 +14,7 @@
  * @module
  */
 import { isVoter } from "../../../core/consensus/quorum.ts";
-import type { Initialization } from "../cluster/birth.ts";
+import type { Initialization } from "../cluster/initialization.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import type { NodeService } from "../node_service.ts";
 

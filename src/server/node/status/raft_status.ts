@@ -12,7 +12,7 @@ import type { NodeId } from "../../../base/types.ts";
 import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
 import type { Note } from "../../../core/wire/messages/note_codes.ts";
 import { noteFields } from "../../../core/wire/messages/status_notes.ts";
-import type { Initialization } from "../cluster/birth.ts";
+import type { Initialization } from "../cluster/initialization.ts";
 import { codeOf } from "../cluster/code_warnings.ts";
 import { machineStatus } from "../cluster/machine_versions.ts";
 import type { Running, ThisNode } from "../this_node.ts";

@@ -9,7 +9,7 @@ import { FORMATION_FIX, noFormation } from "../membership_advice.ts";
 import { checkMethods, checkObject } from "../../../base/checks.ts";
 import { BadDataError, InvalidRequestError } from "../../../base/errors.ts";
 import { randomHexId, type Runtime } from "../../../base/runtime/runtime.ts";
-import { checkVersions } from "../../../core/state_machine/version_in_force.ts";
+import { checkVersions } from "../../../core/state_machine/active_version.ts";
 import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
 import {
   type DataDirectory,

@@ -13,7 +13,7 @@ import {
   deleteQuarantinedData,
   listQuarantined,
   type Quarantined,
-} from "../../../core/storage/repair/old_files.ts";
+} from "../../../core/storage/repair/quarantine.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 
 const CHECK_INTERVAL_MS = 500;

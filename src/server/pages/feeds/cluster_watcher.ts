@@ -13,7 +13,7 @@
  */
 import { alarmMessages } from "../../../client/administration/cluster_alarms.ts";
 import type { ProbeFailure } from "../../../client/pending/probe_failure.ts";
-import { clusterStateOf, type Probe } from "../../../client/health/survey.ts";
+import { clusterStateOf, type Probe } from "../../../client/health/cluster_state.ts";
 import { assessCluster } from "../../../client/health/verdict.ts";
 import type { RaftClient } from "../../../client/raft_client.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";

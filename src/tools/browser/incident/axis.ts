@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Span } from "../../incident/story/story.ts";
+import type { Span } from "../../incident/report/report.ts";
 
 /** Longer gaps are compressed to this length. */
 const GAP_MS = 2_000;

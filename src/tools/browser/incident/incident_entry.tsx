@@ -1,5 +1,5 @@
 /**
- * The entry point of the incident page. src/server/pages/story_page.ts embeds the incident timeline
+ * The entry point of the incident page. src/server/pages/incident_page.ts embeds the incident timeline
  * in the page as JSON.
  *
  * @module

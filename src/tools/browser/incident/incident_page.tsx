@@ -5,8 +5,8 @@
  */
 import type { JSX } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import type { IncidentReport } from "../../incident/story/story.ts";
-import { dayAndTime, timeOfDay } from "../../incident/story/wording.ts";
+import type { IncidentReport } from "../../incident/report/report.ts";
+import { dayAndTime, timeOfDay } from "../../incident/report/wording.ts";
 import { Announcement } from "../parts/announcement.tsx";
 import { type KeyEffects, KeyList, type KeyListProps, useKeys } from "../parts/keys.tsx";
 import { Logs } from "../parts/logs.tsx";

@@ -9,7 +9,7 @@ import type {
   MomentKind,
   NodeState,
   ReportNode,
-} from "../../incident/story/story.ts";
+} from "../../incident/report/report.ts";
 import type { DrawnMessage, DrawnNode, DrawnRole, Picture } from "../parts/picture.ts";
 import { countUntil } from "./axis.ts";
 

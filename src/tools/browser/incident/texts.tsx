@@ -5,8 +5,8 @@
  */
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
-import { type IncidentReport, WEIGHTS } from "../../incident/story/story.ts";
-import { dayAndTime, timeOfDay } from "../../incident/story/wording.ts";
+import { type IncidentReport, WEIGHTS } from "../../incident/report/report.ts";
+import { dayAndTime, timeOfDay } from "../../incident/report/wording.ts";
 import { Panel } from "../parts/panel.tsx";
 import { countUntil } from "./axis.ts";
 import type { Player } from "./use_player.ts";

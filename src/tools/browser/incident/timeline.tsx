@@ -11,8 +11,8 @@ import {
   type ReportNode,
   type Span,
   WEIGHTS,
-} from "../../incident/story/story.ts";
-import { durationOf, lasting, timeOfDay } from "../../incident/story/wording.ts";
+} from "../../incident/report/report.ts";
+import { durationOf, lasting, timeOfDay } from "../../incident/report/wording.ts";
 import { Panel } from "../parts/panel.tsx";
 import { termClass } from "../parts/term_class.ts";
 import { useWidth } from "../parts/use_width.ts";

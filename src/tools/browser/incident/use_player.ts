@@ -4,7 +4,7 @@
  * @module
  */
 import { useEffect, useMemo, useState } from "preact/hooks";
-import type { Episode, IncidentReport, Span } from "../../incident/story/story.ts";
+import type { Episode, IncidentReport, Span } from "../../incident/report/report.ts";
 import { usePlaying } from "../parts/use_playing.ts";
 import { Axis } from "./axis.ts";
 

@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Panel } from "../parts/panel.tsx";
-import { healAction, nodeActions, perform, sendAction, type UserAction } from "./deeds.ts";
+import { healAction, nodeActions, perform, sendAction, type UserAction } from "./user_actions.ts";
 import { Key } from "../parts/keys.tsx";
 import type { OpenSession } from "./use_session.ts";
 

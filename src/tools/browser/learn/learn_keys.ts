@@ -4,7 +4,7 @@
  * @module
  */
 import type { KeyEffects, KeyListProps } from "../parts/keys.tsx";
-import { healAction, nodeActions, perform, sendAction, type UserAction } from "./deeds.ts";
+import { healAction, nodeActions, perform, sendAction, type UserAction } from "./user_actions.ts";
 import type { LearnSession } from "./learn_session.ts";
 import type { OpenSession } from "./use_session.ts";
 

@@ -9,8 +9,8 @@ import type { DrawnNode, Picture } from "../parts/picture.ts";
 import type { Action, Scenario, TimedAction, WorldEvent, WorldFacts } from "./world.ts";
 import { perform } from "./world_actions.ts";
 import { type Transit, WorldCluster } from "./world_cluster.ts";
-import { captureNode, type NodeCapture } from "./world_shot.ts";
-import { describeChange, describeMembers, kindOf, labelOf } from "./world_story.ts";
+import { captureNode, type NodeCapture } from "./world_capture.ts";
+import { describeChange, describeMembers, kindOf, labelOf } from "./world_events.ts";
 
 interface Frame {
   readonly atMs: number;

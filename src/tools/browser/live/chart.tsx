@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { type Sample, WINDOW_MS } from "./measures.ts";
+import { type Sample, WINDOW_MS } from "./sampler.ts";
 import "./chart.css";
 
 export interface Line {

@@ -17,7 +17,7 @@ import { NodeDetails } from "./node_details.tsx";
 import { Numbers } from "./numbers.tsx";
 import { Observer, type PageState } from "./observer.ts";
 import { atCluster, leaderOf, otherNotes, serverDown } from "./situation.ts";
-import { Changes, Events, timeOf, TokenForm } from "./story.tsx";
+import { Changes, Events, timeOf, TokenForm } from "./event_panels.tsx";
 import { useTab } from "./tab.ts";
 import { useToken } from "./token.ts";
 import "../parts/theme.css";

@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import type { LiveMember, LiveView, LiveWitness } from "../../../core/wire/messages/live_view.ts";
 import { Panel } from "../parts/panel.tsx";
-import { countOf } from "./measures.ts";
+import { countOf } from "./sampler.ts";
 import "./members.css";
 
 interface MembersProps {

@@ -6,7 +6,7 @@
 import type { JSX } from "preact";
 import { Panel } from "../parts/panel.tsx";
 import { Chart } from "./chart.tsx";
-import { countOf, rateText, type Sample } from "./measures.ts";
+import { countOf, rateText, type Sample } from "./sampler.ts";
 
 interface NumbersProps {
   readonly samples: readonly Sample[];

@@ -6,7 +6,7 @@
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import type { Picture } from "../parts/picture.ts";
 import { LivePicture } from "./live_picture.ts";
-import { type Sample, Sampler } from "./measures.ts";
+import { type Sample, Sampler } from "./sampler.ts";
 import { type Situation, situationOf } from "./situation.ts";
 
 export interface PageState {

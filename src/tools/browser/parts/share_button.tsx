@@ -7,7 +7,7 @@
 import type { JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Command, copyText } from "./command.tsx";
-import { isLocalUrl } from "./own_machine.ts";
+import { isLocalUrl } from "./local_url.ts";
 
 /** Limits only the display. The whole URL fragment is copied. */
 const SHOWN_CHARACTERS_MAX = 20;

@@ -14,7 +14,7 @@
 import type { HostProcess, SignalName } from "../../../base/runtime/process.ts";
 import { signalExitCode } from "../terminal.ts";
 import { EXIT_SIGNALS, forwardSignals } from "./child.ts";
-import { readMessages, sendMessage, SUPERVISOR_FLAG } from "./partner_messages.ts";
+import { readMessages, sendMessage, SUPERVISOR_FLAG } from "./supervisor_messages.ts";
 
 /** The longest lease time that {@linkcode GuardedChild.stop} reports to the supervisor. */
 const STOP_TTL_MS_MAX = 10_000;

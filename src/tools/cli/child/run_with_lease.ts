@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { LeaseNotFoundError } from "../../../client/key_value/key_value_answer.ts";
+import { LeaseNotFoundError } from "../../../client/key_value/key_value_response.ts";
 import { isPermanentRefusal, type KeptLease } from "../../../client/recipes/kept_lease.ts";
 import { UsageError } from "../../../core/config/usage_error.ts";
 import { DeniedError } from "../../../base/errors.ts";

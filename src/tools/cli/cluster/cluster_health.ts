@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
+import type { MemberStatus } from "../../../client/administration/probe_members.ts";
 import { assessCluster, unknownVerdict } from "../../../client/health/verdict.ts";
 import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
 import { DeniedError, InvalidRequestError, RaftError } from "../../../base/errors.ts";
@@ -12,7 +12,7 @@ import type { HealthVerdict } from "../../../core/wire/messages/health_verdict.t
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
 import { type ClusterView, viewCluster } from "./cluster_view.ts";
-import { surveyTimes } from "./survey_times.ts";
+import { surveyTimes } from "./probe_timeouts.ts";
 
 export const HEALTH_EXITS: Readonly<Record<HealthVerdict["status"], ExitCode>> = {
   "healthy": ExitCode.ok,

@@ -7,7 +7,7 @@
 import { OTHER_CODE_FIX } from "../../../base/advice.ts";
 import { stuckMessage } from "../../../core/state_machine/state_machine_advice.ts";
 import { withoutOtherCodeFix } from "../../../core/wire/messages/legacy_text.ts";
-import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
+import type { MemberStatus } from "../../../client/administration/probe_members.ts";
 import {
   alarmMessages,
   divergenceAlarms,
@@ -22,7 +22,7 @@ import {
   clusterStateOf,
   type MemberState,
   type Presence,
-} from "../../../client/health/survey.ts";
+} from "../../../client/health/cluster_state.ts";
 import { namedNodes } from "../../../base/counted.ts";
 import { DeniedError } from "../../../base/errors.ts";
 import { type Address, FORMAT_MIN, type NodeId } from "../../../base/types.ts";

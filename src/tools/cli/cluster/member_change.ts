@@ -20,7 +20,7 @@ import type { Address, Index, NodeId } from "../../../base/types.ts";
 import type { MemberAction, MemberChange } from "../../../core/wire/messages/client_messages.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
-import { commandHint } from "../line/typed_again.ts";
+import { commandHint } from "../line/suggested_command.ts";
 import { ownStatusOf } from "./own_status.ts";
 
 /** Slightly longer than the leader's maximum delay between attempts to reconnect to a peer. */

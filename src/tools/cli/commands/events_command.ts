@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
+import type { MemberStatus } from "../../../client/administration/probe_members.ts";
 import { EVENT_HOLD_MS, EventFollower } from "../../../client/administration/event_follower.ts";
 import { isAlarm } from "../../../client/administration/event_merger.ts";
 import type { RaftClient } from "../../../client/raft_client.ts";
@@ -13,7 +13,7 @@ import { nextTurn } from "../../../base/runtime/next_turn.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { Address } from "../../../base/types.ts";
 import { viewCluster } from "../cluster/cluster_view.ts";
-import { pollTimes, surveyTimes } from "../cluster/survey_times.ts";
+import { pollTimes, surveyTimes } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import { pause } from "../../../base/runtime/pause.ts";
 import { timeLeftMs } from "../output/repeated_view.ts";

@@ -42,7 +42,7 @@ import {
   revisionSetting,
   writeOptions,
 } from "../key_value_requests.ts";
-import { commandHint } from "../line/typed_again.ts";
+import { commandHint } from "../line/suggested_command.ts";
 import { readValue } from "../value_argument.ts";
 
 export const get = declareCommand({

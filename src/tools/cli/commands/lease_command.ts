@@ -20,7 +20,7 @@ import {
   requestIdSetting,
   writeOptions,
 } from "../key_value_requests.ts";
-import { commandHint } from "../line/typed_again.ts";
+import { commandHint } from "../line/suggested_command.ts";
 
 const leaseArgs = settings({ id: integer({ placeholder: "ID", summary: "The lease id", min: 1 }) });
 

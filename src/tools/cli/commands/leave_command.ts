@@ -17,7 +17,7 @@ import {
   witnessNotes,
 } from "../cluster/member_change.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
-import { commandHint } from "../line/typed_again.ts";
+import { commandHint } from "../line/suggested_command.ts";
 
 /** Throws if the endpoints may lead to several nodes, because the wrong node could be removed. */
 async function nodeAtEndpoint(context: CommandContext): Promise<NodeId> {

@@ -4,7 +4,7 @@ import type { KvItem } from "../../../core/wire/messages/kv_messages.ts";
 import { keyFields, printable, toBytes, valueFields } from "../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
 import { pageOptions, revisionSetting } from "../key_value_requests.ts";
-import { commandHint, flagWithValue } from "../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../line/suggested_command.ts";
 import type { JsonObject } from "../format/json.ts";
 
 interface ListFlags {

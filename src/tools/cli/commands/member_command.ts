@@ -28,9 +28,9 @@ import {
   requireQuorumWithout,
   witnessNotes,
 } from "../cluster/member_change.ts";
-import { surveyTimes } from "../cluster/survey_times.ts";
+import { surveyTimes } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
-import { commandHint } from "../line/typed_again.ts";
+import { commandHint } from "../line/suggested_command.ts";
 import { alignColumns } from "../format/style.ts";
 
 const COLUMNS = ["id", "address", "voter"];

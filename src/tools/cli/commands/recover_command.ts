@@ -29,7 +29,7 @@ import {
   requireUsableDirectory,
 } from "./log/data_directory.ts";
 import { obstacleOf, rejoinRefusal } from "./log/directory_advice.ts";
-import { issuedRevisions } from "../../../server/backup/given_revisions.ts";
+import { issuedRevisions } from "../../../server/backup/issued_revisions.ts";
 import type { JsonObject } from "../format/json.ts";
 import { type Progress, withProgress } from "../output/progress_bar.ts";
 import { alignColumns } from "../format/style.ts";

@@ -16,7 +16,7 @@ import { DeniedError, RaftError, RefusedError } from "../../../base/errors.ts";
 import { describeLast } from "../../../client/administration/fork_advice.ts";
 import { declareCommand } from "../command.ts";
 import { ExitCode } from "../errors/exit_codes.ts";
-import { commandHint } from "../line/typed_again.ts";
+import { commandHint } from "../line/suggested_command.ts";
 
 function describeMember({ id, address, status }: SideMember): string {
   if (status instanceof RaftError) return `node ${id} at ${address}: ${status.message}`;

@@ -39,7 +39,7 @@ import {
   needNotes,
   waitNotes,
 } from "../cluster/machine_view.ts";
-import { repeatTimes, surveyTimes } from "../cluster/survey_times.ts";
+import { repeatTimes, surveyTimes } from "../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../command.ts";
 import type { JsonObject } from "../format/json.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";

@@ -3,13 +3,13 @@
  *
  * @module
  */
-import type { MemberStatus } from "../../../client/administration/ask_every_member.ts";
+import type { MemberStatus } from "../../../client/administration/probe_members.ts";
 import { witnessFields } from "../../../client/administration/witness_view.ts";
 import { settings } from "../../../core/config/settings.ts";
 import { formatDuration } from "../../../core/config/units.ts";
 import type { NodeId } from "../../../base/types.ts";
 import { type ClusterView, type MemberView, roleOf, viewCluster } from "../cluster/cluster_view.ts";
-import { repeatTimes } from "../cluster/survey_times.ts";
+import { repeatTimes } from "../cluster/probe_timeouts.ts";
 import { type CommandResult, declareCommand } from "../command.ts";
 import { repeatSettings, showRepeatedly } from "../output/repeated_view.ts";
 import { alignColumns, type Style } from "../format/style.ts";

@@ -5,7 +5,7 @@
  */
 import { prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
 import { describeChange } from "./watch_rule.ts";
-import type { ReferenceStore } from "./key_value_chronicle.ts";
+import type { ReferenceStore } from "./reference_store.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
 const encoder = new TextEncoder();

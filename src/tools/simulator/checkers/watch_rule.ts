@@ -8,7 +8,7 @@ import type { Index } from "../../../base/types.ts";
 import { toByteString } from "../../../core/state_machine/byte_string.ts";
 import type { KvChange, KvEntry, KvKeys } from "../../../core/wire/messages/kv_messages.ts";
 import { describeBytes } from "../describe_bytes.ts";
-import { holds, type ReferenceStore } from "./key_value_chronicle.ts";
+import { holds, type ReferenceStore } from "./reference_store.ts";
 import { PropertyViolation } from "./raft_properties.ts";
 
 export interface WatchedRange {

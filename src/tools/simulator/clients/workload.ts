@@ -11,7 +11,7 @@ import { sleep } from "../../../base/runtime/next_turn.ts";
 import { encodeCommandPayload } from "../../../core/state_machine/exactly_once/command_gate.ts";
 import type { StateMachine } from "../../../core/state_machine/state_machine.ts";
 import { type Address, EntryKind, type Index, type NodeId } from "../../../base/types.ts";
-import type { ReferenceStore } from "../checkers/key_value_chronicle.ts";
+import type { ReferenceStore } from "../checkers/reference_store.ts";
 import type { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import { payloadHash } from "../cluster/node_watch.ts";
 import type { SimulatedCluster, SimulatedClusterOptions } from "../cluster/simulated_cluster.ts";

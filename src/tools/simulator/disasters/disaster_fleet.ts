@@ -12,7 +12,7 @@ import { FleetRules } from "../checkers/fleet_rules.ts";
 import { SafetyCheckers } from "../checkers/safety_checkers.ts";
 import type { ClusterCheckers, FleetMachine } from "../fleet/fleet_machine.ts";
 import { SimulatedFleet } from "../fleet/simulated_fleet.ts";
-import type { SimulatedDns } from "../fleet/simulated_name.ts";
+import type { SimulatedDns } from "../fleet/simulated_dns.ts";
 
 /**
  * The ground truth about one cluster since its creation. Two clusters that were bootstrapped with

@@ -11,7 +11,7 @@ import { isExpected } from "../expected_error.ts";
 import type { FleetFaults } from "../fleet/fleet_faults.ts";
 import { addressOn, type FleetMachine } from "../fleet/fleet_machine.ts";
 import { SimulatedBackupStore, StoreMount } from "../fleet/simulated_backup_store.ts";
-import { SimulatedDns } from "../fleet/simulated_name.ts";
+import { SimulatedDns } from "../fleet/simulated_dns.ts";
 import type { Prng } from "../prng.ts";
 import type { DisasterFleet, History } from "./disaster_fleet.ts";
 import { commandOf, type DisasterPlan } from "./disaster_plan.ts";

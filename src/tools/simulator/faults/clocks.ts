@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { drawNode, type FaultContext } from "./fault_scene.ts";
+import { drawNode, type FaultContext } from "./fault_context.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -17,7 +17,7 @@ import {
   readAt,
   readStaleAfterPause,
   tapUntilEnd,
-} from "./fault_scene.ts";
+} from "./fault_context.ts";
 
 /** The host stays up, so unsynced writes survive. */
 export function kill(fault: FaultContext): void {

@@ -11,7 +11,7 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isRefusing, type Rot, type SimulatedNode } from "../cluster/simulated_cluster.ts";
 import { healthyDisk } from "../world/simulated_disk.ts";
 import { SimulatedCrashError } from "../world/simulated_process.ts";
-import { crashFor, drawDownMs, drawNode, type FaultContext } from "./fault_scene.ts";
+import { crashFor, drawDownMs, drawNode, type FaultContext } from "./fault_context.ts";
 
 export function slowDisk(fault: FaultContext): void {
   const node = drawNode(fault);

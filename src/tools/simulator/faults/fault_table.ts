@@ -39,7 +39,7 @@ import {
   slowDisk,
   syncError,
 } from "./disks.ts";
-import type { FaultAction } from "./fault_scene.ts";
+import type { FaultAction } from "./fault_context.ts";
 import {
   deposedLeader,
   electionStorm,

@@ -19,7 +19,7 @@ import {
   isolate,
   readAt,
   tapUntilEnd,
-} from "./fault_scene.ts";
+} from "./fault_context.ts";
 
 /**
  * Requests a leadership transfer, possibly to a node without a vote. Meanwhile sends reads to the

@@ -6,7 +6,7 @@
 import { machineName } from "../cluster/simulated_cluster.ts";
 import { type FrameVerdict, healthyNetwork, type ObservedFrame } from "../world/simulated_link.ts";
 import type { LinkSelection } from "../world/simulated_network.ts";
-import { cutUntilEnd, drawNode, type FaultContext, othersThan } from "./fault_scene.ts";
+import { cutUntilEnd, drawNode, type FaultContext, othersThan } from "./fault_context.ts";
 
 /** Drops random messages while their connections stay open. */
 export function frameLoss(fault: FaultContext): void {

@@ -10,7 +10,7 @@ import type { Timeline } from "../cluster/timeline.ts";
 import { healthyDisk } from "../world/simulated_disk.ts";
 import { healthyNetwork } from "../world/simulated_link.ts";
 import type { SimulatedWorld } from "../world/simulated_runtime.ts";
-import { type FaultContext, FrameFaults } from "./fault_scene.ts";
+import { type FaultContext, FrameFaults } from "./fault_context.ts";
 import { faultActions, type FaultKind, frameFaultKinds } from "./fault_table.ts";
 
 /** A fault that was injected. */

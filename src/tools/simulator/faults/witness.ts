@@ -20,7 +20,7 @@ import {
   type FaultAction,
   type FaultContext,
   isolate,
-} from "./fault_scene.ts";
+} from "./fault_context.ts";
 import { memberDemotion, memberRemoval } from "./leadership.ts";
 
 const TIMEOUT_MS = 4_000;

@@ -11,7 +11,7 @@ import type {
   NodeOverrides,
   PilotedNode,
 } from "../../../server/autopilot/autopilot_options.ts";
-import type { RetentionPolicy } from "../../../core/config/keep_rule.ts";
+import type { RetentionPolicy } from "../../../core/config/retention_policy.ts";
 import type { Message } from "../../../core/consensus/messages.ts";
 import { Raft } from "../../../server/library/raft.ts";
 import { declarationOf } from "../../../server/node/options/derived_options.ts";
@@ -35,9 +35,9 @@ import type {
   SimulatedRuntime,
   SimulatedWorld,
 } from "../world/simulated_runtime.ts";
-import { lazyObserver } from "./late_observer.ts";
+import { lazyObserver } from "./lazy_observer.ts";
 import type { StoreMount } from "./simulated_backup_store.ts";
-import type { Resolver, SimulatedDns } from "./simulated_name.ts";
+import type { Resolver, SimulatedDns } from "./simulated_dns.ts";
 
 export const FLEET_DATA_PATH = "data";
 

@@ -2,7 +2,7 @@
  * An in-memory backup destination that the hosts of a fleet share, each through its own mount. File
  * writes are atomic, but a crash can happen between any two calls.
  */
-import { type Destination, throwIfAborted } from "../../../server/backup/backup_place.ts";
+import { type Destination, throwIfAborted } from "../../../server/backup/destination.ts";
 import { FileError } from "../../../base/runtime/runtime.ts";
 import type { SimulatedRuntime } from "../world/simulated_runtime.ts";
 

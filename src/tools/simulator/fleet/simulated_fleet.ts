@@ -18,7 +18,7 @@ import {
   type FleetCommand,
   FleetMachine,
 } from "./fleet_machine.ts";
-import { SimulatedDns } from "./simulated_name.ts";
+import { SimulatedDns } from "./simulated_dns.ts";
 
 const POLL_MS = 100;
 

@@ -6,7 +6,7 @@ import { WITNESS_POLL_MS, WITNESS_PROBE_MS, WITNESS_PROBE_STALL_MS } from "../..
 import { FileError } from "../../../base/runtime/runtime.ts";
 import type { FleetMachine } from "../fleet/fleet_machine.ts";
 import { type DiskCallKind, healthyDisk } from "../world/simulated_disk.ts";
-import type { HealthContext } from "./health_scene.ts";
+import type { HealthContext } from "./health_context.ts";
 
 /** Five election timeouts. A node closes a connection after three without a keepalive. */
 export const DETECTION_MS = 7_500;

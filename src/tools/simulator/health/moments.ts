@@ -7,7 +7,7 @@ import type { MemberAction } from "../../../base/types.ts";
 import { isExpected } from "../expected_error.ts";
 import type { FleetMachine } from "../fleet/fleet_machine.ts";
 import type { HealthPlan } from "./health_plan.ts";
-import type { HealthContext } from "./health_scene.ts";
+import type { HealthContext } from "./health_context.ts";
 import { slowDown } from "./lasting_faults.ts";
 
 const WAIT_MS_MAX = 12_000;

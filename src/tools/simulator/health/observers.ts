@@ -5,12 +5,12 @@
  * @module
  */
 import { isSafeToStop } from "../../../client/health/safe_to_stop.ts";
-import { clusterStateOf, type Probe } from "../../../client/health/survey.ts";
+import { clusterStateOf, type Probe } from "../../../client/health/cluster_state.ts";
 import { assessCluster } from "../../../client/health/verdict.ts";
 import type { HealthVerdict } from "../../../core/wire/messages/health_verdict.ts";
 import { isRunning } from "../disasters/disaster_fleet.ts";
 import type { FleetMachine } from "../fleet/fleet_machine.ts";
-import type { HealthContext } from "./health_scene.ts";
+import type { HealthContext } from "./health_context.ts";
 
 export interface Observation {
   readonly observer: string;

@@ -6,7 +6,7 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { SimulationHooks } from "../simulation_report.ts";
-import { HealthContext } from "./health_scene.ts";
+import { HealthContext } from "./health_context.ts";
 import { type LastingFault, lastingFaults } from "./lasting_faults.ts";
 import { moments } from "./moments.ts";
 import { describeObservation, type Observation, type Observations, observe } from "./observers.ts";

@@ -7,7 +7,7 @@ import { majority } from "../../../core/consensus/quorum.ts";
 import type { ActionCode } from "../../../core/wire/messages/health_verdict.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isRunning } from "../disasters/disaster_fleet.ts";
-import { type HealthContext, WRITE_MS_MAX } from "./health_scene.ts";
+import { type HealthContext, WRITE_MS_MAX } from "./health_context.ts";
 import { DETECTION_MS } from "./lasting_faults.ts";
 import {
   describeObservation,

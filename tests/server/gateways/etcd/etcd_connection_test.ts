@@ -8,7 +8,7 @@ import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/h
 import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
-import { ManualStream } from "../http/hand_stream.ts";
+import { ManualStream } from "../http/manual_stream.ts";
 import { blockOf, bytesOf, callHeaders, frameOf, type Headers } from "../http/http2_peer.ts";
 
 const REFUSAL = "the dialer has shown no certificate";

@@ -14,7 +14,7 @@ import { LimitReports } from "../../../../src/core/observability/limit_reports.t
 import type { LogFields } from "../../../../src/core/observability/logger.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
-import { ManualStream } from "./hand_stream.ts";
+import { ManualStream } from "./manual_stream.ts";
 
 const encoder = new TextEncoder();
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { ConditionFailedError } from "../../../../src/client/key_value/key_value_answer.ts";
+import { ConditionFailedError } from "../../../../src/client/key_value/key_value_response.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { requestReportOf } from "../../../../src/client/pending/request_report.ts";
 import { RaftClient } from "../../../../src/client/raft_client.ts";

@@ -1,7 +1,7 @@
 /** Tests a cluster that replaces one that lost its quorum. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { ConditionFailedError } from "../../../../src/client/key_value/key_value_answer.ts";
+import { ConditionFailedError } from "../../../../src/client/key_value/key_value_response.ts";
 import { KeyValueClient } from "../../../../src/client/key_value/key_value_client.ts";
 import { RaftClient } from "../../../../src/client/raft_client.ts";
 import { startNode } from "../../../../src/server/library/start_node.ts";

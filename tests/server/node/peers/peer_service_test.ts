@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MEMBERS_MAX } from "../../../../src/base/limits.ts";
-import type { Initialization } from "../../../../src/server/node/cluster/birth.ts";
+import type { Initialization } from "../../../../src/server/node/cluster/initialization.ts";
 import type { Members } from "../../../../src/server/node/cluster/members.ts";
 import { PeerService } from "../../../../src/server/node/peers/peer_service.ts";
 import { Port } from "../../../../src/server/node/port/port.ts";

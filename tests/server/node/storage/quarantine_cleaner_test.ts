@@ -4,7 +4,7 @@ import {
   readIdentity,
   writeIdentity,
 } from "../../../../src/core/storage/directory/identity_file.ts";
-import { beginQuarantine } from "../../../../src/core/storage/repair/old_files.ts";
+import { beginQuarantine } from "../../../../src/core/storage/repair/quarantine.ts";
 import type { Identity } from "../../../../src/core/wire/messages/storage_codec.ts";
 import { CloneWorld, type Host } from "../peers/clone_world.ts";
 

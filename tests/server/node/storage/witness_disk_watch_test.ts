@@ -3,7 +3,7 @@ import { it } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { WITNESS_PROBE_MS, WITNESS_PROBE_WRITE_MS } from "../../../../src/base/limits.ts";
 import { watchWitnessDisk } from "../../../../src/server/node/storage/witness_disk_watch.ts";
-import { ManualClock } from "../../../kit/hand_clock.ts";
+import { ManualClock } from "../../../kit/manual_clock.ts";
 
 it("watchWitnessDisk writes one block per write interval", async () => {
   const clock = new ManualClock();

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { clusterStateOf, type Probe } from "../../../../src/client/health/survey.ts";
+import { clusterStateOf, type Probe } from "../../../../src/client/health/cluster_state.ts";
 import { assessCluster } from "../../../../src/client/health/verdict.ts";
 import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
 import type {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { situationOf, type Tone } from "../../../../src/tools/browser/live/situation.ts";
-import type { MemberStatus } from "../../../../src/client/administration/ask_every_member.ts";
+import type { MemberStatus } from "../../../../src/client/administration/probe_members.ts";
 import type { RaftClient } from "../../../../src/client/raft_client.ts";
 import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
 import { ClusterWatcher } from "../../../../src/server/pages/feeds/cluster_watcher.ts";
@@ -10,7 +10,7 @@ import { NodePages } from "../../../../src/server/pages/node_pages.ts";
 import type { HealthVerdict } from "../../../../src/core/wire/messages/health_verdict.ts";
 import type { LiveView } from "../../../../src/core/wire/messages/live_view.ts";
 import { note, type StateOptions, survey } from "../../../client/health/sample_states.ts";
-import { ManualClock } from "../../../kit/hand_clock.ts";
+import { ManualClock } from "../../../kit/manual_clock.ts";
 import { nodeReadings } from "../../../core/observability/fake_readings.ts";
 import { assertAlerts, type Series } from "../../../core/observability/promtool.ts";
 import { needsTool } from "../../../kit/tools.ts";

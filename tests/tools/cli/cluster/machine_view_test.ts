@@ -4,7 +4,7 @@ import { OTHER_CODE_FIX } from "../../../../src/base/advice.ts";
 import { UNREACHABLE } from "../../../../src/core/driver/requests/upgrade_advice.ts";
 import { stuckMessage } from "../../../../src/core/state_machine/state_machine_advice.ts";
 import { reportError } from "../../../../src/tools/cli/errors/error_report.ts";
-import type { MemberStatus } from "../../../../src/client/administration/ask_every_member.ts";
+import type { MemberStatus } from "../../../../src/client/administration/probe_members.ts";
 import { RefusedError } from "../../../../src/base/errors.ts";
 import type { StatusResponse } from "../../../../src/core/wire/messages/client_messages.ts";
 import {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { killedLeaderFile } from "../../incident/story/story_world.ts";
+import { killedLeaderFile } from "../../incident/report/report_world.ts";
 import { FakeHost } from "../fake_host.ts";
 import { type Ran, runLine } from "../run_line.ts";
 

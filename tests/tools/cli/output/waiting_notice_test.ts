@@ -6,7 +6,7 @@ import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 import { FakeHost } from "../fake_host.ts";
 import { runLine } from "../run_line.ts";
-import { ManualClock } from "../../../kit/hand_clock.ts";
+import { ManualClock } from "../../../kit/manual_clock.ts";
 
 function seen(id: number, text: string, reached: boolean): EndpointObservation {
   return { id, nodeId: id, voter: true, address: `10.0.0.${id}:7238`, reached, text };

@@ -16,7 +16,7 @@ import type {
   Requests,
   WatchSink,
 } from "../../../../core/driver/requests/requests.ts";
-import type { WatchConnection } from "../../../../core/driver/requests/unread_news.ts";
+import type { WatchConnection } from "../../../../core/driver/requests/unread_events.ts";
 import type { RaftError } from "../../../../base/errors.ts";
 import type { Random, TimerHandle } from "../../../../base/runtime/runtime.ts";
 import { RequestIds } from "../../../../core/state_machine/exactly_once/command_id.ts";

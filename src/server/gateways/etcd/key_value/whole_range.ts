@@ -31,7 +31,7 @@ import type { EtcdClient } from "../cluster/etcd_client.ts";
 import type { EtcdNode } from "../cluster/etcd_node.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
 import { etcdKeyValue, type FoundRange } from "./key_value_requests.ts";
-import { RangeLimiter } from "./range_turns.ts";
+import { RangeLimiter } from "./range_limiter.ts";
 import { expectResult } from "../cluster/refusal.ts";
 
 /**

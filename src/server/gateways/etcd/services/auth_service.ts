@@ -13,7 +13,7 @@ import {
 import { HeaderResponse } from "../../../../core/wire/etcd/key_value_messages.ts";
 import { type EtcdCalls, unary, type UnaryCall } from "../etcd_calls.ts";
 import { etcdError } from "../etcd_error.ts";
-import { unsupported } from "./left_out.ts";
+import { unsupported } from "./unsupported.ts";
 
 /** The values are the JSON gateway paths. */
 const UNSUPPORTED = {

@@ -12,7 +12,7 @@ import type { MessageValue, Sendable } from "../../../../core/wire/protobuf/mess
 import { catchUp, type EtcdClient } from "../cluster/etcd_client.ts";
 import { administrationOf } from "../cluster/node_administration.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
-import { unsupported } from "./left_out.ts";
+import { unsupported } from "./unsupported.ts";
 
 export const CLUSTER_CALLS: EtcdCalls = {
   unary: {

@@ -71,7 +71,7 @@ import {
   transactionOf,
   transactionResponse,
 } from "../key_value/key_value_requests.ts";
-import { RangeLimiter } from "../key_value/range_turns.ts";
+import { RangeLimiter } from "../key_value/range_limiter.ts";
 import { wholeRange } from "../key_value/whole_range.ts";
 
 const READ_ATTEMPTS_MAX = 3;

@@ -29,7 +29,7 @@ import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { grantLease, storeLeaseId } from "../cluster/etcd_leases.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { etcdError } from "../etcd_error.ts";
-import { ResumingWatch } from "../watches/lasting_watch.ts";
+import { ResumingWatch } from "../watches/resuming_watch.ts";
 
 /** The queue entry that holds the lock. */
 export interface Turn {

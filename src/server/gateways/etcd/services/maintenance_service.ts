@@ -31,7 +31,7 @@ import { ETCD_VERSION } from "../cluster/etcd_version.ts";
 import { administrationOf } from "../cluster/node_administration.ts";
 import { expectResult } from "../cluster/refusal.ts";
 import { type EtcdCalls, unary } from "../etcd_calls.ts";
-import { unsupported, unsupportedStream } from "./left_out.ts";
+import { unsupported, unsupportedStream } from "./unsupported.ts";
 import { isStuckAlarm } from "../../../../core/wire/messages/node_status.ts";
 
 export const MAINTENANCE_CALLS: EtcdCalls = {

@@ -36,8 +36,8 @@ import type { Sendable } from "../../../../core/wire/protobuf/message_type.ts";
 import type { EtcdClient } from "../cluster/etcd_client.ts";
 import { type EtcdCalls, type RequestStream, type ResponseStream, stream } from "../etcd_calls.ts";
 import { EtcdError, etcdError, GRPC_STATUS } from "../etcd_error.ts";
-import { ResumingWatch } from "../watches/lasting_watch.ts";
-import { CatchUpBudget } from "../watches/missed_room.ts";
+import { ResumingWatch } from "../watches/resuming_watch.ts";
+import { CatchUpBudget } from "../watches/catch_up_budget.ts";
 import { WatchEvents } from "../watches/watch_events.ts";
 
 /** The watch id of a response that belongs to no watch, or to all watches of the stream. */

@@ -43,7 +43,7 @@ import {
   type StreamOwner,
 } from "./http2_stream.ts";
 import { areTrailers, type ReadBlock, RequestReader } from "./request_reader.ts";
-import { FIRST_WINDOW_BYTES, FlowControl } from "./request_room.ts";
+import { FIRST_WINDOW_BYTES, FlowControl } from "./flow_control.ts";
 
 /** Identifiers in a SETTINGS frame (RFC 9113, 6.5.2). */
 const Setting = {

@@ -12,7 +12,7 @@ import { GRPC_STATUS, type GrpcStatus } from "../grpc_status.ts";
 import type { HeaderList } from "./header_reader.ts";
 import type { Http2Sender, SendState } from "./http2_sender.ts";
 import type { RequestHead } from "./request_reader.ts";
-import { FIRST_WINDOW_BYTES, type ReceiveState } from "./request_room.ts";
+import { FIRST_WINDOW_BYTES, type ReceiveState } from "./flow_control.ts";
 
 export interface StreamOwner {
   readonly client: HttpClient;

@@ -13,7 +13,7 @@ import {
   parseBackupName,
   prefixOf,
 } from "../../../../server/backup/backup_names.ts";
-import type { Destination } from "../../../../server/backup/backup_place.ts";
+import type { Destination } from "../../../../server/backup/destination.ts";
 import { readHistories } from "../../../../server/backup/destination_survey.ts";
 import { holdersOf, resolveHistories } from "../../../../server/backup/histories.ts";
 import { parseRecordName, retireCluster } from "../../../../server/backup/membership_record.ts";
@@ -24,7 +24,7 @@ import {
   takeBackup,
   type TakenBackup,
 } from "../../../../server/backup/take_backup.ts";
-import type { RetentionPolicy } from "../../../../core/config/keep_rule.ts";
+import type { RetentionPolicy } from "../../../../core/config/retention_policy.ts";
 import { duration, optional, retention, settings, text } from "../../../../core/config/settings.ts";
 import { storeSettings } from "../../../../core/config/store_settings.ts";
 import { formatDuration, formatSize } from "../../../../core/config/units.ts";
@@ -38,7 +38,7 @@ import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { interruptible, onStopSignals } from "../../terminal.ts";
 import { destArgument, explainOutage } from "./backup_arguments.ts";
-import { openDestination } from "./named_place.ts";
+import { openDestination } from "./open_destination.ts";
 import { alignColumns } from "../../format/style.ts";
 
 /** A null `keep` retains all backups. */

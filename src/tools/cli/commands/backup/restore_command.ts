@@ -21,7 +21,7 @@ import { ExitCode } from "../../errors/exit_codes.ts";
 import { withProgress } from "../../output/progress_bar.ts";
 import { aboveSetting, restoredResult } from "../snapshot/restored_result.ts";
 import { destArgument, explainOutage } from "./backup_arguments.ts";
-import { openDestination } from "./named_place.ts";
+import { openDestination } from "./open_destination.ts";
 
 export const backupRestore = declareCommand({
   name: "backup restore",

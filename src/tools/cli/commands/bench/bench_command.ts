@@ -20,7 +20,7 @@ import { counted, isOrAre } from "../../../../base/counted.ts";
 import { VALUE_BYTES_MAX } from "../../../../base/limits.ts";
 import { AcknowledgedRecorder, findLostWrites, parseAcknowledged } from "./acknowledged_writes.ts";
 import { benchKey, commonPrefix, KeyPicker, PreloadedKeys } from "./bench_keys.ts";
-import { commandHint } from "../../line/typed_again.ts";
+import { commandHint } from "../../line/suggested_command.ts";
 import { BenchTarget } from "./bench_target.ts";
 import { generateLoad, loadDocument, type LoadReport, type LoadSlot } from "./load_generator.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";

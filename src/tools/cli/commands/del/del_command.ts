@@ -25,7 +25,7 @@ import {
   requestIdSetting,
   writeOptions,
 } from "../../key_value_requests.ts";
-import { commandHint, flagWithValue } from "../../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { askYesNo } from "../../terminal.ts";
 import { undoCommand } from "./deleted_file.ts";

@@ -27,7 +27,7 @@ import type { Index } from "../../../../base/types.ts";
 import type { KvCopiedEntry } from "../../../../core/wire/messages/kv_messages.ts";
 import { keyFields, valueFields } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
-import { commandHint, flagWithValue } from "../../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
 import { bytesOf, parseObject } from "../import/key_line.ts";
 import { numberLines } from "../import/number_lines.ts";
 import type { JsonObject } from "../../format/json.ts";

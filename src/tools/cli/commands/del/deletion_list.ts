@@ -9,7 +9,7 @@ import { RefusedError } from "../../../../base/errors.ts";
 import type { Index } from "../../../../base/types.ts";
 import { keyFields, printable, startsWithBytes } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
-import { commandHint, flagWithValue } from "../../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { findDeletedFiles, readHeader, undoCommand } from "./deleted_file.ts";
 import { type Deletion, findDeletions, type KeySelector } from "./recent_changes.ts";

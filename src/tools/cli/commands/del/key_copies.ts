@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { resultOf } from "../../../../client/key_value/key_value_answer.ts";
+import { resultOf } from "../../../../client/key_value/key_value_response.ts";
 import { InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
 import { HISTORY_BYTES_DEFAULT, HISTORY_CHANGES_DEFAULT } from "../../../../base/limits.ts";
 import {

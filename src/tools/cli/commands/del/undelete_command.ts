@@ -30,7 +30,7 @@ import { onStopSignals, signalExitCode } from "../../terminal.ts";
 import { DeletedFileWriter, openDeletedFile, undoCommand } from "./deleted_file.ts";
 import { clusterIdOf, listDeletions, undeleteCommand } from "./deletion_list.ts";
 import { type CopiedPage, HistoryUsage } from "./key_copies.ts";
-import { type Entries, type KeyRestoreOptions, KeyRestorer } from "./put_back.ts";
+import { type Entries, type KeyRestoreOptions, KeyRestorer } from "./restore_keys.ts";
 import {
   type KeySelector,
   rangeOf,

@@ -21,8 +21,8 @@ import { type CommandContext, type CommandResult, declareCommand } from "../../c
 import { makeDemoCertificates } from "./demo_certificates.ts";
 import { DemoWatchdog } from "./demo_guard.ts";
 import { openDemoPage, pageLines } from "./demo_page.ts";
-import { runTour } from "./demo_story.ts";
-import { hasPrompt, openPrompt, runScript, usageHints } from "./demo_visit.ts";
+import { runTour } from "./demo_tour.ts";
+import { hasPrompt, openPrompt, runScript, usageHints } from "./demo_shell.ts";
 import { findFreeAddresses, LocalCluster } from "./local_cluster.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { onStopSignals, readAllLines, readLines, standardInputOf } from "../../terminal.ts";

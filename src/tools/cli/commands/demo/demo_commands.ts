@@ -22,7 +22,7 @@ import {
 import { listIds } from "../../errors/error_report.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { pageLines } from "./demo_page.ts";
-import { runTour, STEP_TIMEOUT_MS } from "./demo_story.ts";
+import { runTour, STEP_TIMEOUT_MS } from "./demo_tour.ts";
 import type { LocalCluster, NodeState } from "./local_cluster.ts";
 
 const HEADING = "THIS DEMO";

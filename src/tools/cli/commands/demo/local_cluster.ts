@@ -16,7 +16,7 @@ import { listenError, NetworkError, type Runtime } from "../../../../base/runtim
 import type { Address, NodeId } from "../../../../base/types.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { nodeCertificates } from "./demo_certificates.ts";
-import { blockCommand } from "./parent_line.ts";
+import { blockCommand } from "./control_channel.ts";
 
 export const DEMO_CLUSTER = "demo";
 

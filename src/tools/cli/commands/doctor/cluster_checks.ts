@@ -7,7 +7,7 @@
  */
 import { stuckAdvice } from "../../../../core/state_machine/state_machine_advice.ts";
 import { isOtherCodeFix } from "../../../../core/wire/messages/legacy_text.ts";
-import type { MemberStatus } from "../../../../client/administration/ask_every_member.ts";
+import type { MemberStatus } from "../../../../client/administration/probe_members.ts";
 import { unknownVerdict } from "../../../../client/health/verdict.ts";
 import { actionText, capacityText, fixLines } from "../../../../client/health/verdict_text.ts";
 import { votersText } from "../../../../client/health/write_findings.ts";
@@ -22,7 +22,7 @@ import { noteDetail, notesOf } from "../../../../core/wire/messages/status_notes
 import { confirmVerdict, reserveReadTime } from "../../cluster/cluster_health.ts";
 import { type ClusterView, viewCluster } from "../../cluster/cluster_view.ts";
 import { needNotes, waitNotes } from "../../cluster/machine_view.ts";
-import { surveyTimes } from "../../cluster/survey_times.ts";
+import { surveyTimes } from "../../cluster/probe_timeouts.ts";
 import type { CommandContext } from "../../command.ts";
 import { denialAdvice } from "../../errors/denial_advice.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";

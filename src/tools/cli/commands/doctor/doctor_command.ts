@@ -7,7 +7,7 @@
 import { splitAddress } from "../../../../base/address.ts";
 import { optional, settings, text } from "../../../../core/config/settings.ts";
 import type { TlsFiles } from "../../../../core/transport/credentials.ts";
-import { surveyTimes } from "../../cluster/survey_times.ts";
+import { surveyTimes } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { type Check, ok } from "../checks/check.ts";
 import { reportChecks } from "../checks/check_report.ts";

@@ -13,7 +13,7 @@ import { INTEGER_MAX } from "../../../../base/types.ts";
 import { parseConsulKey, parseEtcdKey, splitList } from "./foreign_export.ts";
 import { type ImportedItem, parseKeyLine } from "./key_line.ts";
 import { type KeyMap, readKeyMap } from "./key_map.ts";
-import { MAGIC_BYTES, refuseBinary, refuseText } from "../snapshot/no_export.ts";
+import { MAGIC_BYTES, refuseBinary, refuseText } from "../snapshot/wrong_format.ts";
 import { numberLines } from "./number_lines.ts";
 
 /** One line of the input, or one key of a JSON document. */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { LeaseNotFoundError } from "../../../../client/key_value/key_value_answer.ts";
+import { LeaseNotFoundError } from "../../../../client/key_value/key_value_response.ts";
 import { InternalError, InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
 import { TTL_MS_MAX } from "../../../../base/limits.ts";
 import type { Index } from "../../../../base/types.ts";

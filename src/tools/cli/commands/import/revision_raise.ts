@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { resultOf } from "../../../../client/key_value/key_value_answer.ts";
+import { resultOf } from "../../../../client/key_value/key_value_response.ts";
 import { explainNewerCommand } from "../../../../client/key_value/key_value_client.ts";
 import { DeniedError, InvalidRequestError, RefusedError } from "../../../../base/errors.ts";
 import { REVISION_ABOVE_MAX, REVISION_LEAP } from "../../../../base/limits.ts";
@@ -18,7 +18,7 @@ import type { Index } from "../../../../base/types.ts";
 import { encodeKvCommand } from "../../../../core/wire/messages/kv_codec.ts";
 import { lastRevision } from "../../cluster/last_revision.ts";
 import type { CommandContext } from "../../command.ts";
-import { commandHint } from "../../line/typed_again.ts";
+import { commandHint } from "../../line/suggested_command.ts";
 
 const EARLIER_BACKUPS = "after such a large jump in revisions, restoring an earlier backup can " +
   "make revisions and fencing tokens go backwards, unless you pass the last revision to raft " +

@@ -6,7 +6,7 @@
  */
 import { isDirectory } from "../../../../server/backup/saved_file.ts";
 import { joinBytes } from "../../../../base/bytes.ts";
-import type { MemberStatus } from "../../../../client/administration/ask_every_member.ts";
+import type { MemberStatus } from "../../../../client/administration/probe_members.ts";
 import { Link } from "../../../../client/connections/link.ts";
 import { securedRuntime } from "../../../../client/connections/secured_runtime.ts";
 import { BadDataError, ProtocolError, RaftError } from "../../../../base/errors.ts";

@@ -11,7 +11,7 @@ import { InvalidRequestError } from "../../../../base/errors.ts";
 import { type BuiltIncident, makeIncident } from "../../../incident/make_incident.ts";
 import { shellWord, toBytes } from "../../bytes_text.ts";
 import { viewCluster } from "../../cluster/cluster_view.ts";
-import { surveyTimes } from "../../cluster/survey_times.ts";
+import { surveyTimes } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { openTarget } from "../../output/save_target.ts";

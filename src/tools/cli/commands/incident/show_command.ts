@@ -7,8 +7,8 @@
 import { checkFree } from "../../../../server/backup/saved_file.ts";
 import { integer, optional, settings, text, toggle } from "../../../../core/config/settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { type IncidentReport, WEIGHTS } from "../../../incident/story/story.ts";
-import { dayAndTime } from "../../../incident/story/wording.ts";
+import { type IncidentReport, WEIGHTS } from "../../../incident/report/report.ts";
+import { dayAndTime } from "../../../incident/report/wording.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { onStopSignals } from "../../terminal.ts";
 import { readIncidentFile } from "./read_incident_file.ts";
@@ -143,12 +143,12 @@ export const incidentShow = declareCommand({
       await checkFree(await context.runtime(), { path: html, overwrite });
     }
     const { openIncident } = await import("../../../incident/incident_file.ts");
-    const { buildReport: tellStory } = await import("../../../incident/story/tell_story.ts");
+    const { buildReport: tellStory } = await import("../../../incident/report/build_report.ts");
     const report = await tellStory(await openIncident(await readIncidentFile(context, file)));
     const result = resultOf(report);
     const isForProgram = isJson || globals.field !== undefined;
     if (isForProgram && html === undefined && port === undefined) return result;
-    const page = (await import("../../../../server/pages/story_page.ts")).incidentPage(report);
+    const page = (await import("../../../../server/pages/incident_page.ts")).incidentPage(report);
     if (html === undefined) await serve(context, { page, port: port ?? 0, result });
     else if (html === "-") await host.standardOutput.write(page);
     else {

@@ -10,7 +10,7 @@ import { toText } from "../../../../base/runtime/escaped_text.ts";
 import { printable, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { commandHint, flagWithValue } from "../../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
 import {
   describeHost,
   holdLock,

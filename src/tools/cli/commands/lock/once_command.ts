@@ -28,7 +28,7 @@ import { EXIT_SIGNALS } from "../../child/child.ts";
 import { runWithLease } from "../../child/run_with_lease.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { commandHint } from "../../line/typed_again.ts";
+import { commandHint } from "../../line/suggested_command.ts";
 import {
   describeHost,
   explainNoLeader,

@@ -19,7 +19,7 @@ import { printable, toBytes } from "../../bytes_text.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { pageOptions } from "../../key_value_requests.ts";
-import { commandHint, flagWithValue } from "../../line/typed_again.ts";
+import { commandHint, flagWithValue } from "../../line/suggested_command.ts";
 import { holderText } from "./held_lock.ts";
 
 type JobSummary = {

@@ -7,7 +7,7 @@
 import { settings, text } from "../../../../core/config/settings.ts";
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { checkUsable } from "../../../../core/storage/directory/foreign_files.ts";
-import { NEWCOMER_FILE } from "../../../../core/storage/directory/newcomer_file.ts";
+import { NEWCOMER_FILE } from "../../../../core/storage/directory/bootstrap_file.ts";
 import { readOwner } from "../../../../core/storage/inspection/directory_contents.ts";
 import { LogView } from "../../../../core/storage/inspection/log_view.ts";
 import type { Problem } from "../../../../core/storage/inspection/problem.ts";

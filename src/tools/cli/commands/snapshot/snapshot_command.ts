@@ -20,7 +20,7 @@ import { readBackupEnds, verifyBackup } from "../../../../core/storage/snapshots
 import { SnapshotFault } from "../../../../core/storage/snapshots/snapshot_format.ts";
 import { NewerFormatError } from "../../../../core/storage/storage_errors.ts";
 import { type Configuration, machineVersionOf } from "../../../../base/types.ts";
-import { issuedRevisions } from "../../../../server/backup/given_revisions.ts";
+import { issuedRevisions } from "../../../../server/backup/issued_revisions.ts";
 import { verifySnapshot } from "../../../../server/backup/verified_state.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";

@@ -11,7 +11,7 @@ import { refuseEtcdDirectory } from "../../../../core/storage/directory/etcd_dir
 import type { StoredSnapshot } from "../../../../core/storage/snapshots/snapshot_store.ts";
 import type { CommandContext } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
-import { MAGIC_BYTES, refuseForeignBackup } from "./no_export.ts";
+import { MAGIC_BYTES, refuseForeignBackup } from "./wrong_format.ts";
 import type { JsonObject } from "../../format/json.ts";
 import { onStopSignals, signalExitCode, standardInputOf } from "../../terminal.ts";
 import { machineVersionOf } from "../../../../base/types.ts";

@@ -11,7 +11,7 @@ import { BACKUP_EVERY_MS_DEFAULT } from "../../../../base/limits.ts";
 import { shellWord } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../settings/resolve_settings.ts";
-import { bucketOf, openDestination } from "../backup/named_place.ts";
+import { bucketOf, openDestination } from "../backup/open_destination.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;
 

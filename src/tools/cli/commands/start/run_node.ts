@@ -223,7 +223,7 @@ export async function runNode(context: CommandContext, run: NodeRun): Promise<No
     isLeaving = values.leaveOnStop;
     if (!isStopped) stopInTime(context, { node, logger, values });
   };
-  // With the autopilot, run_piloted.ts handles the stop signals, even between node restarts.
+  // With the autopilot, run_autopilot.ts handles the stop signals, even between node restarts.
   const releaseSignals = run.place === undefined
     ? handleStopSignals(context, { logger, stop })
     : null;

@@ -1,6 +1,6 @@
 /**
  * `raft start`: sets up logging and the HTTP server, then runs the node directly (run_node.ts) or
- * under the autopilot (run_piloted.ts).
+ * under the autopilot (run_autopilot.ts).
  */
 import { settings } from "../../../../core/config/settings.ts";
 import { startSettings } from "../../../../core/config/start_settings.ts";
@@ -26,7 +26,7 @@ import { dataPathOf, hasFixedId, type StartValues } from "./node_plan.ts";
 import { styleFor } from "../../format/style.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 import { isTextLog, runNode } from "./run_node.ts";
-import { runPiloted } from "./run_piloted.ts";
+import { runPiloted } from "./run_autopilot.ts";
 
 /** The time allowed to flush responses and log lines after the node has stopped. */
 const FLUSH_TIMEOUT_MS = 2_000;
@@ -114,7 +114,7 @@ async function runtimeOf(
   { stopWithInput }: StartValues,
 ): Promise<{ readonly runtime: Runtime; readonly released?: Promise<void> }> {
   if (!stopWithInput) return { runtime: await runtime() };
-  const { attachParent: heedParent } = await import("../demo/parent_line.ts");
+  const { attachParent: heedParent } = await import("../demo/control_channel.ts");
   return heedParent(host.standardInput, await runtime());
 }
 

@@ -15,7 +15,7 @@ import { type Check, ok, problem, warning } from "../checks/check.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
 import { authoritiesFileOf } from "../../tls_flags.ts";
 import { Certificate, parseCertificates } from "./certificate.ts";
-import { checkAuthorities, checkCertificate, checkKey } from "./judge_certificate.ts";
+import { checkAuthorities, checkCertificate, checkKey } from "./check_certificate.ts";
 
 /** The base names of the certificate and key files, each with its expected holder. */
 const PAIRS = [["node", "node"], ["client", "client"], ["tls", undefined]] as const;

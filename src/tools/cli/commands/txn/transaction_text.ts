@@ -13,7 +13,7 @@
  *
  * The format of `etcdctl txn` is also accepted. It has three sections separated by empty lines:
  * comparisons such as `value("key") = "7"`, success steps and failure steps. That format uses the
- * quoting rules of etcdctl (etcdctl_words.ts).
+ * quoting rules of etcdctl (etcdctl_tokens.ts).
  *
  * @module
  */
@@ -37,7 +37,7 @@ import { TTL_MS_MAX } from "../../../../base/limits.ts";
 import { toBytes } from "../../bytes_text.ts";
 import { readFlags } from "../../line/parser.ts";
 import { splitWords } from "../shell/run_batch.ts";
-import { splitCompare, splitStep } from "./etcdctl_words.ts";
+import { splitCompare, splitStep } from "./etcdctl_tokens.ts";
 import { lifetimeFields } from "../../key_value_requests.ts";
 
 type Words = readonly string[];

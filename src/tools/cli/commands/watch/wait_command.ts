@@ -23,11 +23,11 @@ import { checkHealth, type HealthCheck, reserveReadTime } from "../../cluster/cl
 import { viewCluster } from "../../cluster/cluster_view.ts";
 import { lastRevision } from "../../cluster/last_revision.ts";
 import { ownStatusOf } from "../../cluster/own_status.ts";
-import { pollTimes } from "../../cluster/survey_times.ts";
+import { pollTimes } from "../../cluster/probe_timeouts.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../../command.ts";
 import { CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { readOptions } from "../../key_value_requests.ts";
-import { KeyWaiter } from "./key_alarm.ts";
+import { KeyWaiter } from "./key_waiter.ts";
 
 export const waitLeader = declareCommand({
   name: "wait leader",

@@ -25,7 +25,7 @@ import type { KeyValueAccess } from "../../cluster_client.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import { BROKEN_PIPE_EXIT, CommandFailure, ExitCode } from "../../errors/exit_codes.ts";
 import { prefixHint, readOptions } from "../../key_value_requests.ts";
-import { flagWithValue } from "../../line/typed_again.ts";
+import { flagWithValue } from "../../line/suggested_command.ts";
 import { onTimeout } from "../../output/repeated_view.ts";
 import { onStopSignals, signalExitCode } from "../../terminal.ts";
 import { ChangeCollector, type ChangeHandler, ChangePrinter } from "./change_printer.ts";

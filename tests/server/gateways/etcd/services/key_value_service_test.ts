@@ -16,7 +16,7 @@ import { RangeRequest, TxnRequest } from "../../../../../src/core/wire/etcd/key_
 import { NO_CONDITION } from "../../../../../src/core/wire/messages/kv_messages.ts";
 import { decodeMessage, encodeMessage } from "../../../../../src/core/wire/protobuf/binary.ts";
 import type { Sendable } from "../../../../../src/core/wire/protobuf/message_type.ts";
-import { fromGateway, readSteps, toGateway } from "../etcd_story.ts";
+import { fromGateway, readSteps, toGateway } from "../etcd_transcript.ts";
 import { JsonClient } from "../json_client.ts";
 import { temporaryFolder } from "../../../../kit/temporary_folder.ts";
 

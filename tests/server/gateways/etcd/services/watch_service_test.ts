@@ -11,7 +11,7 @@ import {
   GRPC_STATUS,
 } from "../../../../../src/server/gateways/etcd/etcd_error.ts";
 import { WATCH_CALLS } from "../../../../../src/server/gateways/etcd/services/watch_service.ts";
-import { CatchUpBudget } from "../../../../../src/server/gateways/etcd/watches/missed_room.ts";
+import { CatchUpBudget } from "../../../../../src/server/gateways/etcd/watches/catch_up_budget.ts";
 import type {
   Event,
   WatchCreateRequest,

@@ -6,7 +6,7 @@ import {
   type LoadReport,
 } from "../../../../../src/tools/cli/commands/bench/load_generator.ts";
 import type { Clock } from "../../../../../src/base/runtime/runtime.ts";
-import { ManualClock } from "../../../../kit/hand_clock.ts";
+import { ManualClock } from "../../../../kit/manual_clock.ts";
 
 type Done = (error: Error | null) => void;
 

@@ -1,0 +1,330 @@
+/**
+ * Quarantine of old files. During an automatic repair or replacement, a node moves its files to a
+ * `replaced-…/` folder in its data directory.
+ *
+ * An empty "note" file in the folder records the reason and the time in its name: `damaged-at-MS`
+ * or `removed-at-MS`. The name is used because it survives corruption of file contents. Folders
+ * without a note were created by an operator, and do not count towards the limit on the number of
+ * folders. If disk space is low, quarantine_cleaner.ts deletes the data in both kinds of folder.
+ *
+ * # Crash safety
+ *
+ * To reset a directory to an uninitialized node:
+ *
+ * 1. Mark the identity as removed, if it is readable.
+ * 2. Move the data files.
+ * 3. Create the files `newcomer` and `creating`.
+ * 4. Move the identity file. This is the commit point.
+ *
+ * Until the commit point, no node can start in the directory, and repeating the reset completes it.
+ *
+ * To let a node with a damaged identity file rejoin under its old node id:
+ *
+ * 1. Move the data files.
+ * 2. Create the marker file `rejoining`.
+ * 3. Write the new identity. This is the commit point, and rejoin_directory.ts completes the
+ *    rejoin.
+ * 4. Save the damaged identity in the quarantine folder. A crash just before this step loses it.
+ *
+ * @module
+ */
+import { BadDataError } from "../../../base/errors.ts";
+import { QUARANTINES_MAX } from "../../../base/limits.ts";
+import {
+  FileError,
+  type FileSystem,
+  randomHexId,
+  type Runtime,
+} from "../../../base/runtime/runtime.ts";
+import type { ClusterId } from "../../../base/types.ts";
+import type { Identity } from "../../wire/messages/storage_codec.ts";
+import {
+  CREATING_MARK,
+  REJOINING_MARK,
+  removeMark,
+  setMark,
+  SUBDIRECTORIES,
+  takeLock,
+} from "../directory/directory_steps.ts";
+import {
+  identityPath,
+  readIdentity,
+  readIdentityBytes,
+  writeIdentity,
+} from "../directory/identity_file.ts";
+import { writeNewcomer } from "../directory/bootstrap_file.ts";
+import { replaceFile } from "../directory/replace_file.ts";
+import { NewerFormatError } from "../storage_errors.ts";
+import { moveFiles, quarantineName } from "./rejoin_directory.ts";
+
+type QuarantineReason = "damaged" | "removed";
+
+const NOTE = /^(damaged|removed)-at-(\d+)$/;
+
+/** A `replaced-…/` folder that the node created automatically. `atMs` is Unix time. */
+interface Quarantine {
+  readonly name: string;
+  readonly reason: QuarantineReason;
+  readonly atMs: number;
+  readonly hasIdentity: boolean;
+}
+
+/** Returns the newest first. */
+export async function findQuarantines(files: FileSystem, path: string): Promise<Quarantine[]> {
+  const found: Quarantine[] = [];
+  for (const name of await files.readDirectory(path)) {
+    if (!name.startsWith(quarantineName(""))) continue;
+    const names = await files.readDirectory(`${path}/${name}`).catch(ignoring("ENOTDIR")) ?? [];
+    // Each interrupted attempt leaves its own note. The reason `damaged` takes precedence.
+    const notes = names.map((one) => NOTE.exec(one)).filter((note) => note !== null);
+    if (notes.length === 0) continue;
+    found.push({
+      name,
+      reason: notes.some(([, reason]) => reason === "damaged") ? "damaged" : "removed",
+      atMs: Math.max(...notes.map(([, , atMs]) => Number(atMs))),
+      hasIdentity: names.includes("identity"),
+    });
+  }
+  return found.sort((a, b) => b.atMs - a.atMs);
+}
+
+/** A folder that holds a quarantined log or snapshot. */
+export interface Quarantined {
+  readonly path: string;
+  readonly bytes: number;
+  /** Null if the identity is missing or damaged. */
+  readonly clusterId: ClusterId | "" | null;
+  /** True if the node's state diverged from the majority. The majority may have been wrong. */
+  readonly hasDiverged: boolean;
+}
+
+/** Matches the names of the quarantine folders of replacement, self-repair and rejoin. */
+const QUARANTINE_NAME = /^replaced-(?:[0-9a-f]{32}|unknown\d+)$/;
+
+/** Lists the quarantine folders that still hold a log or snapshots, oldest first. */
+export async function listQuarantined(runtime: Runtime, path: string): Promise<Quarantined[]> {
+  const { files } = runtime;
+  const names = (await files.readDirectory(path)).filter((name) => QUARANTINE_NAME.test(name));
+  if (names.length === 0) return [];
+  const times = new Map((await findQuarantines(files, path)).map(({ name, atMs }) => [name, atMs]));
+  // A folder without a time was created by an operator, and sorts last.
+  const timeOf = (name: string): number => times.get(name) ?? Number.MAX_SAFE_INTEGER;
+  const found: Quarantined[] = [];
+  for (const name of names.sort((a, b) => timeOf(a) - timeOf(b))) {
+    const folder = `${path}/${name}`;
+    let bytes = 0;
+    for (const part of SUBDIRECTORIES.map((one) => `${folder}/${one}`)) {
+      const inPart = await files.readDirectory(part).catch(ignoring("ENOENT", "ENOTDIR")) ?? [];
+      for (const file of inPart) bytes += await files.size(`${part}/${file}`) ?? 0;
+    }
+    if (bytes === 0) continue;
+    const identity = await readIfIntact(runtime, folder);
+    const hasDiverged = (identity?.deviatesSince ?? 0) > 0;
+    found.push({ path: folder, bytes, clusterId: identity?.clusterId ?? null, hasDiverged });
+  }
+  return found;
+}
+
+/** The identity file and the note stay, because they limit self-repair to once a day. */
+export async function deleteQuarantinedData(files: FileSystem, path: string): Promise<void> {
+  for (const name of await files.readDirectory(path)) {
+    if (!SUBDIRECTORIES.some((folder) => folder === name)) continue;
+    await removeFiles(files, `${path}/${name}`, () => true);
+    await files.removeDirectory?.(`${path}/${name}`).catch(ignoring(...NOT_REMOVABLE));
+  }
+}
+
+async function readIfIntact(runtime: Runtime, path: string): Promise<Identity | null> {
+  if (await runtime.files.size(identityPath(path)) === null) return null;
+  return await readIdentity(runtime, path).catch((error) => {
+    if (error instanceof BadDataError) return null;
+    throw error;
+  });
+}
+
+/**
+ * Creates the folder `name`, and removes others to stay within `QUARANTINES_MAX`: first those without
+ * data, then the oldest. Data of another cluster is never removed, because it may be the only copy.
+ */
+export async function beginQuarantine(
+  runtime: Runtime,
+  path: string,
+  { name, reason }: Pick<Quarantine, "name" | "reason">,
+): Promise<void> {
+  const { files, clock } = runtime;
+  const [filled, blank]: [Quarantine[], Quarantine[]] = [[], []];
+  const own = await readIfIntact(runtime, path);
+  for (const folder of await findQuarantines(files, path)) {
+    if (folder.name === name) continue;
+    const old = await readIfIntact(runtime, `${path}/${folder.name}`);
+    if (own !== null && old?.born && old.clusterId !== own.clusterId) continue;
+    (await isBlank(runtime, path, folder) ? blank : filled).push(folder);
+  }
+  for (const old of [...filled, ...blank].slice(QUARANTINES_MAX - 1)) {
+    await removeQuarantine(files, `${path}/${old.name}`);
+  }
+  await files.makeDirectory(`${path}/${name}`);
+  await files.syncDirectory(path);
+  // Files that a killed process deleted must not reappear next to the new note after a crash.
+  await files.syncDirectory(`${path}/${name}`);
+  await setMark(files, `${path}/${name}`, `${reason}-at-${Math.floor(clock.wallMs())}`);
+}
+
+/**
+ * True if the node was removed before it joined the cluster, so the folder has no useful data. This
+ * can happen repeatedly to a node that starts slowly.
+ */
+async function isBlank(runtime: Runtime, path: string, folder: Quarantine): Promise<boolean> {
+  if (folder.reason !== "removed") return false;
+  // The deletion of this folder was interrupted.
+  if (!folder.hasIdentity) return true;
+  try {
+    const { born, replaces } = await readIdentity(runtime, `${path}/${folder.name}`);
+    return !born && replaces.length === 0;
+  } catch (error) {
+    if (error instanceof BadDataError) return false;
+    throw error;
+  }
+}
+
+/**
+ * Deletes the notes last, so that the remains after a crash are found and deleted next time.
+ * Unknown files stay.
+ */
+async function removeQuarantine(files: FileSystem, path: string): Promise<void> {
+  await deleteQuarantinedData(files, path);
+  await removeFiles(files, path, (name) => OWN_FILES.includes(name));
+  await removeFiles(files, path, (name) => name === "identity");
+  await removeFiles(files, path, (name) => NOTE.test(name));
+  await files.removeDirectory?.(path).catch(ignoring(...NOT_REMOVABLE));
+}
+
+/** The folder is not empty or is a symlink, or the file is actually a folder. */
+const NOT_REMOVABLE: readonly string[] = ["ENOTEMPTY", "EEXIST", "ENOTDIR", "EISDIR", "EPERM"];
+
+async function removeFiles(
+  files: FileSystem,
+  path: string,
+  which: (name: string) => boolean,
+): Promise<void> {
+  for (const name of (await files.readDirectory(path)).filter(which)) {
+    await files.remove(`${path}/${name}`).catch(ignoring(...NOT_REMOVABLE));
+  }
+  await files.syncDirectory(path);
+}
+
+function ignoring(...codes: readonly string[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!(error instanceof FileError) || !codes.includes(error.code)) throw error;
+  };
+}
+
+/** The top-level files that are quarantined, besides the identity. */
+const OWN_FILES: readonly string[] = ["hard_state", "state-machine"];
+
+/**
+ * Resets the directory of a removed or damaged node to an uninitialized node that will not
+ * bootstrap a cluster. Returns the path of the quarantine folder.
+ */
+export async function resetToJoiner(
+  runtime: Runtime,
+  path: string,
+  { clusterId, reason }: { readonly clusterId: ClusterId; readonly reason: QuarantineReason },
+): Promise<string> {
+  const { files, random } = runtime;
+  const lock = await takeLock(files, path);
+  try {
+    const folder = await quarantine(runtime, path, reason);
+    await writeNewcomer(files, path, {
+      instanceId: randomHexId(random),
+      knownClusterId: clusterId,
+      founders: [],
+      isWritten: false,
+      restores: false,
+    });
+    await setMark(files, path, CREATING_MARK);
+    if ((await files.readDirectory(path)).includes(REJOINING_MARK)) {
+      await removeMark(files, path, REJOINING_MARK);
+    }
+    await files.rename(identityPath(path), identityPath(folder));
+    await files.syncDirectory(folder);
+    await files.syncDirectory(path);
+    return folder;
+  } finally {
+    await lock.release();
+  }
+}
+
+/**
+ * Replaces a damaged identity, so that the node can rejoin as the same member. The caller must
+ * complete the rejoin (rejoin_directory.ts). Returns the path of the quarantine folder.
+ */
+export async function resetForRejoin(
+  runtime: Runtime,
+  path: string,
+  identity: Identity,
+): Promise<string> {
+  const { files } = runtime;
+  const lock = await takeLock(files, path);
+  try {
+    const folder = await quarantine(runtime, path, "damaged");
+    const bytes = await readIdentityBytes(runtime, path);
+    await setMark(files, path, REJOINING_MARK);
+    await writeIdentity(runtime, path, identity);
+    await replaceFile(files, folder, { name: "identity", bytes });
+    return folder;
+  } finally {
+    await lock.release();
+  }
+}
+
+/**
+ * A crash in `resetForRejoin` can lose the damaged identity. An empty identity file then marks the
+ * quarantine folder as complete.
+ */
+export async function completeQuarantines(files: FileSystem, path: string): Promise<void> {
+  for (const { name, hasIdentity } of await findQuarantines(files, path)) {
+    if (hasIdentity || !name.startsWith(quarantineName("unknown"))) continue;
+    await setMark(files, `${path}/${name}`, "identity");
+  }
+}
+
+async function quarantine(
+  runtime: Runtime,
+  path: string,
+  reason: QuarantineReason,
+): Promise<string> {
+  const { files } = runtime;
+  // Changes made by a killed process can be visible but not yet durable.
+  await files.syncDirectory(path);
+  const name = await retire(runtime, path);
+  const folder = `${path}/${name}`;
+  await beginQuarantine(runtime, path, { name, reason });
+  for (const name of SUBDIRECTORIES) await moveFiles(files, path, { aside: folder, name });
+  for (const name of OWN_FILES) {
+    await files.rename(`${path}/${name}`, `${folder}/${name}`).catch(ignoring("ENOENT"));
+  }
+  await files.syncDirectory(folder);
+  return folder;
+}
+
+/** Marks the identity as removed. Returns the quarantine folder's name, the same on every retry. */
+async function retire(runtime: Runtime, path: string): Promise<string> {
+  try {
+    const identity = await readIdentity(runtime, path);
+    if (!identity.removed) await writeIdentity(runtime, path, { ...identity, removed: true });
+    return quarantineName(identity.instanceId);
+  } catch (error) {
+    if (!(error instanceof BadDataError) || error instanceof NewerFormatError) throw error;
+  }
+  // The instance id is unknown. Reuse the folder of an interrupted attempt, or else take a new
+  // number.
+  const unknown = quarantineName("unknown");
+  const folders = await findQuarantines(runtime.files, path);
+  const begun = folders.find(({ name, hasIdentity }) => name.startsWith(unknown) && !hasIdentity);
+  if (begun !== undefined) return begun.name;
+  for (let number = 1;; number += 1) {
+    const name = `${unknown}${number}`;
+    if (await runtime.files.size(identityPath(`${path}/${name}`)) === null) return name;
+  }
+}

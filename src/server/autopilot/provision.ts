@@ -1,0 +1,150 @@
+/**
+ * Prepares a data directory that has never been part of a cluster. Runs the startup loop, which
+ * decides whether to bootstrap, join or restore a cluster, and then writes the required files.
+ *
+ * @module
+ */
+import { restoreBackup } from "../backup/restore_backup.ts";
+import type { ClusterFormation } from "../node/options/node_options.ts";
+import { clusterIdOf, deriveClusterId } from "../startup/cluster_id.ts";
+import {
+  inspectDirectory,
+  openDataDirectory,
+} from "../../core/storage/directory/data_directory.ts";
+import {
+  CREATING_MARK,
+  removeMark,
+  RESTORING_MARK,
+  setMark,
+  takeLock,
+} from "../../core/storage/directory/directory_steps.ts";
+import { identityPath, readIdentity } from "../../core/storage/directory/identity_file.ts";
+import { NEWCOMER_FILE } from "../../core/storage/directory/bootstrap_file.ts";
+import { resetToJoiner } from "../../core/storage/repair/quarantine.ts";
+import { hasAutomaticRestoreMark } from "../../core/storage/repair/restore_directory.ts";
+import type { NodeId } from "../../base/types.ts";
+import type { Identity } from "../../core/wire/messages/storage_codec.ts";
+import type { AutopilotOptions, NamedStart } from "./autopilot_options.ts";
+import { StartupLoop, type StartupOutcome } from "./startup_loop.ts";
+
+/**
+ * Initializes the directory of a node that uses discovery. Writes no identity if the process is
+ * stopped first.
+ */
+export async function provision(options: AutopilotOptions): Promise<void> {
+  const { clusterName, logger } = options;
+  await withOutcome(options, null, async (outcome) => {
+    if (outcome.action === "enroll") return await create(options, outcome);
+    if (outcome.action === "join") throw new Error("A node with discovery joins by enrolling");
+    const { founders: members, instanceId, restores } = outcome.own;
+    const { id: nodeId } = members.find((member) => member.instanceId === instanceId)!;
+    const founders = members.map(({ address }) => address).join(", ");
+    logger.info("Bootstrapping a new cluster", { nodeId, founders, restores });
+    if (outcome.action === "restore") return await restore(options, { ...outcome, nodeId });
+    const clusterId = clusterIdOf(clusterName, members);
+    await create(options, { nodeId, first: { instanceId, clusterId, members, isAgreed: true } });
+  });
+}
+
+/**
+ * Prepares the data directory of a node that has a configured id and a backup destination.
+ *
+ * @returns How the node must form or join its cluster, or null if the process is stopped first.
+ */
+export async function provisionNamed(
+  options: AutopilotOptions,
+  { nodeId, formation }: NamedStart,
+): Promise<ClusterFormation | null> {
+  const { runtime, dataPath, clusterName, logger } = options;
+  // The other formations never create a cluster, so they need no startup loop.
+  if (formation.kind !== "bootstrap" && formation.kind !== "peers") return formation;
+  const hasIdentity = await runtime.files.size(identityPath(dataPath)) !== null;
+  const begun = hasIdentity ? await readIdentity(runtime, dataPath) : null;
+  if (begun !== null && !isUnused(begun, { nodeId, clusterName })) return formation;
+  const peers = formation.kind === "peers" ? formation.peers : [];
+  const wasForming = begun?.clusterId === deriveClusterId(clusterName, peers) &&
+    begun.joinIndex === 0;
+  return await withOutcome(options, wasForming ? begun : null, async (outcome) => {
+    if (outcome.action === "enroll") throw new Error("A node with an id does not enroll");
+    const keepsIdentity = outcome.action === "join"
+      ? ["", outcome.clusterId].includes(begun?.clusterId ?? "")
+      : outcome.action === "bootstrap" && begun?.joinIndex === 0;
+    if (begun !== null && !keepsIdentity) {
+      const aside = await resetToJoiner(runtime, dataPath, { clusterId: "", reason: "removed" });
+      logger.info("Moved aside the files of an earlier start that never joined a cluster", {
+        aside,
+      });
+    }
+    if (outcome.action === "restore") {
+      await restore(options, { ...outcome, nodeId });
+      return { kind: "existing" };
+    }
+    if (outcome.action === "bootstrap") {
+      return outcome.members === "listed" ? formation : { kind: "bootstrap" };
+    }
+    const { clusterId, endpoints } = outcome;
+    logger.info("The cluster is running, so this node joins it", { clusterId });
+    await abandonRestore(options);
+    return { kind: "join", endpoints, learner: false };
+  });
+}
+
+/** True if an earlier start wrote the identity file, but the node never took part in a cluster. */
+function isUnused(identity: Identity, expected: Pick<Identity, "nodeId" | "clusterName">): boolean {
+  const { born, removed, replaces, isWitness, nodeId, clusterName } = identity;
+  return !born && !removed && replaces.length === 0 && isWitness !== true &&
+    nodeId === expected.nodeId && ["", expected.clusterName].includes(clusterName);
+}
+
+/**
+ * Runs the startup loop while holding the directory lock, then calls `act` with the outcome. The
+ * port stays open until `act` finishes. Returns null if the process is stopped first.
+ */
+async function withOutcome<Result>(
+  options: AutopilotOptions,
+  forming: Identity | null,
+  act: (outcome: StartupOutcome) => Promise<Result>,
+): Promise<Result | null> {
+  const { runtime: { files }, dataPath: path, find, backups } = options;
+  await files.makeDirectory(path);
+  const names = await files.readDirectory(path);
+  // Skip the directory check after an interrupted automatic restore, which will run again.
+  const mayRedo = find === null ? backups?.wantsLatest : names.includes(NEWCOMER_FILE);
+  if (!mayRedo || !await hasAutomaticRestoreMark(files, path)) await inspectDirectory(files, path);
+  const lock = await takeLock(files, path);
+  const loop = new StartupLoop(options, forming?.clusterId ?? null);
+  try {
+    const outcome = await loop.run().finally(() => lock.release());
+    return outcome && await act(outcome);
+  } finally {
+    await loop.close();
+  }
+}
+
+function restore(
+  options: AutopilotOptions,
+  { backup, nodeId }: StartupOutcome & { readonly action: "restore"; readonly nodeId: NodeId },
+): Promise<void> {
+  return restoreBackup({ ...options, place: options.backups!.place }, { backup, nodeId });
+}
+
+async function create(
+  options: AutopilotOptions,
+  { nodeId, first }: { readonly nodeId: NodeId; readonly first: Partial<Identity> },
+): Promise<void> {
+  const { runtime, dataPath: path, clusterName, segmentBytes, find } = options;
+  await abandonRestore(options);
+  const isWitness = find?.joinsAs === "addWitness";
+  const segments = segmentBytes === undefined ? {} : { segmentBytes };
+  const made = { path, nodeId, clusterName, isWitness, first, ...segments };
+  await (await openDataDirectory(runtime, made)).close();
+}
+
+/**
+ * Marks an interrupted restore as an unfinished creation, so that the next open removes its files.
+ */
+async function abandonRestore({ runtime: { files }, dataPath }: AutopilotOptions): Promise<void> {
+  if (!(await files.readDirectory(dataPath)).includes(RESTORING_MARK)) return;
+  await setMark(files, dataPath, CREATING_MARK);
+  await removeMark(files, dataPath, RESTORING_MARK);
+}

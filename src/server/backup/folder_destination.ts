@@ -1,0 +1,145 @@
+/**
+ * A backup destination in a directory. The directory is never created automatically, because a
+ * missing directory may mean that a disk is not mounted.
+ *
+ * A file system call cannot be cancelled. After a call times out, further calls fail immediately
+ * until that call returns. A hung mount therefore blocks only one I/O thread, and the other threads
+ * remain available for the Raft log.
+ *
+ * @module
+ */
+import { formatDuration } from "../../core/config/units.ts";
+import { NotFoundError } from "../../base/errors.ts";
+import { BACKUP_FOLDER_TIMEOUT_MS } from "../../base/limits.ts";
+import { FileError, type Runtime } from "../../base/runtime/runtime.ts";
+import {
+  type ByteRange,
+  type Destination,
+  type DestinationIo,
+  type FileContent,
+  type StoredFile,
+  throwIfAborted,
+} from "./destination.ts";
+import { SavedFile } from "./saved_file.ts";
+
+/** Matches the suffix that saved_file.ts gives to a file while it is being written. */
+const PARTIAL = /\.[0-9a-f]{8}\.partial$/;
+
+export class FolderDestination implements Destination {
+  readonly name: string;
+  readonly #runtime: Runtime;
+  /** Resolves when the call that timed out finally returns. */
+  #hanging: Promise<void> | null = null;
+
+  constructor(runtime: Runtime, path: string) {
+    this.#runtime = runtime;
+    this.name = path.replace(/(?<=.)\/+$/, "");
+  }
+
+  open(signal: AbortSignal): DestinationIo {
+    const remove = (name: string): Promise<void> =>
+      this.#call(signal, () => this.#runtime.files.remove(this.#pathOf(name))).catch((error) => {
+        if (!isMissing(error)) throw error;
+      });
+    return {
+      list: (prefix) => this.#list(prefix, signal),
+      listUnfinished: async (prefix) =>
+        (await this.#names(prefix, signal)).filter((name) => PARTIAL.test(name))
+          .map((name) => ({ name: name.replace(PARTIAL, ""), discard: () => remove(name) })),
+      write: (name, content) => this.#write(name, content, signal),
+      read: (name, range) => this.#call(signal, () => this.#read(name, range)),
+      remove,
+    };
+  }
+
+  #pathOf(name: string): string {
+    return `${this.name}/${name}`;
+  }
+
+  async #names(prefix: string, signal: AbortSignal): Promise<string[]> {
+    try {
+      const names = await this.#call(signal, () => this.#runtime.files.readDirectory(this.name));
+      return names.filter((name) => name.startsWith(prefix));
+    } catch (cause) {
+      if (!isMissing(cause)) throw cause;
+      throw new NotFoundError(
+        `Cannot use "${this.name}" for backups: the directory does not exist`,
+        {
+          fix: ["check that its disk is mounted, or create the directory with mkdir -p"],
+          cause,
+        },
+      );
+    }
+  }
+
+  async #list(prefix: string, signal: AbortSignal): Promise<StoredFile[]> {
+    const found: StoredFile[] = [];
+    for (const name of await this.#names(prefix, signal)) {
+      if (!/\.(?:snapshot|verified|restored|members|retired)$/.test(name)) continue;
+      const bytes = await this.#call(signal, () => this.#runtime.files.size(this.#pathOf(name)));
+      if (bytes !== null) found.push({ name, bytes });
+    }
+    return found;
+  }
+
+  async #write(name: string, { chunks }: FileContent, signal: AbortSignal): Promise<void> {
+    // The service user must be able to restore a backup that root has written.
+    const options = { path: this.#pathOf(name), overwrite: true, isForDirectoryOwner: true };
+    let file: SavedFile | undefined;
+    try {
+      await this.#call(signal, async () => file = await SavedFile.create(this.#runtime, options));
+      for await (const chunk of chunks) await this.#call(signal, () => file!.write(chunk));
+      await this.#call(signal, () => file!.finish());
+    } catch (error) {
+      // If the partial file cannot be removed now, the cleanup after a later backup removes it.
+      const discard = (): Promise<void> =>
+        this.#call(null, async () => await file?.discard()).catch(() => {});
+      if (this.#hanging === null) await discard();
+      else void this.#hanging.then(discard);
+      throw error;
+    }
+  }
+
+  async #read(name: string, { offset, bytes }: ByteRange): Promise<Uint8Array> {
+    const file = await this.#runtime.files.open(this.#pathOf(name), "read");
+    try {
+      // Evict the range from the page cache, so that verification reads the data from disk.
+      file.forget(offset, bytes);
+      const target = new Uint8Array(bytes);
+      return target.subarray(0, await file.read(target, offset));
+    } finally {
+      await file.close();
+    }
+  }
+
+  async #call<Result>(signal: AbortSignal | null, call: () => Promise<Result>): Promise<Result> {
+    if (signal !== null) throwIfAborted(signal);
+    if (this.#hanging !== null) throw this.#timeoutError();
+    const { clock } = this.#runtime;
+    const called = call();
+    return await new Promise((resolve, reject) => {
+      const timer = clock.setTimer(() => {
+        const returned = (): void => void (this.#hanging = null);
+        this.#hanging = called.then(returned, returned);
+        reject(this.#timeoutError());
+      }, BACKUP_FOLDER_TIMEOUT_MS);
+      called.then(resolve, reject).finally(() => clock.clearTimer(timer));
+    });
+  }
+
+  #timeoutError(): FileError {
+    const waited = formatDuration(BACKUP_FOLDER_TIMEOUT_MS);
+    return new FileError(
+      "ETIMEDOUT",
+      this.name,
+      `The backup directory "${this.name}" did not respond within ${waited}`,
+      {
+        fix: ["check its disk, or the file server that it is mounted from"],
+      },
+    );
+  }
+}
+
+function isMissing(error: unknown): boolean {
+  return error instanceof FileError && (error.code === "ENOENT" || error.code === "ENOTDIR");
+}

@@ -1,0 +1,226 @@
+/**
+ * A backup destination under a key prefix in an S3 bucket. Large files use multipart uploads, with
+ * only one part in memory at a time.
+ *
+ * @module
+ */
+import { joinBytes } from "../../base/bytes.ts";
+import { NotFoundError, RefusedError } from "../../base/errors.ts";
+import { S3_PAGES_MAX, S3_PART_BYTES, S3_PARTS_MAX } from "../../base/limits.ts";
+import type {
+  ByteRange,
+  Destination,
+  DestinationIo,
+  FileContent,
+  StoredFile,
+  UnfinishedFile,
+} from "./destination.ts";
+import { elementsOf, type S3Call, S3Client, type S3Options, textOf, valueOf } from "./s3_client.ts";
+import { proxyFix, RANGE_FIX } from "./s3_errors.ts";
+import type { S3Response } from "./s3_exchange.ts";
+
+export interface S3IoOptions extends S3Options {
+  /** The `s3://` URL. */
+  readonly name: string;
+  /** Either empty or ends with a slash. */
+  readonly prefix: string;
+}
+
+/** Sends no request until the first file operation. */
+export function s3Destination(options: S3IoOptions): Destination {
+  const client = new S3Client(options);
+  return { name: options.name, open: (signal) => new S3Io(client, options, signal) };
+}
+
+interface Listing {
+  readonly query: Readonly<Record<string, string>>;
+  /** The XML elements that enclose a page (`root`) and each entry (`item`). */
+  readonly root: string;
+  readonly item: string;
+  /** Maps each query parameter for the next page to the XML element that contains its value. */
+  readonly next: Readonly<Record<string, string>>;
+}
+
+class S3Io implements DestinationIo {
+  readonly #client: S3Client;
+  readonly #options: S3IoOptions;
+  readonly #signal: AbortSignal;
+
+  constructor(client: S3Client, options: S3IoOptions, signal: AbortSignal) {
+    this.#client = client;
+    this.#options = options;
+    this.#signal = signal;
+  }
+
+  async list(prefix: string): Promise<StoredFile[]> {
+    const items = await this.#items({
+      query: { "list-type": "2", prefix: this.#options.prefix + prefix, delimiter: "/" },
+      root: "ListBucketResult",
+      item: "Contents",
+      next: { "continuation-token": "NextContinuationToken" },
+    });
+    return items.map((item) => ({ name: this.#nameIn(item), bytes: +valueOf(item, "Size") }));
+  }
+
+  async listUnfinished(prefix: string): Promise<UnfinishedFile[]> {
+    const items = await this.#items({
+      query: { uploads: "", prefix: this.#options.prefix + prefix },
+      root: "ListMultipartUploadsResult",
+      item: "Upload",
+      next: { "key-marker": "NextKeyMarker", "upload-id-marker": "NextUploadIdMarker" },
+    });
+    return items.map((item) => {
+      const name = this.#nameIn(item);
+      return { name, discard: () => this.#delete(name, { uploadId: valueOf(item, "UploadId") }) };
+    });
+  }
+
+  async write(name: string, content: FileContent): Promise<void> {
+    const partBytes = Math.max(S3_PART_BYTES, Math.ceil(content.totalBytes / S3_PARTS_MAX));
+    const parts = partsOf(content, Math.min(partBytes, content.totalBytes));
+    if (content.totalBytes <= partBytes) {
+      for await (const body of parts) await this.#call(name, { method: "PUT", body });
+      return;
+    }
+    const begun = await this.#call(name, { method: "POST", query: { uploads: "" } });
+    const uploadId = valueOf(textOf(begun), "UploadId");
+    if (uploadId === "") throw this.#invalidResponse("multipart upload response");
+    try {
+      const listed: string[] = [];
+      for await (const body of parts) {
+        const partNumber = String(listed.length + 1);
+        const query = { partNumber, uploadId };
+        const { headers } = await this.#call(name, { method: "PUT", query, body });
+        const etag = headers.get("etag") ?? "";
+        listed.push(`<Part><PartNumber>${partNumber}</PartNumber><ETag>${etag}</ETag></Part>`);
+      }
+      const list = `<CompleteMultipartUpload>${listed.join("")}</CompleteMultipartUpload>`;
+      const body = new TextEncoder().encode(list);
+      await this.#call(name, { method: "POST", query: { uploadId }, body }).catch(async (error) => {
+        // If an earlier attempt succeeded but its response was lost, the retry fails with "not
+        // found".
+        const files = error instanceof NotFoundError ? await this.list(name) : [];
+        if (!files.some((one) => one.name === name && one.bytes === content.totalBytes)) {
+          throw error;
+        }
+      });
+    } catch (error) {
+      // Abort the upload, because its parts are billed but do not appear in object listings. If
+      // this fails, the cleanup after a later backup removes them.
+      const key = this.#options.prefix + name;
+      await this.#client.call({ method: "DELETE", key, query: { uploadId }, signal: null })
+        .catch(() => {});
+      throw error;
+    }
+  }
+
+  async read(name: string, { offset, bytes }: ByteRange): Promise<Uint8Array> {
+    const chunks: Uint8Array[] = [];
+    const end = offset + bytes;
+    // The server may return less than the requested range.
+    for (let at = offset; at < end;) {
+      const range = { offset: at, bytes: end - at };
+      const response = await this.#call(name, { method: "GET", range });
+      const { start, fileBytes } = rangeOf(response, at);
+      const chunk = response.body.subarray(at - start, end - start);
+      const hasMore = fileBytes !== null && at + chunk.length < fileBytes;
+      if (start > at || (hasMore && chunk.length === 0)) {
+        throw new RefusedError(
+          `Cannot read ${this.#options.name}/${name}: the response does not contain the bytes at ` +
+            `offset ${at}`,
+          [],
+          { fix: [RANGE_FIX] },
+        );
+      }
+      chunks.push(chunk);
+      at += chunk.length;
+      if (!hasMore) break;
+    }
+    return chunks.length === 1 ? chunks[0]! : joinBytes(chunks);
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#delete(name, {});
+  }
+
+  async #delete(name: string, query: Readonly<Record<string, string>>): Promise<void> {
+    await this.#call(name, { method: "DELETE", query }).catch((error) => {
+      if (!(error instanceof NotFoundError)) throw error;
+    });
+  }
+
+  #call(name: string, call: Omit<S3Call, "key" | "signal">): ReturnType<S3Client["call"]> {
+    return this.#client.call({ ...call, key: this.#options.prefix + name, signal: this.#signal });
+  }
+
+  #nameIn(item: string): string {
+    return valueOf(item, "Key").slice(this.#options.prefix.length);
+  }
+
+  async #items({ query, root, item, next }: Listing): Promise<string[]> {
+    const items: string[] = [];
+    let from: Record<string, string> = {};
+    for (let page = 0; page < S3_PAGES_MAX; page += 1) {
+      const call = { method: "GET", key: "", query: { ...query, ...from } } as const;
+      const response = await this.#client.call({ ...call, signal: this.#signal });
+      // A response from a non-S3 server must not count as an empty listing, because a node would
+      // then bootstrap an empty cluster.
+      const [xml] = elementsOf(textOf(response), root);
+      if (xml === undefined) break;
+      items.push(...elementsOf(xml, item));
+      if (valueOf(xml, "IsTruncated") !== "true") return items;
+      from = Object.fromEntries(Object.entries(next).map(([key, tag]) => [key, valueOf(xml, tag)]));
+      if (Object.values(from).every((value) => value === "")) break;
+    }
+    throw this.#invalidResponse("listing");
+  }
+
+  #invalidResponse(what: string): RefusedError {
+    return new RefusedError(
+      `Cannot use ${this.#options.name}: the server did not return a valid S3 ${what}`,
+      [],
+      {
+        fix: [
+          ...this.#options.proxy === null ? [] : [proxyFix(this.#options.proxy)],
+          "check --s3-endpoint: it must be the address of the S3 API, not of a web console",
+        ],
+      },
+    );
+  }
+}
+
+/**
+ * Content-Range takes precedence over the status, because some servers send a partial response with
+ * status 200.
+ */
+function rangeOf(
+  { status, headers, body }: S3Response,
+  requestedOffset: number,
+): { readonly start: number; readonly fileBytes: number | null } {
+  const range = /^bytes[ =](\d+)-\d+(?:\/(\d+))?/i.exec(headers.get("content-range") ?? "");
+  if (range === null) return { start: status === 206 ? requestedOffset : 0, fileBytes: null };
+  const fileBytes = range[2] === undefined ? null : Number(range[2]);
+  return { start: body.length === fileBytes ? 0 : Number(range[1]), fileBytes };
+}
+
+/**
+ * The last part is yielded only after the content has ended without an error. The buffer is reused,
+ * so each part is valid only until the next part is requested.
+ */
+async function* partsOf({ chunks }: FileContent, bytes: number): AsyncGenerator<Uint8Array, void> {
+  const part = new Uint8Array(bytes);
+  let filled = 0;
+  for await (const chunk of chunks) {
+    for (let at = 0; at < chunk.length;) {
+      if (filled === bytes) {
+        yield part;
+        filled = 0;
+      }
+      const taken = chunk.subarray(at, at + bytes - filled);
+      part.set(taken, filled);
+      filled += taken.length;
+      at += taken.length;
+    }
+  }
+  yield part.subarray(0, filled);
+}

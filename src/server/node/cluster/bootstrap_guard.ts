@@ -1,0 +1,109 @@
+/**
+ * Detects a cluster that this node bootstrapped by mistake. This happens if the service definition
+ * still has `--bootstrap` and the data directory was lost or is not mounted. Clients would then
+ * write to a new, empty cluster at the address of the real one.
+ *
+ * The mistake shows when members of the real cluster connect to this node under its node id. Only a
+ * recently bootstrapped cluster whose membership has never changed is checked, so that a returning
+ * node of an earlier cluster cannot stop an intended one.
+ *
+ * The connecting member may not know yet that this node was removed, or may be trying this address
+ * for a member that has moved. So this node requests the member list from it and from its leader.
+ * If no leader confirms the list, the connection attempts must continue for an election timeout.
+ *
+ * @module
+ */
+import { allMembers } from "../../../core/consensus/quorum.ts";
+import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
+import { callNode } from "../../../core/transport/call_node.ts";
+import { helloOfClient } from "../../../core/transport/dial.ts";
+import type { Address, NodeId } from "../../../base/types.ts";
+import type { StatusResponse } from "../../../core/wire/messages/client_messages.ts";
+import type { Hello } from "../../../core/wire/messages/hello.ts";
+import type { ThisNode } from "../this_node.ts";
+import type { Members } from "./members.ts";
+import { isReachedAt } from "./own_address.ts";
+
+/** A cluster with more log time than this is assumed to be intended. */
+export const RECENT_BOOTSTRAP_MS = 60 * 60 * 1000;
+
+export class BootstrapGuard {
+  readonly #node: ThisNode;
+  readonly #members: Members;
+  #isChecking = false;
+  /** When a member of each cluster without a confirmed leader first connected. */
+  readonly #firstMs = new Map<string, number>();
+
+  constructor(node: ThisNode, members: Members) {
+    this.#node = node;
+    this.#members = members;
+  }
+
+  /** Called after this node has rejected a connection from another cluster. */
+  dialed(hello: Hello): void {
+    const isForThisNode = hello.targetNodeId === this.#node.identity.nodeId;
+    // Ignore a node that is still bootstrapping (index 0), because its peer list may be wrong.
+    if (!isForThisNode || hello.configurationIndex === 0 || this.#isChecking || !this.#isNew) {
+      return;
+    }
+    this.#isChecking = true;
+    this.#evaluate(hello).then((member) => {
+      this.#isChecking = false;
+      if (member === null || !this.#isNew) return;
+      this.#members.belongsTo({ clusterId: hello.clusterId, member });
+    }, () => this.#isChecking = false);
+  }
+
+  /** True if this node recently bootstrapped the cluster alone, and is still its only member. */
+  get #isNew(): boolean {
+    const view = this.#members.membership;
+    const { born, formerClusterIds, joinIndex, replaces } = this.#node.identity;
+    if (view === null || !born || formerClusterIds.length > 0) return false;
+    if (joinIndex > 0 || replaces.length > 0 || this.#node.logTimeMs > RECENT_BOOTSTRAP_MS) {
+      return false;
+    }
+    return view.latest.index === 1 && allMembers(view.latest.configuration).length === 1;
+  }
+
+  /** Returns the sender's address if this node is a member of the sender's cluster. */
+  async #evaluate(hello: Hello): Promise<Address | null> {
+    const { nodeId } = this.#node.identity;
+    const sender = await this.#statusOf(hello, hello.nodeId, hello.address);
+    const isLed = sender !== null && sender.role !== "leader" && sender.leaderId > 0;
+    const leader = isLed
+      ? await this.#statusOf(hello, sender.leaderId, sender.leaderAddress)
+      : sender;
+    const status = leader ?? sender;
+    if (status !== null) {
+      const known = status.members.find(({ id }) => id === nodeId);
+      if (known === undefined || !await this.#isAt(known.address)) return null;
+    }
+    const member = hello.address || "HOST:PORT";
+    if (status?.role === "leader") return member;
+    const { clock, timing } = this.#node;
+    const firstMs = this.#firstMs.get(hello.clusterId) ?? clock.nowMs();
+    this.#firstMs.set(hello.clusterId, firstMs);
+    return clock.nowMs() - firstMs >= timing.electionTimeoutMs ? member : null;
+  }
+
+  /** Returns true if `address` leads to this node. Peers also try alternative addresses. */
+  async #isAt(address: Address): Promise<boolean> {
+    return address === this.#node.address || await isReachedAt(this.#node, address);
+  }
+
+  async #statusOf(hello: Hello, id: NodeId, address: Address | ""): Promise<StatusResponse | null> {
+    if (address === "") return null;
+    try {
+      const { answer } = await callNode(this.#node.runtime, {
+        address,
+        hello: helloOfClient(hello, id),
+        request: ({ refusal }) => refusal === "none" ? { type: "status", requestId: 1 } : null,
+        connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
+        timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
+      });
+      return answer?.type === "statusAnswer" ? answer : null;
+    } catch {
+      return null;
+    }
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * Describes the state changes and messages of the simulation for the user, in the terms of the Raft
+ * paper.
+ *
+ * @module
+ */
+import type { Message } from "../../../core/consensus/messages.ts";
+import type { CoreEntriesSource } from "../../simulator/cores/log.ts";
+import type { Configuration } from "../../../base/types.ts";
+import type { DrawnMessageKind } from "../parts/picture.ts";
+import { listOf } from "../parts/sentences.ts";
+import { type NodeCapture, textOf } from "./world_capture.ts";
+
+/** Returns null if nothing notable changed. */
+export function describeChange(
+  before: NodeCapture,
+  after: NodeCapture,
+  nowMs: number,
+): string | null {
+  const { role, drawn: { id, term, isVoter, note } } = after;
+  const name = `Node ${id}`;
+  if (before.role === null) return null;
+  // The kill action adds its own event.
+  if (role === null) return note === "removed" ? `${name} learns that it was removed` : null;
+  if (role === "leader" && before.role !== "leader") {
+    return `${name} wins a majority and becomes the leader in term ${term}`;
+  }
+  const isNewTerm = term > before.drawn.term;
+  if (role !== "leader" && before.role === "leader") {
+    if (isNewTerm) return `${name} sees the higher term ${term} and steps down`;
+    if (!isVoter) return `${name} is no longer a voter and steps down`;
+    return `${name} has lost contact with the majority and steps down`;
+  }
+  if (role === "candidate" && isNewTerm) return `${name} requests votes in term ${term}`;
+  if (role === "preCandidate" && !before.hasCampaigned) {
+    const { atMs, durationMs } = before.deadline ?? { atMs: Infinity, durationMs: 0 };
+    const silence = (durationMs / 1_000).toFixed(1);
+    const reason = atMs <= nowMs ? `has had no heartbeat for ${silence} s and ` : "";
+    return `${name} ${reason}requests pre-votes`;
+  }
+  return describeLoss(before.drawn, after.drawn);
+}
+
+export function describeMembers(before: Configuration, after: Configuration): string | null {
+  const idsOf = (members: Configuration["voters"]) =>
+    members.map(({ id }) => id).sort((a, b) => a - b);
+  // A joint configuration is only an intermediate step (§6).
+  if (after.votersOld.length > 0) return null;
+  const known = idsOf([...before.voters, ...before.learners]);
+  const learners = idsOf(after.learners).filter((id) => !known.includes(id));
+  if (learners.length > 0) {
+    return `Node ${listOf(learners)} joins as a learner: it receives the ` +
+      "log but cannot vote yet";
+  }
+  return `The voters are now ${listOf(idsOf(after.voters))}`;
+}
+
+function describeLoss(before: NodeCapture["drawn"], after: NodeCapture["drawn"]): string | null {
+  if (before.entries === after.entries) return null;
+  const first = after.entries[0]?.index ?? 1;
+  const lost = before.entries.filter(({ index, term }) =>
+    index >= first && after.entries[index - first]?.term !== term
+  );
+  if (lost.length === 0) return null;
+  return `Node ${after.id} discards uncommitted entries: ` +
+    `${lost.map(({ text }) => text).join(", ")}`;
+}
+
+export function kindOf(message: Message): DrawnMessageKind {
+  switch (message.type) {
+    case "appendEntriesRequest":
+      return message.entries === null ? "heartbeat" : "entries";
+    case "requestVoteRequest":
+      return "vote";
+    case "installSnapshotRequest":
+      return "snapshot";
+    case "timeoutNow":
+    case "readIndexRequest":
+      return "other";
+    default:
+      return "answer";
+  }
+}
+
+export function labelOf(message: Message): string {
+  const { term } = message;
+  switch (message.type) {
+    case "appendEntriesRequest": {
+      const { entries, prevLogIndex, leaderCommit } = message;
+      if (entries === null) return `heartbeat of term ${term}, committed up to ${leaderCommit}`;
+      const texts = (entries.source as CoreEntriesSource).entries.map(textOf).join(", ");
+      return `after entry ${prevLogIndex}: ${texts}`;
+    }
+    case "appendEntriesResponse":
+      return message.accepted
+        ? `has the leader's entries up to ${message.matchIndex}`
+        : `rejected: entry ${message.prevLogIndex} is different or missing`;
+    case "requestVoteRequest":
+      return message.preVote
+        ? `pre-vote request for term ${term}`
+        : `vote request for term ${term}`;
+    case "requestVoteResponse":
+      if (message.preVote) return message.voteGranted ? "pre-vote granted" : "pre-vote rejected";
+      return message.voteGranted ? `vote granted in term ${term}` : `vote rejected in term ${term}`;
+    case "timeoutNow":
+      return "start an election now";
+    case "installSnapshotRequest":
+      return `snapshot up to entry ${message.lastIncludedIndex}`;
+    case "installSnapshotResponse":
+      return `snapshot ${message.status}`;
+    case "readIndexRequest":
+      return "request for the commit index";
+    case "readIndexResponse":
+      return `committed up to ${message.readIndex}`;
+  }
+}

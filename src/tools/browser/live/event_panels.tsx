@@ -1,0 +1,116 @@
+/**
+ * The panels for cluster events and key changes, and the token form that replaces them if the
+ * viewer is not authorized.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import type { LiveChange, LiveEvent } from "../../../core/wire/messages/live_view.ts";
+import { Command } from "../parts/command.tsx";
+import { Panel } from "../parts/panel.tsx";
+import "./event_panels.css";
+
+const LINES_MAX = 10;
+const DAY_MS = 86_400_000;
+
+export function Events(
+  { events, command }: { readonly events: readonly LiveEvent[]; readonly command: string },
+): JSX.Element {
+  return (
+    <Panel title="Events" command={command} class="events">
+      <ol>
+        {events.slice(-LINES_MAX).reverse().map(({ key, atMs, name, message }) => (
+          <li key={key} class={name}>
+            <time dateTime={new Date(atMs).toISOString()}>{timeOf(atMs)}</time>
+            <span>{message}</span>
+          </li>
+        ))}
+      </ol>
+    </Panel>
+  );
+}
+
+export function Changes(
+  { changes, command }: { readonly changes: readonly LiveChange[]; readonly command: string },
+): JSX.Element {
+  return (
+    <Panel title="Changed keys" command={command} class="changes">
+      {changes.length === 0
+        ? <p class="none">No key has changed since this page was opened.</p>
+        : (
+          <ol>
+            {changes.slice(-LINES_MAX).reverse().map(({ revision, operation, key, value }) => (
+              <li key={revision}>
+                <small>{revision.toLocaleString("en")}</small>
+                <code title={key}>{key}</code>
+                {operation === "put"
+                  ? <code class="value" title={value ?? ""}>{value}</code>
+                  : <i>{removals[operation]}</i>}
+              </li>
+            ))}
+          </ol>
+        )}
+    </Panel>
+  );
+}
+
+const removals = { delete: "deleted", expire: "expired" } as const;
+
+interface TokenFormProps {
+  /** The name of the hidden data, which the CLI `commands` also show. */
+  readonly title: string;
+  readonly commands: readonly string[];
+  readonly refusal: string;
+  readonly takesToken: boolean;
+  /** The token that was last tried, or "". */
+  readonly token: string;
+  readonly onToken: (token: string) => void;
+}
+
+export function TokenForm(props: TokenFormProps): JSX.Element {
+  const { title, commands, refusal, takesToken, token, onToken } = props;
+  const [typed, setTyped] = useState("");
+  return (
+    <Panel title={title} class="token">
+      <p>
+        {token !== "" && takesToken
+          ? "This token was rejected."
+          : "You need authorization to see this data."}
+      </p>
+      {takesToken
+        ? (
+          <form
+            onSubmit={(event) => {
+              event.preventDefault();
+              onToken(typed.trim());
+            }}
+          >
+            <label>
+              <span>Token (from the --http-token file)</span>
+              <input
+                type="password"
+                autocomplete="current-password"
+                required
+                value={typed}
+                onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+              />
+            </label>
+            <button type="submit" class="main">Unlock</button>
+          </form>
+        )
+        : <p>{refusal}.</p>}
+      <p>Or use a terminal:</p>
+      {commands.map((command) => <Command key={command} text={command} />)}
+    </Panel>
+  );
+}
+
+/** Formats the time of day. Includes the date if the time is at least 24 hours ago. */
+export function timeOf(atMs: number): string {
+  const date = new Date(atMs);
+  const time = date.toLocaleTimeString("en-GB");
+  return Date.now() - atMs < DAY_MS
+    ? time
+    : `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${time}`;
+}

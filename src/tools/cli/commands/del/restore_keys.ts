@@ -1,0 +1,162 @@
+/**
+ * Restores deleted keys. A key is restored only if it does not exist and has not expired.
+ *
+ * Entries in the wait queue of a lock are not restored by default. Their owner has already been
+ * notified of the deletion, so a restored entry would block all other waiters until its lease
+ * expires.
+ *
+ * A key is treated as a queue entry if its name ends with its lease id and the same lease has no
+ * ordinary key in the same folder. The second condition is needed because one of `users/1` to
+ * `users/9` may match its lease id by chance.
+ *
+ * @module
+ */
+import {
+  ConditionFailedError,
+  LeaseNotFoundError,
+  olderNodeError,
+} from "../../../../client/key_value/key_value_response.ts";
+import { belongsToQueue } from "../../../../client/recipes/lock.ts";
+import { DeniedError } from "../../../../base/errors.ts";
+import { toByteString } from "../../../../core/state_machine/byte_string.ts";
+import { keyRange } from "../../../../core/state_machine/key_value/key_range.ts";
+import type { KvCopiedEntry, KvLifetime } from "../../../../core/wire/messages/kv_messages.ts";
+import type { KeyValueAccess } from "../../cluster_client.ts";
+import type { CommandContext } from "../../command.ts";
+import { PutWindow } from "../import/put_window.ts";
+import { copyPage } from "./key_copies.ts";
+
+/**
+ * The result for one key:
+ *
+ * - `restored`: the key was restored.
+ * - `written`: skipped, because the key was written again after the deletion.
+ * - `ended`: skipped, because its lease or TTL has expired or belongs to another cluster.
+ * - `places`: skipped, because the key looks like an entry in a lock queue.
+ */
+export type Outcome = "restored" | "written" | "ended" | "places";
+
+export interface KeyRestoreOptions {
+  /** Keys that were created again after the deletion, as byte strings. */
+  readonly created: ReadonlySet<string>;
+  /**
+   * True if the keys come from another cluster, whose lease ids and log time are not valid here.
+   */
+  readonly isForeign: boolean;
+  /** True to also restore keys that look like entries in a lock queue. */
+  readonly withPlaces: boolean;
+  readonly dryRun: boolean;
+}
+
+export type Entries = AsyncIterable<KvCopiedEntry> | Iterable<KvCopiedEntry>;
+
+/** Returns an id for the key's lease and its name up to the last slash. */
+function folderOf({ key, leaseId }: KvCopiedEntry): string {
+  return `${leaseId} ${toByteString(key).replace(/[^/]*$/, "")}`;
+}
+
+/** If a lease has keys that this user may not read, the lease does not belong only to a lock. */
+function unlessDenied(error: unknown): false {
+  if (error instanceof DeniedError) return false;
+  throw error;
+}
+
+export class KeyRestorer {
+  readonly counts: Record<Outcome, number> = { restored: 0, written: 0, ended: 0, places: 0 };
+  firstWaiter: Uint8Array | null = null;
+  /** Keys that are named like lock queue entries. They are classified after all other keys. */
+  readonly #deferred: KvCopiedEntry[] = [];
+  /** The folders in which a lease has ordinary keys. */
+  readonly #folders = new Set<string>();
+  readonly #context: CommandContext;
+  readonly #store: KeyValueAccess;
+  readonly #options: KeyRestoreOptions;
+  readonly #send: { readonly timeoutMs: number };
+  #skipQueueCheck: boolean;
+  /** The cluster's log time minus this process's clock. */
+  #aheadMs: Promise<number> | null = null;
+
+  constructor(context: CommandContext, store: KeyValueAccess, options: KeyRestoreOptions) {
+    this.#context = context;
+    this.#store = store;
+    this.#options = options;
+    this.#skipQueueCheck = options.withPlaces;
+    this.#send = { timeoutMs: context.globals.timeoutMs };
+  }
+
+  async run(entries: Entries, progress: (done: number) => void): Promise<void> {
+    await this.#putAll(entries, progress);
+    const others = this.#deferred.filter((entry) => this.#folders.has(folderOf(entry)));
+    this.#skipQueueCheck = true;
+    await this.#putAll(others, () => {});
+    this.counts.places = this.#deferred.length - others.length;
+    this.firstWaiter = this.#deferred.find((one) => !this.#folders.has(folderOf(one)))?.key ?? null;
+  }
+
+  async #putAll(entries: Entries, progress: (done: number) => void): Promise<void> {
+    const window = new PutWindow();
+    let number = 0;
+    try {
+      for await (const entry of entries) {
+        const { key, value } = entry;
+        const send = async (): Promise<void> => {
+          const outcome = await this.#restore(entry);
+          if (outcome !== "places") this.counts[outcome] += 1;
+        };
+        number += 1;
+        if (!await window.add({ number, key, bytes: key.length + value.length, send })) break;
+        progress(number);
+      }
+    } finally {
+      await window.settled();
+    }
+    if (window.failure !== null) throw window.failure.error;
+  }
+
+  async #restore(entry: KvCopiedEntry): Promise<Outcome> {
+    const { key, value, leaseId, deadlineMs } = entry;
+    const { created, isForeign, dryRun } = this.#options;
+    const store = this.#store;
+    if (created.has(toByteString(key))) return "written";
+    if (isForeign && leaseId + deadlineMs > 0) return "ended";
+    let lifetime: { readonly lifetime?: KvLifetime } = {};
+    if (deadlineMs > 0) {
+      const aheadMs = await (this.#aheadMs ??= this.#readClock(key));
+      const ttlMs = Math.ceil(deadlineMs - aheadMs - this.#context.host.nowMs());
+      if (ttlMs <= 0) return "ended";
+      lifetime = { lifetime: { type: "ttl", ttlMs } };
+    }
+    try {
+      if (leaseId > 0) {
+        if (await this.#shouldDefer(entry)) return "places";
+        if (dryRun) await store.lease(leaseId, { ...this.#send, limit: 1 }).catch(unlessDenied);
+        lifetime = { lifetime: { type: "lease", leaseId } };
+      }
+      if (dryRun) return await store.getItem(key, this.#send) === null ? "restored" : "written";
+      await store.put(key, value, { ...this.#send, ...lifetime, condition: { type: "absent" } });
+      return "restored";
+    } catch (error) {
+      if (error instanceof ConditionFailedError) return "written";
+      if (error instanceof LeaseNotFoundError) return "ended";
+      throw error;
+    }
+  }
+
+  async #shouldDefer(entry: KvCopiedEntry): Promise<boolean> {
+    if (this.#skipQueueCheck) return false;
+    const isQueued = await belongsToQueue(this.#store, entry, this.#send).catch(unlessDenied);
+    if (isQueued) this.#deferred.push(entry);
+    else this.#folders.add(folderOf(entry));
+    return isQueued;
+  }
+
+  async #readClock(key: Uint8Array): Promise<number> {
+    // Commit a no-op entry first. A follower knows the log time only as of its last log entry.
+    await this.#store.deletePrefix(key, { ...this.#send, dryRun: true });
+    const { logTimeMs } = await copyPage(this.#context, { keys: keyRange(key), revision: 0 });
+    if (logTimeMs === null) {
+      throw olderNodeError("a node is too old to report the cluster time: upgrade it");
+    }
+    return logTimeMs - this.#context.host.nowMs();
+  }
+}

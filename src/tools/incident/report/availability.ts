@@ -1,0 +1,115 @@
+/**
+ * Determines which voters were available at each time of an incident, and whether they formed a
+ * quorum.
+ *
+ * @module
+ */
+import { majority } from "../../../core/consensus/quorum.ts";
+import type { NodeId } from "../../../base/types.ts";
+import type { Context } from "./context.ts";
+import { type Cut, type Members, type Moment, type Span, WEIGHTS } from "./report.ts";
+
+export interface Evidence {
+  readonly context: Context;
+  readonly moments: readonly Moment[];
+  readonly cuts: readonly Cut[];
+}
+
+/** A period in which the members, the faults and the recording nodes did not change. */
+export interface Interval {
+  readonly span: Span;
+  readonly members: Members;
+  readonly recorders: readonly NodeId[];
+  /** The faults of individual voters that were active throughout the interval. */
+  readonly faults: readonly Moment[];
+  readonly cuts: readonly Cut[];
+}
+
+const NO_MEMBERS: Members = { atMs: 0, voters: [], voterSets: [], learners: [], witness: 0 };
+
+/** Divides a time span into intervals. A span of length 0 yields one interval. */
+export function intervalsOf(span: Span, { context, moments, cuts: allCuts }: Evidence): Interval[] {
+  const [fromMs, untilMs] = span;
+  const nodes = [...context.nodes.values()];
+  const faults = moments.filter((one) => isNodeFault(one) && overlaps(spanOf(one), span));
+  const cuts = allCuts.filter((cut) => overlaps(cut.span, span));
+  const changes = [
+    ...faults.flatMap((fault) => [...spanOf(fault), fault.provenFromMs ?? fault.atMs]),
+    ...cuts.flatMap((cut) => cut.span),
+    ...nodes.flatMap(({ runs }) => runs.filter((run) => overlaps(run, span)).flat()),
+    ...context.members.map(({ atMs }) => atMs),
+  ].filter((atMs) => fromMs < atMs && atMs < untilMs);
+  const starts = [fromMs, ...new Set(changes)].sort((a, b) => a - b);
+  return starts.map((startMs, index): Interval => {
+    const endMs = starts[index + 1] ?? untilMs;
+    const covers = ([from, until]: Span): boolean => from <= startMs && endMs <= until;
+    const members = context.members.findLast(({ atMs }) => atMs <= startMs) ?? NO_MEMBERS;
+    return {
+      span: [startMs, endMs],
+      members,
+      recorders: nodes.filter((node) => node.hasRecorded(startMs, endMs)).map(({ id }) => id),
+      faults: faults.filter((one) => covers(spanOf(one)) && members.voters.includes(one.nodes[0]!)),
+      cuts: cuts.filter((cut) => covers(cut.span)),
+    };
+  });
+}
+
+/** Returns the voters that were neither recording nor proven to be down. */
+export function unobservedVoters({ span, members, recorders, faults }: Interval): NodeId[] {
+  const down = faults.filter((one) => isDown(one) && (one.provenFromMs ?? one.atMs) <= span[0]);
+  return members.voters.filter((id) => !recorders.includes(id) && !affects(down, id));
+}
+
+/**
+ * True if the unobserved voters are too few for a quorum, so that no write can have committed
+ * without being recorded.
+ */
+export function isObserved(interval: Interval): boolean {
+  return !isQuorum(unobservedVoters(interval), interval.members);
+}
+
+/** True if at least one healthy voter could exchange messages with a quorum of healthy voters. */
+export function hasConnectedQuorum({ members, faults, cuts }: Interval): boolean {
+  const healthy = members.voters.filter((id) => !affects(faults, id));
+  const isCut = (a: NodeId, b: NodeId): boolean =>
+    cuts.some(({ from, to }) => (from === a && to === b) || (from === b && to === a));
+  return members.voters.length === 0 ||
+    healthy.some((id) => isQuorum(healthy.filter((other) => !isCut(id, other)), members));
+}
+
+export function isQuorumDown({ members, faults }: Interval): boolean {
+  const down = faults.filter(isDown);
+  return !isQuorum(members.voters.filter((id) => !affects(down, id)), members);
+}
+
+/** True if the timeline event prevents its node from counting towards a quorum. */
+export function isNodeFault({ condition, weight }: Moment): boolean {
+  return condition === "stopped" || (condition !== undefined && weight >= WEIGHTS.trouble);
+}
+
+export function spanOf({ atMs, untilMs = atMs }: Moment): Span {
+  return [atMs, untilMs];
+}
+
+export function overlaps(a: Span, b: Span): boolean {
+  return a[0] <= b[1] && b[0] <= a[1];
+}
+
+/** Returns the total length in milliseconds. The spans must not overlap. */
+export function lengthOf(spans: readonly Span[]): number {
+  return spans.reduce((sum, [fromMs, untilMs]) => sum + untilMs - fromMs, 0);
+}
+
+function isQuorum(ids: readonly NodeId[], { voterSets }: Members): boolean {
+  return voterSets.every((voters) =>
+    voters.filter((id) => ids.includes(id)).length >= majority(voters.length)
+  );
+}
+
+function isDown({ condition }: Moment): boolean {
+  return condition === "down" || condition === "stopped";
+}
+
+function affects(faults: readonly Moment[], id: NodeId): boolean {
+  return faults.some(({ nodes }) => nodes[0] === id);
+}

@@ -1,0 +1,131 @@
+/**
+ * Builds the report of an incident in one pass over its records, with bounded memory.
+ *
+ * The analysis does not replay the Raft core. It reports only what was recorded. If the records fit
+ * two possible causes, the report names both.
+ *
+ * @module
+ */
+import type { NodeId } from "../../../base/types.ts";
+import {
+  damaged,
+  type Incident,
+  type IncidentHeader,
+  type IncidentRecord,
+} from "../incident_file.ts";
+import { checkRecord } from "./check_record.ts";
+import { Elections } from "./elections.ts";
+import { Journal } from "./journal.ts";
+import { Liveness } from "./liveness.ts";
+import { Hosts } from "./hosts.ts";
+import { Outages } from "./outages.ts";
+import { type Analyzer, Context } from "./context.ts";
+import type { IncidentReport, ReportNode, Span } from "./report.ts";
+import { summarize } from "./summary.ts";
+import { Links } from "./links.ts";
+
+/** Ensures that every year has four digits. */
+const WALL_MS_MAX = Date.UTC(9999, 0);
+
+const NAME_CHARACTERS_MAX = 260;
+
+/** Throws a `BadDataError` if the file is corrupt. */
+export async function buildReport({ header, turns }: Incident): Promise<IncidentReport> {
+  const { startsAtMs } = header;
+  const context = new Context();
+  const links = new Links(context);
+  const outages = new Outages(context, links);
+  // `finish` is called in this order, and the outage analyzer must be last.
+  const analyzers: readonly Analyzer[] = [
+    new Liveness(context),
+    new Hosts(context, header),
+    new Elections(context),
+    new Journal(context),
+    links,
+    outages,
+  ];
+  for await (const some of turns) {
+    for (const { nodeId, atMs, records } of some) {
+      if (!(startsAtMs >= 0 && startsAtMs + atMs < WALL_MS_MAX)) {
+        throw damaged("it contains an invalid timestamp");
+      }
+      const node = context.node(nodeId);
+      context.nowMs = atMs;
+      context.isStanding = false;
+      for (const record of records) {
+        checkRecord(record, atMs);
+        if (record.type === "begin") {
+          const { heartbeatMs, electionTimeoutMs } = record;
+          Object.assign(context, { isStanding: true, heartbeatMs, electionTimeoutMs });
+        } else if (isMark(record, context)) {
+          for (const sampler of [links.messages, context.logs, context.states]) sampler.mark();
+        }
+        for (const analyzer of analyzers) analyzer.visit(record, node);
+        context.take(record, node);
+      }
+    }
+  }
+  const recorded = unionOf([...context.nodes.values()].flatMap(({ runs }) => runs));
+  if (recorded.length === 0) throw damaged("it contains no events");
+  for (const analyzer of analyzers) analyzer.finish?.();
+  const moments = context.moments();
+  return {
+    startsAtMs,
+    durationMs: context.nowMs,
+    recorded,
+    ...summarize(moments, {
+      context,
+      recorded,
+      outages: outages.found,
+      wasWritable: outages.wasWritable,
+    }),
+    outages: outages.found,
+    moments,
+    nodes: nodesOf(context, header),
+    members: context.members,
+    cuts: links.cuts,
+    messages: links.messages.take().sort((a, b) => a[0] - b[0]),
+    messagesCount: links.messages.count,
+  };
+}
+
+/** Downsampling keeps the messages and states near these inputs in full detail. */
+const MARKED_INPUTS: ReadonlySet<string> = new Set([
+  ...["storageStalled", "storageRoom", "transferLeadership", "connectionLost", "leaderSilent"],
+]);
+
+function isMark(record: IncidentRecord, { isStanding }: Context): boolean {
+  if (record.type === "input") return MARKED_INPUTS.has(record.input.type);
+  if (record.type === "role" || record.type === "members") return !isStanding;
+  const { type } = record;
+  return type === "end" || type === "clock" || type === "truncated" || type === "installed";
+}
+
+function unionOf(spans: readonly Span[]): Span[] {
+  const union: [number, number][] = [];
+  for (const [fromMs, untilMs] of spans.toSorted((a, b) => a[0] - b[0])) {
+    const last = union.at(-1);
+    if (last !== undefined && fromMs <= last[1]) last[1] = Math.max(last[1], untilMs);
+    else union.push([fromMs, untilMs]);
+  }
+  return union;
+}
+
+function nodesOf(context: Context, { names }: IncidentHeader): ReportNode[] {
+  const [states, logs] = [context.states.take(), context.logs.take()];
+  const own = <Thing>(all: readonly (readonly [NodeId, Thing])[], id: NodeId): Thing[] =>
+    all.filter(([of]) => of === id).map(([, item]) => item);
+  return [...context.nodes.values()].sort((a, b) => a.id - b.id).map(({ id, runs }) => {
+    const name = names?.[id];
+    return {
+      id,
+      // Allow only printable ASCII, so that a name cannot send control sequences to a terminal.
+      name: typeof name === "string"
+        ? name.slice(0, NAME_CHARACTERS_MAX).replace(/[^ -~]/g, "?")
+        : "",
+      runs,
+      states: own(states, id).sort((a, b) => a.atMs - b.atMs),
+      logs: own(logs, id),
+    };
+  });
+}

@@ -1,0 +1,330 @@
+/**
+ * Finds the leadership events for the incident timeline: why each election started, how the nodes
+ * voted, which node won, and why a leader stepped down.
+ *
+ * @module
+ */
+import type { StateRecord } from "../../../core/black_box/box_record.ts";
+import type { Message, RequestVoteResponse } from "../../../core/consensus/messages.ts";
+import { counted } from "../../../base/counted.ts";
+import type { NodeId, Term } from "../../../base/types.ts";
+import type { IncidentRecord } from "../incident_file.ts";
+import type { Analyzer, Context, NodeView } from "./context.ts";
+import { WEIGHTS } from "./report.ts";
+import { capital, lasting, named } from "./wording.ts";
+
+/**
+ * Limits the terms tracked at once. At the limit, the oldest term is reported and later votes for
+ * it are ignored.
+ */
+const OPEN_TERMS_MAX = 32;
+
+/**
+ * If a leader stops this soon after a requested leadership transfer, the transfer is attributed to
+ * its shutdown.
+ */
+const STOPPING_MS = 5_000;
+
+/** Why a node started an election. `text` follows "because", and `weight` is one of `WEIGHTS`. */
+interface Reason {
+  readonly text: string;
+  readonly weight: number;
+}
+
+interface Candidacy {
+  readonly atMs: number;
+  readonly reason: Reason;
+  readonly votes: Map<NodeId, boolean>;
+}
+
+interface Election {
+  readonly candidates: Map<NodeId, Candidacy>;
+  won: { readonly by: NodeId; readonly atMs: number } | null;
+  /** The leadership transfer that the leader of this term started, if any. */
+  handover: { atMs: number; from: NodeId; to: NodeId; why: string; isAsked: boolean } | null;
+}
+
+interface ElectionView {
+  /**
+   * The last known leader and the time of its last message. `isGone` is true if its process has
+   * ended since.
+   */
+  leader: { readonly id: NodeId; contactMs: number; isGone: boolean } | null;
+  /** The time of the last request for this node to transfer its leadership. */
+  askedMs: number;
+  /** The current series of pre-vote rounds, if any. */
+  preVote: (Candidacy & { count: number; lastMs: number }) | null;
+}
+
+type RoleRecord = StateRecord & { readonly type: "role" };
+
+export class Elections implements Analyzer {
+  readonly #context: Context;
+  readonly #views = new Map<NodeId, ElectionView>();
+  readonly #elections = new Map<Term, Election>();
+  /** The highest term that has been reported, and the lowest term that had a leader. */
+  #reportedTerm: Term = -1;
+  #firstLedTerm: Term = Infinity;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  visit(record: IncidentRecord, node: NodeView): void {
+    const { nowMs } = this.#context;
+    let view = this.#views.get(node.id);
+    if (view === undefined) {
+      this.#views.set(node.id, view = { leader: null, askedMs: -Infinity, preVote: null });
+    }
+    if (record.type === "role") this.#role(node, view, record);
+    else if (record.type === "send") {
+      const { send } = record;
+      if (send.type === "message") this.#send(node, view, send);
+    } else if (record.type === "input") {
+      const { input } = record;
+      if (input.type === "message") this.#arrive(node, view, input);
+      else if (input.type === "transferLeadership") view.askedMs = nowMs;
+      else if (input.type === "peerGone" && view.leader?.id === input.peer) {
+        view.leader.isGone = true;
+      }
+    } else if (record.type === "event" && record.event === "stopped") {
+      for (const { handover } of this.#elections.values()) {
+        if (handover?.from !== node.id || !handover.isAsked) continue;
+        if (nowMs - handover.atMs < STOPPING_MS) handover.why = "it was about to stop";
+      }
+    } else if (record.type === "end") {
+      this.#endPreVote(node, view);
+      this.#views.delete(node.id);
+    }
+  }
+
+  finish(): void {
+    for (const term of [...this.#elections.keys()].sort((a, b) => a - b)) this.#report(term);
+  }
+
+  #election(term: Term): Election {
+    let election = this.#elections.get(term);
+    if (election !== undefined) return election;
+    election = { candidates: new Map(), won: null, handover: null };
+    if (term <= this.#reportedTerm) return election;
+    if (this.#elections.size === OPEN_TERMS_MAX) this.#report(Math.min(...this.#elections.keys()));
+    this.#elections.set(term, election);
+    return election;
+  }
+
+  #role(node: NodeView, view: ElectionView, now: RoleRecord): void {
+    const { nowMs, isStanding } = this.#context;
+    if (!isStanding) {
+      if (node.role === "leader" && now.role !== "leader") this.#stepDown(node, now);
+      if (now.term > node.term && (now.role === "candidate" || now.role === "leader")) {
+        const reason = this.#transferReason(node) ?? view.preVote?.reason ??
+          this.#reasonOf(node, view);
+        this.#election(now.term).candidates.set(node.id, { atMs: nowMs, reason, votes: new Map() });
+        // A single successful pre-vote round is a normal part of the election, so do not report it.
+        if (view.preVote?.count === 1) view.preVote = null;
+        this.#endPreVote(node, view, "Then a majority agreed.");
+      }
+    }
+    if (now.leaderId === null) return;
+    this.#endPreVote(node, view);
+    this.#election(now.term).won ??= { by: now.leaderId, atMs: nowMs };
+    this.#firstLedTerm = Math.min(this.#firstLedTerm, now.term);
+    if (view.leader?.id === now.leaderId) return;
+    view.leader = { id: now.leaderId, contactMs: nowMs, isGone: false };
+  }
+
+  #transferReason({ inputs }: NodeView): Reason | null {
+    const preVote = inputs.find((one) =>
+      one.type === "message" && one.message.type === "timeoutNow"
+    );
+    if (preVote?.type !== "message") return null;
+    return {
+      text: `node ${preVote.from} had transferred leadership to it`,
+      weight: WEIGHTS.notable,
+    };
+  }
+
+  #reasonOf(node: NodeView, { leader }: ElectionView): Reason {
+    const { nowMs, bootstrapMs } = this.#context;
+    const weight = WEIGHTS.trouble;
+    const isFirst = bootstrapMs !== null && this.#firstLedTerm === Infinity;
+    if (isFirst) return { text: "the cluster was new and had no leader", weight: WEIGHTS.detail };
+    const before = this.#elections.get(node.term);
+    if (before !== undefined && before.won === null && before.candidates.size > 0) {
+      const isSplit = before.candidates.size > 1;
+      const what = isSplit ? "the votes were split in" : "it knew of no winner of";
+      return { text: `${what} term ${node.term}`, weight };
+    }
+    if (leader === null) {
+      const since = node.starts.length === 0 ? "it knew" : "it had started and knew";
+      return { text: `${since} of no leader`, weight: WEIGHTS.notable };
+    }
+    if (leader.id === node.id) {
+      return { text: "it had stepped down and knew of no other leader", weight };
+    }
+    if (leader.isGone) {
+      return { text: `the process of its leader, node ${leader.id}, had ended`, weight };
+    }
+    const silence = lasting(nowMs - leader.contactMs);
+    return { text: `it had no message from its leader, node ${leader.id}, for ${silence}`, weight };
+  }
+
+  #send(
+    node: NodeView,
+    view: ElectionView,
+    { to, message }: { to: NodeId; message: Message },
+  ): void {
+    const { nowMs, electionTimeoutMs, members } = this.#context;
+    if (message.type === "requestVoteResponse") this.#vote(message, { by: node.id, to });
+    else if (message.type === "requestVoteRequest" && message.preVote) {
+      const reason = view.preVote?.reason ?? this.#reasonOf(node, view);
+      view.preVote ??= { atMs: nowMs, reason, votes: new Map(), count: 0, lastMs: -1 };
+      if (view.preVote.lastMs !== nowMs) view.preVote.count += 1;
+      view.preVote.lastMs = nowMs;
+    } else if (message.type === "timeoutNow") {
+      const fault = faultOf(node) ?? (node.isFull ? "its disk was full" : null);
+      const isAsked = fault === null && nowMs - view.askedMs <= 2 * electionTimeoutMs;
+      const { witness, voters } = members.at(-1) ?? {};
+      const why = fault ??
+        (isAsked
+          ? "a transfer was requested"
+          : witness === node.id
+          ? "it is a witness"
+          : voters?.includes(node.id) === false
+          ? "it was no longer a voter"
+          : "");
+      this.#election(message.term).handover ??= { atMs: nowMs, from: node.id, to, why, isAsked };
+    }
+  }
+
+  #arrive(
+    node: NodeView,
+    view: ElectionView,
+    { from, message }: { from: NodeId; message: Message },
+  ): void {
+    const { nowMs } = this.#context;
+    if (message.type === "appendEntriesRequest" || message.type === "installSnapshotRequest") {
+      if (view.leader?.id !== from || message.term !== node.term) return;
+      view.leader.contactMs = nowMs;
+      view.leader.isGone = false;
+    } else if (message.type === "requestVoteResponse") {
+      if (message.preVote) view.preVote?.votes.set(from, message.voteGranted === true);
+      else this.#vote(message, { by: from, to: node.id });
+    } else if (message.type === "requestVoteRequest" && !message.preVote) {
+      const { candidates } = this.#election(message.term);
+      if (candidates.has(from)) return;
+      const isFirst = this.#context.bootstrapMs !== null && this.#firstLedTerm === Infinity;
+      const reason = message.leadershipTransfer
+        ? { text: "its leader had transferred leadership to it", weight: WEIGHTS.notable }
+        : { text: "", weight: isFirst ? WEIGHTS.detail : WEIGHTS.trouble };
+      candidates.set(from, { atMs: nowMs, reason, votes: new Map() });
+    }
+  }
+
+  #vote(response: RequestVoteResponse, { by, to }: { by: NodeId; to: NodeId }): void {
+    if (response.preVote) return;
+    // A rejection carries the voter's term, which can differ from the term of the election.
+    const term = response.voteGranted ? response.term : this.#context.node(to).term;
+    const { candidates, won } = this.#elections.get(term) ?? {};
+    // A vote long after the win did not affect the result.
+    if (won && this.#context.nowMs - won.atMs > this.#context.heartbeatMs) return;
+    const votes = candidates?.get(to)?.votes;
+    if (votes?.get(by) !== true) votes?.set(by, response.voteGranted === true);
+  }
+
+  #stepDown(node: NodeView, now: RoleRecord): void {
+    const context = this.#context;
+    const source = node.inputs.find((one) =>
+      one.type === "message" && one.message.term > node.term
+    );
+    const from = source?.type === "message" ? ` from node ${source.from}` : "";
+    const hasNoQuorum = now.term === node.term && node.hasInput("quorum");
+    const why = now.term > node.term ? `it learned of term ${now.term}${from}` : faultOf(node) ??
+      (hasNoQuorum
+        ? `no majority had responded for ${lasting(context.electionTimeoutMs)}`
+        : "the members had changed");
+    // The step-down is only a detail if a leadership transfer explains it. A leader with a disk or
+    // state problem transfers leadership too, but that record may come later in this turn.
+    const isExplained = faultOf(node) !== null || this.#elections.get(node.term)?.handover;
+    context.report({
+      kind: "stepped_down",
+      atMs: context.nowMs,
+      nodes: [node.id],
+      weight: isExplained ? WEIGHTS.detail : hasNoQuorum ? WEIGHTS.trouble : WEIGHTS.notable,
+      text: `Node ${node.id} stepped down because ${why}.`,
+    });
+  }
+
+  #endPreVote({ id }: NodeView, view: ElectionView, end = "No election followed."): void {
+    if (view.preVote === null) return;
+    const { atMs, lastMs, count, reason, votes } = view.preVote;
+    view.preVote = null;
+    const often = count === 1 ? "" : ` ${counted(count, "time")} in ${lasting(lastMs - atMs)}`;
+    const refusers = votersOf(votes, false);
+    const answer = refusers.length > 0
+      ? ` ${capital(named(refusers))} refused.`
+      : votes.size === 0
+      ? " No node responded."
+      : "";
+    const isNotable = count > 1 && reason.weight === WEIGHTS.trouble;
+    this.#context.reportOnce(`asks ${id}`, {
+      kind: "pre_vote",
+      atMs,
+      untilMs: lastMs,
+      nodes: [id],
+      weight: isNotable ? WEIGHTS.notable : WEIGHTS.detail,
+      text: `Node ${id} requested pre-votes${often} because ${reason.text}.${answer} ${end}`,
+    });
+  }
+
+  #report(term: Term): void {
+    const context = this.#context;
+    const { candidates, won, handover } = this.#elections.get(term)!;
+    this.#elections.delete(term);
+    this.#reportedTerm = Math.max(this.#reportedTerm, term);
+    for (const [id, { atMs, reason, votes }] of candidates) {
+      const why = reason.text === "" ? " for an unrecorded reason" : ` because ${reason.text}`;
+      const [granters, refusers] = [votersOf(votes, true), votersOf(votes, false)];
+      const got = granters.length === 0
+        ? "no vote but its own"
+        : `the ${granters.length === 1 ? "vote" : "votes"} of ${named(granters)}`;
+      const refused = refusers.length === 0 ? "" : `; ${named(refusers)} refused`;
+      const end = won?.by === id
+        ? `It became leader ${lasting(Math.max(0, won.atMs - atMs))} later, with ${got}`
+        : `The recording does not show a win. It received ${got}`;
+      const text = `Node ${id} started an election in term ${term}${why}. ${end}${refused}.`;
+      context.report({ kind: "term", atMs, nodes: [id], weight: reason.weight, text });
+    }
+    if (won !== null) {
+      const isSeen = candidates.has(won.by);
+      const isNews = !isSeen && term > this.#firstLedTerm;
+      context.report({
+        kind: "elected",
+        atMs: won.atMs,
+        nodes: [won.by],
+        weight: isNews ? WEIGHTS.notable : WEIGHTS.detail,
+        text: `Node ${won.by} was the leader in term ${term}${
+          isSeen ? "" : "; its election is not recorded"
+        }.`,
+      });
+    }
+    if (handover === null) return;
+    const { atMs, from, to, why } = handover;
+    const clause = `node ${from} transferred leadership to node ${to}`;
+    const text = `${capital(clause)}${why && ` because ${why}`}.`;
+    const nodes = [from, to];
+    context.report({ kind: "handover", atMs, nodes, weight: WEIGHTS.notable, clause, text });
+  }
+}
+
+/** Returns the disk or state problem that makes the leader step down in this turn, if any. */
+function faultOf(node: NodeView): string | null {
+  if (node.hasInput("storageStalled")) {
+    return node.isFull ? "its disk was full" : "it could not sync its log to disk";
+  }
+  return node.hasInput("stateDeviates") ? "its state differed from that of the others" : null;
+}
+
+function votersOf(votes: ReadonlyMap<NodeId, boolean>, isGranted: boolean): NodeId[] {
+  return [...votes].filter(([, vote]) => vote === isGranted).map(([id]) => id);
+}

@@ -1,0 +1,273 @@
+/**
+ * Finds the host problems for the incident timeline: process pauses, slow, stalled or full disks,
+ * and wrong clocks.
+ *
+ * @module
+ */
+import type { Output } from "../../../core/black_box/box_record.ts";
+import type { Timer } from "../../../core/consensus/input.ts";
+import { TIMELINE_RUNS_MAX } from "../../../base/limits.ts";
+import type { Index, NodeId } from "../../../base/types.ts";
+import type { IncidentHeader, IncidentRecord } from "../incident_file.ts";
+import { labelOf } from "./liveness.ts";
+import type { Analyzer, Context, NodeView } from "./context.ts";
+import { type Condition, WEIGHTS } from "./report.ts";
+import { lasting } from "./wording.ts";
+
+/**
+ * The threshold for reporting a timer delay or an fsync. It is raised to two heartbeat intervals if
+ * that is longer.
+ */
+const LONG_MS = 250;
+
+/**
+ * Smaller wall-clock differences are not reported, because the recordings are not aligned precisely
+ * enough.
+ */
+const OFF_MS = 2_000;
+
+/** The start of a condition, and the node's label at that time. */
+interface Onset {
+  readonly atMs: number;
+  readonly who: string;
+}
+
+class Host {
+  /** The latest time at which each armed timer should fire. */
+  readonly dueMs = new Map<Timer, number>();
+  /**
+   * The time of the last `effects` record. `storesVote` is true if that turn had to persist a term
+   * or a vote.
+   */
+  turnMs = 0;
+  storesVote = false;
+  willStoreVote = false;
+  durableIndex: Index = 0;
+  /**
+   * The start of the pending fsync. `isStalled` is true if the node has declared its disk stalled.
+   */
+  sync: Onset | null = null;
+  isStalled = false;
+  /** The start of the current disk-full period. `fullMs` is the end of the previous one. */
+  full: Onset | null = null;
+  fullMs = -Infinity;
+  /**
+   * The consensus core sees a missing data directory as a full disk. Only a `directory_gone` event
+   * distinguishes the two.
+   */
+  isDirectoryGone = false;
+}
+
+export class Hosts implements Analyzer {
+  readonly #context: Context;
+  readonly #header: IncidentHeader;
+  readonly #hosts = new Map<NodeId, Host>();
+  /** The last known offset of each node's wall clock from the incident's clock. */
+  readonly #aheadMs = new Map<NodeId, number>();
+
+  constructor(context: Context, header: IncidentHeader) {
+    this.#context = context;
+    this.#header = header;
+  }
+
+  visit(record: IncidentRecord, node: NodeView): void {
+    const { nowMs, isStanding } = this.#context;
+    let host = this.#hosts.get(node.id);
+    if (host === undefined) this.#hosts.set(node.id, host = new Host());
+    switch (record.type) {
+      case "input": {
+        const { input } = record;
+        this.#checkTimers(node, host);
+        if (input.type === "timer") host.dueMs.delete(input.timer);
+        else if (input.type === "durable") this.#endSync(node, host, true);
+        else if (input.type === "storageRoom") this.#setFull(node, host, input.isFull);
+        else if (input.type === "storageStalled") {
+          host.sync ??= { atMs: nowMs, who: labelOf(node) };
+          host.isStalled = true;
+        }
+        return;
+      }
+      case "role":
+        host.willStoreVote = !isStanding &&
+          (record.term !== node.term || record.votedFor !== node.votedFor);
+        return;
+      case "effects":
+        return this.#effects(node, host, record);
+      case "begin":
+        // The disk may already have been full before the recording began.
+        node.isFull = record.checkpoint?.fields?.storageFull === true;
+        if (node.isFull) this.#setFull(node, host, true);
+        return this.#checkClock(node, record.wallMs);
+      case "event":
+        if (record.event === "directory_gone") host.isDirectoryGone = true;
+        return;
+      case "clock":
+        return this.#jump(node, record.jumpMs);
+      case "end":
+        this.#endSync(node, host, false);
+        this.#endFull(node, host, false);
+        this.#hosts.delete(node.id);
+    }
+  }
+
+  get #longMs(): number {
+    return Math.max(LONG_MS, 2 * this.#context.heartbeatMs);
+  }
+
+  #effects(node: NodeView, host: Host, effects: Output & { readonly type: "effects" }): void {
+    const { nowMs, heartbeatMs, electionTimeoutMs } = this.#context;
+    for (const { timer, armed } of effects.timers) {
+      const timeouts = timer === "election" ? 2 : timer === "leaderContact" ? 1 : 0;
+      const afterMs = timer === "heartbeat" ? heartbeatMs : timeouts * electionTimeoutMs;
+      if (armed && afterMs > 0) host.dueMs.set(timer, nowMs + afterMs);
+      else host.dueMs.delete(timer);
+    }
+    host.turnMs = nowMs;
+    host.storesVote = host.willStoreVote;
+    host.willStoreVote = false;
+    if (effects.durableIndex < effects.lastIndex) {
+      host.sync ??= { atMs: nowMs, who: labelOf(node) };
+    } else if (!host.isStalled) host.sync = null;
+  }
+
+  /** Reports a pause if a timer is long overdue and the node recorded no turn meanwhile. */
+  #checkTimers(node: NodeView, host: Host): void {
+    const context = this.#context;
+    const { nowMs } = context;
+    const { turnMs: atMs, dueMs } = host;
+    if (nowMs - atMs < this.#longMs || nowMs - Math.min(...dueMs.values()) < this.#longMs) return;
+    dueMs.clear();
+    if (node.pauses.length < TIMELINE_RUNS_MAX) node.pauses.push([atMs, nowMs]);
+    // Discard the pending fsync, because it may have finished at any time during the pause.
+    if (host.sync !== null && !host.isStalled) host.sync = null;
+    const why = host.isStalled
+      ? "it was waiting for its disk"
+      : host.storesVote
+      ? "it had to store a term or a vote, so its disk or its process may have stalled"
+      : "its process or its machine was suspended or overloaded";
+    const isLong = nowMs - atMs >= context.electionTimeoutMs;
+    context.reportOnce(`still ${node.id}`, {
+      kind: "stood_still",
+      condition: "paused",
+      atMs,
+      untilMs: nowMs,
+      nodes: [node.id],
+      weight: host.isStalled ? WEIGHTS.detail : isLong ? WEIGHTS.fault : WEIGHTS.notable,
+      text: `${labelOf(node)} was paused for ${lasting(nowMs - atMs)}: ${why}.`,
+    });
+  }
+
+  #endSync(node: NodeView, host: Host, isDone: boolean): void {
+    const context = this.#context;
+    const { sync, isStalled, fullMs } = host;
+    host.sync = null;
+    host.isStalled = false;
+    // The disk-full event already covers an fsync that waited for free space.
+    if (sync === null || host.full !== null || fullMs >= sync.atMs) return;
+    if ((!isStalled && context.nowMs - sync.atMs < this.#longMs)) return;
+    const tookMs = context.nowMs - sync.atMs;
+    const disk = `The disk of n${sync.who.slice(1)}`;
+    const about = { atMs: sync.atMs, untilMs: context.nowMs, nodes: [node.id] };
+    const took = isDone
+      ? `a sync took ${lasting(tookMs)}`
+      : `a sync was still unfinished after ${lasting(tookMs)}, where the node's recorded ` +
+        "events end";
+    const cost = sync.who.includes("leader")
+      ? " A leader must sync a write before it acknowledges it."
+      : "";
+    if (isStalled) {
+      const what = isDone ? "stalled" : "stalled or failed";
+      const text = `${disk} ${what}: ${took}.${cost}`;
+      context.report({
+        ...about,
+        kind: "disk_stalled",
+        condition: "disk_stalled",
+        weight: WEIGHTS.fault,
+        text,
+      });
+      if (isDone) this.#recovered(node, `The disk of node ${node.id} responded again.`);
+      return;
+    }
+    const weight = tookMs >= context.electionTimeoutMs ? WEIGHTS.fault : WEIGHTS.notable;
+    const text = `${disk} was slow: ${took}.${cost}`;
+    context.reportOnce(`sync ${node.id}`, {
+      ...about,
+      kind: "slow_sync",
+      condition: "disk_slow",
+      weight,
+      text,
+    });
+  }
+
+  #setFull(node: NodeView, host: Host, isFull: boolean): void {
+    const failedSync = host.isStalled ? host.sync : null;
+    if (isFull) host.full ??= failedSync ?? { atMs: this.#context.nowMs, who: labelOf(node) };
+    else this.#endFull(node, host, true);
+  }
+
+  #endFull(node: NodeView, host: Host, hasSpace: boolean): void {
+    const { full } = host;
+    if (full === null) return;
+    host.full = null;
+    const { nowMs } = this.#context;
+    host.fullMs = nowMs;
+    const later = `${lasting(nowMs - full.atMs)} later`;
+    const isWitness = this.#context.members.at(-1)?.witness === node.id;
+    const [condition, what]: [Condition, string] = host.isDirectoryGone
+      ? ["directory_gone", `The data directory of n${full.who.slice(1)} was missing`]
+      : isWitness
+      ? ["no_space", `The witness, node ${node.id}, had no space for entries`]
+      : ["disk_full", `The disk of n${full.who.slice(1)} was full`];
+    host.isDirectoryGone = false;
+    const recovery = condition === "directory_gone"
+      ? "The directory was back, and the node could store entries again"
+      : "The node could store entries again";
+    const end = hasSpace
+      ? `${recovery} ${later}`
+      : `That had not changed ${later}, where the node's recorded events end`;
+    this.#context.report({
+      kind: "disk_full",
+      condition,
+      atMs: full.atMs,
+      untilMs: nowMs,
+      nodes: [node.id],
+      weight: WEIGHTS.fault,
+      text: `${what}. ${end}.`,
+    });
+    if (hasSpace) this.#recovered(node, `Node ${node.id} could store entries again.`);
+  }
+
+  #recovered({ id }: NodeView, text: string): void {
+    const atMs = this.#context.nowMs;
+    this.#context.report({ kind: "recovered", atMs, nodes: [id], weight: WEIGHTS.detail, text });
+  }
+
+  #jump({ id }: NodeView, jumpMs: number): void {
+    this.#aheadMs.set(id, (this.#aheadMs.get(id) ?? 0) + jumpMs);
+    const by = `${jumpMs > 0 ? "forward" : "back"} by ${lasting(Math.abs(jumpMs))}`;
+    const why = jumpMs > 0
+      ? "its time was changed, or the machine was suspended"
+      : "its time was changed";
+    this.#context.reportOnce(`jump ${id}`, {
+      kind: "clock_jump",
+      atMs: this.#context.nowMs,
+      nodes: [id],
+      weight: WEIGHTS.fault,
+      text: `The clock of node ${id} jumped ${by}: ${why}. Elections do not depend on it.`,
+    });
+  }
+
+  #checkClock({ id }: NodeView, wallMs: number): void {
+    const { startsAtMs, tracks } = this.#header;
+    const atMs = this.#context.nowMs;
+    const aheadMs = wallMs - startsAtMs - atMs;
+    const isChanged = Math.abs(aheadMs - (this.#aheadMs.get(id) ?? 0)) >= OFF_MS;
+    if (!isChanged) return;
+    this.#aheadMs.set(id, aheadMs);
+    if (Math.abs(aheadMs) < OFF_MS || tracks.every((other) => other === id)) return;
+    const off = `${lasting(Math.abs(aheadMs))} ${aheadMs > 0 ? "ahead of" : "behind"}`;
+    const text = `The clock of node ${id} was ${off} the times in this report. The timestamps in ` +
+      "its log differ by that amount.";
+    this.#context.report({ kind: "clock_off", atMs, nodes: [id], weight: WEIGHTS.notable, text });
+  }
+}

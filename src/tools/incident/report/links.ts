@@ -1,0 +1,197 @@
+/**
+ * Analyzes the network during an incident. It matches each sent message with its arrival, and finds
+ * the periods in which a link from one node to another delivered nothing in time.
+ *
+ * A message counts as lost only if the receiver was recording for long enough to have received it.
+ *
+ * @module
+ */
+import type { Send } from "../../../core/consensus/effects.ts";
+import type { Message } from "../../../core/consensus/messages.ts";
+import { TIMELINE_INFLIGHT_MAX, TIMELINE_MESSAGES_MAX } from "../../../base/limits.ts";
+import type { NodeId } from "../../../base/types.ts";
+import type { IncidentRecord } from "../incident_file.ts";
+import { type Blockage, reportBlockages } from "./blockages.ts";
+import type { Analyzer, Context, NodeView } from "./context.ts";
+import type { Cut, MessageKind, ReportMessage } from "./report.ts";
+import { Downsampler } from "./downsampler.ts";
+
+const ARRIVAL_MS_MAX = 120_000;
+
+/** A message is delayed if it takes longer than both this and half an election timeout. */
+const LATE_MS = 250;
+
+interface Link {
+  readonly from: NodeId;
+  readonly to: NodeId;
+  /** The send time of the latest timely message. `tookMs` is its latency. */
+  workedMs: number;
+  tookMs: number;
+  blockage: Blockage | null;
+}
+
+interface SentMessage {
+  readonly way: Link;
+  readonly message: [...ReportMessage];
+  /** The `workedMs` of the opposite link when this message was sent. */
+  readonly backWorkedMs: number;
+  readonly isOfLeader: boolean;
+}
+
+export class Links implements Analyzer {
+  readonly messages = new Downsampler<ReportMessage>(TIMELINE_MESSAGES_MAX);
+  /** The periods in which a link was blocked. Set by `finish`. */
+  cuts: Cut[] = [];
+  readonly #context: Context;
+  readonly #links = new Map<NodeId, Map<NodeId, Link>>();
+  /**
+   * Indexed by sequence number minus `#firstNumber`. Sequence numbers have no gaps. `#first` is the
+   * index of the next message to classify.
+   */
+  #sends: (SentMessage | null)[] = [];
+  #first = 0;
+  #firstNumber = 1;
+  #blockages: Blockage[] = [];
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  visit(record: IncidentRecord, node: NodeView): void {
+    if (record.type === "send") return this.#send(node, record.send);
+    if (record.type !== "input" || record.input.type !== "message") return;
+    const { nowMs } = this.#context;
+    const { from, message } = record.input;
+    const link = this.#link(from, node.id);
+    if (record.cause === 0) {
+      // The send is not recorded, so estimate its time from the link's last latency.
+      const sentMs = Math.max(0, rounded(nowMs - link.tookMs));
+      return this.#keep([sentMs, from, node.id, kindOf(message), link.tookMs], message);
+    }
+    const sent = this.#sends[record.cause - this.#firstNumber];
+    if (sent?.way !== link) return;
+    const tookMs = sent.message[4] = rounded(nowMs - sent.message[0]);
+    if (tookMs > this.#lateMs) return;
+    link.workedMs = sent.message[0];
+    link.tookMs = tookMs;
+  }
+
+  finish(): void {
+    this.#classifyUntil(Infinity);
+    for (const links of this.#links.values()) {
+      for (const link of links.values()) this.#unblock(link);
+    }
+    this.cuts = reportBlockages(this.#blockages, this.#context);
+  }
+
+  get #lateMs(): number {
+    return Math.max(LATE_MS, this.#context.electionTimeoutMs / 2);
+  }
+
+  #link(from: NodeId, to: NodeId): Link {
+    const known = this.#links.get(from)?.get(to);
+    if (known !== undefined) return known;
+    for (const id of [from, to]) this.#context.node(id);
+    const link = { from, to, workedMs: -Infinity, tookMs: 0.2, blockage: null };
+    this.#links.set(from, (this.#links.get(from) ?? new Map()).set(to, link));
+    return link;
+  }
+
+  #send(node: NodeView, send: Send): void {
+    const { nowMs } = this.#context;
+    const body = send.type === "snapshot" || send.type === "base" ? null : send.message;
+    const kind = body === null ? "snapshot" : send.type === "entries" ? "entries" : kindOf(body);
+    const message: SentMessage["message"] = [nowMs, node.id, send.to, kind, "unknown"];
+    // The arrival of a snapshot chunk does not refer to a send record, so chunks are added when
+    // they arrive.
+    const isPaired = body !== null && !body.type.startsWith("installSnapshot");
+    if (isPaired) this.#keep(message, body);
+    const link = this.#link(node.id, send.to);
+    const backWorkedMs = this.#link(send.to, node.id).workedMs;
+    const isOfLeader = node.role === "leader";
+    this.#sends.push(isPaired ? { way: link, message, backWorkedMs, isOfLeader } : null);
+    this.#classifyUntil(nowMs - ARRIVAL_MS_MAX);
+  }
+
+  #keep(message: ReportMessage, { type }: Message): void {
+    const [sentMs, from, to, kind] = message;
+    const isOfElection = type.startsWith("requestVote") || type === "timeoutNow";
+    this.messages.add(message, sentMs, isOfElection ? null : `${from} ${to} ${kind}`);
+  }
+
+  /**
+   * Classifies pending messages in order as timely, delayed or lost. Stops at the first message
+   * that was sent after `sentMs` and has not arrived, unless too many messages are pending.
+   */
+  #classifyUntil(sentMs: number): void {
+    const sends = this.#sends;
+    for (; this.#first < sends.length; this.#first += 1) {
+      const sent = sends[this.#first];
+      if (!sent) continue;
+      const mayWait = sends.length - this.#first < TIMELINE_INFLIGHT_MAX;
+      if (mayWait && sent.message[4] === "unknown" && sent.message[0] > sentMs) break;
+      this.#classify(sent);
+    }
+    if (this.#first < TIMELINE_INFLIGHT_MAX) return;
+    this.#sends = sends.slice(this.#first);
+    this.#firstNumber += this.#first;
+    this.#first = 0;
+  }
+
+  #classify({ way, message, backWorkedMs, isOfLeader }: SentMessage): void {
+    const context = this.#context;
+    const [sentMs, from, to] = message;
+    if (message[4] === "unknown") {
+      if (!context.node(to).hasRecorded(sentMs, sentMs + this.#lateMs)) return;
+      message[4] = "lost";
+    }
+    const fate = message[4];
+    // End a blockage after a long time without messages. A link between two followers can be unused
+    // for hours.
+    if (sentMs - (way.blockage?.untilMs ?? sentMs) > 3 * context.electionTimeoutMs) {
+      this.#unblock(way);
+    }
+    if (fate !== "lost" && fate <= this.#lateMs) {
+      if (way.blockage === null) return;
+      way.blockage.untilMs = Math.max(way.blockage.untilMs, sentMs);
+      way.blockage.isOver = true;
+      return this.#unblock(way);
+    }
+    const blockage = way.blockage ??= {
+      from,
+      to,
+      fromMs: sentMs,
+      untilMs: sentMs,
+      isOfLeader,
+      count: 0,
+      lostCount: 0,
+      heldMs: 0,
+      worksBack: false,
+      isOver: false,
+    };
+    blockage.untilMs = Math.max(blockage.untilMs, sentMs);
+    blockage.count += 1;
+    if (fate === "lost") blockage.lostCount += 1;
+    else blockage.heldMs = Math.max(blockage.heldMs, fate);
+    blockage.worksBack ||= backWorkedMs > blockage.fromMs + context.heartbeatMs;
+  }
+
+  #unblock(link: Link): void {
+    if (link.blockage !== null) this.#blockages.push(link.blockage);
+    link.blockage = null;
+    if (this.#blockages.length < TIMELINE_INFLIGHT_MAX) return;
+    this.#blockages = this.#blockages.sort((a, b) => b.untilMs - b.fromMs - (a.untilMs - a.fromMs))
+      .slice(0, TIMELINE_INFLIGHT_MAX / 2);
+  }
+}
+
+function kindOf(message: Message): MessageKind {
+  if (message.type === "appendEntriesRequest") return message.entries ? "entries" : "heartbeat";
+  if (message.type === "requestVoteRequest") return "vote";
+  if (message.type === "installSnapshotRequest") return "snapshot";
+  return message.type.endsWith("Response") ? "answer" : "other";
+}
+
+function rounded(ms: number): number {
+  return Math.round(ms * 100) / 100;
+}

@@ -1,0 +1,285 @@
+/**
+ * Finds the liveness events for the incident timeline: when a node starts, stops, fails or becomes
+ * unreachable.
+ *
+ * The end of a node's recording does not prove a failure. The incident may have been saved at that
+ * time, the recording may have a gap, or the node may be idle and write nothing. A node is
+ * therefore reported as down or unreachable only if other nodes find its port closed, their
+ * requests get no response, or it restarts. The absence begins no earlier than the node's last
+ * activity, as recorded by the node itself or by a peer.
+ *
+ * @module
+ */
+import type { BeginRecord, BoxEvent } from "../../../core/black_box/box_record.ts";
+import type { NodeId } from "../../../base/types.ts";
+import type { IncidentRecord } from "../incident_file.ts";
+import type { Analyzer, Context, NodeView } from "./context.ts";
+import { type Moment, WEIGHTS } from "./report.ts";
+import { lasting, named } from "./wording.ts";
+
+/** The evidence about a node that is not recording, collected since its last known activity. */
+interface Absence {
+  /** The time of the node's last known activity. */
+  readonly aliveMs: number | null;
+  /** True if the recording that provided `aliveMs` would also have shown any later activity. */
+  readonly isAliveCurrent: boolean;
+  /** The node's shutdown, if it recorded one. */
+  readonly stop: Moment | null;
+  /** When a connection to the node was first closed (`cut`) and first refused (`gone`). */
+  cut: Observation | null;
+  gone: Observation | null;
+  finders: NodeId[];
+  /** The period in which other nodes repeatedly sent requests to the node. */
+  asked: [fromMs: number, untilMs: number] | null;
+  /** When the node completed a handshake. A starting node does this before it begins to record. */
+  reachedMs: number | null;
+}
+
+interface Observation {
+  readonly atMs: number;
+  readonly by: NodeView;
+}
+
+/**
+ * An absence ends with a restart (`start`), with other activity (`sign`), or not at all (`none`).
+ */
+type AbsenceEnd = "start" | "sign" | "none";
+
+/** Messages from a node can still arrive this long after it has stopped. */
+const IN_FLIGHT_MS = 1_000;
+
+/** A handshake is part of a node's startup if the start is recorded within this time. */
+const STARTUP_MS = 5_000;
+
+export class Liveness implements Analyzer {
+  readonly #context: Context;
+  readonly #absences = new Map<NodeId, Absence>();
+  readonly #stops = new Map<NodeId, Moment>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  visit(record: IncidentRecord, node: NodeView): void {
+    const { nowMs } = this.#context;
+    if (record.type === "begin") this.#begin(node, record);
+    else if (record.type === "end") {
+      this.#absences.set(node.id, {
+        ...absence(nowMs, node),
+        stop: this.#stops.get(node.id) ?? null,
+      });
+      this.#stops.delete(node.id);
+    } else if (record.type === "event") {
+      if (record.event === "stopped") this.#stops.set(node.id, stopOf(node, record, nowMs));
+      if (record.event !== "disconnected") return;
+      const lost = this.#afterHandshake(record.peer ?? node.id);
+      if (lost !== null) lost.cut ??= { atMs: nowMs, by: node };
+    } else if (record.type === "send") {
+      const { send } = record;
+      if ("message" in send && send.message.type.endsWith("Request")) this.#onRequest(send.to);
+    } else if (record.type === "input") {
+      const { input, cause } = record;
+      if (input.type === "message" && cause === 0) this.#onMessage(input.from, node);
+      const reached = input.type === "peerReached" ? this.#of(input.peer) : null;
+      if (reached !== null && !isJustStopped(reached, nowMs)) reached.reachedMs ??= nowMs;
+      const gone = input.type === "peerGone" ? this.#afterHandshake(input.peer) : null;
+      if (gone === null) return;
+      gone.gone ??= { atMs: nowMs, by: node };
+      if (!gone.finders.includes(node.id)) gone.finders.push(node.id);
+    }
+  }
+
+  finish(): void {
+    for (const id of this.#absences.keys()) {
+      this.#afterHandshake(id);
+      this.#evaluate(this.#context.node(id), "none");
+    }
+  }
+
+  /** Returns or creates the absence of a node. Returns null if the node is recording. */
+  #of(id: NodeId): Absence | null {
+    if (this.#context.node(id).isRecording) return null;
+    if (!this.#absences.has(id)) this.#absences.set(id, absence(null, null));
+    const absent = this.#absences.get(id)!;
+    const isExpired = this.#context.nowMs - (absent.reachedMs ?? Infinity) > STARTUP_MS;
+    return isExpired ? this.#afterHandshake(id) : absent;
+  }
+
+  /** Like `#of`, but first ends the current absence if the node has completed a handshake. */
+  #afterHandshake(id: NodeId): Absence | null {
+    const reachedMs = this.#absences.get(id)?.reachedMs ?? null;
+    if (reachedMs !== null) {
+      this.#evaluate(this.#context.node(id), "sign");
+      this.#absences.set(id, absence(reachedMs, null));
+    }
+    return this.#of(id);
+  }
+
+  #onRequest(id: NodeId): void {
+    const { nowMs, electionTimeoutMs } = this.#context;
+    const absent = this.#of(id);
+    if (absent === null || absent.reachedMs !== null) return;
+    // Start a new period after a long pause, because the senders' recordings can also have gaps.
+    const continues = absent.asked !== null &&
+      (nowMs - absent.asked[1] < 3 * electionTimeoutMs || this.#isUnanswered(absent));
+    absent.asked = [continues ? absent.asked![0] : nowMs, nowMs];
+  }
+
+  #isUnanswered({ asked }: Absence): boolean {
+    return asked !== null && asked[1] - asked[0] > this.#context.electionTimeoutMs;
+  }
+
+  #onMessage(id: NodeId, listener: NodeView): void {
+    const { nowMs } = this.#context;
+    const absent = this.#of(id);
+    if (absent === null || isJustStopped(absent, nowMs)) return;
+    this.#evaluate(this.#context.node(id), "sign");
+    this.#absences.set(id, absence(nowMs, listener));
+  }
+
+  #begin(node: NodeView, { options }: BeginRecord): void {
+    const context = this.#context;
+    // Called for its side effect: it expires a handshake that is too old to belong to this start.
+    this.#of(node.id);
+    const isMissed = this.#evaluate(node, options ? "start" : "sign");
+    this.#absences.delete(node.id);
+    if (!options) return;
+    // An initial member starts with one log entry, the configuration. A joining node starts with an
+    // empty log.
+    const isNew = options.lastIndex <= 1 && options.currentTerm <= 1;
+    const isFirst = [...context.nodes.values()].every(({ term }) => term <= 1);
+    if (isNew && isFirst) context.bootstrapMs ??= context.nowMs;
+    const isReset = isNew && node.lastIndex > 1;
+    if (!node.isRecording) node.starts.push(context.nowMs);
+    Object.assign(node, { isNew, inputs: [] });
+    const how = isReset ? " with a new data directory" : isNew ? " for the first time" : "";
+    context.report({
+      kind: "started",
+      atMs: context.nowMs,
+      nodes: [node.id],
+      weight: isReset || !(isNew || isMissed) ? WEIGHTS.notable : WEIGHTS.detail,
+      text: `Node ${node.id} started${how}.`,
+    });
+  }
+
+  /** Reports the absence and returns true if it was a shutdown or a failure. */
+  #evaluate(node: NodeView, how: AbsenceEnd): boolean {
+    const context = this.#context;
+    const absent = this.#absences.get(node.id);
+    const moment = absent === undefined ? null : absent.stop ?? this.#missed(node, absent, how);
+    if (moment === null) return false;
+    const untilMs = how === "sign" ? absent!.reachedMs ?? context.nowMs : context.nowMs;
+    const later = `${moment.provenFromMs === undefined ? "" : "up to "}${
+      lasting(untilMs - moment.atMs)
+    } later`;
+    const end = {
+      start: `It restarted ${later}.`,
+      sign: `It was reachable again ${later}.`,
+      none: "It had not returned when the recording ended.",
+    }[how];
+    context.report({ ...moment, untilMs, text: `${moment.text} ${end}` });
+    node.role = moment.kind === "silent" ? "silent" : "down";
+    context.saveState(node, moment.atMs);
+    return true;
+  }
+
+  #missed(node: NodeView, absent: Absence, how: AbsenceEnd): Moment | null {
+    const { electionTimeoutMs, bootstrapMs, nowMs } = this.#context;
+    const { aliveMs, cut, gone, finders, asked } = absent;
+    const isSilent = this.#isUnanswered(absent);
+    const hasRestarted = how === "start" && aliveMs !== null && node.runs.length > 0 &&
+      node.role !== "down" && node.role !== "silent";
+    if (gone === null && !isSilent && !hasRestarted) return null;
+    const isDown = gone !== null || hasRestarted;
+    const about = {
+      kind: isDown ? "ended" : "silent",
+      condition: isDown ? "down" : "unreachable",
+      nodes: [node.id],
+      weight: WEIGHTS.fault,
+    } as const;
+    const noticedMs = Math.min(...[cut?.atMs, gone?.atMs, asked?.[0]].map((atMs) => atMs ?? nowMs));
+    if (aliveMs === null) {
+      // Do not report a late start in a new cluster, because its nodes start one after another and
+      // wait for each other.
+      if (how !== "none" && bootstrapMs !== null) return null;
+      const state = isDown ? "down" : "unreachable";
+      const text = `Node ${node.id} was already ${state} when it first appears in the recording.`;
+      return { ...about, atMs: noticedMs, text };
+    }
+    const who = labelOf(node);
+    const refused = `${named(finders)} found its port closed`;
+    const first = cut !== null && cut.atMs <= (gone?.atMs ?? Infinity) ? cut : gone;
+    // Connections close immediately if a process ends, but only much later if its host fails.
+    const isPrompt = first !== null && isDown &&
+      (!isSilent || first.atMs - asked![0] < electionTimeoutMs) &&
+      (first === cut || first.by.hasRecorded(aliveMs, first.atMs)) &&
+      this.#wasRunning(first, aliveMs);
+    if (isPrompt && gone !== null) {
+      const text = node.runs.length === 0
+        ? `The process of n${who.slice(1)} ended: ${refused}. The recording does not show ` +
+          "whether it was stopped or killed."
+        : `The process of n${who.slice(1)} ended without a clean shutdown: ${refused}.`;
+      return { ...about, atMs: first.atMs, text };
+    }
+    const text = !isDown
+      ? `${who} became unreachable. It has no recording of that time, so the cause may be its ` +
+        "machine, a pause or the network."
+      : hasRestarted
+      ? `${who} went down without a clean shutdown: its process ended, or its machine failed.`
+      : `${who} became unreachable, and later ${refused}.`;
+    if (isPrompt) return { ...about, atMs: first.atMs, text };
+    const isDated = (hasRestarted && absent.isAliveCurrent) ||
+      noticedMs - aliveMs <= electionTimeoutMs;
+    if (isDated) return { ...about, atMs: aliveMs, text };
+    const caveat = `That happened at an unrecorded time in the next ${
+      lasting(noticedMs - aliveMs)
+    }.`;
+    return { ...about, atMs: aliveMs, provenFromMs: noticedMs, text: `${text} ${caveat}` };
+  }
+
+  /**
+   * An observer that was down or paused notices a failure late, so its observation does not give
+   * the time of the failure.
+   */
+  #wasRunning({ atMs, by }: Observation, sinceMs: number): boolean {
+    const { electionTimeoutMs } = this.#context;
+    return !by.starts.some((startMs) => sinceMs < startMs && startMs <= atMs) &&
+      !by.pauses.some(([fromMs, untilMs]) =>
+        untilMs - fromMs > electionTimeoutMs && Math.abs(untilMs - atMs) < electionTimeoutMs &&
+        fromMs < atMs
+      );
+  }
+}
+
+/** `source` is the node whose recording shows the activity at `aliveMs`. */
+function absence(aliveMs: number | null, source: NodeView | null): Absence {
+  return {
+    aliveMs,
+    isAliveCurrent: aliveMs !== null && source !== null && !source.mayBeIdle(aliveMs),
+    stop: null,
+    cut: null,
+    gone: null,
+    finders: [],
+    asked: null,
+    reachedMs: null,
+  };
+}
+
+function isJustStopped({ stop }: Absence, nowMs: number): boolean {
+  return stop !== null && nowMs < stop.atMs + IN_FLIGHT_MS;
+}
+
+export function labelOf({ id, role }: NodeView): string {
+  return role === "leader" ? `Node ${id}, the leader,` : `Node ${id}`;
+}
+
+function stopOf(node: NodeView, { code, systemCode }: BoxEvent, atMs: number): Moment {
+  const about = { atMs, nodes: [node.id] };
+  if (code === undefined) {
+    const text = `Node ${node.id} shut down cleanly, on request.`;
+    return { ...about, kind: "stopped", condition: "stopped", weight: WEIGHTS.notable, text };
+  }
+  const suffix = systemCode === undefined ? "" : ` (${systemCode})`;
+  const text = `${labelOf(node)} stopped with the error "${code}"${suffix}.`;
+  return { ...about, kind: "failed", condition: "down", weight: WEIGHTS.fault, text };
+}

@@ -1,0 +1,92 @@
+/**
+ * Finds the cause of an outage. A fault counts only if it caused the loss of the quorum or affected
+ * the leader. A fault that merely occurred at the same time does not count.
+ *
+ * @module
+ */
+import type { NodeId } from "../../../base/types.ts";
+import {
+  type Evidence,
+  hasConnectedQuorum,
+  type Interval,
+  intervalsOf,
+  isNodeFault,
+  lengthOf,
+  overlaps,
+  spanOf,
+} from "./availability.ts";
+import type { Condition, Moment, OutageCause, Span } from "./report.ts";
+import { listed, named } from "./wording.ts";
+
+export interface Cause {
+  readonly code: OutageCause;
+  readonly nodes: readonly NodeId[];
+  /** A clause for the outage headline, such as "node 1 was down". Empty if the cause is unknown. */
+  readonly text: string;
+}
+
+/** The singular and plural phrase for each condition. */
+const PREDICATES: Readonly<Record<Condition, readonly [string, string]>> = {
+  "down": ["was down", "were down"],
+  "stopped": ["was shut down", "were shut down"],
+  "unreachable": ["was unreachable", "were unreachable"],
+  "paused": ["was paused or stalled", "were paused or stalled"],
+  "disk_stalled": ["had a stalled disk", "had stalled disks"],
+  "disk_slow": ["had a slow disk", "had slow disks"],
+  "disk_full": ["had a full disk", "had full disks"],
+  "no_space": ["had no space for entries", "had no space for entries"],
+  "directory_gone": ["had lost its data directory", "had lost their data directories"],
+};
+
+/** `leaderId` is the leader before the outage, or null if unknown. */
+export function causeOf(
+  span: Span,
+  { leaderId, evidence }: { readonly leaderId: NodeId | null; readonly evidence: Evidence },
+): Cause {
+  const { context: { electionTimeoutMs }, moments } = evidence;
+  const withoutQuorum = intervalsOf(span, evidence).filter((one) => !hasConnectedQuorum(one));
+  const lostMs = lengthOf(withoutQuorum.map((one) => one.span));
+  // A brief overlap of two faults does not explain a long outage.
+  if (withoutQuorum.length > 0 && lostMs >= Math.min(electionTimeoutMs, lengthOf([span]) / 10)) {
+    const longest = withoutQuorum.reduce((a, b) => lengthOf([b.span]) > lengthOf([a.span]) ? b : a);
+    return lostQuorum(longest, moments);
+  }
+  const beginning: Span = [span[0], Math.min(span[1], span[0] + electionTimeoutMs)];
+  const early = moments.filter((one) => overlaps(spanOf(one), beginning));
+  const ofLeader = early.filter(({ nodes }) => leaderId !== null && nodes.includes(leaderId));
+  const fault = ofLeader.find((one) => isNodeFault(one) && one.condition !== "stopped");
+  const transfer = early.find(({ kind }) => kind === "handover");
+  const network = ofLeader.find(({ kind, clause }) => kind !== "handover" && clause !== undefined);
+  const found = fault ?? transfer ?? network ?? ofLeader.find(isNodeFault);
+  if (found === undefined) return { code: "unknown", nodes: [], text: "" };
+  return {
+    code: found === transfer ? "leadership_transfer" : "leader_lost",
+    nodes: found.nodes,
+    text: found.clause ?? `node ${leaderId}, the leader, ${PREDICATES[found.condition!][0]}`,
+  };
+}
+
+function lostQuorum(interval: Interval, moments: readonly Moment[]): Cause {
+  const { span, members: { witness }, faults, cuts } = interval;
+  const conditions = new Map(faults.map(({ nodes, condition }) => [nodes[0]!, condition!]));
+  const clauses = [...new Set(conditions.values())].map((condition) => {
+    const ids = [...conditions.keys()].filter((id) => conditions.get(id) === condition);
+    const servers = ids.filter((id) => id !== witness);
+    const subjects = [
+      ...(servers.length > 0 ? [named(servers)] : []),
+      ...(ids.includes(witness) ? [`the witness (node ${witness})`] : []),
+    ];
+    return `${listed(subjects)} ${PREDICATES[condition][ids.length === 1 ? 0 : 1]}`;
+  });
+  const partitions = cuts.length === 0 || !hasConnectedQuorum({ ...interval, cuts: [] })
+    ? []
+    : moments.filter((one) =>
+      (one.kind === "cut_off" || one.kind === "one_way") && overlaps(spanOf(one), span)
+    );
+  const nodes = new Set([...conditions.keys(), ...partitions.flatMap((one) => one.nodes)]);
+  return {
+    code: "quorum_lost",
+    nodes: [...nodes].sort((a, b) => a - b),
+    text: listed([...clauses, ...partitions.map(({ clause }) => clause!)]),
+  };
+}

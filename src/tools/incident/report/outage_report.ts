@@ -1,0 +1,201 @@
+/**
+ * Decides which parts of an `UnprovenPeriod` are outages, and describes each outage. In such a
+ * period, the recordings contain no proof that the cluster could accept a write.
+ *
+ * A missing proof means an outage only if the recordings also rule out a working quorum. A gap in
+ * the recordings therefore counts as part of an outage only if too many voters were down during the
+ * gap.
+ *
+ * @module
+ */
+import type { NodeId } from "../../../base/types.ts";
+import {
+  type Evidence,
+  type Interval,
+  intervalsOf,
+  isObserved,
+  isQuorumDown,
+  lengthOf,
+  overlaps,
+  spanOf,
+  unobservedVoters,
+} from "./availability.ts";
+import { type Cause, causeOf } from "./outage_cause.ts";
+import { type Outage, type Span, WEIGHTS } from "./report.ts";
+import { capital, durationOf, lasting, named } from "./wording.ts";
+
+/** The time between two proofs that the cluster could accept a write (see outages.ts). */
+export interface UnprovenPeriod {
+  readonly span: Span;
+  /** False if the period starts with the recording. */
+  readonly isStartProven: boolean;
+  /** False if the period ends with the recording. */
+  readonly isEndProven: boolean;
+  /** The leader before the period, or null if unknown. */
+  readonly leaderId: NodeId | null;
+  /** The leader that was elected during the period, if any. */
+  readonly newLeaderId: NodeId | null;
+}
+
+/**
+ * Periods are split into parts at gaps in which no node recorded and the state of the quorum is
+ * unknown.
+ */
+interface Part {
+  readonly period: UnprovenPeriod;
+  readonly span: Span;
+  /** The recording gap just before this part, if any. */
+  readonly gap: readonly Interval[];
+  readonly intervals: readonly Interval[];
+}
+
+export function outagesOf(period: UnprovenPeriod, evidence: Evidence): Outage[] {
+  return partsOf(period, evidence).filter((part) => isOutage(part, evidence))
+    .map((part) => describe(part, evidence));
+}
+
+function partsOf(period: UnprovenPeriod, evidence: Evidence): Part[] {
+  const groups: { gap: Interval[]; intervals: Interval[] }[] = [{ gap: [], intervals: [] }];
+  for (const interval of intervalsOf(period.span, evidence)) {
+    const last = groups.at(-1)!;
+    if (interval.recorders.length > 0 || isObserved(interval)) last.intervals.push(interval);
+    else if (last.intervals.length === 0) last.gap.push(interval);
+    else groups.push({ gap: [interval], intervals: [] });
+  }
+  return groups.filter(({ intervals }) => intervals.length > 0).map(({ gap, intervals }) => (
+    { period, span: [intervals[0]!.span[0], intervals.at(-1)!.span[1]], gap, intervals }
+  ));
+}
+
+function isOutage({ period, span, gap, intervals }: Part, evidence: Evidence): boolean {
+  const { context, moments } = evidence;
+  const isWholePeriod = gap.length === 0 && span[1] === period.span[1];
+  const beginsWithRecording = gap.length > 0 || !period.isStartProven;
+  const atEnd = period.isEndProven ? [] : intervalsOf([span[1], span[1]], evidence);
+  return lengthOf([span]) > context.electionTimeoutMs ||
+    (isWholePeriod && period.newLeaderId !== null) ||
+    (beginsWithRecording &&
+      moments.some((one) => one.kind === "term" && overlaps(spanOf(one), span))) ||
+    [...gap.slice(-1), ...intervals, ...atEnd].some(isQuorumDown);
+}
+
+/**
+ * In an idle cluster, the last proof can be several heartbeats older than the fault. So if a
+ * notable event closely follows the proof, the outage starts at that event.
+ */
+function startOf({ period, span, gap }: Part, { context, moments }: Evidence): number {
+  if (!period.isStartProven || gap.length > 0) return span[0];
+  const latestMs = Math.min(span[1], span[0] + context.electionTimeoutMs / 2);
+  return moments.find(({ weight, atMs }) =>
+    weight >= WEIGHTS.notable && span[0] <= atMs && atMs <= latestMs
+  )?.atMs ?? span[0];
+}
+
+function describe(part: Part, evidence: Evidence): Outage {
+  const { period, gap } = part;
+  const { electionTimeoutMs, nodes } = evidence.context;
+  const span: Span = [startOf(part, evidence), part.span[1]];
+  const intervals = intervalsOf(span, evidence);
+  const isLast = span[1] === period.span[1];
+  const isOngoing = isLast && !period.isEndProven;
+  const isStartKnown = period.isStartProven && gap.length === 0;
+
+  const unobserved = intervals.filter((one) => !isObserved(one));
+  const [totalMs, unobservedMs] = [lengthOf([span]), lengthOf(unobserved.map((one) => one.span))];
+  // Tolerate a little unobserved time, because the recordings of the nodes start and end at
+  // slightly different times.
+  const isConfirmed = unobservedMs <= Math.min(electionTimeoutMs, totalMs) / 2;
+  const unrecorded = intervals.filter(({ recorders }) => recorders.length === 0);
+  // A crash can lose the last seconds of a recording, so a crashed node may have run for longer
+  // than its recording shows. A clean shutdown is always recorded.
+  const mayBeShorter = unrecorded.some((interval) =>
+    !isQuorumDown({ ...interval, faults: interval.faults.filter(({ kind }) => kind !== "ended") })
+  );
+  const mayBeLonger = !isConfirmed || !isStartKnown || !isLast || isOngoing;
+  const certainty = !isConfirmed && totalMs - unobservedMs < electionTimeoutMs
+    ? "unconfirmed"
+    : mayBeShorter
+    ? mayBeLonger ? "estimated" : "at_most"
+    : mayBeLonger
+    ? "at_least"
+    : "exact";
+  const durationMs = isConfirmed || certainty === "unconfirmed" ? totalMs : totalMs - unobservedMs;
+
+  const provenSpan = durationMs === totalMs ? span : observedSpan(intervals);
+
+  const isUndated = !isStartKnown &&
+    [...nodes.values()].some(({ starts }) => starts.includes(span[0]));
+  const causeSpan: Span = [
+    (isUndated ? gap.at(-1)?.span[0] : null) ?? provenSpan[0],
+    provenSpan[1],
+  ];
+  const cause = causeOf(causeSpan, { leaderId: isStartKnown ? period.leaderId : null, evidence });
+  const isBrief = certainty === "exact" && durationMs < electionTimeoutMs;
+  const recorders = new Set(intervals.flatMap((one) => one.recorders));
+  const unknown = new Set(unobserved.flatMap(unobservedVoters));
+  const unobservedTime = certainty === "unconfirmed"
+    ? `${lasting(unobservedMs)} of that time`
+    : `another ${lasting(unobservedMs)}`;
+  const caveats = [
+    !isConfirmed && unknown.size > 0 &&
+    `The recording has no events of ${named(unknown)} for ${unobservedTime}, so it cannot ` +
+      "show whether writes succeeded there.",
+    gap.length > 0 &&
+    `No node recorded the preceding ${lasting(lengthOf(gap.map((one) => one.span)))}, so the ` +
+      "outage may have begun in that time.",
+    gap.length === 0 && !period.isStartProven &&
+    "The recording does not show when the outage began.",
+    !isLast && "The recording has a gap at the end of the outage.",
+    mayBeShorter &&
+    `No node recorded ${lasting(lengthOf(unrecorded.map((one) => one.span)))} of the outage, ` +
+      "so it may have been shorter: a crash can lose the last seconds of a recording.",
+  ];
+  const measure = { certainty, durationMs, isOngoing } as const;
+  return {
+    ...measure,
+    span: provenSpan,
+    isUndated,
+    cause: cause.code,
+    nodes: cause.nodes,
+    newLeaderId: isLast && isConfirmed ? period.newLeaderId : null,
+    headline: impactOf(measure, { isBrief, recorders }) + becauseOf(cause, certainty),
+    caveats: caveats.filter((sentence) => sentence !== false),
+  };
+}
+
+/**
+ * Returns the longest span of observed intervals. Writes may have succeeded during unobserved ones.
+ */
+function observedSpan(intervals: readonly Interval[]): Span {
+  let longest: Span = [0, 0];
+  let startMs: number | null = null;
+  for (const interval of intervals) {
+    startMs = isObserved(interval) ? startMs ?? interval.span[0] : null;
+    const endMs = interval.span[1];
+    if (startMs !== null && endMs - startMs > lengthOf([longest])) longest = [startMs, endMs];
+  }
+  return longest;
+}
+
+function impactOf(
+  outage: Pick<Outage, "certainty" | "durationMs" | "isOngoing">,
+  { isBrief, recorders }: { readonly isBrief: boolean; readonly recorders: ReadonlySet<NodeId> },
+): string {
+  const duration = durationOf(outage);
+  if (outage.certainty === "unconfirmed") {
+    const end = outage.isOngoing ? ", until the recording ended" : "";
+    return `${capital(named(recorders))} saw no write commit for ${duration}${end}`;
+  }
+  if (!outage.isOngoing) {
+    return `Writes were ${isBrief ? "interrupted" : "unavailable"} for ${duration}`;
+  }
+  return outage.durationMs < 1
+    ? "Writes were unavailable when the recording ended"
+    : `Writes were unavailable for ${duration} and had not resumed when the recording ended`;
+}
+
+function becauseOf({ code, text }: Cause, certainty: Outage["certainty"]): string {
+  if (code === "unknown") return ". The recording does not show the cause.";
+  const isProven = code === "quorum_lost" && certainty !== "unconfirmed";
+  return `: ${text}${isProven ? ", so there was no quorum" : ""}.`;
+}

@@ -1,0 +1,193 @@
+/**
+ * A workload that adds watches, transactions, reads at older revisions and locks to the basic
+ * key-value clients. The nodes run the normal key-value store, extended to forward each applied
+ * entry to a reference model.
+ *
+ * @module
+ */
+import type { HeldLock } from "../../../client/recipes/lock.ts";
+import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import type { SnapshotParts } from "../../../core/state_machine/hooked_state_machine.ts";
+import type { SnapshotFrameMemory } from "../../../core/state_machine/snapshot_frames.ts";
+import type {
+  ApplyContext,
+  QueryContext,
+  StateHash,
+} from "../../../core/state_machine/state_machine.ts";
+import type { Format, Index } from "../../../base/types.ts";
+import { checkFencing } from "../checkers/fencing_rule.ts";
+import { ReferenceStore } from "../checkers/reference_store.ts";
+import { PropertyViolation } from "../checkers/raft_properties.ts";
+import { describeChange } from "../checkers/watch_rule.ts";
+import { SimulatedClients } from "./simulated_clients.ts";
+import { GUARDED, LOCKS, SimulatedHolder } from "./simulated_holders.ts";
+import { SimulatedEtcdWatcher } from "./simulated_etcd_watchers.ts";
+import { SimulatedTransactions } from "./simulated_transactions.ts";
+import { SimulatedWatcher } from "./simulated_watchers.ts";
+import type { PartyPlan } from "../simulation_plan.ts";
+import type { MixedOptions, SimulationSubject, Workload, WorkloadOptions } from "./workload.ts";
+
+const CHANGES_SHOWN = 30;
+/** Matches the violations that only the additional clients of this workload can detect. */
+const OWN_VIOLATIONS = /^(?:Watch|Transaction|Older revisions|Lock|Fencing):/;
+
+export function mixedWorkload(
+  plan: PartyPlan & Pick<MixedOptions, "clocksAgree">,
+): SimulationSubject {
+  const chronicle = new ReferenceStore();
+  return {
+    createMachine: () => new ObservedStore(chronicle),
+    hire: (options) => new MixedClients(options, plan, chronicle),
+  };
+}
+
+/** A key-value store that forwards every entry it applies to the reference model. */
+class ObservedStore extends KeyValueStore {
+  /** Forces every command that accesses two or more keys to be applied in several parts. */
+  override stepsAtOnce = 1;
+  override dropsState = true;
+  readonly #chronicle: ReferenceStore;
+  #lastIndex: Index = 0;
+  #isApplying = false;
+
+  constructor(chronicle: ReferenceStore) {
+    super();
+    this.#chronicle = chronicle;
+  }
+
+  override applyPart(
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    context: ApplyContext,
+  ): Uint8Array | null {
+    const isBegun = context.index === this.#lastIndex;
+    this.#lastIndex = context.index;
+    if (!isBegun) this.#chronicle.apply(bytes.subarray(start, end), context);
+    const answer = super.applyPart(bytes, start, end, context);
+    this.#isApplying = answer === null;
+    return answer;
+  }
+
+  override beginQuery(
+    bytes: Uint8Array,
+    context: QueryContext,
+  ): ReturnType<KeyValueStore["beginQuery"]> {
+    this.#checkRead("a query");
+    return super.beginQuery(bytes, context);
+  }
+
+  override stateHash(): StateHash {
+    this.#checkRead("a hash");
+    return super.stateHash();
+  }
+
+  override takeSnapshotInParts(memory?: SnapshotFrameMemory): SnapshotParts | null {
+    this.#checkRead("a snapshot");
+    return super.takeSnapshotInParts(memory);
+  }
+
+  override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    await super.restoreSnapshot(chunks);
+    this.#isApplying = false;
+  }
+
+  /** A read while an entry is partly applied could return a state that never existed. */
+  #checkRead(what: string): void {
+    if (!this.#isApplying) return;
+    this.#chronicle.tornRead ??= `${what} was requested while entry ${this.#lastIndex} was applied`;
+  }
+
+  override tick(context: ApplyContext): void {
+    this.#chronicle.apply(null, context);
+    super.tick(context);
+  }
+
+  override useFormat(format: Format): void {
+    super.useFormat(format);
+    if (this.history.isOn) this.#chronicle.historyFrom ??= this.history.keptFrom;
+  }
+}
+
+class MixedClients implements Workload {
+  readonly #chronicle: ReferenceStore;
+  readonly #watchers: readonly (SimulatedWatcher | SimulatedEtcdWatcher)[];
+  /** These clients and `#others` stop at the end of a run, while the watchers keep running. */
+  readonly #clients: SimulatedClients;
+  readonly #others: readonly (SimulatedTransactions | SimulatedHolder)[];
+
+  constructor(
+    workload: WorkloadOptions,
+    plan: PartyPlan & Pick<MixedOptions, "clocksAgree">,
+    chronicle: ReferenceStore,
+  ) {
+    const options = { ...workload, ...plan, chronicle };
+    const holders = new Map<string, HeldLock>();
+    const create = <Party>(name: string, count: number, make: (name: string) => Party): Party[] =>
+      Array.from({ length: count }, (_, at) => make(`${name}-${at + 1}`));
+    this.#chronicle = chronicle;
+    this.#clients = new SimulatedClients(workload);
+    this.#watchers = [
+      ...create("watcher", plan.watcherCount, (name) => new SimulatedWatcher(name, options)),
+      ...create(
+        "etcd-watcher",
+        plan.etcdWatcherCount,
+        (name) => new SimulatedEtcdWatcher(name, options),
+      ),
+    ];
+    this.#others = [
+      ...create(
+        "transactions",
+        plan.transactionCount,
+        (name) => new SimulatedTransactions(name, options),
+      ),
+      ...create("holder", plan.holderCount, (name) => new SimulatedHolder(name, options, holders)),
+    ];
+  }
+
+  get calledCount(): number {
+    return this.#sum(({ calledCount }) => calledCount);
+  }
+
+  get answeredCount(): number {
+    return this.#sum(({ answeredCount }) => answeredCount);
+  }
+
+  get stopping(): boolean {
+    return this.#clients.stopping;
+  }
+
+  set stopping(stopping: boolean) {
+    for (const client of [this.#clients, ...this.#others]) client.stopping = stopping;
+  }
+
+  /** True if all writing clients have stopped and all watchers have received every change. */
+  get idle(): boolean {
+    return [this.#clients, ...this.#others, ...this.#watchers].every(({ idle }) => idle);
+  }
+
+  get unfinished(): string {
+    return this.#watchers.map(({ unfinished }) => unfinished).join("");
+  }
+
+  probe(served: () => void): void {
+    this.#clients.probe(served);
+  }
+
+  check(): number {
+    const { tornRead } = this.#chronicle;
+    if (tornRead !== null) throw new PropertyViolation("Whole entries", tornRead);
+    for (const lock of LOCKS) checkFencing(this.#chronicle, lock, GUARDED + lock);
+    return this.#clients.check();
+  }
+
+  lastOperations(violation: string): string[] {
+    if (!OWN_VIOLATIONS.test(violation)) return this.#clients.lastOperations(violation);
+    return this.#chronicle.changes.slice(-CHANGES_SHOWN).map(describeChange);
+  }
+
+  #sum(countOf: (client: Pick<Workload, "calledCount" | "answeredCount">) => number): number {
+    const all = [this.#clients, ...this.#others, ...this.#watchers];
+    return all.reduce((sum, client) => sum + countOf(client), 0);
+  }
+}

@@ -1,0 +1,378 @@
+/**
+ * Compares every node's state machine with a reference model, which applies the whole log and never
+ * crashes.
+ *
+ * At each entry, a node must return the same command and query results as the model. A restored
+ * snapshot must equal an earlier state. Together with the simulator's checks of the log and of
+ * reads, this verifies linearizability without searching for a valid order of operations.
+ *
+ * The earliest release that supports a version defines its correct behavior. If no such release can
+ * replay the log from the start, the first node that applies an entry defines the result.
+ */
+import { isSameBytes } from "../../base/bytes.ts";
+import { beginSnapshot, type ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
+import type {
+  ApplyContext,
+  StateMachine,
+  VersionContext,
+} from "../../core/state_machine/state_machine.ts";
+import { ActiveVersion } from "../../core/state_machine/active_version.ts";
+import {
+  type VersionedStateMachine,
+  versionsOf,
+} from "../../core/state_machine/versioned_state_machine.ts";
+import {
+  type Index,
+  MACHINE_VERSION_MIN,
+  type MachineVersion,
+  type NodeId,
+} from "../../base/types.ts";
+import { PropertyViolation } from "./checkers/raft_properties.ts";
+import { describeBytes } from "./describe_bytes.ts";
+import { resultBytes } from "./machine_checks.ts";
+import type { Release } from "./releases.ts";
+
+export interface CheckerOptions {
+  /** Oldest first. The last release is the one under test. */
+  readonly releases: readonly Release[];
+  readonly createModel: (() => ModelMachine) | undefined;
+  readonly queries: readonly Uint8Array[];
+  readonly check: (machine: StateMachine) => void;
+  /** If true, earlier releases may throw while they apply an entry. */
+  readonly mendsThrows: boolean;
+  /** Called when an earlier release throws such an allowed exception on a node. */
+  readonly threw: (node: NodeId) => void;
+  /** Returns the active version at an index according to the node's log, or null if unknown. */
+  readonly versionAt: (node: NodeId, index: Index) => MachineVersion | null;
+  readonly found: (error: unknown) => void;
+}
+
+/**
+ * The methods of a reference model. A model never crashes, so it needs no snapshot methods. If it
+ * declares `machineVersions`, it receives the active version, as a `VersionedStateMachine` does.
+ */
+export type ModelMachine = Pick<StateMachine, "apply" | "query" | "tick">;
+
+/**
+ * The result of an entry, followed by the result of each query after that entry. Null means that
+ * the release or version does not support the query.
+ */
+type Results = readonly (Uint8Array | null)[];
+
+interface Entry {
+  readonly context: ApplyContext & Partial<VersionContext>;
+  readonly command: Uint8Array | "tick" | "upgrade";
+}
+
+interface Replica {
+  readonly machine: ToldMachine & Partial<VersionedStateMachine>;
+  /** Null for a model from `createModel`. */
+  readonly release: Release | null;
+  version: MachineVersion;
+}
+
+/** The state machine instance of one node process. */
+interface Instance extends Replica {
+  readonly node: NodeId;
+  readonly release: Release;
+  hasRestored: boolean;
+  /** Index of the entry at which the state machine threw, or 0 if it has not thrown. */
+  stuckIndex: Index;
+}
+
+interface Expected extends VersionContext {
+  readonly answers: Results;
+  readonly release: Release | null;
+}
+
+/** A log time of 0 makes a query see the state as of the last entry. */
+const AT_LAST_ENTRY = { logTimeMs: 0 };
+const NO_RESULT = new Uint8Array(0);
+
+export class MachineChecker {
+  readonly lines: string[] = [];
+  /** The latest version that any node has applied. */
+  version: MachineVersion;
+  readonly #options: CheckerOptions;
+  readonly #last: Release;
+  /** A model is dropped if it throws or does not support the active version. */
+  readonly #models = new Set<Replica & { readonly active: ActiveVersion }>();
+  /** Keyed by index and version, because one entry can upgrade through several versions. */
+  readonly #expected = new Map<string, Expected>();
+
+  constructor(options: CheckerOptions) {
+    this.#options = options;
+    const { releases, createModel } = options;
+    this.#last = releases.at(-1)!;
+    const version = this.version = releases[0]!.oldest;
+    const able = createModel ? [null] : releases.filter(({ oldest }) => oldest <= version);
+    for (const release of able) {
+      const machine = (release?.create ?? createModel!)() as StateMachine;
+      this.#models.add({ machine, release, version, active: new ActiveVersion(machine) });
+    }
+    const [first] = this.#models;
+    const results = [NO_RESULT, ...this.#queryAll(first!)];
+    this.#expected.set("first", { answers: results, version, release: first!.release });
+  }
+
+  create(node: NodeId, release: Release): StateMachine {
+    const machine: Replica["machine"] = release.create();
+    const version = release.oldest;
+    const inst: Instance = { machine, release, version, node, hasRestored: false, stuckIndex: 0 };
+    const watched: ToldMachine = {
+      apply: (command, context) => this.#apply(inst, { command, context }),
+      tick: (context) => void this.#apply(inst, { command: "tick", context }),
+      query: (query, context) => {
+        this.#checkCall(inst, "answers a query", context);
+        return machine.query(query, context);
+      },
+      takeSnapshot: (...told) => {
+        this.#checkCall(inst, "takes a snapshot", told[0]);
+        // No other check detects a failed snapshot, because the node just keeps a longer log.
+        const what = () => "taking a snapshot failed";
+        const chunks = this.#call(what, () => beginSnapshot(machine, ...told as []));
+        return {
+          next: () => this.#call(what, () => chunks.next()),
+          return: () => chunks.return!(),
+        };
+      },
+      restoreSnapshot: async (chunks, ...told) => {
+        inst.version = told[0]?.version ?? MACHINE_VERSION_MIN;
+        this.#checkCall(inst, "restores a snapshot", told[0]);
+        await this.#restore(inst, chunks);
+        inst.hasRestored = true;
+        this.#checkRestored(inst);
+        this.#check(inst, "after restoring a snapshot");
+      },
+    };
+    const { refusal, nextDeadlineMs, stateHash, versionOf } = machine;
+    if (refusal !== undefined) watched.refusal = refusal.bind(machine);
+    if (nextDeadlineMs !== undefined) watched.nextDeadlineMs = nextDeadlineMs.bind(machine);
+    if (stateHash !== undefined) watched.stateHash = stateHash.bind(machine);
+    const machineVersions = versionsOf(machine);
+    return machineVersions === null ? watched : Object.assign(watched, {
+      machineVersions,
+      versionOf: versionOf?.bind(machine),
+      upgrade: (context: ApplyContext) => void this.#apply(inst, { command: "upgrade", context }),
+    });
+  }
+
+  #apply(inst: Instance, entry: Entry): Uint8Array {
+    const { command, context: { index, version = MACHINE_VERSION_MIN } } = entry;
+    if (command === "upgrade") inst.version = version;
+    else this.#checkVersion(inst, entry);
+    this.#checkCall(inst, `applies entry ${index}`, entry.context);
+    this.version = Math.max(this.version, version);
+    let result: Uint8Array;
+    try {
+      result = feed(inst.machine, entry);
+    } catch (cause) {
+      const what = typeof command === "string"
+        ? `${command} threw`
+        : `apply failed on ${describeBytes(command)}`;
+      if (this.#mayThrow(inst)) this.#options.threw(inst.node);
+      else this.#failed(what + this.#suffix(inst.release), cause);
+      inst.stuckIndex = index;
+      throw cause;
+    }
+    this.#compare(inst, entry, [result, ...this.#queryAll(inst)]);
+    this.#check(inst, `entry ${index}`);
+    return result;
+  }
+
+  #checkVersion(inst: Instance, { command, context: { index } }: Entry): void {
+    const version = this.#options.versionAt(inst.node, index) ?? inst.version;
+    if (version !== inst.version) {
+      const told = `${this.#nameOf(inst)} applies entry ${index} as version ${inst.version}`;
+      this.#report(`${told}, but the active version is ${version}`);
+    }
+    if (typeof command === "string" || this.#last.neededBy(command) <= version) return;
+    this.#report(
+      `entry ${index}, ${describeBytes(command)}, needs version ${this.#last.neededBy(command)} ` +
+        `but was accepted while version ${version} was active`,
+    );
+  }
+
+  #checkCall(inst: Instance, does: string, context: object | undefined): void {
+    const { version = MACHINE_VERSION_MIN } = (context ?? {}) as Partial<VersionContext>;
+    if (inst.stuckIndex > 0) {
+      this.#report(`${this.#nameOf(inst)} ${does}, though it is stuck at entry ${inst.stuckIndex}`);
+    } else if (version !== inst.version) {
+      const state = `its state has version ${inst.version}`;
+      this.#report(`${this.#nameOf(inst)} ${does} as version ${version}, though ${state}`);
+    }
+  }
+
+  /**
+   * A state machine must be able to read every snapshot of a version that it supports, so any
+   * failure other than a disk error is a defect.
+   */
+  async #restore(inst: Instance, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    let isRead = true;
+    const read = async function* (): AsyncGenerator<Uint8Array> {
+      try {
+        yield* chunks;
+      } catch (error) {
+        isRead = false;
+        throw error;
+      }
+    };
+    const { machine, version } = inst;
+    try {
+      await machine.restoreSnapshot(read(), ...versionsOf(machine) ? [{ version }] : []);
+    } catch (cause) {
+      const hint = this.#options.releases.length === 1 ? "" : ` of version ${version}, which ` +
+        "must have the same format in every release that supports this version";
+      if (isRead) this.#failed(`${this.#nameOf(inst)} cannot read a snapshot${hint}`, cause);
+      throw cause;
+    }
+  }
+
+  #compare(inst: Instance, entry: Entry, found: Results): void {
+    const { answers: wanted, release } = this.#expectedAt(entry, { ...inst, answers: found });
+    const at = found.findIndex((result, pos) => !agrees(result, wanted[pos]!));
+    if (at < 0) return;
+    const { command, context } = entry;
+    const what = command === "tick" ? "a tick" : describeEntry(entry);
+    const query = this.#options.queries[at - 1];
+    const asked = query === undefined
+      ? "returned"
+      : `answers the query ${describeBytes(query)} with`;
+    const past = inst.hasRestored ? "restored a snapshot earlier" : "also applied the whole log";
+    const hint = release === null || release === inst.release ? "" : `. Version ${inst.version} ` +
+      `is defined by ${release.name}: any change to a result or to the state needs a new version`;
+    this.#report(
+      `${this.#nameOf(inst)} diverged at entry ${context.index}, ${what}: it ${asked} ` +
+        `${describeBytes(found[at]!)}, but a machine that applied the whole log returns ` +
+        `${describeBytes(wanted[at]!)}. Node ${inst.node} ${past}${hint}`,
+    );
+  }
+
+  /** The models apply an entry when the first node reaches it, and their results are cached. */
+  #expectedAt(entry: Entry, own: Expected): Expected {
+    const { version } = own;
+    const key = `${entry.context.index} ${version}`;
+    const before = this.#expected.get(key);
+    if (before !== undefined) return before;
+    let known: Expected | undefined;
+    for (const model of this.#models) {
+      const result = this.#feedModel(model, entry, version);
+      if (result === null) this.#models.delete(model);
+      else {known ??= {
+          answers: [result, ...this.#queryAll(model)],
+          version,
+          release: model.release,
+        };}
+    }
+    known ??= { ...own, answers: own.answers.map((result) => result?.slice() ?? null) };
+    this.#expected.set(key, known);
+    const result = typeof entry.command === "string"
+      ? ""
+      : ` → ${describeBytes(known.answers[0]!)}`;
+    this.lines.push(`entry ${entry.context.index}  ${describeEntry(entry)}${result}`);
+    return known;
+  }
+
+  /** Returns null if the model throws or does not support the version. */
+  #feedModel(
+    model: Replica & { readonly active: ActiveVersion },
+    { command, context: { index, term, logTimeMs } }: Entry,
+    version: MachineVersion,
+  ): Uint8Array | null {
+    const { machine, active, release } = model;
+    if (version > (release?.newest ?? Infinity)) return null;
+    const context = { index, term, logTimeMs };
+    model.version = version;
+    try {
+      if (active.isVersioned) active.raise(version, context);
+      if (command === "upgrade") return NO_RESULT;
+      const own = typeof command === "string" ? command : command.slice();
+      return feed(machine, { command: own, context: { ...context, ...active.args[0] } }).slice();
+    } catch (cause) {
+      const who = release === null ? "the model" : release.name;
+      if (!this.#mayThrow(model)) this.#failed(`${who} threw at entry ${index}`, cause);
+      return null;
+    }
+  }
+
+  #checkRestored(inst: Instance): void {
+    const found = this.#queryAll(inst);
+    for (const { answers: [, ...state], version } of this.#expected.values()) {
+      const isSame = state.every((result, pos) => agrees(result, found[pos]!));
+      if (isSame && version === inst.version) return;
+    }
+    const [, ...last] = [...this.#expected.values()].at(-1)!.answers;
+    const describe = (results: Results) => results.map((one) => one ? describeBytes(one) : "none");
+    this.#report(
+      `${this.#nameOf(inst)} has restored a snapshot to a state that the cluster never had: it ` +
+        `answers the queries with ${describe(found)}, but after the last entry the results were ` +
+        `${describe(last)}`,
+    );
+  }
+
+  #check({ machine, release, node }: Instance, where: string): void {
+    if (release !== this.#last) return;
+    const what = () => `the check failed at node ${node}, ${where}`;
+    this.#call(what, () => this.#options.check(machine));
+  }
+
+  #queryAll({ machine, release, version }: Replica): Results {
+    const context = versionsOf(machine) ? { ...AT_LAST_ENTRY, version } : AT_LAST_ENTRY;
+    return this.#options.queries.map((query) => {
+      try {
+        return resultBytes("query", machine.query(query, context)).slice();
+      } catch (cause) {
+        // An earlier release or version may not support this query.
+        const isEarlier = (release ?? this.#last) !== this.#last || version < this.#last.newest;
+        if (isEarlier) return null;
+        this.#failed(`query failed on ${describeBytes(query)}`, cause);
+        throw cause;
+      }
+    });
+  }
+
+  #mayThrow({ release }: Replica): boolean {
+    return this.#options.mendsThrows && release !== null && release !== this.#last;
+  }
+
+  #nameOf({ node, release }: Instance): string {
+    return `node ${node}${this.#suffix(release)}`;
+  }
+
+  #suffix({ name }: Release): string {
+    return this.#options.releases.length === 1 ? "" : ` (${name})`;
+  }
+
+  #call<Result>(what: () => string, call: () => Result): Result {
+    try {
+      return call();
+    } catch (cause) {
+      this.#failed(what(), cause);
+      throw cause;
+    }
+  }
+
+  #failed(what: string, cause: unknown): void {
+    this.#report(`${what}: ${cause instanceof Error ? cause.message : cause}`, cause);
+  }
+
+  #report(message: string, cause?: unknown): void {
+    const violation = new PropertyViolation("State machine", message);
+    this.#options.found(Object.assign(violation, { cause }));
+  }
+}
+
+function feed(machine: Replica["machine"], { command, context }: Entry): Uint8Array {
+  if (typeof command !== "string") return resultBytes("apply", machine.apply(command, context));
+  machine[command]?.(context as ApplyContext & VersionContext);
+  return NO_RESULT;
+}
+
+function describeEntry({ command, context }: Entry): string {
+  if (command === "upgrade") return `the upgrade to version ${context.version}`;
+  return command === "tick" ? command : describeBytes(command);
+}
+
+function agrees(one: Uint8Array | null, other: Uint8Array | null): boolean {
+  return one === null || other === null || isSameBytes(one, other);
+}

@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { describe, it } from "node:test";
+import { startSystemHelper } from "../../../../src/base/runtime/shared/helper_process.ts";
+import { temporaryFolder } from "../../../kit/temporary_folder.ts";
+
+/** Shell script that writes a message, closes the channel and then creates a marker file. */
+const EXIT_SCRIPT = 'printf "last words" >&3; exec 3>&- 4>&-; touch "$0"';
+
+describe("startSystemPartner", () => {
+  it("receives the partner's output even if a write to the partner fails", async () => {
+    using directory = temporaryFolder();
+    const gone = join(directory.path, "gone");
+    const { line, ended } = startSystemHelper(["sh", "-c"], [EXIT_SCRIPT, gone]);
+    const received = (async () => {
+      let text = "";
+      for await (const chunk of line.chunks()) text += new TextDecoder().decode(chunk);
+      return text;
+    })();
+    // Block the event loop until the partner has closed the channel.
+    while (!existsSync(gone)) spawnSync("sleep", ["0.01"]);
+    line.write("nobody hears this");
+    assert.equal(await received, "last words");
+    line.close();
+    await ended;
+  });
+});

@@ -1,0 +1,36 @@
+/**
+ * Reuse of one state machine by successive nodes. For full nodes, see
+ * tests/server/library/raft_test.ts.
+ */
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { FIRST_STATE_BYTES_MAX } from "../../../src/base/limits.ts";
+import { acquireMachine } from "../../../src/core/state_machine/machine_reuse.ts";
+import { CounterMachine, decodeSum } from "./counter_machine.ts";
+
+const CONTEXT = { index: 1, term: 1, logTimeMs: 1 };
+
+it("rejects every reuse of a machine that cannot restore its initial state", async () => {
+  class Forgetful extends CounterMachine {
+    override takeSnapshot = () => [].values() as Iterator<Uint8Array, void>;
+  }
+  const machine = new Forgetful();
+  (await acquireMachine(machine))();
+  await assert.rejects(acquireMachine(machine), /failed to restore .*: The sum has 0 bytes/);
+  await assert.rejects(acquireMachine(machine), /failed to restore/);
+});
+
+it("does not reset a machine whose initial state is too large", async () => {
+  let drawn = 0;
+  class Large extends CounterMachine {
+    override *takeSnapshot(): Generator<Uint8Array, void> {
+      for (; drawn < 1000; drawn += 1) yield new Uint8Array(FIRST_STATE_BYTES_MAX / 4);
+    }
+  }
+  const machine = new Large();
+  (await acquireMachine(machine))();
+  assert.ok(drawn < 10, `${drawn} chunks were read`);
+  machine.apply(Uint8Array.of(7), CONTEXT);
+  await acquireMachine(machine);
+  assert.equal(decodeSum(machine.query(new Uint8Array(0))), 7);
+});

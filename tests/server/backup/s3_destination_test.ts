@@ -1,0 +1,259 @@
+/** Tests the S3 backup destination against a loopback mock, with a manual clock. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { describe, it } from "node:test";
+import type { DestinationIo } from "../../../src/server/backup/destination.ts";
+import { s3Destination } from "../../../src/server/backup/s3_destination.ts";
+import { RaftError } from "../../../src/base/errors.ts";
+import { S3_PART_BYTES, S3_THROTTLED_MS_MAX, S3_TIMEOUT_MS } from "../../../src/base/limits.ts";
+import { detectRuntime } from "../../../src/base/runtime/detect.ts";
+import {
+  type EnvironmentProxy,
+  streamsWithLength,
+} from "../../../src/base/runtime/fetch_behavior.ts";
+import { ManualClock } from "../../kit/manual_clock.ts";
+import { type Reply, S3Mock } from "./s3_mock.ts";
+import { rejectionOf } from "../../kit/rejection_of.ts";
+
+const CREDENTIALS = { accessKeyId: "KEY-ID", secretAccessKey: "very/secret=" };
+const PREFIX = "a b&c's+/";
+
+interface World {
+  readonly mock: S3Mock;
+  readonly place: DestinationIo;
+  readonly clock: ManualClock;
+  readonly stopping: AbortController;
+  /** The delays between attempts. */
+  readonly pausesMs: number[];
+  /** The credentials of the next attempt. */
+  readonly credentials: typeof CREDENTIALS;
+}
+
+const runtime = await detectRuntime();
+
+function itWithStore(
+  name: string,
+  body: (world: World) => Promise<void>,
+  { proxy = null }: { readonly proxy?: EnvironmentProxy | null } = {},
+): void {
+  it(name, async () => {
+    const [mock, clock, stopping] = [new S3Mock(), new ManualClock(), new AbortController()];
+    const { setTimer } = clock;
+    const pausesMs: number[] = [];
+    const credentials = { ...CREDENTIALS };
+    // Retry delays are skipped. Timeouts fire only if the test advances the clock.
+    clock.setTimer = (callback, delayMs) => {
+      if (delayMs < S3_TIMEOUT_MS) queueMicrotask(callback);
+      if (delayMs < S3_TIMEOUT_MS) pausesMs.push(delayMs);
+      return setTimer(callback, delayMs);
+    };
+    clock.defer = queueMicrotask.bind(globalThis);
+    const place = s3Destination({
+      name: "s3://bucket",
+      bucketUrl: `${await mock.start()}/bucket`,
+      prefix: PREFIX,
+      region: "here",
+      clock,
+      random: { uint32: () => 2 ** 31, fill: (target) => target },
+      credentials: () => Promise.resolve({ ...credentials }),
+      streamsUploads: streamsWithLength(runtime),
+      proxy,
+    }).open(stopping.signal);
+    try {
+      await body({ mock, place, clock, stopping, pausesMs, credentials });
+      assert.equal(clock.waiting, 0);
+    } finally {
+      await mock.close();
+    }
+  });
+}
+
+const large = Buffer.alloc(S3_PART_BYTES + 5, "0123456");
+const LARGE = { totalBytes: large.length, chunks: [large.subarray(0, 9), large.subarray(9)] };
+const SMALL = { totalBytes: 3, chunks: [Uint8Array.of(1, 2, 3)] };
+const failure = (code: string, text = ""): string =>
+  `<Error><Code>${code}</Code><Message>${text}</Message></Error>`;
+
+describe("s3Place", () => {
+  itWithStore("writes, lists with pagination, reads and removes files", async ({ place }) => {
+    for (const name of ["x=1", "x=2", "y", "x=3", "x=4"]) await place.write(name, SMALL);
+    await place.remove("x=2");
+    const listed = ["x=1", "x=3", "x=4"].map((name) => ({ name, bytes: 3 }));
+    assert.deepEqual(await place.list("x"), listed);
+    assert.deepEqual([...await place.read("y", { offset: 1, bytes: 9 })], [2, 3]);
+  });
+
+  itWithStore(
+    "uploads a large file in parts, and retries a failed part",
+    async ({ mock, place }) => {
+      mock.fault = () => mock.calls.length === 3 ? [503, failure("SlowDown")] : undefined;
+      await place.write("large", LARGE);
+      const parts = Array(3).fill("PUT partNumber");
+      assert.deepEqual(mock.calls, ["POST uploads", ...parts, "POST uploadId"]);
+      assert.ok(mock.objects.get(`${PREFIX}large`)!.equals(large));
+    },
+  );
+
+  const endings = [
+    ["the store is full", "PUT partNumber", [507, failure("Full")], /returned 507 Full/],
+    ["its end fails behind a 200", "POST uploadId", [200, failure("Oops")], /returned 200 Oops/],
+  ] as const;
+  for (const [why, at, reply, message] of endings) {
+    itWithStore(`aborts an upload if ${why}`, async ({ mock, place }) => {
+      mock.fault = (kind) => kind === at ? reply : undefined;
+      await assert.rejects(place.write("large", LARGE), message);
+      assert.deepEqual([mock.uploads.size, mock.objects.size], [0, 0]);
+    });
+  }
+
+  itWithStore("aborts an upload on shutdown", async ({ mock, place, stopping }) => {
+    mock.fault = (kind) => kind === "PUT partNumber" ? (stopping.abort(), "silent") : undefined;
+    await assert.rejects(place.write("large", LARGE), { name: "AbortError" });
+    assert.deepEqual([mock.uploads.size, mock.objects.size], [0, 0]);
+  });
+
+  itWithStore("lists and discards unfinished uploads", async ({ mock, place }) => {
+    mock.uploads.set("7", { key: `${PREFIX}left`, parts: [] });
+    const [left] = await place.listUnfinished("");
+    await left!.discard();
+    assert.deepEqual([left!.name, mock.uploads.size], ["left", 0]);
+  });
+
+  itWithStore("times out if the store never responds", async ({ mock, place, clock }) => {
+    mock.fault = () => (clock.advance(clock.atMs + S3_TIMEOUT_MS), "silent");
+    await assert.rejects(place.list(""), { code: "ETIMEDOUT" });
+    assert.equal(mock.calls.length, 3);
+  });
+
+  itWithStore("redacts credentials in an error response", async ({ mock, place }) => {
+    mock.fault = () => [403, failure("AccessDenied", "not KEY-ID with very/secret=")];
+    await assert.rejects(place.list(""), /returned 403 AccessDenied: not \*\*\* with \*\*\*$/);
+    assert.equal(mock.calls.length, 1);
+  });
+
+  itWithStore("does not follow redirects", async ({ mock, place }) => {
+    mock.fault = () => [307];
+    await assert.rejects(place.list(""), /returned 307/);
+    assert.equal(mock.calls.length, 1);
+  });
+
+  itWithStore("does not treat an HTML page as an empty listing", async ({ mock, place }) => {
+    mock.fault = () => [200, "<html>Log in</html>"];
+    await assert.rejects(place.list(""), /not return a valid S3 listing/);
+  });
+});
+
+describe("reads from S3", () => {
+  const FILE = "0123456789";
+  const range = (
+    from: number,
+    to: number,
+  ): Reply => [200, FILE.slice(from, to + 1), {
+    "content-range": `bytes ${from}-${to}/${FILE.length}`,
+  }];
+  const read = async (place: DestinationIo): Promise<string> =>
+    new TextDecoder().decode(await place.read("file", { offset: 4, bytes: 5 }));
+  const stores: Readonly<Record<string, (from: number, to: number) => Reply>> = {
+    "the range with the status 200": range,
+    "a range that starts earlier": (_, to) => range(2, to),
+    "two bytes at a time": (from) => range(from, from + 1),
+    "the whole file": () => [200, FILE],
+    "the whole file with the requested range": (from, to) => [200, FILE, range(from, to)[2]!],
+  };
+  for (const [what, reply] of Object.entries(stores)) {
+    itWithStore(`accept ${what}`, async ({ mock, place }) => {
+      mock.fault = (_, { headers }) => {
+        const [from, to] = headers.range!.match(/\d+/g)!.map(Number);
+        return reply(from!, to!);
+      };
+      assert.equal(await read(place), "45678");
+    });
+  }
+
+  for (const [from, to] of [[5, 9], [0, 3]] as const) {
+    itWithStore(`reject the unrelated range ${from}-${to}`, async ({ mock, place }) => {
+      mock.fault = () => range(from, to);
+      await assert.rejects(read(place), { code: "refused" });
+    });
+  }
+
+  itWithStore("fail if the store sends a file too large to buffer", async ({ mock, place }) => {
+    mock.fault = () => [200, large];
+    await assert.rejects(read(place), { code: "EMSGSIZE" });
+  });
+});
+
+describe("retries of S3 calls", () => {
+  const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
+
+  for (const status of [503, 429]) {
+    itWithStore(`continue through 45 s of status ${status}`, async ({ mock, place, pausesMs }) => {
+      mock.fault = () => sum(pausesMs) < 45_000 ? [status] : undefined;
+      await place.write("file", SMALL);
+      assert.deepEqual(pausesMs.slice(0, 8), [188, 375, 750, 1500, 3000, 6000, 7500, 7500]);
+    });
+  }
+
+  itWithStore("stop if the store keeps throttling", async ({ mock, place, pausesMs }) => {
+    mock.fault = () => [503, failure("SlowDown")];
+    await assert.rejects(place.list(""), { code: "EIO" });
+    assert.ok(sum(pausesMs) >= S3_THROTTLED_MS_MAX);
+    assert.ok(sum(pausesMs.slice(0, -1)) < S3_THROTTLED_MS_MAX);
+  });
+
+  itWithStore("wait for Retry-After, unless it is too long", async ({ mock, place, pausesMs }) => {
+    const date = "Sun, 06 Nov 1994 08:49:30 GMT";
+    const values = ["7", "Sun, 06 Nov 1994 08:49:39 GMT", "soon", "3600"];
+    mock.fault = () => [503, "", { date, "retry-after": values.shift()! }];
+    await assert.rejects(place.list(""), { code: "EIO" });
+    assert.deepEqual(pausesMs, [7_000, 9_000, 750]);
+  });
+
+  itWithStore("use renewed credentials", async ({ mock, place, credentials }) => {
+    mock.fault = (_, { headers }) => {
+      credentials.accessKeyId = "RENEWED";
+      return headers.authorization!.includes("RENEWED") ? undefined : [503];
+    };
+    await place.list("");
+    assert.equal(mock.calls.length, 2);
+  });
+
+  for (const isStored of [true, false]) {
+    const outcome = isStored ? "succeed if the file exists" : "fail if the file is missing";
+    itWithStore(`that get NoSuchUpload on completion ${outcome}`, async ({ mock, place }) => {
+      if (isStored) mock.objects.set(`${PREFIX}large`, large);
+      mock.fault = (kind) => kind === "POST uploadId" ? [404, failure("NoSuchUpload")] : undefined;
+      const writing = place.write("large", LARGE);
+      await (isStored ? writing : assert.rejects(writing, { code: "not_found" }));
+    });
+  }
+});
+
+describe("the first suggested fix of an S3 error", () => {
+  const proxy = { variable: "https_proxy", host: "proxy.test:3128" };
+  const cases: readonly (readonly [Reply, string, RegExp, EnvironmentProxy?])[] = [
+    [[400, failure("ExpiredToken")], "refused", /token.*--s3-credentials/],
+    [[403, failure("ExpiredToken")], "denied", /token.*--s3-credentials/],
+    [[400, failure("InvalidToken")], "refused", /token.*--s3-credentials/],
+    [[413, "<html>nginx</html>"], "refused", /8 ?MiB.*client_max_body_size/],
+    [[400, failure("EntityTooLarge")], "refused", /client_max_body_size/],
+    [[403, "<html>Blocked</html>"], "denied", /https_proxy.*NO_PROXY/, proxy],
+    [[502], "EIO", /https_proxy.*NO_PROXY/, proxy],
+    [[403, failure("AccessDenied")], "denied", /credentials/, proxy],
+  ];
+  for (const [reply, code, fix, proxy = null] of cases) {
+    itWithStore(`names the cause of ${reply.join(" ")}`, async ({ mock, place }) => {
+      mock.fault = () => reply;
+      const error = await rejectionOf(place.write("file", SMALL), RaftError);
+      assert.equal(error.code, code);
+      assert.match(error.fix[0]!, fix);
+    }, { proxy });
+  }
+
+  itWithStore("names the proxy if the connection fails", async ({ mock, place }) => {
+    mock.fault = (_, { socket }) => (socket.destroy(), "silent");
+    const error = await rejectionOf(place.list(""), RaftError);
+    assert.ok(error.message.includes(proxy.host));
+    assert.match(error.fix[0]!, /NO_PROXY/);
+  }, { proxy });
+});

@@ -1,0 +1,59 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { QuotaWatch } from "../../../../src/server/node/status/quota_watch.ts";
+import type { ThisNode } from "../../../../src/server/node/this_node.ts";
+import { KeyValueStore } from "../../../../src/core/state_machine/key_value/key_value_store.ts";
+import { encodeKvCommand } from "../../../../src/core/wire/messages/kv_codec.ts";
+import type { KvCommand } from "../../../../src/core/wire/messages/kv_messages.ts";
+import { plainPut } from "../../../kit/plain_put.ts";
+
+const FULL = "The store is full, and rejects writes";
+
+/** Creates a leader whose store holds 2,000 bytes and has no quota. */
+function leader() {
+  const logged: string[] = [];
+  const log = (text: string) => void logged.push(text);
+  const afterApplied = new Set<() => void>();
+  const running = { consensus: { isLeader: true } };
+  const store = new KeyValueStore();
+  store.useFormat(4);
+  const node = { afterApplied, running, logger: { warn: log, info: log } };
+  const room = new QuotaWatch(node as unknown as ThisNode, store);
+  let index = 0;
+  const apply = (command: KvCommand) => {
+    store.apply(encodeKvCommand(command), { index: ++index, term: 1, logTimeMs: 1 });
+    afterApplied.forEach((notify) => notify());
+  };
+  apply(plainPut(Uint8Array.of(1), new Uint8Array(2_000)));
+  return { room, said: logged, afterApplied, store, apply };
+}
+
+describe("StoreRoom", () => {
+  it("has one note code for a nearly full store, and one for a full store", () => {
+    const { room, store, apply } = leader();
+    const codesAt = (share: number): string[] => {
+      apply({ type: "setQuota", quotaBytes: Math.round(store.quota.usedBytes / share) });
+      return room.notes.map(({ code }) => code);
+    };
+    assert.deepEqual([0.1, 0.95, 2].map(codesAt), [[], ["store_nearly_full"], ["store_full"]]);
+  });
+
+  it("checks applied entries only while a quota is set", () => {
+    const { said: logged, afterApplied, apply } = leader();
+    assert.equal(afterApplied.size, 0);
+    apply({ type: "setQuota", quotaBytes: 1_000 });
+    apply({ type: "setQuota", quotaBytes: 0 });
+    assert.deepEqual(logged, [FULL, "Store usage has dropped relative to its quota"]);
+    assert.equal(afterApplied.size, 0);
+  });
+
+  it("detects a quota that is restored from a snapshot", async () => {
+    const [from, to] = [leader(), leader()];
+    from.apply({ type: "setQuota", quotaBytes: 1_000 });
+    await to.store.restoreSnapshot((async function* () {
+      yield* { [Symbol.iterator]: () => from.store.takeSnapshot() };
+    })());
+    to.afterApplied.forEach((notify) => notify());
+    assert.deepEqual(to.said, [FULL]);
+  });
+});
