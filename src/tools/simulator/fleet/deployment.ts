@@ -173,7 +173,7 @@ class Deployment {
     return new SimulatedClients({
       world,
       observations,
-      onError,
+      found: onError,
       clientCount: 2,
       keyCount: 2,
       pauseMs: 1_200,

@@ -59,7 +59,7 @@ function check(queue: ResultQueue, position: number, number: number, isChosen: b
   assert.equal(page.resultBytes(slot), length ?? 0);
 }
 
-describe("answer_queue", () => {
+describe("result queue", () => {
   it("stores responses of every length, for timestamped and user-chosen ids", () => {
     const queue = new ResultQueue();
     const pushed: { position: number; number: number; isChosen: boolean }[] = [];
