@@ -44,9 +44,17 @@ export interface SimulationHooks {
   readonly subject?: ((found: (error: unknown) => void) => SimulationSubject) | undefined;
   /** Runs all pending microtasks at once, on engines that support this. */
   readonly drain?: MicrotaskDrain | undefined;
-  /** Receives the state transitions of every node's Raft core, in order. */
+  /**
+   * Receives the state transitions of every node's Raft core, in order.
+   *
+   * @ignore
+   */
   readonly tracer?: Tracer | undefined;
-  /** Enables a flight recorder on every node. `take` is called after a successful run. */
+  /**
+   * Enables a flight recorder on every node. `take` is called after a successful run.
+   *
+   * @ignore
+   */
   readonly blackBoxes?: { readonly bytes: number; readonly take: (scene: SubjectContext) => void };
   /** Awaited periodically, so that the real event loop can run. Resolve to true to stop the run. */
   readonly breathe?: () => Promise<boolean>;
@@ -56,7 +64,11 @@ export interface SimulationHooks {
 export interface SimulationReport {
   /** The seed of the run. */
   readonly seed: string;
-  /** The parameters derived from the seed. */
+  /**
+   * The parameters derived from the seed.
+   *
+   * @ignore
+   */
   readonly plan: SimulationPlan;
   /** A hash of all events in the run. */
   readonly traceHash: string;
@@ -90,7 +102,11 @@ export interface SimulationReport {
 export interface SimulationFailureFields {
   /** The options of the run. */
   readonly options: SimulationOptions;
-  /** The parameters derived from the seed. */
+  /**
+   * The parameters derived from the seed.
+   *
+   * @ignore
+   */
   readonly plan: SimulationPlan;
   /** The faults that were injected before the failure. */
   readonly faults: readonly FaultEvent[];

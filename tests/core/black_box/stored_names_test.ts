@@ -43,7 +43,7 @@ it("the flight recorder keeps the field names that earlier releases stored", () 
   const program = ts.createProgram([SOURCE], { strict: true, lib: ["lib.esnext.d.ts"], types: [] });
   const checker = program.getTypeChecker();
   const module = checker.getSymbolAtLocation(program.getSourceFile(SOURCE)!)!;
-  const root = checker.tryGetMemberInModuleExports("Happening", module)!;
+  const root = checker.tryGetMemberInModuleExports("BoxRecord", module)!;
   const shapes = storedShapes(checker, checker.getDeclaredTypeOfSymbol(root));
   const pinned = readFileSync(new URL("stored_names.txt", import.meta.url), "utf8");
   assert.deepEqual(shapes, pinned.trimEnd().split("\n"));

@@ -141,8 +141,8 @@ describe("decideStartup with discovery", () => {
   });
 
   it("adopts a committed member list that can be completed, unless its size differs", () => {
-    const open = { initial: membersOf(2, 3, 4), isWritten: true };
-    const expected = { action: "propose", members: open.initial, lacking: [], restores: false };
+    const open = { founders: membersOf(2, 3, 4), isWritten: true };
+    const expected = { action: "propose", members: open.founders, lacking: [], restores: false };
     assert.deepEqual(decide([peer(1), peer(3, open), peer(4, open)]), expected);
     assert.deepEqual(decide([peer(1, written), peer(3, open), peer(4, open)]), expected);
     assert.equal(codeOf([peer(3, open)], { expect: 2 }), "expect_differs");

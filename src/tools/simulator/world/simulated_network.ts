@@ -127,7 +127,11 @@ export class SimulatedNetwork {
     };
   }
 
-  /** Returns the one-way link between two hosts. */
+  /**
+   * Returns the one-way link between two hosts.
+   *
+   * @ignore
+   */
   link(from: string, to: string): SimulatedLink {
     const name = `${from} ${to}`;
     const known = this.#links.get(name);

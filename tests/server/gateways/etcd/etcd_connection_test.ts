@@ -17,9 +17,9 @@ const REFUSAL = "the dialer has shown no certificate";
 function refusedWorld() {
   const stream = Object.assign(new ManualStream(), { refusal: REFUSAL });
   const clock = new DriverClock();
-  const world = { clock, limitReports: new LimitReports(clock, silentLogger) };
+  const httpOptions = { clock, limitReports: new LimitReports(clock, silentLogger) };
   const closeErrors: (string | null)[] = [];
-  new EtcdConnection(stream, { world } as unknown as EtcdGateway, {
+  new EtcdConnection(stream, { httpOptions } as unknown as EtcdGateway, {
     closed: (complaint) => void closeErrors.push(complaint),
     gone: () => {},
     memory: { begin: () => {}, isReached: false },

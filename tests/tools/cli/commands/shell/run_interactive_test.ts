@@ -45,7 +45,7 @@ describe("runInteractive", () => {
         return Promise.resolve({ close, prompt: () => host.unread.forEach((gone) => gone()) });
       },
     };
-    const context = { host: Object.assign(host, terminal), style: { cyan: String }, talk() {} };
+    const context = { host: Object.assign(host, terminal), style: { cyan: String }, info() {} };
     await runInteractive(context as unknown as CommandContext, { greeting: [] });
     assert.ok(isClosed);
     assert.equal(host.unread.size, 0);
