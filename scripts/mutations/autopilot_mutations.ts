@@ -10,14 +10,14 @@ const CHANGE = "src/core/consensus/configuration_change.ts";
 const mutations: readonly Mutation[] = [
   {
     name: "id_given_twice",
-    fault: "the highest id is forgotten when its member leaves, and given again",
+    fault: "the highest id is reused after its member is removed",
     file: CHANGE,
-    find: "    ...(isLastGone && { lastId }),\n",
+    find: "    ...(isLastRemoved && { lastId }),\n",
     replace: "",
   },
   {
     name: "id_of_crashed_joiner_given_again",
-    fault: "the id of a joiner that crashed before it stored it goes to the next at its address",
+    fault: "the id of a node that crashed while joining is reused for the next node at its address",
     file: CHANGE,
     find: "known?.id ?? lastIdOf(current) + 1",
     replace: "known?.id ?? lastIdOf(current) + (current.learners.some(({ id, address }) => " +
@@ -31,31 +31,31 @@ const mutations: readonly Mutation[] = [
   },
   {
     name: "joiner_asks_as_another",
-    fault: "a joiner that crashed before it stored its id asks again as another data directory",
+    fault: "a node that crashed before it stored its id retries the join with a new instance id",
     file: "src/server/autopilot/startup_loop.ts",
-    find: "const stored = finding && await readNewcomer(runtime, dataPath);",
+    find: "const stored = find && await readNewcomer(runtime, dataPath);",
     replace: "const read = await readNewcomer(runtime, dataPath);\n" +
       "    const stored = read?.knownClusterId\n" +
       "      ? { ...read, instanceId: randomHexId(runtime.random) }\n      : read;",
   },
   {
     name: "founded_beside_silent_address",
-    fault: "newcomers found a cluster though an address of their name does not answer",
+    fault: "uninitialized nodes bootstrap although one of the discovered addresses is unreachable",
     file: "src/server/startup/decide_startup.ts",
     find: 'return { code: "unreachable", address, detail: result.detail };',
     replace: "continue;",
   },
   {
     name: "founded_without_patience",
-    fault:
-      "newcomers that see a part of their name found a cluster before a member has greeted them",
+    fault: "nodes with incomplete DNS results bootstrap without waiting for a member to connect",
     file: "src/server/autopilot/startup_loop.ts",
-    find: ">= FOUNDING_PATIENCE_MS",
+    find: ">= BOOTSTRAP_DELAY_MS",
     replace: ">= 0",
   },
   {
     name: "cluster_forgotten",
-    fault: "a newcomer forgets the cluster that it has met, and founds another when that is gone",
+    fault:
+      "an uninitialized node does not record the cluster that it found, and bootstraps another",
     file: "src/server/autopilot/startup_loop.ts",
     simulator: "hastyDeployments",
     find: 'if (this.#own.knownClusterId === "") {',
@@ -63,7 +63,7 @@ const mutations: readonly Mutation[] = [
   },
   {
     name: "repaired_with_vote",
-    fault: "a node repairs itself before the leader has committed that it has no vote",
+    fault: "a node repairs itself before the leader has committed the removal of its vote",
     file: "src/server/autopilot/self_repair.ts",
     find: "if (!identity.born) return { clusterId }",
     replace: "if (true) return { clusterId }",

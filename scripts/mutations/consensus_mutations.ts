@@ -8,14 +8,14 @@ import type { Mutation } from "./mutation.ts";
 const elections: readonly Mutation[] = [
   {
     name: "two_votes_in_a_term",
-    fault: "a node votes for everybody who asks",
+    fault: "a node votes for several candidates in one term",
     file: "src/core/consensus/request_vote.ts",
     find: "if (state.votedFor !== 0 && state.votedFor !== from) return false;",
     replace: "",
   },
   {
     name: "vote_not_persisted",
-    fault: "a vote is given and not made durable",
+    fault: "a vote is granted but not persisted",
     trap: 3,
     file: "src/core/consensus/request_vote.ts",
     find: "state.outbox.record.hardState = { currentTerm: state.currentTerm, votedFor: from };",
@@ -23,7 +23,7 @@ const elections: readonly Mutation[] = [
   },
   {
     name: "up_to_date_ignores_term",
-    fault: "the longer log wins, whatever its last term",
+    fault: "the up-to-date check compares only log lengths and ignores the last term",
     trap: 5,
     file: "src/core/consensus/request_vote.ts",
     find: "if (request.lastLogTerm !== lastTerm) return request.lastLogTerm > lastTerm;",
@@ -31,7 +31,7 @@ const elections: readonly Mutation[] = [
   },
   {
     name: "up_to_date_ignores_index",
-    fault: "between equal last terms the length of the log does not count",
+    fault: "the up-to-date check ignores the log length if the last terms are equal",
     trap: 5,
     file: "src/core/consensus/request_vote.ts",
     find: "return request.lastLogIndex >= lastIndex;",
@@ -39,7 +39,7 @@ const elections: readonly Mutation[] = [
   },
   {
     name: "everybody_is_up_to_date",
-    fault: "votes are granted without a look at the candidate's log",
+    fault: "a node grants its vote without checking the candidate's log",
     trap: 5,
     file: "src/core/consensus/request_vote.ts",
     find: "if (!isUpToDate(state, request)) return false;",
@@ -47,7 +47,7 @@ const elections: readonly Mutation[] = [
   },
   {
     name: "term_forgets_no_vote",
-    fault: "a new term does not free the vote, so that a late vote counts in a term of its own",
+    fault: "a candidate counts a late vote from an earlier term",
     trap: 6,
     file: "src/core/consensus/request_vote.ts",
     find: "if (response.voteGranted && response.term !== electionTerm) return;",
@@ -55,7 +55,7 @@ const elections: readonly Mutation[] = [
   },
   {
     name: "majority_is_half",
-    fault: "half of an even number of voters is a majority",
+    fault: "half of an even number of voters counts as a majority",
     file: "src/core/consensus/quorum.ts",
     find: "return Math.floor(voters / 2) + 1;",
     replace: "return Math.max(1, Math.ceil(voters / 2));",
@@ -65,7 +65,7 @@ const elections: readonly Mutation[] = [
 const replication: readonly Mutation[] = [
   {
     name: "commit_old_term_by_counting",
-    fault: "an entry of an older term is committed by counting (Figure 8 of the paper)",
+    fault: "an entry of an older term is committed by counting replicas (Figure 8 of the paper)",
     trap: 1,
     file: "src/core/consensus/commit.ts",
     find: "if (state.log.term(index) !== state.currentTerm) return;",
@@ -73,7 +73,7 @@ const replication: readonly Mutation[] = [
   },
   {
     name: "match_from_last_index",
-    fault: "a follower acknowledges the end of its log, not what the request proved",
+    fault: "a follower acknowledges its whole log instead of the prefix that matches the leader's",
     trap: 16,
     file: "src/core/consensus/append_entries.ts",
     find: "const index = Math.min(state.follower.verifiedIndex, state.log.durableIndex);",
@@ -81,7 +81,7 @@ const replication: readonly Mutation[] = [
   },
   {
     name: "ack_before_sync",
-    fault: "a follower acknowledges what is not durable",
+    fault: "a follower acknowledges entries before they are durable",
     trap: 23,
     file: "src/core/consensus/append_entries.ts",
     find: "const index = Math.min(state.follower.verifiedIndex, state.log.durableIndex);",
@@ -97,7 +97,7 @@ const replication: readonly Mutation[] = [
   },
   {
     name: "follower_commits_its_own_tail",
-    fault: "a follower commits up to leaderCommit, also where its log was not compared",
+    fault: "a follower commits up to leaderCommit, including entries that it has not verified",
     trap: 17,
     file: "src/core/consensus/append_entries.ts",
     find: "advanceCommitIndex(state, Math.min(request.leaderCommit, lastNewIndex));",
@@ -105,14 +105,14 @@ const replication: readonly Mutation[] = [
   },
   {
     name: "previous_entry_not_checked",
-    fault: "entries are appended without a look at the one before them",
+    fault: "a follower appends entries without checking the term of the previous entry",
     file: "src/core/consensus/append_entries.ts",
     find: "if (!state.log.matches(request.prevLogIndex, request.prevLogTerm)) {",
     replace: "if (request.prevLogIndex > state.log.lastIndex) {",
   },
   {
     name: "conflict_not_truncated",
-    fault: "an entry of another term at the same index is taken for the same",
+    fault: "a follower keeps a conflicting entry that has the same index but another term",
     trap: 19,
     file: "src/core/consensus/append_entries.ts",
     find: "if (index > log.lastIndex || log.term(index) !== runs[i]!.term) return index;",
@@ -120,7 +120,7 @@ const replication: readonly Mutation[] = [
   },
   {
     name: "indexes_sorted_as_text",
-    fault: "the quorum's index comes from a sort of texts: 100 before 9",
+    fault: "match indexes are sorted as strings, so 100 comes before 9",
     trap: 22,
     file: "src/core/consensus/quorum.ts",
     find: "reached[at - 1]! > own",
@@ -128,7 +128,7 @@ const replication: readonly Mutation[] = [
   },
   {
     name: "late_completion_counts",
-    fault: "the completion of a sync covers entries that replaced those it was of (ABA)",
+    fault: "a sync that began before a truncation marks the replacement entries as durable (ABA)",
     trap: 25,
     file: "src/core/consensus/log_view.ts",
     find: "append.lastIndex = Math.min(append.lastIndex, lastIndexKept);",
@@ -136,7 +136,7 @@ const replication: readonly Mutation[] = [
   },
   {
     name: "durable_index_survives_truncation",
-    fault: "entries that replace durable ones count as durable at once",
+    fault: "entries that replace durable entries count as durable before their sync",
     trap: 25,
     file: "src/core/consensus/log_view.ts",
     find: "this.#durableIndex = Math.min(this.#durableIndex, lastIndexKept);",
@@ -147,7 +147,7 @@ const replication: readonly Mutation[] = [
 const leases: readonly Mutation[] = [
   {
     name: "lease_survives_timeout_now",
-    fault: "a leader that has asked another to lead goes on with its lease",
+    fault: "a leader keeps using its lease after it has started a leadership transfer",
     trap: 42,
     kinds: ["leadership_transfer", "slow_network"],
     file: "src/core/consensus/confirmation.ts",
@@ -156,7 +156,7 @@ const leases: readonly Mutation[] = [
   },
   {
     name: "lease_outlasts_the_promise",
-    fault: "a lease is longer than the promises that it rests on",
+    fault: "a lease lasts longer than the followers' promises not to vote",
     trap: 42,
     file: "src/core/driver/leader_lease.ts",
     find: "return Math.max(0, promiseMs * (1 - LEASE_DRIFT_SHARE) - LEASE_DRIFT_MS);",
@@ -164,7 +164,7 @@ const leases: readonly Mutation[] = [
   },
   {
     name: "promise_not_kept",
-    fault: "a voter that has forgotten its leader forgets its promise as well",
+    fault: "a voter that has lost contact with its leader votes while the lease is still valid",
     trap: 42,
     kinds: ["deposed_leader", "slow_network"],
     file: "src/core/consensus/request_vote.ts",
@@ -173,7 +173,7 @@ const leases: readonly Mutation[] = [
   },
   {
     name: "promise_forgotten_in_a_crash",
-    fault: "a node that starts again may vote at once, whatever it has promised",
+    fault: "a restarted node votes immediately, although the leader's lease may still be valid",
     trap: 42,
     kinds: ["deposed_leader", "slow_network"],
     file: "src/core/consensus/state.ts",
@@ -186,7 +186,7 @@ const leases: readonly Mutation[] = [
 const reads: readonly Mutation[] = [
   {
     name: "read_without_confirmation",
-    fault: "a leader answers reads without a proof that it still leads",
+    fault: "a leader serves reads without confirming its leadership",
     trap: 40,
     file: "src/core/consensus/confirmation.ts",
     find: "  if (!isConfirmed(state, round.readSequence)) return;\n",
@@ -194,7 +194,7 @@ const reads: readonly Mutation[] = [
   },
   {
     name: "read_confirmed_by_older_answer",
-    fault: "an answer to a message that was sent before the read confirms it",
+    fault: "a response to a message that was sent before a read confirms that read",
     trap: 40,
     kinds: ["deposed_leader", "leader_isolation", "leader_swap"],
     file: "src/core/consensus/confirmation.ts",
@@ -207,7 +207,7 @@ const reads: readonly Mutation[] = [
 const newLeaderReads: readonly Mutation[] = [
   {
     name: "read_before_commit_in_term",
-    fault: "a new leader answers reads before it knows what is committed",
+    fault: "a new leader serves reads before it has committed an entry in its term",
     trap: 39,
     file: "src/core/consensus/confirmation.ts",
     find: "reads.waiting.length === 0 || !state.committedInTerm) return;",
@@ -219,7 +219,7 @@ const newLeaderReads: readonly Mutation[] = [
 const configurations: readonly Mutation[] = [
   {
     name: "rejoined_member_votes_at_once",
-    fault: "a member whose data were lost votes on the new directory before it has caught up",
+    fault: "a member that lost its data votes from its new directory before it has caught up",
     kinds: ["damaged_rejoin"],
     file: "src/core/consensus/member_draft.ts",
     find: "    voter: false,\n    promote: !known.isWitness &&\n" +
@@ -228,7 +228,7 @@ const configurations: readonly Mutation[] = [
   },
   {
     name: "joint_needs_new_majority_only",
-    fault: "a joint configuration decides by the new voters alone",
+    fault: "a joint configuration requires only a majority of the new voters",
     trap: 36,
     file: "src/core/consensus/quorum.ts",
     find: "    : [configuration.voters, configuration.votersOld];",
@@ -236,7 +236,7 @@ const configurations: readonly Mutation[] = [
   },
   {
     name: "configuration_not_rolled_back",
-    fault: "a configuration that was truncated stays in effect",
+    fault: "a configuration stays in effect after its entry is truncated",
     trap: 33,
     file: "src/core/consensus/append_entries.ts",
     find: "  state.membership.truncateSuffix(lastIndexKept);\n",
@@ -244,7 +244,7 @@ const configurations: readonly Mutation[] = [
   },
   {
     name: "voters_change_at_once",
-    fault: "voters change in one step, whatever majorities the two configurations have",
+    fault: "the voters change in one step, without joint consensus",
     trap: 34,
     file: "src/core/consensus/membership_change.ts",
     find: "hasSameVoters(current, target) ? target : jointOf(current, target)",
@@ -252,7 +252,7 @@ const configurations: readonly Mutation[] = [
   },
   {
     name: "joining_node_votes",
-    fault: "a node with an empty directory votes under the id of the one that was removed",
+    fault: "a node with an empty directory votes with the id of a removed member",
     trap: 14,
     simulator: "cores",
     cores: { replacements: true },
@@ -262,7 +262,7 @@ const configurations: readonly Mutation[] = [
   },
   {
     name: "snapshot_without_configuration",
-    fault: "the configuration of a snapshot does not take effect",
+    fault: "the configuration in an installed snapshot does not take effect",
     trap: 35,
     file: "src/core/consensus/install_snapshot.ts",
     find: "  state.membership.reset({ index: configurationIndex, configuration });\n",
@@ -270,7 +270,7 @@ const configurations: readonly Mutation[] = [
   },
   {
     name: "format_without_asking",
-    fault: "the cluster gets its next format while a member runs an older program",
+    fault: "the cluster's format is upgraded while a member runs an older binary",
     file: "src/core/consensus/format_upgrade.ts",
     find: "    if (capabilities === null) return null;\n" +
       "    format = Math.min(format, readyFormat(capabilities));\n",
@@ -278,7 +278,7 @@ const configurations: readonly Mutation[] = [
   },
   {
     name: "session_ignored",
-    fault: "an answer to an earlier membership of the same id counts",
+    fault: "the leader accepts a response from an earlier membership of the same node id",
     trap: 27,
     simulator: "cores",
     cores: { replacements: true },
@@ -288,7 +288,7 @@ const configurations: readonly Mutation[] = [
   },
   {
     name: "snapshot_keeps_another_log",
-    fault: "a log that is as long as a snapshot is taken for equal to it",
+    fault: "a follower keeps a log that reaches the snapshot's index, without comparing terms",
     trap: 43,
     simulator: "cores",
     cores: { snapshots: true },

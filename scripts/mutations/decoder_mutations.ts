@@ -9,7 +9,7 @@ import type { Mutation } from "./mutation.ts";
 export const decoderMutations: readonly Mutation[] = [
   {
     name: "integer_beyond_range",
-    fault: "integers beyond 2^53 − 1 pass the check of messages",
+    fault: "message validation accepts integers above 2^53 − 1",
     simulator: "decoders",
     file: "src/core/wire/format/message_check.ts",
     find: "if (high <= INTEGER_HIGH_MAX) return;",
@@ -17,7 +17,7 @@ export const decoderMutations: readonly Mutation[] = [
   },
   {
     name: "frame_as_large_as_it_says",
-    fault: "memory is allocated for what a header announces",
+    fault: "the decoder allocates the untrusted length from a frame header",
     simulator: "decoders",
     file: "src/core/wire/format/frame.ts",
     find: "Math.min(targetBytes, Math.max(ASSEMBLY_BYTES_MIN, 4 * total))",
@@ -25,7 +25,7 @@ export const decoderMutations: readonly Mutation[] = [
   },
   {
     name: "any_address_of_certificate",
-    fault: "a certificate with an address of another length ends the process",
+    fault: "an IP address of invalid length in a certificate crashes the process",
     simulator: "decoders",
     file: "src/base/runtime/shared/peer_certificate.ts",
     find: "ADDRESS_BYTES.includes(content.length)",
@@ -33,7 +33,7 @@ export const decoderMutations: readonly Mutation[] = [
   },
   {
     name: "any_message_from_clients",
-    fault: "a node does not bear a client that sends what only nodes say",
+    fault: "a peer message on a client connection causes an unhandled error",
     simulator: "decoders",
     file: "src/server/node/clients/client_service_connection.ts",
     find: "throw new ProtocolError(\n          `Unexpected",

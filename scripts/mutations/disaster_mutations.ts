@@ -20,26 +20,26 @@ const mutations: readonly Mutation[] = [
   },
   {
     name: "restored_without_waiting",
-    fault: "an empty node restores at once although a member is unreachable",
+    fault: "an empty node restores immediately although a member is unreachable",
     file: STARTUP,
     find: "if (inconclusiveMs < backups!.restoreAfterMs) addresses.push(address);",
     replace: "",
   },
   {
     name: "empty_beside_unmarked_snapshots",
-    fault: "snapshots without their marks count as no backup, and the cluster starts empty",
+    fault: "backups without `.verified` files are ignored, and the cluster starts empty",
     file: "src/server/startup/choose_origin.ts",
     find: "const { latest } = listing;",
     replace: 'const latest = listing.latest === "unusable" ? "none" : listing.latest;',
     also: [{
       file: "src/server/backup/destination_survey.ts",
-      find: "await verifyUnmarked(visit, listed, { runtime, cache })",
+      find: "await verifyUnmarked(io, listed, { runtime, cache })",
       replace: "listed",
     }],
   },
   {
     name: "empty_cluster_displaces_backups",
-    fault: "a cluster that began on an unmounted share replaces the real backups",
+    fault: "a cluster that started while the share was unmounted replaces the real backups",
     file: "src/server/backup/histories.ts",
     find: '  if (origin === "empty") {\n',
     replace: '  if (origin === "empty") {\n    return lineage(others, []);\n',
@@ -53,14 +53,14 @@ const mutations: readonly Mutation[] = [
   },
   {
     name: "learner_outlives_recovery",
-    fault: "a learner keeps its dead leader, and so keeps running after a recovery",
+    fault: "a learner still counts its failed leader as alive, and keeps running after a recovery",
     file: "src/server/node/cluster/superseded_cluster.ts",
-    find: " && (running?.driver.contact.ageMs ?? 0) < patienceMs",
+    find: " && (running?.driver.contact.ageMs ?? 0) < timeoutMs",
     replace: "",
   },
   {
     name: "joins_any_dialer",
-    fault: "an empty node joins any cluster of its name that dials it",
+    fault: "an empty node joins any cluster with the same name that connects to it",
     file: STARTUP,
     find: 'return probe.source === "configured" ||',
     replace: "return true ||",
@@ -107,7 +107,7 @@ const mutations: readonly Mutation[] = [
   },
   {
     name: "fork_not_reported",
-    fault: "a node that reaches another cluster of its name raises no alarm",
+    fault: "a node that reaches another cluster with the same name raises no alarm",
     file: FORKS,
     find: "    this.#forks = forks;\n",
     replace: "",
@@ -121,18 +121,18 @@ const mutations: readonly Mutation[] = [
   },
   {
     name: "no_voters_added_beside_witness",
-    fault: "a cluster with a witness never gives a spare a vote",
+    fault: "a cluster with a witness never promotes a spare",
     file: REPLACEMENT,
-    find: "  const silent = unreachableServers(facts);",
+    find: "  const plan = unreachable.length === 0",
     replace: "  if (facts.configuration.witness !== undefined) return NOTHING;\n" +
-      "  const silent = unreachableServers(facts);",
+      "  const plan = unreachable.length === 0",
   },
   {
     name: "two_lost_voters_not_replaced",
     fault: "a voter is not replaced while a second one is unreachable, although a quorum is left",
     file: REPLACEMENT,
     find: "if (!isQuorumUp(facts)) {",
-    replace: "if (silent.length > 1) {",
+    replace: "if (unreachable.length > 1) {",
   },
 ];
 

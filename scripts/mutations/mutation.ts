@@ -61,7 +61,7 @@ export function mutate(mutation: Mutation, text: string): string {
   if (parts.length !== 2) {
     throw new Error(
       `Cannot apply "${mutation.name}": its text occurs ${parts.length - 1} times in ` +
-        `${mutation.file}, want once; change it with the code`,
+        `${mutation.file}, expected once; update the mutation`,
     );
   }
   return parts.join(mutation.replace);

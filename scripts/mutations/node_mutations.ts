@@ -8,7 +8,7 @@ import type { Mutation } from "./mutation.ts";
 const storage: readonly Mutation[] = [
   {
     name: "log_sync_skipped",
-    fault: "the log says durable without a sync",
+    fault: "the log reports entries as durable without a sync",
     trap: 23,
     file: "src/core/storage/log/segmented_log.ts",
     find: "segment.file.sync((error) => {",
@@ -16,7 +16,7 @@ const storage: readonly Mutation[] = [
   },
   {
     name: "hard_state_sync_skipped",
-    fault: "term and vote are written and not synced",
+    fault: "the term and vote are written but not synced",
     trap: 3,
     file: "src/core/storage/directory/hard_state_file.ts",
     find: "  for (const { position } of COPIES) {\n    file.write([bytes], position);\n" +
@@ -25,7 +25,7 @@ const storage: readonly Mutation[] = [
   },
   {
     name: "hard_state_after_messages",
-    fault: "votes leave before they are durable",
+    fault: "votes are sent before they are durable",
     trap: 3,
     file: "src/core/driver/driver_loop.ts",
     find: "        const saving = this.writer.save(effects);\n",
@@ -37,7 +37,7 @@ const storage: readonly Mutation[] = [
   },
   {
     name: "truncation_forgotten",
-    fault: "entries that a leader replaced come back after a crash: the file is not cut",
+    fault: "the log file is not truncated, so replaced entries reappear after a crash",
     trap: 49,
     file: "src/core/storage/log/segmented_log.ts",
     find: "  async #cutSuffix(lastIndexKept: Index): Promise<void> {\n",
@@ -46,7 +46,7 @@ const storage: readonly Mutation[] = [
   },
   {
     name: "unsynced_tail_trusted",
-    fault: "recovery trusts what a failed sync may have left in memory alone",
+    fault: "recovery trusts data that a failed sync may have left only in the page cache",
     trap: 47,
     kinds: ["sync_error", "disk_errors", "power_loss", "kill"],
     file: "src/core/storage/sync_file.ts",
@@ -58,7 +58,7 @@ const storage: readonly Mutation[] = [
 const damage: readonly Mutation[] = [
   {
     name: "damage_taken_for_torn",
-    fault: "a bad last unit is cut although no sector of it is missing",
+    fault: "a corrupted last write is truncated as torn although none of its sectors is missing",
     trap: 48,
     kinds: ["damaged_rejoin"],
     file: "src/core/storage/log/segment_verdict.ts",
@@ -70,7 +70,7 @@ const damage: readonly Mutation[] = [
 const driver: readonly Mutation[] = [
   {
     name: "entries_sent_after_deposition",
-    fault: "entries read late go out under a term that is over",
+    fault: "a deposed leader sends entries in its old term after a slow log read",
     kinds: ["late_entries"],
     file: "src/core/driver/entry_sender.ts",
     find: "if (this.#leadsIn(message.term)) {",
@@ -78,10 +78,10 @@ const driver: readonly Mutation[] = [
   },
   {
     name: "heard_elsewhere_counts",
-    fault: "what a peer says on the connection that it dialed proves the one that this node dialed",
+    fault: "traffic on a peer's inbound connection counts as a keepalive for the outbound one",
     kinds: ["forgotten_connections"],
     file: "src/core/transport/peer_connection.ts",
-    find: "    if (this.#givesSigns) return;\n",
+    find: "    if (this.#hasKeepalives) return;\n",
     replace: "",
   },
   {
@@ -94,25 +94,25 @@ const driver: readonly Mutation[] = [
   },
   {
     name: "age_from_processing",
-    fault: "the age of a state counts from when a leader's message is processed",
+    fault: "staleness is measured from the time at which the leader's message is processed",
     file: "src/core/driver/requests/leader_contact.ts",
     find:
-      "if (moment === null) return;\n    this.#noteApplied();\n    this.#freshness.proven(moment,",
-    replace: "if (moment === null) return;\n    this.#noteApplied();\n" +
+      "if (moment === null) return;\n    this.#trackApplied();\n    this.#freshness.proven(moment,",
+    replace: "if (moment === null) return;\n    this.#trackApplied();\n" +
       "    const { clock } = this.#options;\n" +
       "    const processed = { atMs: clock.nowMs(), wallMs: clock.wallMs() };\n" +
       "    this.#freshness.proven(processed,",
   },
   {
     name: "age_without_round",
-    fault: "a leader calls a follower's moment proven that no quorum has confirmed",
+    fault: "a leader confirms a follower's freshness without a response from a quorum",
     file: "src/core/consensus/confirmation.ts",
     find: "  if (!isConfirmed(state, round)) return;\n",
     replace: "",
   },
   {
     name: "read_before_applied",
-    fault: "a confirmed read is served from a state that has not reached its index",
+    fault: "a confirmed read is served before its read index is applied",
     trap: 41,
     file: "src/core/driver/requests/reads.ts",
     find: "if (this.#confirmed[0]!.readIndex > this.#driver.readableIndex) return;",
@@ -124,7 +124,7 @@ const driver: readonly Mutation[] = [
 const commands: readonly Mutation[] = [
   {
     name: "no_deduplication",
-    fault: "a command that is sent again is applied again",
+    fault: "a retried command is applied twice",
     trap: 52,
     file: "src/core/state_machine/exactly_once/command_gate.ts",
     find: "this.#table.remember(bytes, { index, term, result, digest }, start);",
@@ -132,7 +132,7 @@ const commands: readonly Mutation[] = [
   },
   {
     name: "retry_with_new_id",
-    fault: "a client sends a command of unknown outcome again under a new id",
+    fault: "a client retries a command of unknown outcome with a new request id",
     trap: 53,
     file: "src/client/operations/propose_operation.ts",
     find: "if (!this.#hasId && this.host.finder.leader !== null) this.#renewId(nowMs);",
@@ -140,7 +140,7 @@ const commands: readonly Mutation[] = [
   },
   {
     name: "unknown_outcome_forgotten",
-    fault: "a client says not applied although an earlier attempt may have been",
+    fault: "a client reports a command as not applied, although an earlier attempt may be applied",
     trap: 53,
     file: "src/client/operations/propose_operation.ts",
     find: "if (failure.sent) this.#isUnknown = true;",
@@ -160,7 +160,7 @@ const commands: readonly Mutation[] = [
 const snapshots: readonly Mutation[] = [
   {
     name: "snapshot_without_answers",
-    fault: "the answers that were given are not part of a snapshot",
+    fault: "the deduplication cache is not restored from a snapshot",
     trap: 52,
     kinds: ["kill", "leader_crash_in_batch", "resets", "power_loss"],
     file: "src/core/state_machine/exactly_once/command_gate.ts",
@@ -169,7 +169,7 @@ const snapshots: readonly Mutation[] = [
   },
   {
     name: "history_loses_a_change",
-    fault: "a node that restored a snapshot has forgotten the changes before it",
+    fault: "a node loses the history of changes when it restores a snapshot",
     kinds: ["kill", "leader_crash_in_batch", "resets", "power_loss"],
     file: "src/core/state_machine/key_value/key_value_snapshot.ts",
     find: "    history.finish();\n",
@@ -180,7 +180,7 @@ const snapshots: readonly Mutation[] = [
 const time: readonly Mutation[] = [
   {
     name: "log_time_not_followed",
-    fault: "the log's clock does not go on from what another leader wrote",
+    fault: "log time does not continue from the timestamps that another leader wrote",
     trap: 52,
     file: "src/core/driver/log_writer.ts",
     find: "      logTime.appended(lastTimestampMs(received));\n",
@@ -192,14 +192,14 @@ const time: readonly Mutation[] = [
 const states: readonly Mutation[] = [
   {
     name: "expiry_by_the_local_clock",
-    fault: "what expires does so by the clock of each node instead of the log's",
+    fault: "expiry uses each node's local clock instead of log time",
     file: "src/core/driver/apply/apply_loop.ts",
     find: "    context.logTimeMs = header.timestampMs;\n",
     replace: "    context.logTimeMs = Math.floor(this.#options.clock.nowMs());\n",
   },
   {
     name: "snapshot_without_floor",
-    fault: "a table of answers that was restored has forgotten which ids it dropped",
+    fault: "a restored deduplication cache loses the record of which request ids it evicted",
     trap: 52,
     file: "src/core/state_machine/exactly_once/deduplication_snapshot.ts",
     find: "this.#table.restoreCounters({ nowMs, floorMs, carriesSaved });",
@@ -210,25 +210,25 @@ const states: readonly Mutation[] = [
 const transactions: readonly Mutation[] = [
   {
     name: "one_compare_is_enough",
-    fault: "a transaction goes on where the last of its compares holds, not all",
+    fault: "a transaction succeeds if its last comparison is true, regardless of the others",
     file: "src/core/state_machine/key_value/key_value_transaction.ts",
     find: "if (succeeded) succeeded = yield* holds(",
     replace: "succeeded = yield* holds(",
   },
   {
     name: "transaction_in_part",
-    fault: "a transaction with a step that cannot be done does those before it",
+    fault: "a rejected transaction still applies the steps before the invalid one",
     file: "src/core/state_machine/key_value/key_value_transaction.ts",
     find: "  if (execution.refusal !== null) return execution.refusal;\n",
     replace: "  if (execution.refusal !== null) {\n" +
       '    const end = plan.steps.findIndex((step) => step.keepValue || "steps" in step);\n' +
-      "    yield* execution.carryOut({ ...plan, steps: plan.steps.slice(0, end) });\n" +
+      "    yield* execution.execute({ ...plan, steps: plan.steps.slice(0, end) });\n" +
       "    return execution.refusal;\n" +
       "  }\n",
   },
   {
     name: "past_shows_present",
-    fault: "a read as of an older revision shows what was written since",
+    fault: "a read at an older revision returns the current value",
     file: "src/core/state_machine/key_value/key_value_table.ts",
     find: "NO_ENTRY : history.versionOf(id, revision);",
     replace: "NO_ENTRY : history.versionOf(id, revision) === NO_ENTRY ? NO_ENTRY : id;",

@@ -17,26 +17,27 @@ const withoutBaseInvariant = {
 const storing: readonly Mutation[] = [
   {
     name: "witness_early",
-    fault: "a base is made of the leader's last entry, committed or not",
+    fault: "the leader uses its last entry as the witness's base, even if it is uncommitted",
     file: "src/core/consensus/witness_replication.ts",
     find: "const index = state.commitIndex;",
     replace: "const index = state.log.lastIndex;",
   },
   {
     name: "witness_drops",
-    fault: "a witness takes a base in place of entries that it holds",
+    fault: "a witness replaces entries that it has stored with a base",
     file: "src/core/consensus/install_snapshot.ts",
-    find: "  // What is committed is equal everywhere;",
+    find: "  return lastIncludedIndex <= state.commitIndex ||",
     replace: "  const known = Math.max(state.log.baseIndex, state.commitIndex - 1);\n" +
-      "  if (state.isWitness && lastIncludedIndex > known) return false;\n  //",
+      "  if (state.isWitness && lastIncludedIndex > known) return false;\n" +
+      "  return lastIncludedIndex <= state.commitIndex ||",
     also: [withoutBaseInvariant],
   },
   {
     name: "witness_stores_held_base",
-    fault: "a witness stores a base before it sees that it holds the entry, and restarts from it",
+    fault: "a witness stores a base for an entry that it already has, and restarts from that base",
     file: "src/core/consensus/install_snapshot.ts",
-    find: "if (!holds(state, request)) {",
-    replace: "if (state.isWitness || !holds(state, request)) {",
+    find: "if (!logCovers(state, request)) {",
+    replace: "if (state.isWitness || !logCovers(state, request)) {",
   },
   {
     name: "witness_compacts",
@@ -52,7 +53,7 @@ const storing: readonly Mutation[] = [
   },
   {
     name: "witness_card",
-    fault: "a witness acknowledges what a crash takes from it",
+    fault: "a witness acknowledges entries before they are durable",
     file: "src/core/consensus/append_entries.ts",
     find: "  if (state.follower.restoringIndex === 0) return index;",
     replace:
@@ -60,7 +61,7 @@ const storing: readonly Mutation[] = [
   },
   {
     name: "witness_card_keeps_vote",
-    fault: "a witness that comes back on another disk is taken for the same voter",
+    fault: "a witness that returns with a new data directory keeps its vote",
     cores: { replacements: true },
     file: "src/core/consensus/member_draft.ts",
     find: "    voter: false,\n    promote: !known.isWitness &&",
@@ -85,7 +86,7 @@ const storing: readonly Mutation[] = [
 const counting: readonly Mutation[] = [
   {
     name: "witness_counted",
-    fault: "a witness counts for every entry while it is there",
+    fault: "a reachable witness counts toward the quorum for entries that it has not stored",
     file: "src/core/consensus/followers.ts",
     find: "  return state.leader.progress.get(id)?.matchIndex ?? 0;",
     replace: "  const progress = state.leader.progress.get(id);\n" +
@@ -94,14 +95,14 @@ const counting: readonly Mutation[] = [
   },
   {
     name: "witness_ballot",
-    fault: "a witness votes without a look at the candidate's log",
+    fault: "a witness grants its vote without checking the candidate's log",
     file: "src/core/consensus/request_vote.ts",
     find: "  const { lastTerm, lastIndex } = state.log;",
     replace: "  if (state.isWitness) return true;\n  const { lastTerm, lastIndex } = state.log;",
   },
   {
     name: "witness_never_called",
-    fault: "a leader never calls the witness",
+    fault: "a leader never activates the witness",
     file: "src/core/consensus/witness_replication.ts",
     find: "  witness.isActive = true;\n",
     replace: "",
@@ -113,7 +114,7 @@ const counting: readonly Mutation[] = [
   },
   {
     name: "witness_called_only_at_first",
-    fault: "a leader calls the witness when it is elected, and never again",
+    fault: "a leader activates the witness only immediately after its election",
     file: "src/core/consensus/witness_replication.ts",
     find: "  witness.isActive = true;\n",
     replace: "",
@@ -124,14 +125,14 @@ const counting: readonly Mutation[] = [
 const leading: readonly Mutation[] = [
   {
     name: "witness_hand",
-    fault: "a witness never stands for election",
+    fault: "a witness never starts an election",
     file: "src/core/consensus/state.ts",
     find: "return this.hasJoined && !this.health.stateDiverged &&",
     replace: "return this.hasJoined && !this.health.stateDiverged && !this.isWitness &&",
   },
   {
     name: "witness_waits_for_commit",
-    fault: "a witness that leads hands over only when it has committed an entry",
+    fault: "a witness that is leader transfers leadership only after it has committed an entry",
     cores: { nodes: 4 },
     file: "src/core/consensus/witness.ts",
     find: "if (state.leader.lastHandoverHeartbeat === state.leader.heartbeatCount) return;",
@@ -140,14 +141,14 @@ const leading: readonly Mutation[] = [
   },
   {
     name: "witness_takes_commands",
-    fault: "a witness that leads takes commands",
+    fault: "a witness that is leader accepts commands",
     file: "src/core/consensus/own_entries.ts",
     find: ' || !state.hasStateMachine) return "not_leader";',
     replace: ') return "not_leader";',
   },
   {
     name: "witness_takes_reads",
-    fault: "a witness that leads gives a read of a server its index",
+    fault: "a witness that is leader returns a read index to a server",
     file: "src/core/consensus/confirmation.ts",
     find: "if (state.isWitness || state.reads.waiting.length",
     replace: "if (state.reads.waiting.length",
@@ -158,7 +159,7 @@ const leading: readonly Mutation[] = [
 const changing: readonly Mutation[] = [
   {
     name: "witness_change",
-    fault: "servers that lack committed entries become a quorum with the witness",
+    fault: "servers that lack committed entries can form a quorum with the witness",
     cores: { members: true },
     file: "src/core/consensus/membership_change.ts",
     find: "if (!isBacked) return false;",
@@ -166,7 +167,8 @@ const changing: readonly Mutation[] = [
   },
   {
     name: "witness_soon",
-    fault: "a new leader judges by a commit index of an earlier term who has all that is committed",
+    fault:
+      "a new leader uses a commit index of an earlier term to decide which servers are caught up",
     cores: { nodes: 3, members: true, snapshots: false },
     file: "src/core/consensus/membership_change.ts",
     find: "if (state.committedInTerm) return null;",
@@ -181,7 +183,7 @@ const changing: readonly Mutation[] = [
   },
   {
     name: "witness_never_caught_up",
-    fault: "a witness at rest has to keep up as a server does to get its vote",
+    fault: "an idle witness must catch up like a server before it is promoted",
     cores: { members: true },
     file: "src/core/consensus/membership_change.ts",
     find: "if (progress.witness !== null) return progress.matchIndex >=",
@@ -189,7 +191,7 @@ const changing: readonly Mutation[] = [
   },
   {
     name: "witness_always_votes",
-    fault: "a witness keeps its vote beside an odd number of servers",
+    fault: "a witness keeps its vote although the number of voting servers is odd",
     file: "src/core/consensus/configuration_change.ts",
     find: "serverCount > 0 && serverCount % 2 === 0;",
     replace: "serverCount > 0;",

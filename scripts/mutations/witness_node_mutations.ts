@@ -8,42 +8,42 @@ import type { Mutation } from "./mutation.ts";
 const mutations: readonly Mutation[] = [
   {
     name: "base_without_log_time",
-    fault: "a base has no log time, from which a witness that leads would go on",
+    fault: "a base carries no log time, so log time resets if the witness becomes leader",
     file: "src/core/driver/snapshots/base_sender.ts",
     find: "logTimeMs: logTime.lastEntryMs",
     replace: "logTimeMs: 0",
   },
   {
     name: "base_stored_before_judged",
-    fault: "a witness stores a base for an entry that it holds, and begins there after a restart",
+    fault: "a witness stores a base for an entry that it already has, and restarts from that base",
     file: "src/core/consensus/install_snapshot.ts",
     kinds: ["witness_rest"],
-    find: "  if (!holds(state, request)) {",
+    find: "  if (!logCovers(state, request)) {",
     replace:
       "  const isNew = state.isWitness && request.lastIncludedIndex > state.log.baseIndex;\n" +
-      "  if (isNew || !holds(state, request)) {",
+      "  if (isNew || !logCovers(state, request)) {",
   },
   {
     name: "witness_left_at_rest",
-    fault: "a leader never calls a witness that rests",
+    fault: "a leader never activates an idle witness",
     file: "src/core/consensus/witness_replication.ts",
     find: "  witness.isActive = true;\n",
     replace: "",
   },
   {
     name: "witness_applies",
-    fault: "a witness applies what is committed",
+    fault: "a witness applies committed entries",
     file: "src/core/driver/driver_loop.ts",
     find: "if (this.witness === null) applyLoop.advance(",
     replace: "applyLoop.advance(",
   },
   {
     name: "witness_counts_before_sync",
-    fault: "a witness that is called counts for entries before they are on its disk",
+    fault: "an active witness counts toward the quorum for entries that it has not synced",
     file: "src/core/driver/log_writer.ts",
     find: "    const synced = observer?.syncing?.();\n",
     replace: "    const synced = observer?.syncing?.();\n" +
-      '    if (this.#written.witness) this.#driver.push({ type: "durable", sequence });\n',
+      '    if (this.#parts.witness) this.#driver.push({ type: "durable", sequence });\n',
   },
 ];
 
