@@ -1,6 +1,6 @@
 /**
- * The command `raft` of a checkout that was installed by its path: the binary that `npm run build`
- * makes there. An installed package has the command line itself in this one's place.
+ * The `raft` command of a checkout that was installed by path. It runs the binary that `npm run
+ * build` creates there. The published package replaces this file with the CLI.
  */
 import { spawn } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -15,7 +15,7 @@ if (existsSync(binary)) {
   const child = spawn(binary, process.argv.slice(2), { stdio: "inherit" });
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
     process.on(signal, () => {
-      // A terminal sends its signals to the child as well; a supervisor sends them to us alone.
+      // A terminal also signals the child, but a supervisor signals only this process.
       if (signal !== "SIGINT" || !process.stdin.isTTY) child.kill(signal);
     });
   }

@@ -1,6 +1,6 @@
-// Added to etcd's package of integration tests by go_tests.ts, beside judged_nodes.go: shows
-// revisions to a test as an etcd counts them, by one for each that changed something. Here they are
-// indexes of the log, and some tests compare them with exact numbers.
+// go_tests.ts adds this file to etcd's integration tests. Some tests expect exact revisions. etcd
+// increments its revision by one for each change, but our revisions are log indexes. This file
+// translates between the two.
 package integration
 
 import (
@@ -20,16 +20,16 @@ import (
 
 const changeTimeout = 30 * time.Second
 
-// revisionCounter knows the revisions at which something has changed, in order.
+// revisionCounter lists the revisions that changed a key, in order.
 type revisionCounter struct {
 	sync.Mutex
 	known   []int64
 	changed chan struct{}
 }
 
-// countRevisions watches all keys of a node that has none yet; nil where nothing is to be counted.
+// countRevisions watches all keys of an empty node. It returns nil if translation is disabled.
 func countRevisions(t testing.TB, endpoint string) (counter *revisionCounter, end func()) {
-	if os.Getenv("JUDGED_COUNTED") == "" {
+	if os.Getenv("REDIRECT_COUNTED") == "" {
 		return nil, func() {}
 	}
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}})
@@ -55,7 +55,7 @@ func countRevisions(t testing.TB, endpoint string) (counter *revisionCounter, en
 	return counter, func() { client.Close() }
 }
 
-// theirs is what an etcd calls a revision of ours, once that has been heard of.
+// theirs translates our revision to etcd's. It waits until the watch has reached the revision.
 func (c *revisionCounter) theirs(revision int64) int64 {
 	late := time.After(changeTimeout)
 	for revision > 1 {
@@ -76,7 +76,7 @@ func (c *revisionCounter) theirs(revision int64) int64 {
 	return revision
 }
 
-// ours is the revision that an etcd calls so; one that is yet to come is as far ahead here.
+// ours translates etcd's revision to ours. A future revision keeps its distance from the latest.
 func (c *revisionCounter) ours(revision int64) int64 {
 	c.Lock()
 	defer c.Unlock()
@@ -91,7 +91,7 @@ func (c *revisionCounter) ours(revision int64) int64 {
 	return c.known[last] + int64(place-last)
 }
 
-// dialOptions has a client see revisions like that.
+// dialOptions makes a client translate revisions.
 func (c *revisionCounter) dialOptions() []grpc.DialOption {
 	return []grpc.DialOption{
 		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string,
@@ -133,7 +133,7 @@ func (s *countedStream) RecvMsg(message interface{}) error {
 	return err
 }
 
-// request is a copy with our revisions, as a client may send the same message again.
+// request translates a copy of the message, because a client may send the original again.
 func (c *revisionCounter) request(message interface{}) interface{} {
 	bytes, err := message.(interface{ Marshal() ([]byte, error) }).Marshal()
 	if err != nil {
@@ -147,7 +147,7 @@ func (c *revisionCounter) request(message interface{}) interface{} {
 	return copied.Interface()
 }
 
-// mapRevisions changes every number of a message whose name says that it is a revision.
+// mapRevisions translates every field whose name marks it as a revision.
 func mapRevisions(value reflect.Value, change func(int64) int64) {
 	switch value.Kind() {
 	case reflect.Ptr, reflect.Interface:

@@ -91,12 +91,15 @@ function testsOf(name: string): string[] {
 function build(name: string): string {
   const read = (file: string): string => readFileSync(join(SOURCES, "integration", file), "utf8");
   const changed = {
-    "bridge.go": read("bridge.go").replace(`net.Dial("unix", b.outaddr)`, "dialJudged(b.outaddr)"),
+    "bridge.go": read("bridge.go").replace(
+      `net.Dial("unix", b.outaddr)`,
+      "dialRedirected(b.outaddr)",
+    ),
     "cluster.go": read("cluster.go")
-      .replace(/(func NewClusterV3[^]*?\n\tclus\.Launch\(t\)\n)/, "$1\tclus.judge(t)\n")
-      .replace("return newClientV3(cfg)", "return newClientV3(judgedConfig(m, cfg))")
-      .replace(/(func \(c \*ClusterV3\) Terminate.*\n)/, "$1\tdefer c.endJudged()\n"),
-    "judged_nodes.go": readFileSync(new URL("judged_nodes.go", import.meta.url), "utf8"),
+      .replace(/(func NewClusterV3[^]*?\n\tclus\.Launch\(t\)\n)/, "$1\tclus.redirect(t)\n")
+      .replace("return newClientV3(cfg)", "return newClientV3(redirectedConfig(m, cfg))")
+      .replace(/(func \(c \*ClusterV3\) Terminate.*\n)/, "$1\tdefer c.endRedirect()\n"),
+    "redirected_nodes.go": readFileSync(new URL("redirected_nodes.go", import.meta.url), "utf8"),
     "counted_revisions.go": readFileSync(new URL("counted_revisions.go", import.meta.url), "utf8"),
   };
   const replace: Record<string, string> = {};
@@ -130,10 +133,10 @@ async function run({ name, program }: GoTest, port: number): Promise<string | nu
     environment: {
       ...process.env,
       TMPDIR: workDir,
-      JUDGED_BINARY: raftCommand[0],
-      JUDGED_NODES: values.nodes,
-      JUDGED_PORT: String(port),
-      JUDGED_COUNTED: countedTests.has(name) ? "1" : "",
+      REDIRECT_BINARY: raftCommand[0],
+      REDIRECT_NODES: values.nodes,
+      REDIRECT_PORT: String(port),
+      REDIRECT_COUNTED: countedTests.has(name) ? "1" : "",
     },
   });
   const { code } = await test.ended;

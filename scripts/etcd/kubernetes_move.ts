@@ -83,7 +83,7 @@ async function deploy(name: string, withinMs = PODS_MS_MAX): Promise<void> {
   const look = async () => readNames(await pods()).size === PODS || null;
   await eventually({ what: `the pods of "${name}"`, withinMs, look });
   const tookMs = Math.round(performance.now() - startMs);
-  assert.ok(tookMs <= withinMs, `The pods of "${name}" took ${tookMs} ms: want ${withinMs}`);
+  assert.ok(tookMs <= withinMs, `The pods of "${name}" took ${tookMs} ms: expected ${withinMs}`);
   console.log(`${name}: ${PODS} pods after ${tookMs} ms`);
 }
 

@@ -10,7 +10,7 @@ import { readArgs, refuse } from "../command_line.ts";
 import { startEtcdNodes } from "../../tests/e2e/kit/etcd_nodes.ts";
 
 const [folder, ...ports] = readArgs(import.meta.url);
-if (folder === undefined || ports.length === 0) refuse("want FOLDER PORT…");
+if (folder === undefined || ports.length === 0) refuse("expected FOLDER PORT…");
 
 for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => process.exit(0));
 const nodes = await startEtcdNodes(folder, ports);

@@ -43,7 +43,7 @@ const { endpoints: given, witness: hasWitness } = readOptions(import.meta.url, {
   endpoints: { type: "string" },
   witness: { type: "boolean", default: false },
 });
-if (hasWitness && given !== undefined) refuse("want --endpoints or --witness, not both");
+if (hasWitness && given !== undefined) refuse("pass --endpoints or --witness, not both");
 const folder = mkdtempSync(join(tmpdir(), "patroni-"));
 const startMs = performance.now();
 

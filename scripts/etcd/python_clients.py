@@ -1,9 +1,8 @@
-"""Python's clients of etcd, from Debian's python3-etcd3, python3-etcd3gw and python3-tooz.
+"""Tests the etcd API with Debian's python3-etcd3, python3-etcd3gw and python3-tooz.
 
 Usage: /usr/bin/python3 scripts/etcd/python_clients.py HOST:PORT
 
-The server is an empty one, such as scripts/etcd/nodes.ts starts. The exit code is 0 where all
-passed.
+The server must be empty. scripts/etcd/nodes.ts starts one. The exit code is 0 if all tests pass.
 """
 
 import os
@@ -108,5 +107,5 @@ for case in (keys, transactions, watches, leases, cluster, gateway_keys, gateway
     except Exception as error:
         failed += 1
         print(f"{case.__name__}: {type(error).__name__}: {error}", flush=True)
-# Threads of these clients live on.
+# These clients leave threads running, which would block a normal exit.
 os._exit(failed > 0)

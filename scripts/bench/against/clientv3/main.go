@@ -1,5 +1,5 @@
-// Load on a server by etcd's own client: clientv3 of Debian's golang-etcd-server-dev. Takes a plan as
-// JSON, see ../../load_plan.ts, and prints a document like that of `raft bench`.
+// A load generator that uses etcd's Go client (clientv3, from Debian's golang-etcd-server-dev). It
+// takes a JSON plan (see ../../load_plan.ts), and prints results in the format of `raft bench`.
 package main
 
 import (
@@ -20,8 +20,8 @@ import (
 
 const preloadInFlight = 256
 
-// Without a heap of its own this program would collect garbage many times a second, which those that
-// use the client do not.
+// This program has a tiny heap. With Go's default, it would collect garbage far more often than a
+// real application does.
 const garbagePercent = 400
 
 type plan struct {
@@ -58,7 +58,7 @@ func fail(err error) {
 	}
 }
 
-// dice draws keys: a generator of the library takes 5 KiB for each worker.
+// dice is a xorshift generator for keys. A math/rand source would need 5 KiB per worker.
 type dice uint64
 
 func (state *dice) next(sides int) int {
@@ -68,7 +68,7 @@ func (state *dice) next(sides int) int {
 	return int(uint64(*state) % uint64(sides))
 }
 
-// preload writes every key once, so that reads find something.
+// preload writes every key once, so that reads find a value.
 func preload(clients []*clientv3.Client, keys []string, value string) {
 	var next int64 = -1
 	var group sync.WaitGroup

@@ -1,11 +1,11 @@
-// A replicated map on canonical C-raft (libraft, with its libuv backend), for comparison: every put
-// is in the logs of a majority, synced, before it is answered. The library offers no linearizable
-// reads, so a get reads what the node that leads has, and nobody confirms that it still leads.
+// A replicated map on C-raft (libraft with its libuv backend), for comparison. A put is
+// acknowledged after a majority has synced it. The library has no linearizable reads, so a get
+// reads the leader's state without confirming its leadership.
 //
-// Requests and answers are those at the top of ../hashicorp/main.go.
+// The protocol is described at the top of ../hashicorp/main.go.
 //
 // Usage: craft ID DATA LISTEN PEERS HEARTBEAT_MS ELECTION_TIMEOUT_MS COMPACTION
-// PEERS is HOST:PORT,… in the order of the ids, which count from 1; COMPACTION is 0 or 1.
+// PEERS is HOST:PORT,… in order of node id, starting at 1. COMPACTION is 0 or 1.
 #include <raft.h>
 #include <raft/uv.h>
 #include <signal.h>
@@ -25,17 +25,17 @@ enum { STATUS_OK = 0, STATUS_FAILED = 1 };
 #define LENGTH_BYTES 4
 #define STATUS_BYTES 9
 #define ROOM_BYTES_MIN 65536
-// Commands that are proposed together.
+// The maximum number of commands in one proposal.
 #define BATCH_MAX 4096
-// A snapshot after each 1,024 entries, as the library has it unless told, would be most of what is
-// measured; these are near what the other systems do.
+// The library's default is a snapshot every 1,024 entries, which would dominate the measurement.
+// These values are close to those of the other systems.
 #define SNAPSHOT_THRESHOLD 100000
 #define SNAPSHOT_TRAILING 10000
 #define NEVER 2000000000u
 #define CONNECT_RETRY_MS 100
 #define BACKLOG 1024
 
-// A client. It goes when it is closed and nothing under way refers to it.
+// A client connection. It is freed once it is closed and no pending operation refers to it.
 struct connection {
   uv_tcp_t tcp;
   char *arrived;
@@ -43,7 +43,7 @@ struct connection {
   int references;
 };
 
-// Puts that one connection asked for and that were proposed together.
+// A batch of puts from one connection.
 struct batch {
   struct raft_apply request;
   struct connection *connection;
@@ -94,7 +94,7 @@ static void on_written(uv_write_t *write, int status) {
   free(write);
 }
 
-// Writes so many bytes of an answer, whoever still listens.
+// Writes a response, unless the connection is closed.
 static void send_answer(struct connection *connection, struct answer *answer, size_t bytes) {
   uv_stream_t *stream = (uv_stream_t *)&connection->tcp;
   const uv_buf_t buffer = uv_buf_init(answer->bytes, (unsigned)bytes);
@@ -118,7 +118,7 @@ static void answer_one(struct connection *connection, uint8_t status, uint32_t i
   send_answer(connection, answer, bytes);
 }
 
-// Answers all puts of a batch with one write, and lets go of it.
+// Acknowledges all puts of a batch with one write, and frees the batch.
 static void answer_batch(struct batch *batch, uint8_t status) {
   const size_t bytes = (size_t)batch->count * ANSWER_HEADER_BYTES;
   struct answer *answer = allocated(malloc(sizeof *answer + bytes));
@@ -152,7 +152,7 @@ static void answer_get(struct connection *connection, const struct request *requ
   }
 }
 
-// Reads a request; gives how many bytes it takes, or 0 where it has not arrived whole.
+// Parses a request. Returns its size in bytes, or 0 if it is incomplete.
 static size_t read_request(const char *bytes, size_t count, struct request *request) {
   uint32_t length;
   uint16_t key_bytes;
@@ -178,7 +178,7 @@ static struct batch *new_batch(struct connection *connection) {
   return batch;
 }
 
-// Proposes the puts of a batch; the memory of the commands is the library's where it takes them.
+// Proposes the puts of a batch. On success, the library owns the command buffers.
 static void propose(struct batch *batch, struct raft_buffer *commands) {
   if (raft_apply(&raft, &batch->request, commands, batch->count, on_applied) == 0) return;
   for (unsigned at = 0; at < batch->count; at += 1) raft_free(commands[at].base);
@@ -193,7 +193,7 @@ static struct raft_buffer command_of(const struct request *request) {
   return command;
 }
 
-// Does what has arrived whole; all puts among it are proposed together.
+// Handles all complete requests, and proposes their puts as one batch.
 static void serve(struct connection *connection) {
   static struct raft_buffer commands[BATCH_MAX];
   struct batch *batch = NULL;
@@ -269,7 +269,7 @@ static void listen_at(uv_loop_t *loop, char *address) {
   check(uv_listen((uv_stream_t *)&listener, BACKLOG, on_client), "listening");
 }
 
-// Gives the members of a cluster from HOST:PORT,…; `own` becomes the address of node `id`.
+// Parses the cluster members from HOST:PORT,… and sets `own` to the address of node `id`.
 static struct raft_configuration members_of(char *peers, raft_id id, const char **own) {
   struct raft_configuration configuration;
   raft_id next = 1;

@@ -3,7 +3,7 @@
 static int (*tcp_listen)(struct raft_uv_transport *, raft_uv_accept_cb);
 static int (*tcp_connect)(struct raft_uv_transport *, struct raft_uv_connect *, raft_id,
                           const char *, raft_uv_connect_cb);
-// What the library wants to be called; it is the same each time.
+// The library's callback, which is the same for every connection.
 static raft_uv_accept_cb library_accepted;
 static raft_uv_connect_cb library_connected;
 

@@ -1,11 +1,11 @@
-// The library sets no TCP_NODELAY on its connections between nodes, so that a small message waits
-// for the acknowledgement of the one before it; that is a setting, not what is to be compared.
+// The library does not set TCP_NODELAY on peer connections, so Nagle's algorithm delays small
+// messages. That would make the comparison unfair.
 #ifndef NODELAY_H
 #define NODELAY_H
 
 #include <raft/uv.h>
 
-// Makes a transport set it on every connection, dialed or accepted. For one transport a process.
+// Sets TCP_NODELAY on all connections of a transport. Supports one transport per process.
 void set_nodelay(struct raft_uv_transport *transport);
 
 #endif

@@ -15,7 +15,7 @@ struct pair {
 };
 
 static struct pair *buckets[BUCKETS];
-// What a snapshot of everything takes.
+// The size of a snapshot.
 static size_t snapshot_bytes;
 
 // FNV-1a, 32 bits.
@@ -27,7 +27,7 @@ static uint32_t hash(struct bytes key) {
   return value;
 }
 
-// Where the pointer to the pair of a key is, or would be.
+// Returns the slot that points to the key's pair, or the slot in which to insert it.
 static struct pair **place_of(struct bytes key) {
   struct pair **place = &buckets[hash(key) & (BUCKETS - 1)];
   while (*place != NULL) {
@@ -81,7 +81,7 @@ static void put(struct bytes key, struct bytes value) {
   snapshot_bytes += store_command_bytes(key, value);
 }
 
-// Carries out a command; gives its bytes.
+// Applies a command, and returns its size in bytes.
 static size_t apply_command(const char *command) {
   struct bytes key, value;
   memcpy(&key.count, command, 4);
@@ -103,7 +103,7 @@ static int apply(struct raft_fsm *machine, const struct raft_buffer *command, vo
 static int take_snapshot(struct raft_fsm *machine, struct raft_buffer *buffers[], unsigned *count) {
   (void)machine;
   struct raft_buffer *buffer = raft_malloc(sizeof *buffer);
-  // An empty state is 8 zeros, for a buffer of no bytes is none: a pair without key and value.
+  // The library rejects empty buffers, so an empty state is 8 zero bytes: one empty pair.
   const size_t bytes = snapshot_bytes == 0 ? HEADER_BYTES : snapshot_bytes;
   if (buffer == NULL || (buffer->base = raft_calloc(1, bytes)) == NULL) {
     raft_free(buffer);

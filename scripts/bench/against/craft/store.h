@@ -1,6 +1,6 @@
-// The replicated map. A command is u32 bytes of the key, u32 bytes of the value, the key, the
-// value, and zeros up to a multiple of 8 bytes, as the library wants it. A snapshot is a command
-// for each key.
+// The replicated map. A command consists of the key length (u32), the value length (u32), the key
+// and the value. The library requires padding to a multiple of 8 bytes. A snapshot has one command
+// per key.
 #ifndef STORE_H
 #define STORE_H
 
@@ -12,16 +12,16 @@ struct bytes {
   uint32_t count;
 };
 
-// What the library calls.
+// The state machine callbacks for the library.
 struct raft_fsm store_machine(void);
 
-// The bytes of a command.
+// Returns the size of a command in bytes.
 size_t store_command_bytes(struct bytes key, struct bytes value);
 
-// Writes a command to `target`, which has room for it.
+// Writes a command to `target`, which must be large enough.
 void store_write_command(char *target, struct bytes key, struct bytes value);
 
-// The value of a key; nothing where there is none.
+// Returns the value of a key, or NULL if the key does not exist.
 struct bytes store_get(struct bytes key);
 
 #endif

@@ -1,11 +1,10 @@
-// A replicated map on hashicorp/raft with its BoltDB log store, for comparison: every put is in the
-// logs of a majority, synced, before it is answered, and a get asks a majority first whether this
-// node still leads.
+// A replicated map on hashicorp/raft with its BoltDB log store, for comparison. A put is
+// acknowledged after a majority has synced it. A get first confirms leadership with a majority.
 //
-// Requests are frames, all numbers little endian: u32 length of what follows, u8 operation (1 put,
-// 2 get, 3 status), u32 id, u16 length of the key, the key, the value. Answers: u32 length of what
-// follows, u8 status (0 is success), u32 id, and for a get the value, for a status u8 "leads" and
-// u64 applied index.
+// All numbers are little-endian. A request is: u32 length of the rest, u8 operation (1 put, 2 get,
+// 3 status), u32 id, u16 key length, key, value. A response is: u32 length of the rest, u8 status
+// (0 is success), u32 id. The response to a get ends with the value. The response to a status
+// request ends with u8 is-leader and u64 applied index.
 package main
 
 import (
@@ -35,9 +34,9 @@ const (
 	statusFailed = 1
 
 	bufferBytes = 1 << 20
-	// How many answers of one connection may wait; more make it read no further.
+	// A connection stops reading while this many responses are pending.
 	answersMax = 1 << 16
-	// The most that the library allows.
+	// The library's maximum.
 	appendEntriesMax = 1024
 	logCacheEntries  = 16384
 	never            = 1 << 40
@@ -73,7 +72,7 @@ func (s *store) ApplyBatch(entries []*raft.Log) []interface{} {
 	return make([]interface{}, len(entries))
 }
 
-// Snapshot copies the map; the values are never written to again.
+// Snapshot makes a shallow copy of the map, because values are immutable.
 func (s *store) Snapshot() (raft.FSMSnapshot, error) {
 	s.mutex.RLock()
 	defer s.mutex.RUnlock()
@@ -154,9 +153,8 @@ type server struct {
 	store *store
 }
 
-// serve reads the requests of a connection. Each waits in a goroutine of its own, as the library
-// means it: it takes commands one by one from whoever waits to hand one over, and makes batches of
-// those that it finds waiting.
+// serve reads the requests of a connection. Each request waits in its own goroutine, because the
+// library batches the commands of concurrent callers.
 func (s *server) serve(connection net.Conn) {
 	answers := make(chan answer, answersMax)
 	go respond(connection, answers)
@@ -201,7 +199,7 @@ func (s *server) do(operation byte, command []byte) (byte, []byte) {
 	return statusFailed, nil
 }
 
-// respond writes what is there in one go.
+// respond sends all ready responses in one write.
 func respond(connection net.Conn, answers <-chan answer) {
 	defer connection.Close()
 	writer := bufio.NewWriterSize(connection, bufferBytes)
@@ -213,7 +211,7 @@ func respond(connection net.Conn, answers <-chan answer) {
 		writer.Write(header[:])
 		writer.Write(one.payload)
 		if len(answers) == 0 {
-			// Where nobody listens any more, the rest goes nowhere.
+			// Discard the remaining responses if the client has disconnected.
 			writer.Flush()
 		}
 	}

@@ -1,5 +1,5 @@
-// Added to etcd's package of integration tests by go_tests.ts: where a test makes a cluster of
-// etcd, its clients reach nodes of this project, and not the members that the test has made.
+// go_tests.ts adds this file to etcd's integration tests. When a test creates an etcd cluster, this
+// file redirects its clients to our nodes.
 package integration
 
 import (
@@ -21,39 +21,39 @@ import (
 
 const leaderTimeout = 60 * time.Second
 
-// maxRequestBytes is the largest limit of a request that a node takes.
+// maxRequestBytes is the highest request size limit that a node accepts.
 const maxRequestBytes = 9 * 1024 * 1024
 
-var judged = struct {
+var redirects = struct {
 	sync.Mutex
 	nextPort int
-	// The address of the node that stands for a member, by the socket of that member.
+	// Maps the socket of an etcd member to the address of the node that replaces it.
 	nodes map[string]string
-	// How the clients of such a node see revisions.
+	// The revision translator of each node.
 	counters map[string]*revisionCounter
-	// What ends the nodes of a cluster.
+	// The function that stops the nodes of each cluster.
 	ends map[*cluster]func()
 }{nodes: map[string]string{}, counters: map[string]*revisionCounter{}, ends: map[*cluster]func(){}}
 
 func init() {
-	judged.nextPort, _ = strconv.Atoi(os.Getenv("JUDGED_PORT"))
+	redirects.nextPort, _ = strconv.Atoi(os.Getenv("REDIRECT_PORT"))
 }
 
-// address is one on loopback that no cluster of this process has had.
+// address returns a loopback address that no cluster of this process has used.
 func address() string {
-	judged.Lock()
-	defer judged.Unlock()
-	judged.nextPort++
-	return fmt.Sprintf("127.0.0.1:%d", judged.nextPort)
+	redirects.Lock()
+	defer redirects.Unlock()
+	redirects.nextPort++
+	return fmt.Sprintf("127.0.0.1:%d", redirects.nextPort)
 }
 
-// judge starts as many nodes as $JUDGED_NODES says; the members are shared among them.
-func (c *cluster) judge(t testing.TB) {
-	folder, err := os.MkdirTemp("", "judged")
+// redirect starts $REDIRECT_NODES nodes, and distributes the etcd members among them.
+func (c *cluster) redirect(t testing.TB) {
+	folder, err := os.MkdirTemp("", "redirects")
 	if err != nil {
 		t.Fatal(err)
 	}
-	count, _ := strconv.Atoi(os.Getenv("JUDGED_NODES"))
+	count, _ := strconv.Atoi(os.Getenv("REDIRECT_NODES"))
 	var clients, peers []string
 	for id := 1; id <= count; id++ {
 		clients = append(clients, address())
@@ -61,8 +61,8 @@ func (c *cluster) judge(t testing.TB) {
 	}
 	var nodes []*exec.Cmd
 	endCounter := func() {}
-	judged.Lock()
-	judged.ends[c] = func() {
+	redirects.Lock()
+	redirects.ends[c] = func() {
 		endCounter()
 		for _, node := range nodes {
 			node.Process.Kill()
@@ -74,10 +74,10 @@ func (c *cluster) judge(t testing.TB) {
 		}
 		os.RemoveAll(folder)
 	}
-	judged.Unlock()
+	redirects.Unlock()
 	for i, client := range clients {
 		id, listen, _ := strings.Cut(peers[i], "=")
-		node := exec.Command(os.Getenv("JUDGED_BINARY"), "start", "--id", id, "--data", folder+"/"+id,
+		node := exec.Command(os.Getenv("REDIRECT_BINARY"), "start", "--id", id, "--data", folder+"/"+id,
 			"--listen", listen, "--peers", strings.Join(peers, ","), "--etcd", client,
 			"--log-format", "text")
 		if wanted := c.Members[0].MaxRequestBytes; wanted < maxRequestBytes {
@@ -105,30 +105,30 @@ func (c *cluster) judge(t testing.TB) {
 	}
 	counter, end := countRevisions(t, clients[0])
 	endCounter = end
-	judged.Lock()
-	defer judged.Unlock()
+	redirects.Lock()
+	defer redirects.Unlock()
 	for i, member := range c.Members {
-		judged.nodes[member.grpcBridge.outaddr] = clients[i%count]
-		judged.counters[member.grpcBridge.outaddr] = counter
+		redirects.nodes[member.grpcBridge.outaddr] = clients[i%count]
+		redirects.counters[member.grpcBridge.outaddr] = counter
 	}
 }
 
-// judgedConfig is that of a client which sees revisions as its test expects them.
-func judgedConfig(m *member, config clientv3.Config) clientv3.Config {
-	judged.Lock()
-	defer judged.Unlock()
-	if counter := judged.counters[m.grpcBridge.outaddr]; counter != nil {
+// redirectedConfig returns a client configuration that translates revisions.
+func redirectedConfig(m *member, config clientv3.Config) clientv3.Config {
+	redirects.Lock()
+	defer redirects.Unlock()
+	if counter := redirects.counters[m.grpcBridge.outaddr]; counter != nil {
 		config.DialOptions = append(config.DialOptions, counter.dialOptions()...)
 	}
 	return config
 }
 
-// endJudged ends those nodes. Where a test does not get here, they end with its process.
-func (c *cluster) endJudged() {
-	judged.Lock()
-	end := judged.ends[c]
-	delete(judged.ends, c)
-	judged.Unlock()
+// endRedirect stops the nodes. If a test never calls it, they stop when the process exits.
+func (c *cluster) endRedirect() {
+	redirects.Lock()
+	end := redirects.ends[c]
+	delete(redirects.ends, c)
+	redirects.Unlock()
 	if end != nil {
 		end()
 	}
@@ -144,7 +144,7 @@ func awaitLeader(t testing.TB, endpoint string) {
 	ctx, cancel := context.WithTimeout(context.Background(), leaderTimeout)
 	defer cancel()
 	for {
-		_, err := client.Get(ctx, "judged")
+		_, err := client.Get(ctx, "redirects")
 		if err == nil {
 			return
 		}
@@ -155,11 +155,11 @@ func awaitLeader(t testing.TB, endpoint string) {
 	}
 }
 
-// dialJudged connects to the node that stands for a member, or to the member if there is none.
-func dialJudged(member string) (net.Conn, error) {
-	judged.Lock()
-	node, found := judged.nodes[member]
-	judged.Unlock()
+// dialRedirected connects to the node that replaces a member, or to the member if there is none.
+func dialRedirected(member string) (net.Conn, error) {
+	redirects.Lock()
+	node, found := redirects.nodes[member]
+	redirects.Unlock()
 	if !found {
 		return net.Dial("unix", member)
 	}
