@@ -70,7 +70,7 @@ function named<T extends { readonly name: string }>(
   return values[flag].split(",").filter((name) => name !== "").map((name) => {
     const found = all.find((candidate) => candidate.name === name);
     if (found !== undefined) return found;
-    refuse(`--${flag}: want one of ${all.map((one) => one.name)}, not "${name}"`);
+    refuse(`--${flag}: expected one of ${all.map((one) => one.name)}, not "${name}"`);
   });
 }
 

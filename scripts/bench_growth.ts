@@ -88,7 +88,7 @@ if (!values.draw) {
   for (const name of values.only.split(",")) {
     const growth = growths.find((candidate) => candidate.name === name);
     if (growth === undefined) {
-      refuse(`--only: want some of ${growths.map((one) => one.name)}, not "${name}"`);
+      refuse(`--only: expected some of ${growths.map((one) => one.name)}, not "${name}"`);
     }
     measured[name] = { machine: describeMachine(), points: await measure(growth) };
     writeFileSync(dataPath, `${JSON.stringify(measured, null, 2)}\n`);

@@ -58,14 +58,14 @@ export function readArgs(scriptUrl: string): readonly string[] {
 export function readPositive<N extends string>(values: Given<N>, name: N): number {
   const number = Number(values[name]);
   if (number > 0 && Number.isFinite(number)) return number;
-  refuse(`--${name}: want a number above 0, not "${values[name]}"`);
+  refuse(`--${name}: expected a number above 0, not "${values[name]}"`);
 }
 
 /** Parses an option as an integer that is at least `least`. */
 export function readWholeNumber<N extends string>(values: Given<N>, name: N, least = 1): number {
   const number = Number(values[name]);
   if (number >= least && Number.isSafeInteger(number)) return number;
-  refuse(`--${name}: want a whole number above ${least - 1}, not "${values[name]}"`);
+  refuse(`--${name}: expected a whole number above ${least - 1}, not "${values[name]}"`);
 }
 
 export function readOptionalNumber<N extends string>(

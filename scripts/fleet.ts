@@ -219,7 +219,7 @@ function printLogs(): void {
 
 // Mount only as PID 1 of a new namespace. All other processes in it exit with PID 1.
 if (process.pid !== 1 || process.env[INSIDE] === undefined) {
-  if (process.platform !== "linux" || process.getuid?.() !== 0) refuse("want root on Linux");
+  if (process.platform !== "linux" || process.getuid?.() !== 0) refuse("requires root on Linux");
   const apart = ["--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"];
   const { status, error } = spawnSync("unshare", [...apart, ...process.argv], {
     stdio: "inherit",

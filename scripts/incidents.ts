@@ -206,9 +206,9 @@ const values = readOptions(import.meta.url, {
   "only": { type: "string" },
   "at-once": { type: "string", default: "1" },
 });
-const out = values.out ?? refuse("--out: want the directory for the files");
+const out = values.out ?? refuse("--out: expected the directory for the files");
 const wanted = Object.keys(kinds).filter((kind) => (values.only ?? kind) === kind);
-if (wanted.length === 0) refuse(`--only: want one of ${Object.keys(kinds).join(", ")}`);
+if (wanted.length === 0) refuse(`--only: expected one of ${Object.keys(kinds).join(", ")}`);
 const atOnce = readWholeNumber(values, "at-once");
 mkdirSync(out, { recursive: true });
 exitOnSignal();

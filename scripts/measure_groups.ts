@@ -50,7 +50,7 @@ const values = readOptions(import.meta.url, {
 });
 const counts = (values.groups ?? (values.idle ? "100" : "1,2,4")).split(",").map(Number);
 if (!counts.every((count) => Number.isSafeInteger(count) && count > 0)) {
-  refuse(`--groups: want numbers such as 1,2,4, not "${values.groups}"`);
+  refuse(`--groups: expected numbers such as 1,2,4, not "${values.groups}"`);
 }
 const rounds = readWholeNumber(values, "rounds");
 const durationMs = 1_000 * readPositive(values, "for");
@@ -59,7 +59,7 @@ const valueBytes = readWholeNumber(values, "value-bytes");
 const launcher = new Map([
   ["bun", [process.execPath]],
   ["node", ["node", "--import", import.meta.resolve("tsx")]],
-]).get(values.runtime) ?? refuse(`--runtime: want bun or node, not "${values.runtime}"`);
+]).get(values.runtime) ?? refuse(`--runtime: expected bun or node, not "${values.runtime}"`);
 const checkouts = values.checkouts.split(",").map((path) => resolve(path));
 for (const checkout of checkouts) {
   if (!existsSync(join(checkout, EXAMPLE))) refuse(`--checkouts: "${checkout}" has no ${EXAMPLE}`);

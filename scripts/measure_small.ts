@@ -223,7 +223,7 @@ async function catchUp(cluster: Cluster, node: ClusterNode): Promise<number | nu
 }
 
 async function behind(): Promise<void> {
-  if (nodeCount < 3) return console.log("No follower can be away: want three nodes or more");
+  if (nodeCount < 3) return console.log("Stopping a follower requires at least 3 nodes");
   const { groups, system } = confined("behind");
   await withCluster(system, async (cluster, client) => {
     const leader = await cluster.start();
@@ -351,7 +351,7 @@ const parts: Readonly<Record<string, () => Promise<void>>> = {
   etcd: () => disk(etcdSystem),
 };
 const chosen = values.only.split(",").map((name) =>
-  parts[name] ?? refuse(`--only: want some of ${Object.keys(parts).join(", ")}, not "${name}"`)
+  parts[name] ?? refuse(`--only: expected some of ${Object.keys(parts).join(", ")}, not "${name}"`)
 );
 const folder = mkdtempSync(join(tmpdir(), "raft-small-"));
 process.on("exit", () => {

@@ -281,7 +281,7 @@ const parts: Readonly<Record<string, () => Promise<void>>> = {
   full: () => withWitness(full, { thirdFlags: [...WITNESS, "--witness-store", "2MiB"] }),
 };
 const chosen = values.only.split(",").map((name) =>
-  parts[name] ?? refuse(`--only: want some of ${Object.keys(parts).join(", ")}, not "${name}"`)
+  parts[name] ?? refuse(`--only: expected some of ${Object.keys(parts).join(", ")}, not "${name}"`)
 );
 exitOnSignal();
 for (const part of chosen) {

@@ -58,7 +58,7 @@ function readKinds(only: string | undefined): string[] {
   const known = Object.keys(makers);
   const kinds = only?.split(",") ?? known;
   const unknown = kinds.filter((kind) => !known.includes(kind));
-  if (unknown.length > 0) refuse(`--only: want some of ${known.join(",")}, not "${unknown}"`);
+  if (unknown.length > 0) refuse(`--only: expected some of ${known.join(",")}, not "${unknown}"`);
   for (const kind of kinds) {
     const tool = tools[kind];
     if (tool === undefined || !spawnSync(tool, ["--version"]).error) continue;
@@ -91,7 +91,7 @@ async function make(kinds: readonly string[], out: string): Promise<void> {
     }
     writeFileSync(join(folder, SUMS), sumsOf(folder));
     const now = currentCommit(root);
-    if (now !== commit) throw new Error(`Files changed meanwhile: ${now}, want ${commit}`);
+    if (now !== commit) throw new Error(`Files changed meanwhile: ${now}, expected ${commit}`);
     rmSync(out, { recursive: true, force: true });
     renameSync(folder, out);
   } finally {
@@ -140,7 +140,7 @@ const values = readOptions(import.meta.url, {
 const kinds = readKinds(values.only);
 const out = resolve(values.out);
 if (existsSync(out) && !existsSync(join(out, SUMS))) {
-  refuse(`--out: want a new folder or one with a release, not "${values.out}"`);
+  refuse(`--out: expected a new folder or one with a release, not "${values.out}"`);
 }
 // Ctrl-C also stops the running child process. This handler lets the cleanup run before the exit.
 process.once("SIGINT", () => process.exit(130));

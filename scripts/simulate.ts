@@ -100,7 +100,7 @@ else for await (const run of runHere(stride)) process.stdout.write(`${JSON.strin
 /** Returns null without `--trace`. */
 async function openTrace(): Promise<TraceWriter | null> {
   if (values.trace === undefined) return null;
-  if (count !== 1) refuse(`--trace: want one seed, not ${count}`);
+  if (count !== 1) refuse(`--trace: expected one seed, not ${count}`);
   return await TraceWriter.create(await detectRuntime(), values.trace, {
     ...silentLogger,
     error: (message, fields) => console.error(message, fields),
@@ -165,18 +165,18 @@ function sharedArgs(): string[] {
 
 function sharedOptions(): Omit<SimulationOptions, "seed"> {
   const { faults } = values;
-  if (values.hasty && !values.deployments) refuse("--hasty: want --deployments with it");
+  if (values.hasty && !values.deployments) refuse("--hasty requires --deployments");
   const [mode, otherMode] = FLEET_MODES.filter((name) => values[name]);
   for (const name of ["nodes", "witness", "clients", "kinds", "faults", "trace"] as const) {
-    if (mode !== undefined && values[name]) refuse(`--${name}: want no --${mode} with it`);
+    if (mode !== undefined && values[name]) refuse(`--${name} conflicts with --${mode}`);
   }
-  if (otherMode !== undefined) refuse(`--${mode}: want no --${otherMode} with it`);
+  if (otherMode !== undefined) refuse(`--${mode} conflicts with --${otherMode}`);
   const kinds = values.kinds?.split(",").filter((word) => word !== "").map((word) => {
     const kind = allFaultKinds.find((one) => one === word);
-    return kind ?? refuse(`--kinds: want some of ${allFaultKinds.join(", ")}, not "${word}"`);
+    return kind ?? refuse(`--kinds: expected some of ${allFaultKinds.join(", ")}, not "${word}"`);
   });
   const numbers = faults === undefined ? undefined : parseFaultNumbers(faults);
-  if (numbers === null) refuse(`--faults: want numbers of faults, not "${faults}"`);
+  if (numbers === null) refuse(`--faults: expected numbers of faults, not "${faults}"`);
   const nodeCount = readOptionalNumber(values, "nodes");
   const clientCount = readOptionalNumber(values, "clients");
   return {

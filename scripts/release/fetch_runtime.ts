@@ -24,7 +24,9 @@ export function fetchRuntime(
   const file = join(folder, fetched.trim());
   const found = `sha512-${createHash("sha512").update(readFileSync(file)).digest("base64")}`;
   if (found !== integrity) {
-    throw new Error(`${wanted} is not what package-lock.json names: ${found}, want ${integrity}`);
+    throw new Error(
+      `${wanted} is not what package-lock.json names: ${found}, expected ${integrity}`,
+    );
   }
   runTool(["tar", "-xzf", file], { cwd: folder });
   return join(folder, "package", "bin", name.includes("windows") ? "bun.exe" : "bun");

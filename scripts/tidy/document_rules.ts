@@ -59,7 +59,7 @@ function anchorsOf(page: string): Set<string> {
 }
 
 function missing(path: string, line: number, name: string): Problem {
-  return { path, line, message: `Name what is there: want a file or a heading, not "${name}"` };
+  return { path, line, message: `Correct "${name}": no such file or heading exists` };
 }
 
 /**

@@ -2,16 +2,12 @@ import ts from "typescript";
 import { type Import, readImports } from "./imports.ts";
 import { type Problem, problemAt, type SourceFile } from "./source_file.ts";
 
-/**
- * `layers` lists the other layers that each layer may import. ARCHITECTURE.md explains the order;
- * update it when you add a dependency.
- */
 const below = (...parts: readonly string[][]): readonly string[] => parts.flat();
-const floor = ["base", "collections", "runtime", "consensus"];
+const foundation = ["base", "collections", "runtime", "consensus"];
 const parts = ["wire", "storage", "state_machine", "transport", "observability", "config"];
 const recorded = ["black_box", "incident"];
-const running = [
-  ...floor,
+const nodeParts = [
+  ...foundation,
   ...parts,
   "driver",
   "client",
@@ -20,53 +16,58 @@ const running = [
   "black_box",
   "startup",
 ];
+
+/**
+ * The other parts that each part may import. ARCHITECTURE.md explains the order. Update it when
+ * you add a dependency.
+ */
 const layers: Readonly<Record<string, readonly string[]>> = {
   base: [],
   collections: ["base"],
   runtime: ["base"],
   consensus: ["base"],
-  wire: floor,
-  storage: below(floor, ["wire"]),
-  "state_machine": below(floor, ["wire"]),
-  transport: below(floor, ["wire"]),
-  observability: below(floor, ["wire"]),
-  config: floor,
-  "black_box": floor,
+  wire: foundation,
+  storage: below(foundation, ["wire"]),
+  "state_machine": below(foundation, ["wire"]),
+  transport: below(foundation, ["wire"]),
+  observability: below(foundation, ["wire"]),
+  config: foundation,
+  "black_box": foundation,
   // Merges the flight recorder files of all nodes into one timeline.
-  incident: below(floor, ["black_box"]),
+  incident: below(foundation, ["black_box"]),
   // Decides how a node starts, as a pure function.
-  startup: below(floor, ["wire", "config"]),
-  driver: below(floor, parts),
-  client: below(floor, ["wire", "state_machine", "transport", "observability", "config"], [
+  startup: below(foundation, ["wire", "config"]),
+  driver: below(foundation, parts),
+  client: below(foundation, ["wire", "state_machine", "transport", "observability", "config"], [
     "detection",
   ]),
   // A node uses the client to forward requests to its leader.
-  node: below(floor, parts, ["driver", "client", "detection", "black_box", "startup"]),
+  node: below(foundation, parts, ["driver", "client", "detection", "black_box", "startup"]),
   // Restarts the node, and automates an operator's tasks between the runs.
-  autopilot: below(running, ["backup"]),
+  autopilot: below(nodeParts, ["backup"]),
   // Writes and restores backups. A node gets the parts that it needs by injection.
-  backup: below(floor, parts, ["node"]),
-  gateways: running,
-  pages: below(running, ["gateways"]),
+  backup: below(foundation, parts, ["node"]),
+  gateways: nodeParts,
+  pages: below(nodeParts, ["gateways"]),
   // Passes the gateways that an application requests to its node.
-  library: below(running, ["gateways"]),
-  simulator: below(running, ["autopilot", "backup", "gateways", "library"]),
+  library: below(nodeParts, ["gateways"]),
+  simulator: below(nodeParts, ["autopilot", "backup", "gateways", "library"]),
   // Observes a cluster from outside, like a client.
-  rehearsal: below(floor, parts, ["client", "detection"]),
-  testing: below(floor, parts, ["simulator", "rehearsal"], recorded),
+  rehearsal: below(foundation, parts, ["client", "detection"]),
+  testing: below(foundation, parts, ["simulator", "rehearsal"], recorded),
   adapters: ["base", "runtime"],
   // Detects the current runtime if the application passes none.
   detection: ["base", "runtime", "adapters"],
   // Browser pages share types with the nodes. The tutorial page also runs the consensus core.
   browser: ["base", "consensus", "wire", "simulator", "incident"],
   // `raft simulate` needs the simulator.
-  cli: below(running, ["autopilot", "backup", "gateways", "pages", "library"], [
+  cli: below(nodeParts, ["autopilot", "backup", "gateways", "pages", "library"], [
     "simulator",
     "rehearsal",
     "incident",
     "adapters",
   ]),
-  entry: below(running, ["library", "adapters", "cli"]),
+  entry: below(nodeParts, ["library", "adapters", "cli"]),
 };
 
 /** Each of these packages may be imported by only one file or folder. */
@@ -102,7 +103,9 @@ function layerOf(path: string): string | undefined {
 
 function checkLocal(from: string, path: string, imported: Import): string | undefined {
   const to = layerOf(imported.target);
-  if (to === undefined) return `Do not import "${imported.target}" from ${path}: it never ships`;
+  if (to === undefined) {
+    return `Do not import "${imported.target}" from ${path}: that file is not shipped`;
+  }
   if (from === "consensus" && /advice\.ts$/.test(imported.target)) {
     return `Do not import "${imported.target}" from consensus: return a code, and add its text to the driver`;
   }
@@ -110,7 +113,7 @@ function checkLocal(from: string, path: string, imported: Import): string | unde
   const allowed = layers[from];
   if (!allowed) return `Add the part "${from}" to the table in scripts/tidy/layer_rules.ts`;
   if (!allowed.includes(to)) {
-    return `Do not import ${to} ("${imported.target}") from ${from}: want one of ${
+    return `Do not import ${to} ("${imported.target}") from ${from}: it may import only ${
       allowed.join(", ") || "nothing"
     }`;
   }
@@ -125,11 +128,11 @@ function checkPackage(path: string, imported: Import): string | undefined {
   if (target.startsWith("node:") || target.startsWith("bun:") || target === "bun") {
     if (path.startsWith("src/base/runtime/")) return undefined;
     if (contractFiles.test(path) && testBuiltins.has(target)) return undefined;
-    return `Do not import "${target}" here: want it behind an interface in src/base/runtime`;
+    return `Do not import "${target}" here: put it behind an interface in src/base/runtime`;
   }
   const owned = packageHomes.find(({ name }) => target === name || target.startsWith(`${name}/`));
   if (!owned || path.startsWith(owned.home)) return undefined;
-  return `Do not import "${target}" here: want it in ${owned.home} only`;
+  return `Do not import "${target}" here: only ${owned.home} may import it`;
 }
 
 /**

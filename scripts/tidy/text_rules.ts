@@ -25,7 +25,7 @@ export function checkMachinePaths(path: string, text: string): Problem[] {
   if (!machinePath.test(text) && !registryHost.test(text)) return [];
   return checkLines(path, text, (line) => {
     const found = machinePath.exec(line)?.[1] ?? registryHost.exec(line)?.[0];
-    return found && `Remove "${found}": want a path below the repository or a temporary folder`;
+    return found && `Remove "${found}": use a path below the repository or a temporary folder`;
   });
 }
 
