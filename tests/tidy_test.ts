@@ -56,7 +56,7 @@ const machineFolder = ["", "home", "somebody"].join("/");
 
 const rules: Rule[] = [
   {
-    name: "properties have a seed",
+    name: "property tests have a seed",
     check: checkSeededProperties,
     brokenBy: { path: "tests/a_test.ts", text: 'import fc from "fast-check";' },
   },
@@ -66,7 +66,7 @@ const rules: Rule[] = [
     brokenBy: { path: "src/a.ts", text: "[1, 10, 9].sort();\n[1].sort((a, b) => a - b);\n" },
   },
   {
-    name: "nothing is called that Node 20 does not have",
+    name: "the code uses only built-ins that Node 20 has",
     check: checkNewBuiltins,
     brokenBy: {
       path: "src/a.ts",
@@ -74,12 +74,12 @@ const rules: Rule[] = [
     },
   },
   {
-    name: "exports are listed one by one",
+    name: "modules do not use export *",
     check: checkExportStar,
     brokenBy: { path: "mod.ts", text: 'export * from "./a.ts";\nexport { b } from "./b.ts";\n' },
   },
   {
-    name: "only the runtime adapters name globals of a runtime",
+    name: "only the runtime adapters use runtime-specific globals",
     check: checkRuntimeGlobals,
     brokenBy: { path: "src/core/storage/log/a.ts", text: 'Deno.readFile("a");\n' },
   },
@@ -89,7 +89,7 @@ const rules: Rule[] = [
     brokenBy: { path: "src/core/storage/log/a.ts", text: 'import { open } from "node:fs";\n' },
   },
   {
-    name: "imports point down",
+    name: "modules do not import from higher layers",
     check: checkLayers,
     brokenBy: {
       path: "src/core/storage/log/a.ts",
@@ -97,7 +97,7 @@ const rules: Rule[] = [
     },
   },
   {
-    name: "nothing but the command line imports testing",
+    name: "only the CLI imports the testing package",
     check: checkLayers,
     brokenBy: { path: "src/server/node/a.ts", text: 'import { b } from "../testing/b.ts";\n' },
   },
@@ -110,17 +110,17 @@ const rules: Rule[] = [
     },
   },
   {
-    name: "the wire imports only types from consensus",
+    name: "the wire layer imports only types from consensus",
     check: checkLayers,
     brokenBy: { path: "src/core/wire/a.ts", text: 'import { b } from "../consensus/b.ts";\n' },
   },
   {
-    name: "the core and the state machine read no clock, no chance and no global object",
+    name: "the core and the state machine use no clock, randomness or global object",
     check: checkImpureNames,
     brokenBy: { path: "src/core/consensus/a.ts", text: "Date.now();\n// Date.now is fine here.\n" },
   },
   {
-    name: "what the library says names no flag and no command",
+    name: "library messages mention no CLI flag or command",
     check: checkCliMentions,
     brokenBy: {
       path: "src/server/node/a.ts",
@@ -128,7 +128,7 @@ const rules: Rule[] = [
     },
   },
   {
-    name: "libraries with a home are imported only there",
+    name: "each restricted dependency is imported only by its designated files",
     check: checkLayers,
     brokenBy: { path: "src/tools/cli/put.ts", text: 'import { Command } from "commander";\n' },
   },

@@ -26,7 +26,7 @@ function post(directory: string, port: number, path: string, body: unknown): Pro
 }
 
 describe("access", () => {
-  itWithCluster({ name: "is by role and by rule", nodeCount: 1 }, async (cluster) => {
+  itWithCluster({ name: "is controlled by roles and rules", nodeCount: 1 }, async (cluster) => {
     const { folder } = cluster;
     const directoryOf = (name: string) => join(folder, "tls", name);
     const words = ["ca", "client root --role operator", "client report --role reader"];

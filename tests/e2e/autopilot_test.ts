@@ -154,8 +154,8 @@ async function withReplacement(machines: Machines): Promise<void> {
 }
 
 const SCENARIOS = [
-  ["founds, repairs, leaves and joins with the certificate of a host", withCertificates],
-  ["answers probes without a node, and etcd's clients beside a dead member", withReplacement],
+  ["bootstraps, repairs, leaves and joins with a host certificate", withCertificates],
+  ["serves probes before it joins, and etcd clients while a member is down", withReplacement],
 ] as const;
 
 describe("raft start --find", () => {

@@ -93,7 +93,7 @@ describeCluster({ name: "durability: a data directory", nodeCount: 1 }, (cluster
 });
 
 itWithCluster(
-  { name: "durability: a wiped node does not come back under its old id" },
+  { name: "durability: a wiped node cannot rejoin with its old id" },
   async (cluster) => {
     await cluster.start();
     const wiped = cluster.node(3);

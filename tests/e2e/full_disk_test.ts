@@ -148,7 +148,12 @@ describe("a full disk", () => {
 });
 
 describe("a disk without inodes", () => {
-  const options = { name: "is told as that", nodeCount: 1, flags: FLAGS, skip: mountSkip };
+  const options = {
+    name: "is reported as out of inodes, not as out of space",
+    nodeCount: 1,
+    flags: FLAGS,
+    skip: mountSkip,
+  };
   itWithCluster(options, async (cluster) => {
     const node = cluster.node(1);
     const disk = SmallDisk.mount(node.dataPath, { mebibytes: 16 });

@@ -61,7 +61,7 @@ function repeat(frame: Uint8Array): Uint8Array {
 }
 
 const options = {
-  name: "a hostile client of HTTP/2",
+  name: "a node with a hostile HTTP/2 client",
   nodeCount: 1,
   isPlain: true,
   flags: ["--etcd", `127.0.0.1:${port}`],
@@ -75,15 +75,15 @@ describeCluster(options, (clusterIt) => {
   });
 
   const floods: Readonly<Record<string, (round: number) => Uint8Array>> = {
-    "headers that do not end": (round) =>
+    "an endless header block": (round) =>
       round === 0 ? frameOf(headers, 1, request) : frameOf(continuation, 1, new Uint8Array(9_000)),
-    "resets by the thousand": (round) =>
+    "a flood of RST_STREAM frames": (round) =>
       joinBytes(Array.from({ length: 500 }, (_, i) => {
         const id = 2 * (500 * round + i) + 1;
         return joinBytes([begin(id), frameOf(resetStream, id, numbers(8))]);
       })),
-    "pings without an end": () => repeat(frameOf(ping, 0, new Uint8Array(8))),
-    "settings without an end": () => repeat(frameOf(settings, 0, setting(4, 1))),
+    "a flood of PING frames": () => repeat(frameOf(ping, 0, new Uint8Array(8))),
+    "a flood of SETTINGS frames": () => repeat(frameOf(settings, 0, setting(4, 1))),
   };
   for (const [what, next] of Object.entries(floods)) {
     clusterIt(`closes a connection that sends ${what}`, async (cluster) => {

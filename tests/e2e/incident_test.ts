@@ -15,7 +15,7 @@ import { itWithCluster } from "./kit/test_cluster.ts";
 const CLUSTER = "planted-cluster";
 
 describe("an incident", () => {
-  const name = "has nothing that was planted, and runs again as it was";
+  const name = "contains no private data and replays exactly";
   itWithCluster({ name, isPlain: true }, async ({ nodes, folder }) => {
     const ports = nodes.map(({ address }) => address.split(":")[1]!);
     const addresses = ports.map((port, at) => `${at === 0 ? "127.0.0.1" : "localhost"}:${port}`);

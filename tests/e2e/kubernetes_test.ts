@@ -198,15 +198,15 @@ const FAST_ENV: readonly Json[] = [...container.env, { name: "RAFT_REPLACE_AFTER
 
 /** Rolling updates: the variables before and after, and the expected final member ids. */
 const ROLLS = [{
-  name: "start one pod after the other, and roll without a failed write, also over a lost volume",
+  name: "start pods in order, and roll without a failed write even if a volume is lost",
   first: FAST_ENV,
   roll: { env: FAST_ENV, loses: 3, ids: [1, 2, 4] },
 }, {
-  name: "take the place of those that gave each pod its id, without a failed write",
+  name: "replace manifests with fixed node ids without a failed write",
   first: NUMBERED_ENV,
   roll: { env: container.env, loses: null, ids: [1, 2, 3] },
 }, {
-  name: "start on the volumes of pods that listed each other in --find, without a failed write",
+  name: "replace manifests that list every pod in --find without a failed write",
   first: LISTED_ENV,
   roll: { env: container.env, loses: null, ids: [1, 2, 3] },
 }];

@@ -25,7 +25,7 @@ function startEtcdctl(...args: readonly string[]): OwnProcess {
   return new OwnProcess({ command: ["etcdctl", "--endpoints", etcd, ...args], environment });
 }
 
-const options = { name: "locks of two kinds of programs", nodeCount: 1, isPlain: true, skip };
+const options = { name: "locks shared by raft and etcdctl", nodeCount: 1, isPlain: true, skip };
 describeCluster({ ...options, flags: ["--etcd", etcd] }, (clusterIt) => {
   clusterIt("lets only one program hold a lock at a time", async (cluster) => {
     const file = join(cluster.folder, "work");

@@ -14,7 +14,7 @@ const CONNECTIONS = 2 * OPEN_FILES_MAX;
 const prefix = ["sh", "-c", `ulimit -n ${OPEN_FILES_MAX}; exec "$@"`, "sh"];
 
 describe("a node with a low open file limit", () => {
-  const name = "serves whom it has, says so once, and takes others once they may come";
+  const name = "serves existing clients, logs the limit once, and later accepts new clients";
   itWithCluster({ name, nodeCount: 1, prefix }, async (cluster) => {
     await cluster.start();
     const [node] = cluster.nodes;
@@ -28,7 +28,7 @@ describe("a node with a low open file limit", () => {
     const closed = () =>
       CONNECTIONS - connections.length + connections.filter(({ isClosed }) => isClosed).length;
     await eventually({
-      what: "those to be refused who are too many",
+      what: "the excess connections to be rejected",
       look: () => closed() >= CONNECTIONS - OPEN_FILES_MAX / 2 || null,
     });
     await store.put("key", "meanwhile");
@@ -37,7 +37,7 @@ describe("a node with a low open file limit", () => {
 
     for (const connection of connections) connection.destroy();
     await eventually({
-      what: "connections to be taken again",
+      what: "connections to be accepted again",
       look: () => /Accepting new connections again/.test(node!.log) || null,
     });
     assertExit(await cluster.run(["put", "key", "after"]), 0);

@@ -13,7 +13,7 @@ import { itWithCluster } from "./kit/test_cluster.ts";
 
 describe("a node with TLS", () => {
   itWithCluster(
-    { name: "says whom it refuses and why", nodeCount: 1, isPlain: true },
+    { name: "logs each rejected client and the reason", nodeCount: 1, isPlain: true },
     async (cluster) => {
       const { folder } = cluster;
       const node = cluster.node(1);
@@ -50,7 +50,7 @@ describe("a node with TLS", () => {
   );
 
   itWithCluster(
-    { name: "takes new certificates at SIGHUP, but none that is bad", nodeCount: 1, isPlain: true },
+    { name: "reloads only valid certificates on SIGHUP", nodeCount: 1, isPlain: true },
     async (cluster) => {
       const { folder } = cluster;
       const node = cluster.node(1);

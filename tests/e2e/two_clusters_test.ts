@@ -11,7 +11,7 @@ import { itWithCluster } from "./kit/test_cluster.ts";
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 
 describe("--join on a data directory of another cluster", () => {
-  const name = "is refused before the first key, and told by status from then on";
+  const name = "is rejected if no key was written, and otherwise reported in the status";
   itWithCluster({ name, nodeCount: 1, isPlain: true }, async (cluster) => {
     const other = (folder: string, options: object) =>
       Raft.start({

@@ -9,7 +9,7 @@ import { itWithCluster } from "./kit/test_cluster.ts";
 const variables = { RAFT_ELECTION_TIMEOUT: "500ms", RAFT_HEARTBEAT: "50ms" };
 
 itWithCluster(
-  { name: "a witness keeps for a server what the other one took with it", variables },
+  { name: "a witness preserves writes that only the lost server had stored", variables },
   async (cluster) => {
     const [first, second, witness] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const joining = ["--join", first.address];

@@ -9,7 +9,7 @@ describe("readNames", () => {
   });
 });
 
-describe("complaintsOf", () => {
+describe("violationsOf", () => {
   const [a, b] = ["configmap/a", "configmap/b"];
 
   it("reports lost objects and objects that no watch delivered", () => {

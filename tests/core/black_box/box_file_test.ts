@@ -52,7 +52,7 @@ describe("BoxFile", () => {
   });
 });
 
-describe("readLeftFile", () => {
+describe("readSavedFile", () => {
   it("keeps the newest sections if the size limit was reduced", async () => {
     const { disk, file, add } = await openBox();
     for (let i = 0; i < 10; i += 1) await add(10);

@@ -79,7 +79,7 @@ describe("Pages", () => {
   });
 });
 
-describe("findStretches", () => {
+describe("findSections", () => {
   it("ends a section at a page that is outdated on disk", () => {
     const pages = new Pages(20 * PAGE_BYTES, NOTHING);
     add(pages, 1);

@@ -97,22 +97,22 @@ const bad: readonly { name: string; source: AppendEntriesFrame; reason: RegExp }
     reason: /The log record at offset 0 is damaged: the padding/,
   },
   {
-    name: "a record that is cut off",
+    name: "a truncated record",
     source: frame({ records: records().subarray(0, -8) }),
     reason: /is damaged: the payload is truncated/,
   },
   {
-    name: "a header that is cut off",
+    name: "a truncated header",
     source: frame({ records: records().subarray(0, 144 + 32) }),
     reason: /The log record at offset 144 is damaged: the header is truncated/,
   },
   {
-    name: "a length of nothing",
+    name: "a record length of zero",
     source: frame({ records: new Uint8Array(400) }),
     reason: /The log record at offset 0 is damaged: the length 0 is invalid/,
   },
   {
-    name: "a length beyond every limit",
+    name: "a record length above the limit",
     source: frame({
       records: (() => {
         const bytes = records();
@@ -123,12 +123,12 @@ const bad: readonly { name: string; source: AppendEntriesFrame; reason: RegExp }
     reason: /the length 4294967295 is invalid/,
   },
   {
-    name: "fewer records than the message says",
+    name: "fewer records than the message declares",
     source: frame({ entryCount: 5 }),
     reason: /The message contains 4 entries: expected 5/,
   },
   {
-    name: "more records than the message says",
+    name: "more records than the message declares",
     source: frame({ entryCount: 3 }),
     reason: /The message contains 4 entries: expected 3/,
   },
@@ -138,7 +138,7 @@ const bad: readonly { name: string; source: AppendEntriesFrame; reason: RegExp }
     reason: /is out of sequence: index 5, expected 6/,
   },
   {
-    name: "trap 26: a hole between records",
+    name: "trap 26: a gap between record indexes",
     source: frameOfEntries({ index: 5, term: 2 }, { index: 7, term: 2 }),
     reason: /is out of sequence: index 7, expected 6/,
   },
@@ -148,7 +148,7 @@ const bad: readonly { name: string; source: AppendEntriesFrame; reason: RegExp }
     reason: /is out of sequence: index 5, expected 6/,
   },
   {
-    name: "terms that fall",
+    name: "decreasing terms",
     source: frameOfEntries({ index: 5, term: 3 }, { index: 6, term: 2 }),
     reason: /is out of sequence: index 6, expected 6; term 2 after 3/,
   },
@@ -163,7 +163,7 @@ const bad: readonly { name: string; source: AppendEntriesFrame; reason: RegExp }
     reason: /The entries have terms 2 to 3: expected 2 to 2/,
   },
   {
-    name: "a configuration that is none",
+    name: "an invalid configuration entry",
     source: frame({
       entryCount: 1,
       records: encodeEntry(EntryKind.configuration, new Uint8Array(40).fill(0x55), {

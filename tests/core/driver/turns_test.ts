@@ -57,7 +57,7 @@ class GatheringWorld {
   }
 }
 
-describe("Gathering", () => {
+describe("BatchDelay", () => {
   it("batches the next commands of clients whose commands completed together", () => {
     const world = new GatheringWorld();
     world.arrive(8);

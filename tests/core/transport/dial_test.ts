@@ -109,7 +109,7 @@ describe("Dial", () => {
   });
 });
 
-describe("askNode", () => {
+describe("callNode", () => {
   const question = { address: `node-2:${PORT}`, hello: helloFrom(1, 2), request: () => null };
 
   it("closes the connection after the response", async () => {

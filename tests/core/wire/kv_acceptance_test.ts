@@ -38,23 +38,23 @@ function outcomeOf(decode: (bytes: Uint8Array) => object, bytes: Uint8Array): st
 /** Unusual commands, each with a description and its expected decoding. */
 const explained = [
   {
-    what: "a short struct of a lease's grant, as a build without puts that expire writes it",
+    what: "a short lease grant struct from a build without expiring puts",
     words: "0000000002000000 0000050000000000 8813000000000000",
     outcome: { ttlMs: 5000, type: "leaseGrant" },
   },
   {
-    what: "a pointer that no field uses, and that leads out of the message, in a short struct",
+    what: "an unused out-of-bounds pointer in a short struct",
     words: "0000000001000100 0000050000000000 1a00000000000000",
     outcome: "invalid",
   },
   {
-    what: "such a pointer in a short condition",
+    what: "an unused out-of-bounds pointer in a short condition",
     words: "0000000003000300 0400000000000000 0000000001000000 0000000000000000 0000000000000000 " +
       "0000000000000000 0000000000000100 074c3568a41a3727",
     outcome: "invalid",
   },
   {
-    what: "a key that lies in a short struct, which is zeroed when it is moved",
+    what: "a key that overlaps a short struct, which is zeroed when it is moved",
     words: "0400000001000100 0d00000042000000 0300000000000000 fdffffff0a000000 0000000000000000",
     outcome: {
       condition: { type: "none" },
@@ -65,14 +65,14 @@ const explained = [
     },
   },
   {
-    what: "a key that lies in a short condition, which is moved before the key is read",
+    what: "a key that overlaps a short condition, which is moved before the key is read",
     words: "0000000003000300 0000010000000000 0000000000000000 0000000000000000 090000003a000000 " +
       "0000000003000000 0000000000000000 00d000d5f9eea100 0100000000000000 8813000000000000 " +
       "0000000000000000",
     outcome: { condition: { type: "none" }, key: "00000000000000", type: "delete" },
   },
   {
-    what: "a time to live that lies in a short condition, which is moved after it is read",
+    what: "a TTL that overlaps a short condition, which is moved after the TTL is read",
     words: "0000000003000300 0100040000000000 0300000000000000 0000000000000000 f1ffffff02000000 " +
       "0000000000000000 ecffffff00000100 0000000000000000 0300010000000000",
     outcome: {

@@ -46,7 +46,7 @@ async function repair(world: FleetWorld, machine: FleetMachine): Promise<void> {
   assert.ok(oldDirsOf(machine).includes(`replaced-${instanceId}`));
 }
 
-describe("repairItself", () => {
+describe("selfRepair", () => {
   scenarios({
     "repairs a node that was started with --id and records an event": async () => {
       const world = await FleetWorld.withPeers();

@@ -10,7 +10,7 @@ import { temporaryFolder } from "../../kit/temporary_folder.ts";
 
 const runtime = await detectRuntime();
 
-describe("FolderPlace", () => {
+describe("FolderDestination", () => {
   it("writes a file atomically and without blocking the event loop", async () => {
     using folder = temporaryFolder();
     const open: FileSystem["open"] = async (...given) =>

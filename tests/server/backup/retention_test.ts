@@ -110,7 +110,7 @@ describe("expiredBackups", () => {
   });
 });
 
-describe("parseKeepRule", () => {
+describe("parseRetention", () => {
   for (const text of ["", "24", "0d", "1.5h", "7 days", "24h,", "7d,4w,12m", "1d,2d"]) {
     it(`rejects "${text}"`, () =>
       assert.throws(() => parseRetention(text), /as a retention policy/));

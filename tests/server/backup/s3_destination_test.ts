@@ -74,7 +74,7 @@ const SMALL = { totalBytes: 3, chunks: [Uint8Array.of(1, 2, 3)] };
 const failure = (code: string, text = ""): string =>
   `<Error><Code>${code}</Code><Message>${text}</Message></Error>`;
 
-describe("s3Place", () => {
+describe("s3Destination", () => {
   itWithStore("writes, lists with pagination, reads and removes files", async ({ place }) => {
     for (const name of ["x=1", "x=2", "y", "x=3", "x=4"]) await place.write(name, SMALL);
     await place.remove("x=2");
@@ -154,11 +154,14 @@ describe("reads from S3", () => {
   const read = async (place: DestinationIo): Promise<string> =>
     new TextDecoder().decode(await place.read("file", { offset: 4, bytes: 5 }));
   const stores: Readonly<Record<string, (from: number, to: number) => Reply>> = {
-    "the range with the status 200": range,
+    "the requested range with status 200": range,
     "a range that starts earlier": (_, to) => range(2, to),
-    "two bytes at a time": (from) => range(from, from + 1),
+    "responses of two bytes each": (from) => range(from, from + 1),
     "the whole file": () => [200, FILE],
-    "the whole file with the requested range": (from, to) => [200, FILE, range(from, to)[2]!],
+    "the whole file with the Content-Range of the requested part": (
+      from,
+      to,
+    ) => [200, FILE, range(from, to)[2]!],
   };
   for (const [what, reply] of Object.entries(stores)) {
     itWithStore(`accept ${what}`, async ({ mock, place }) => {

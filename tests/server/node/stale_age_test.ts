@@ -46,7 +46,7 @@ class AgeWorld extends ClusterWorld {
 }
 
 for (const [nodeCount, downCount] of [[3, 0], [2, 0], [4, 0], [5, 1]] as const) {
-  const title = "at rest, ages are of one heartbeat at a leader and of four at a follower";
+  const title = "an idle leader is at most one heartbeat stale, and a follower at most four";
   it(`${title}, with ${downCount} of ${nodeCount} nodes down`, async () => {
     const ages = new AgeWorld(nodeCount);
     const leader = await ages.settled();

@@ -32,7 +32,7 @@ describe("BrowserPages", () => {
   });
 });
 
-describe("rememberFor", () => {
+describe("cacheFor", () => {
   it("reads the token again after the cached value expires", async () => {
     const clock = { atMs: 5, nowMs: () => clock.atMs };
     let reads = 0;

@@ -134,7 +134,7 @@ async function pasted(page: Page): Promise<string> {
   return await page.locator("textarea").last().inputValue();
 }
 
-describe("isOnThisMachine", () => {
+describe("isLocalUrl", () => {
   it("distinguishes files and loopback hosts from remote hosts", () => {
     const own = ["127.0.0.1:9238", "127.1", "localhost", "a.localhost", "[::1]", "0.0.0.0"];
     const others = ["10.0.0.1:9238", "localhost.example.org", "127.0.0.1.example.org", "[fd00::1]"];
@@ -147,8 +147,8 @@ describe("isOnThisMachine", () => {
 
 describeInBrowser("learn", (test) => {
   const users = [
-    { title: "by clicks", user: mouse, isMoving: true },
-    { title: "by keys alone, also where nothing may move", user: keyboard, isMoving: false },
+    { title: "with the mouse", user: mouse, isMoving: true },
+    { title: "with only the keyboard and reduced motion", user: keyboard, isMoving: false },
   ];
   for (const { title, user, isMoving } of sliceOf(users, { oneIn: 2 })) {
     test(`every lesson is solved ${title}`, async (browser) => {

@@ -8,25 +8,28 @@ import { MockCluster } from "./kit/live_views.ts";
 
 describe("the status headline", () => {
   const cases: Record<string, [string, (cluster: MockCluster) => void]> = {
-    "of a healthy cluster": ["Healthy: node 2 is the leader", () => {}],
-    "where a member is silent": [
+    "names the leader of a healthy cluster": ["Healthy: node 2 is the leader", () => {}],
+    "reports an unreachable member": [
       "Node 2 is the leader, but node 3 is down",
       (cluster) => cluster.setDown([3]),
     ],
-    "just after the leader died": [
+    "reports an election immediately after the leader fails": [
       "Election in progress",
       (cluster) => cluster.setDown([2]),
     ],
-    "in an election": ["Election in progress", (cluster) => cluster.elect(null)],
-    "without a majority": [
+    "reports an election if there is no leader": [
+      "Election in progress",
+      (cluster) => cluster.elect(null),
+    ],
+    "reports no quorum if a majority is down": [
       "No quorum: writes are unavailable",
       (cluster) => cluster.setDown([1, 2]),
     ],
-    "where a member is cut off": [
+    "reports a partitioned voter": [
       "Node 2 is the leader, but node 3 is cut off",
       (cluster) => cluster.split([[1, 2], [3]]),
     ],
-    "where a learner is cut off": [
+    "reports a partitioned learner": [
       "Node 2 is the leader, but node 3 is cut off",
       (cluster) => {
         cluster.split([[1, 2], [3]]);
@@ -34,19 +37,22 @@ describe("the status headline", () => {
         cluster.extra = { members: members.map((one) => ({ ...one, isVoter: one.id !== 3 })) };
       },
     ],
-    "where nobody reaches anybody": [
+    "reports no quorum if every node is isolated": [
       "No quorum: writes are unavailable",
       (cluster) => cluster.split([[1], [2], [3]]),
     ],
-    "where there is a note": [
+    "stays healthy if there is only a note": [
       "Healthy: node 2 is the leader",
       (cluster) => cluster.extra = { notes: ["a note"] },
     ],
-    "where there is an alarm": [
+    "reports an alarm": [
       "Node 2 is the leader, but there is an alarm",
       (cluster) => cluster.extra = { alarms: ["an alarm"] },
     ],
-    "before there is a cluster": ["No cluster yet", (cluster) => cluster.extra = { members: [] }],
+    "reports that no cluster exists yet": [
+      "No cluster yet",
+      (cluster) => cluster.extra = { members: [] },
+    ],
   };
   for (const [title, [headline, setUp]] of Object.entries(cases)) {
     it(title, () => {

@@ -125,7 +125,7 @@ describe("awaitValidCertificate", () => {
   });
 });
 
-describe("doubtClock", () => {
+describe("the clock check", () => {
   it("shows the local time if a client fails with an out-of-date certificate", async () => {
     for (const line of ["get key", "status", "wait leader", "health"]) {
       for (const own of [EARLY, LATE, VALID]) {

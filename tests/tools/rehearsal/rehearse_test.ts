@@ -51,8 +51,10 @@ describe("rehearse", () => {
     const world = await tradedShop();
     const checksOf = async (name: string) =>
       (await world.rehearse(of(PLANTED[name]!.faulty))).faults.map(({ check }) => check);
-    assert.deepEqual(await checksOf("a throw"), ["throws"]);
-    assert.deepEqual(await checksOf("a new form of snapshot before its version"), ["way_back"]);
+    assert.deepEqual(await checksOf("a command that throws"), ["throws"]);
+    assert.deepEqual(await checksOf("a new snapshot format that is written before the upgrade"), [
+      "way_back",
+    ]);
   });
 
   it("reports the exact command after which the states differ", async () => {
@@ -82,7 +84,7 @@ describe("rehearse", () => {
 
   it("only warns about a changed order or a clock read that has no effect", async () => {
     const world = await tradedShop();
-    const { fixed } = PLANTED["the order of keys, which a snapshot changes"]!;
+    const { fixed } = PLANTED["a key order that changes after a restore"]!;
     const { warnings } = await world.rehearse(of({ ...fixed, isOver: () => Date.now() > 0 }));
     assert.match(warnings[0]!.message, /only the order of its content differs/);
     assert.match(warnings[1]!.message, /reads the clock/);
@@ -199,7 +201,7 @@ describe("rehearse", () => {
     const good = await world.rehearse({ backupPath });
     assert.deepEqual([good.ok, good.commands], [true, 0]);
     assert.match(good.notes[0]!, /^No commands were replayed/);
-    const { faulty } = PLANTED["a reader of the new form alone"]!;
+    const { faulty } = PLANTED["a release that cannot read the old snapshot format"]!;
     assert.equal((await world.rehearse({ backupPath, ...of(faulty) })).ok, false);
   });
 

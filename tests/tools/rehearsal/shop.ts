@@ -111,25 +111,25 @@ interface Planted {
 }
 
 export const PLANTED: Readonly<Record<string, Planted>> = {
-  "the day, where no answer shows it": {
+  "a wall-clock date that is stored but never returned": {
     check: "deterministic",
     isOwn: true,
     faulty: { soldAtMs: () => new Date().setUTCHours(0, 0, 0, 0) },
     fixed: { soldAtMs: ({ logTimeMs }) => new Date(logTimeMs).getTime() },
   },
-  "the clock, against a date that is long past": {
+  "a comparison of the wall clock with a past date": {
     check: "deterministic",
     isOwn: true,
     faulty: { isOver: (endMs) => Date.now() > endMs },
     fixed: { isOver: () => Date.now() > 0 },
   },
-  "a coin that is seldom tossed": {
+  "randomness in a rare command": {
     check: "deterministic",
     isOwn: true,
     faulty: { wins: () => Math.random() < 0.5 },
     fixed: { wins: (context) => Math.random() >= 0 && RELEASED.wins(context) },
   },
-  "the order of keys, which a snapshot changes": {
+  "a key order that changes after a restore": {
     check: "round_trip",
     isOwn: true,
     faulty: {
@@ -138,7 +138,7 @@ export const PLANTED: Readonly<Record<string, Planted>> = {
     },
     fixed: { write: (state) => ({ orders: state.orders, items: byName(state).reverse() }) },
   },
-  "a field that the snapshot lacks": {
+  "a field that is missing from the snapshot": {
     check: "round_trip",
     isOwn: true,
     faulty: {
@@ -147,29 +147,29 @@ export const PLANTED: Readonly<Record<string, Planted>> = {
     },
     fixed: { read: (saved, version) => RELEASED.read({ orders: 0, ...saved }, version) },
   },
-  "a snapshot that shows later commands": {
+  "a snapshot that includes later commands": {
     check: "round_trip",
     isOwn: true,
     faulty: { isDrawnLate: true },
     fixed: {},
   },
-  "a changed answer": {
+  "a changed result": {
     check: "same_rules",
     faulty: { lack: () => "none left" },
     fixed: { newest: 2, lack: ({ version }) => version >= 2 ? "none left" : "sold out" },
   },
-  "a changed state, which no answer shows": {
+  "a changed state that affects no result": {
     check: "same_rules",
     faulty: { soldAtMs: ({ logTimeMs, index }) => logTimeMs + (index > 150 ? 1 : 0) },
     fixed: { newest: 2, soldAtMs: ({ logTimeMs, version }) => logTimeMs + version - 1 },
   },
-  "a throw": {
+  "a command that throws": {
     check: "throws",
     isOwn: true,
     faulty: { audit: (state) => void state.prices!["item1"] },
     fixed: { audit: (state) => void state.prices?.["item1"] },
   },
-  "a reader of the new form alone": {
+  "a release that cannot read the old snapshot format": {
     check: "old_snapshot",
     faulty: {
       write: asObject,
@@ -177,7 +177,7 @@ export const PLANTED: Readonly<Record<string, Planted>> = {
     },
     fixed: { read: readBoth },
   },
-  "a new form of snapshot before its version": {
+  "a new snapshot format that is written before the upgrade": {
     check: "way_back",
     faulty: { write: asObject, read: readBoth },
     fixed: {
@@ -186,19 +186,19 @@ export const PLANTED: Readonly<Record<string, Planted>> = {
       read: readBoth,
     },
   },
-  "a command that outlasts a heartbeat": {
+  "a command that takes longer than a heartbeat": {
     check: "speed",
     isOwn: true,
     faulty: { audit: spend(100) },
     fixed: { audit: spend(5) },
   },
-  "an upgrade that fails on a state with something in it": {
+  "an upgrade that fails on a non-empty state": {
     check: "throws",
     isOwn: true,
     faulty: { ...priced, upgrade: (state) => state.prices = state.items.size ? undefined : {} },
     fixed: priced,
   },
-  "a field of the next version that its snapshot lacks": {
+  "a field of the next version that is missing from the snapshot": {
     check: "round_trip",
     isOwn: true,
     faulty: { ...priced, write: ({ items, orders }) => ({ items: [...items], orders }) },

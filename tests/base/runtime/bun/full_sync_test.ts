@@ -38,14 +38,17 @@ async function syncsWith(...results: (string | null | Error)[]): Promise<string[
 
 describe("fullSync", () => {
   const cases: Record<string, [answers: (string | null | Error)[], calls: string]> = {
-    "asks for F_FULLFSYNC": [[null], "51"],
-    "asks again after a signal": [["EINTR", null], "51 51"],
-    "takes a barrier where there is no more": [["ENOTSUP", null], "51 85"],
-    "takes fsync where there is neither": [["ENOTTY", "EINVAL", null], "51 85 fsync"],
-    "tries nothing else after an error of the device": [["EIO"], "51 EIO"],
-    "fails where the barrier does": [["ENOTSUP", "ENOSPC"], "51 85 ENOSPC"],
-    "fails where fsync does": [["ENOTSUP", "ENOTSUP", "EIO"], "51 85 fsync EIO"],
-    "fails where the call cannot be made": [[new Error("no thread")], "51 UNKNOWN"],
+    "uses F_FULLFSYNC": [[null], "51"],
+    "retries after EINTR": [["EINTR", null], "51 51"],
+    "falls back to F_BARRIERFSYNC if F_FULLFSYNC is unsupported": [["ENOTSUP", null], "51 85"],
+    "falls back to fsync if both fcntl commands are unsupported": [
+      ["ENOTTY", "EINVAL", null],
+      "51 85 fsync",
+    ],
+    "does not fall back after an I/O error": [["EIO"], "51 EIO"],
+    "fails if F_BARRIERFSYNC fails": [["ENOTSUP", "ENOSPC"], "51 85 ENOSPC"],
+    "fails if fsync fails": [["ENOTSUP", "ENOTSUP", "EIO"], "51 85 fsync EIO"],
+    "fails if the fcntl call throws": [[new Error("no thread")], "51 UNKNOWN"],
   };
   for (const [name, [results, calls]] of Object.entries(cases)) {
     it(name, async () => assert.deepEqual(await syncsWith(...results), [calls, calls]));

@@ -246,7 +246,7 @@ class Machine {
 /** The initial states. Each function returns the holder of the lock, if any. */
 const setups: Readonly<Record<string, (machine: Machine) => Contender | null>> = {
   "a new directory": () => null,
-  "a lock that was given back": (machine) => {
+  "a released lock": (machine) => {
     const before = machine.start();
     before.take();
     before.release();
@@ -267,22 +267,22 @@ const setups: Readonly<Record<string, (machine: Machine) => Contender | null>> =
 
 /** The concurrent actions of other processes. */
 const others: Readonly<Record<string, (machine: Machine, holder: Contender | null) => void>> = {
-  "the holder gives it back": (_, holder) => holder?.release(),
+  "the holder releases the lock": (_, holder) => holder?.release(),
   "the holder dies": (_, holder) => holder?.die(),
-  "another one starts": (machine) => void machine.start().take(),
-  "another one starts and gives it back": (machine) => {
+  "another process starts": (machine) => void machine.start().take(),
+  "another process acquires and releases the lock": (machine) => {
     const other = machine.start();
     other.take();
     other.release();
   },
-  "one dies with it and another one starts": (machine, holder) => {
+  "one process dies with the lock, and another starts": (machine, holder) => {
     holder?.die();
     const other = machine.start();
     other.take();
     other.die();
     machine.start().take();
   },
-  "two take it and give it back, and the third keeps it": (machine, holder) => {
+  "two processes acquire and release the lock, and a third keeps it": (machine, holder) => {
     holder?.release();
     for (const keeps of [false, false, true]) {
       const other = machine.start();
@@ -356,7 +356,7 @@ test("lock has at most one holder if others act at any point of acquiring it", (
       }, () => act(machine!, holder));
     }
   });
-  printCounts("others at work while the lock is taken", { instants });
+  printCounts("other processes act during an acquisition", { instants });
   assert.ok(instants > 700, `${instants} instants`);
 });
 
@@ -381,6 +381,6 @@ test("lock has at most one holder if a process starts at any point of a release"
       });
     }
   }
-  printCounts("a lock is taken while it is given back", { instants });
+  printCounts("a process starts during a release", { instants });
   assert.ok(instants >= 20, `${instants} instants`);
 });

@@ -9,7 +9,7 @@ import { temporaryFolder } from "../../../kit/temporary_folder.ts";
 /** Shell script that writes a message, closes the channel and then creates a marker file. */
 const EXIT_SCRIPT = 'printf "last words" >&3; exec 3>&- 4>&-; touch "$0"';
 
-describe("startSystemPartner", () => {
+describe("startSystemHelper", () => {
   it("receives the partner's output even if a write to the partner fails", async () => {
     using directory = temporaryFolder();
     const gone = join(directory.path, "gone");

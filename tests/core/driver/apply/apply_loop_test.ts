@@ -166,7 +166,7 @@ describe("ApplyLoop", () => {
   });
 });
 
-describe("CommandsAheadOf", () => {
+describe("Prefetcher", () => {
   it("passes only commands to prepare, in batches of limited size", () => {
     const entries: Entry[] = Array.from({ length: COMMANDS_AHEAD_MAX + 9 }, (_, at) => {
       if (at === 2) return { payload: new Uint8Array(8), kind: EntryKind.tick };

@@ -92,7 +92,7 @@ class HashGroup {
   }
 }
 
-describe("AgreedEntries", () => {
+describe("HashSchedule", () => {
   it("selects the same entries on every node, by entry count and by log time", () => {
     const one = new HashSchedule();
     const found: Index[] = [];

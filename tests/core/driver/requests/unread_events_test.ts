@@ -32,7 +32,7 @@ function heldBytes(lines: readonly FakeConnection[]): number {
   return lines.reduce((sum, { unreadBytes }) => sum + unreadBytes, 0);
 }
 
-describe("UnreadNews", () => {
+describe("UnreadEvents", () => {
   it("limits the unread bytes of all readers, but keeps sending to active ones", async () => {
     const clock = new DriverClock();
     const news = new UnreadEvents(clock);

@@ -140,7 +140,7 @@ describe("a leader whose snapshot is unusable", () => {
   });
 });
 
-describe("SnapshotTrouble", () => {
+describe("SnapshotFaults", () => {
   it("logs a repeated receive failure once, and again after a while", async () => {
     const clock = new DriverClock();
     const lines: unknown[] = [];

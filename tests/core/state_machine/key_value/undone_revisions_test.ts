@@ -14,7 +14,7 @@ import { bytes, deletePrefix, EVERYTHING, put, Replica, TestReader } from "./wat
 const ALL = prefixRange(bytes(""));
 const CHANGES_NOTHING = deletePrefix("nothing");
 
-describe("revisionBehindUndone", () => {
+describe("revisionAfterRollback", () => {
   it("lets a watch resume after a list even if the last command changed nothing", () => {
     const replica = new Replica();
     const { store } = replica;

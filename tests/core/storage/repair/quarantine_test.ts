@@ -43,7 +43,7 @@ async function folders({ files }: Runtime): Promise<string[]> {
   return names.filter((name) => name.startsWith("replaced-")).map((name) => `${path}/${name}`);
 }
 
-describe("makeNewcomer", () => {
+describe("resetToJoiner", () => {
   it("quarantines all files, marks them removed and remembers the cluster id", async () => {
     const runtime = boot();
     const instanceId = await becomeMember(runtime);

@@ -44,7 +44,7 @@ function open(takeChunks: () => StateChunks) {
   return openStreamedSnapshot({ clock, meta: metaOf(7), takeChunks, isStopped: () => false });
 }
 
-describe("openPassingSnapshot", () => {
+describe("openStreamedSnapshot", () => {
   it("produces a valid snapshot and limits how far it reads ahead", async () => {
     const state = new State();
     const reader = await open(() => state.take());

@@ -165,7 +165,7 @@ describe("Http2Sender", () => {
   });
 });
 
-describe("RequestRoom", () => {
+describe("FlowControl", () => {
   it("extends the window before the client uses it up", async () => {
     const peer = Http2Peer.opened();
     peer.request(1, callHeaders("/a"));

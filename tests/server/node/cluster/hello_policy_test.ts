@@ -54,13 +54,13 @@ const peer: Hello = {
 const client = plainHello;
 
 const accepted: readonly (readonly [string, Hello])[] = [
-  ["a member under the data directory that it had", peer],
-  ["a peer that was not met yet", { ...peer, nodeId: 3, instanceId: OTHER_INSTANCE }],
-  ["a peer that speaks newer versions too", { ...peer, protocolMax: 11 }],
-  ["a peer that does not care whom it reaches", { ...peer, targetNodeId: 0 }],
-  ["a client that knows nothing", client],
-  ["a client that wants this cluster", { ...client, clusterId: CLUSTER }],
-  ["a client that wants this node", { ...client, targetNodeId: 1 }],
+  ["a member with its registered data directory", peer],
+  ["a member that connects for the first time", { ...peer, nodeId: 3, instanceId: OTHER_INSTANCE }],
+  ["a peer that also supports newer protocol versions", { ...peer, protocolMax: 11 }],
+  ["a peer that specifies no target node", { ...peer, targetNodeId: 0 }],
+  ["a client that specifies no cluster or node", client],
+  ["a client that expects this cluster", { ...client, clusterId: CLUSTER }],
+  ["a client that expects this node", { ...client, targetNodeId: 1 }],
 ];
 
 const refused: readonly {
@@ -70,14 +70,14 @@ const refused: readonly {
   readonly reason: RegExp;
 }[] = [
   {
-    name: "a dialer that is too new",
+    name: "a peer that supports only newer protocol versions",
     hello: { ...peer, protocolMin: 11, protocolMax: 12 },
     refusal: "noCommonVersion",
     reason:
       /Node 1 supports protocol versions 1 to 10, but the connecting side supports 11 to 12: upgrade the older one/,
   },
   {
-    name: "a peer that is no member",
+    name: "a peer that is not a member",
     hello: { ...peer, nodeId: 4, instanceId: OTHER_INSTANCE },
     refusal: "unknownMember",
     reason: /Node 4 is not a member of this cluster: check its id, and that every node was started/,
@@ -90,13 +90,13 @@ const refused: readonly {
       /belongs to cluster "blue" \(0123.*\), but the connecting side expects "green" \(ffff.*\): check/,
   },
   {
-    name: "a peer of the cluster that this one took the place of",
+    name: "a peer of the cluster that this cluster replaced",
     hello: { ...peer, clusterId: FORMER_CLUSTER },
     refusal: "formerCluster",
     reason: /e{32} was replaced by cluster 0123.* from the data on node 1/,
   },
   {
-    name: "trap 28: a peer that names no cluster",
+    name: "trap 28: a peer without a cluster id",
     hello: { ...peer, clusterId: "" },
     refusal: "wrongCluster",
     reason: /check the addresses/,
@@ -108,13 +108,13 @@ const refused: readonly {
     reason: /check the addresses/,
   },
   {
-    name: "a peer that looks for another node",
+    name: "a peer that expects another node",
     hello: { ...peer, targetNodeId: 3 },
     refusal: "wrongNode",
     reason: /This is node 1, not node 3: check the addresses/,
   },
   {
-    name: "a client that looks for another node",
+    name: "a client that expects another node",
     hello: { ...client, targetNodeId: 3 },
     refusal: "wrongNode",
     reason: /This is node 1, not node 3/,
@@ -139,7 +139,7 @@ const refused: readonly {
   },
 ];
 
-describe("judgeHello", () => {
+describe("checkHello", () => {
   for (const [name, hello] of accepted) {
     it(`accepts ${name}`, () => {
       const verdict = { refusal: "none", reason: "", configurationIndex: 0 };

@@ -37,7 +37,7 @@ function joinerOf(endpoints: readonly string[]) {
 
 const isText = (answer: unknown): boolean => typeof answer === "string";
 
-describe("ForeignAnswers", () => {
+describe("ForeignReplies", () => {
   it("skips another cluster, and gives up if no other endpoint responds in time", () => {
     const { ask, after } = joinerOf(["n1:1", "n2:1"]);
     assert.match(String(ask("n1:1", FOREIGN)), /Cannot join cluster "raft" \(other\) at n1:1/);

@@ -73,7 +73,7 @@ describe("a node whose start options point to another cluster", () => {
     });
 
     for (const hadKey of [false, true]) {
-      it(`${hadKey ? "goes on with a deleted" : "ends with no"} key in ${where}`, async () => {
+      it(`${hadKey ? "keeps running with a deleted" : "stops if it never stored a"} key in ${where}`, async () => {
         const world = await MembershipWorld.grown("key", 1);
         const store = () => ({ stateMachine: new KeyValueStore() });
         const { raft } = await start(world, { formation: ALONE, ...store() });

@@ -144,7 +144,7 @@ describe("OwnProcess", () => {
   });
 });
 
-describe("repairItself", () => {
+describe("selfRepair", () => {
   it("does not take over the original's vote when it repairs a damaged clone", async () => {
     const world = await CloneWorld.form(3);
     for (let count = 0; count < 8; count += 1) await world.write();

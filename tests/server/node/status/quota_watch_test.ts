@@ -28,7 +28,7 @@ function leader() {
   return { room, said: logged, afterApplied, store, apply };
 }
 
-describe("StoreRoom", () => {
+describe("QuotaWatch", () => {
   it("has one note code for a nearly full store, and one for a full store", () => {
     const { room, store, apply } = leader();
     const codesAt = (share: number): string[] => {

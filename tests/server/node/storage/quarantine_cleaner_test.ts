@@ -81,7 +81,7 @@ describe("cleanQuarantine", () => {
   }
 });
 
-describe("beginAside", () => {
+describe("beginQuarantine", () => {
   it("does not count the data of another cluster towards the limit", async () => {
     const world = await CloneWorld.form(3);
     const host = await quarantine(world, OTHER_CLUSTER);

@@ -78,20 +78,20 @@ async function stopAll(world: ReportWorld): Promise<void> {
 }
 
 const cases: readonly Case[] = [{
-  name: "a follower that is down, as no outage",
+  name: "no outage if a follower is down",
   inject: (world) => downFor5s(world, [2]),
   outages: [],
 }, {
-  name: "an isolated follower, as no outage",
+  name: "no outage if a follower is isolated",
   inject: (world) => partition(world, [1, 2], [3]),
   outages: [],
 }, {
-  name: "a restart of the only recorded node, as no outage",
+  name: "no outage if the only recorded node restarts",
   inject: (world) => downFor5s(world, [2]),
   without: [1, 3],
   outages: [],
 }, {
-  name: "a node that has long been down as a cause, beside a paused one",
+  name: "both a paused node and a node that failed much earlier as causes",
   async inject(world) {
     crash(world, [3]);
     await world.write(6_000);
@@ -131,18 +131,18 @@ const cases: readonly Case[] = [{
   without: [2, 3],
   outages: ["quorum_lost 2,3 unconfirmed"],
 }, {
-  name: "a witness that is down, as no outage",
+  name: "no outage if the witness is down",
   size: { witness: true },
   inject: (world) => downFor5s(world, [3]),
   outages: [],
 }, {
-  name: "a server and the witness that are down",
+  name: "an outage if a server and the witness are down",
   size: { witness: true },
   inject: (world) => downFor5s(world, [2, 3]),
   outages: ["quorum_lost 2,3 exact"],
   seconds: [5, 8],
 }, {
-  name: "both servers of a witness that are down",
+  name: "an outage if both servers are down and only the witness runs",
   size: { witness: true },
   inject: (world) => downFor5s(world, [1, 2]),
   without: [3],
@@ -159,7 +159,7 @@ const cases: readonly Case[] = [{
   outages: ["quorum_lost 2,3 exact", "leader_lost 1 exact"],
   main: 0,
 }, {
-  name: "an outage that has not ended before a longer one",
+  name: "an ongoing outage first, even if an earlier one was longer",
   async inject(world) {
     await downFor5s(world, [2, 3]);
     crash(world, [2, 3]);
@@ -184,17 +184,17 @@ const cases: readonly Case[] = [{
   outages: ["quorum_lost 1,2 at_most"],
   seconds: [5, 9],
 }, {
-  name: "no start of an outage if a power failure has erased the earlier recordings",
+  name: "an unknown outage start if a power failure erased the earlier recordings",
   inject: (world) => downFor5s(world, [2, 3, 1], "power_loss"),
   without: [3],
   outages: ["unknown unconfirmed undated"],
 }, {
-  name: "no start of an outage that only one node has recorded",
+  name: "an unknown outage start if only one node recorded the outage",
   inject: (world) => downFor5s(world, [2, 1, 3]),
   without: [1, 3],
   outages: ["quorum_lost 1,2,3 at_least undated"],
 }, {
-  name: "no start of an outage after the recorders were idle",
+  name: "an unknown outage start if the recorders were idle before the outage",
   async inject(world) {
     await world.pass(70_000);
     await downFor5s(world, [2, 1, 3]);

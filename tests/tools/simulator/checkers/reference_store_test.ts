@@ -53,7 +53,7 @@ const { chronicle, store } = worldOf([
   { type: "delete", key: encoder.encode("c"), condition: NO_CONDITION },
 ]);
 
-describe("KeyValueChronicle", () => {
+describe("ReferenceStore", () => {
   it("lists the same changes as the store, in the same order", () => {
     const { history } = store;
     const kept: object[] = [];

@@ -54,7 +54,7 @@ function begin(
   return { call, stopping, answer, client };
 }
 
-describe("answerGrpc", () => {
+describe("handleGrpc", () => {
   it("responds to a unary request, or reports why it is invalid", async () => {
     const put = begin("/etcdserverpb.KV/Put");
     put.answer();

@@ -105,7 +105,7 @@ class Gateway {
   }
 }
 
-describe("answerHttp", () => {
+describe("handleHttp", () => {
   it("responds with JSON, and maps errors to HTTP statuses", async () => {
     const gateway = new Gateway();
     assert.equal(

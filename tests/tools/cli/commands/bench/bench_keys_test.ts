@@ -26,7 +26,7 @@ describe("putBenchKey", () => {
   });
 });
 
-describe("OwnKeys", () => {
+describe("PreloadedKeys", () => {
   it("removes the keys that it wrote, but not existing keys", async () => {
     const { items, keyValue } = new FakeCluster();
     await keyValue.put("k000000000000007", "old");

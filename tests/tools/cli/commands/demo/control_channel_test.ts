@@ -8,7 +8,7 @@ import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";
 import type { ByteStream, NetworkError } from "../../../../../src/base/runtime/runtime.ts";
 import { FakeInput } from "../../fake_host.ts";
 
-describe("heedParent", () => {
+describe("attachParent", () => {
   it("blocks the addresses that the parent sends, until it clears the list", async () => {
     const input = new FakeInput();
     let receive: (text: string) => void = () => {};

@@ -5,7 +5,7 @@ import { DemoError, DemoTour } from "../../../../../src/tools/cli/commands/demo/
 import type { LocalCluster } from "../../../../../src/tools/cli/commands/demo/local_cluster.ts";
 import { detectRuntime } from "../../../../../src/base/runtime/detect.ts";
 
-describe("DemoStory", () => {
+describe("DemoTour", () => {
   it("leaks no listeners on its abort signal", async () => {
     const { signal } = new AbortController();
     let listeners = 0;

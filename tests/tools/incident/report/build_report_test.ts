@@ -49,7 +49,7 @@ const cases: readonly Case[] = [{
     /^Writes resumed with node \d as the leader/,
   ],
 }, {
-  name: "a killed leader of which there is no recording",
+  name: "a killed leader that has no recording",
   inject: (world) => world.cluster.crash(world.first, "kill"),
   lacksFirst: true,
   faults: ["ended 1"],
@@ -57,7 +57,7 @@ const cases: readonly Case[] = [{
     /^The process of node 1, the leader, ended: .* not show whether it was stopped or killed/,
   ],
 }, {
-  name: "a leader that is cut off",
+  name: "an isolated leader",
   inject: (world) => cut(world, true),
   faults: ["cut_off 1"],
   patterns: [
@@ -66,7 +66,7 @@ const cases: readonly Case[] = [{
     /because it had no message from its leader, node 1, for 1\.\d s/,
   ],
 }, {
-  name: "a leader that hears nobody",
+  name: "a leader that can send but not receive",
   inject: (world) => cut(world, false),
   faults: ["one_way 1"],
   patterns: [
@@ -74,7 +74,7 @@ const cases: readonly Case[] = [{
     /no majority had responded/,
   ],
 }, {
-  name: "both causes where a leader that is cut off has no recording",
+  name: "both possible causes if an isolated leader has no recording",
   inject: (world) => cut(world, true),
   lacksFirst: true,
   faults: ["silent 1"],
@@ -82,7 +82,7 @@ const cases: readonly Case[] = [{
     /^Node 1, the leader, became unreachable\. .* its machine, .* or the network.* reachable again/,
   ],
 }, {
-  name: "a leader that stands still, and not the network",
+  name: "a paused leader as a pause and not as a network fault",
   async inject(world) {
     const { process } = world.first.machine.runtime!;
     process.pause();
@@ -118,19 +118,19 @@ const cases: readonly Case[] = [{
     /transferred .* its disk was full/,
   ],
 }, {
-  name: "a clock that is set",
+  name: "a clock jump",
   inject: (world) => world.other.machine.clock.stepWall(-600_000),
   faults: ["clock_jump 2"],
   cause: null,
   patterns: [/no interruption of writes/, /^The clock of node 2 jumped back by 10 min/],
 }, {
-  name: "a transfer, as no fault",
+  name: "a leadership transfer without counting it as a fault",
   inject: (world) => world.result(world.first.running!.raft.transferLeadership(3)),
   faults: [],
   cause: "leadership_transfer",
   patterns: [/^Node 1 transferred leadership to node 3 because .* requested/, /^Node 3 started an/],
 }, {
-  name: "a clean stop, as no fault",
+  name: "a clean shutdown without counting it as a fault",
   inject: (world) => world.result(world.first.running!.stop({ handOver: true })),
   faults: [],
   cause: "leadership_transfer",
@@ -146,7 +146,7 @@ const killed = gunzipSync(await killedLeaderFile()).toString();
 const reportOfText = (text: string): Promise<IncidentReport> =>
   reportOf(new TextEncoder().encode(text));
 
-describe("tellStory", () => {
+describe("buildReport", () => {
   for (
     const { name, inject, lacksFirst, faults, cause = "leader_lost", patterns } of sliceOf(cases, {
       oneIn: 5,
@@ -235,7 +235,7 @@ describe("tellStory", () => {
   });
 });
 
-describe("Thinned", () => {
+describe("Downsampler", () => {
   it("keeps items near a mark or without a category, and samples the rest", () => {
     const thinned = new Downsampler<number>(1_000);
     for (let atMs = 0; atMs < 30_000; atMs += 1) {
