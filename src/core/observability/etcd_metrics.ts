@@ -8,6 +8,7 @@ import {
   CALL_LABELS,
   counter,
   gauge,
+  labeled,
   labelsOf,
   type Metric,
   metricCatalogue,
@@ -70,27 +71,21 @@ export const etcdMetrics: readonly Metric[] = [
     alert: "the 99th percentile is near the heartbeat interval",
     ...ofPeers("To", "roundTrips"),
   },
-  {
-    type: "counter",
-    name: "etcd_network_peer_sent_failures_total",
+  labeled("counter", "etcd_network_peer_sent_failures_total", {
     help: "Messages that were dropped because the peer was not connected",
     alert: "it increases for longer than a restart takes",
     ...ofPeers("To", "droppedCount"),
-  },
-  {
-    type: "counter",
-    name: "etcd_network_peer_sent_bytes_total",
+  }),
+  labeled("counter", "etcd_network_peer_sent_bytes_total", {
     help: "Bytes of Raft messages sent to the peer",
     alert: "the rate is near the network bandwidth",
     ...ofPeers("To", "sentBytes"),
-  },
-  {
-    type: "counter",
-    name: "etcd_network_peer_received_bytes_total",
+  }),
+  labeled("counter", "etcd_network_peer_received_bytes_total", {
     help: "Bytes of Raft messages received from the peer",
     alert: "the rate is near the network bandwidth",
     ...ofPeers("From", "receivedBytes"),
-  },
+  }),
   clientTraffic("sent"),
   clientTraffic("received"),
   {

@@ -43,23 +43,17 @@ interface Explanation {
   readonly alert: string;
 }
 
-export interface ValueMetric extends Explanation {
-  readonly type: "gauge" | "counter";
+interface MetricOf<Type, Kind> extends Explanation {
+  readonly type: Type;
   readonly name: string;
   readonly labels: readonly string[];
   /** Empty if the metric does not apply. */
-  readonly read: (readings: MetricReadings) => readonly Sample[];
+  readonly read: (readings: MetricReadings) => readonly Sample<Kind>[];
 }
 
-export interface HistogramMetric extends Explanation {
-  readonly type: "histogram";
-  readonly name: string;
-  readonly labels: readonly string[];
-  /** Empty if the metric does not apply. */
-  readonly read: (readings: MetricReadings) => readonly Sample<DurationReadings>[];
-}
+type ValueMetric = MetricOf<"gauge" | "counter", number>;
 
-export type Metric = ValueMetric | HistogramMetric;
+export type Metric = ValueMetric | MetricOf<"histogram", DurationReadings>;
 
 type Value = number | boolean | null;
 
@@ -70,100 +64,86 @@ export interface Alarm {
   readonly isRaised: (readings: NodeReadings, raft: RaftReadings) => boolean;
 }
 
+function alarm(name: string, rest: Omit<Alarm, "name">): Alarm {
+  return { name, ...rest };
+}
+
 /** The alarms that the `raft_alarm` metric reports. */
 export const alarms: readonly Alarm[] = [
-  {
-    name: "state_divergence",
+  alarm("state_divergence", {
     help: "the states of the nodes have diverged; every node reports this alarm, not only the " +
       "faulty one",
-    isRaised: ({ status }) => status.alarms.some((alarm) => !isStuckAlarm(status, alarm)),
-  },
-  {
-    name: "stuck",
+    isRaised: ({ status }) => status.alarms.some((one) => !isStuckAlarm(status, one)),
+  }),
+  alarm("stuck", {
     help: "this node cannot apply a log entry",
     isRaised: (_, { isStuck }) => isStuck,
-  },
-  {
-    name: "deviates",
+  }),
+  alarm("deviates", {
     help: "the state of this node diverges from the majority, so it rejects client requests",
     isRaised: (_, { deviates }) => deviates,
-  },
-  {
-    name: "disk_full",
+  }),
+  alarm("disk_full", {
     help: "there is no space for the log, so this node rejects writes",
     isRaised: (_, { isFull }) => isFull,
-  },
-  {
-    name: "directory_gone",
+  }),
+  alarm("directory_gone", {
     help: "the data directory was removed or replaced, so this node rejects writes",
     isRaised: (_, { isDirectoryGone }) => isDirectoryGone,
-  },
-  {
-    name: "disk_stalled",
+  }),
+  alarm("disk_stalled", {
     help: "no disk sync has completed for two election timeouts",
     isRaised: (_, { isStalled }) => isStalled,
-  },
-  {
-    name: "store_full",
+  }),
+  alarm("store_full", {
     help: "the store has reached its quota and rejects writes",
     isRaised: ({ quota }) => quota?.fullness === 2,
-  },
-  {
-    name: "store_nearly_full",
+  }),
+  alarm("store_nearly_full", {
     help: "the store has reached 90% of its quota",
     isRaised: ({ quota }) => quota?.fullness === 1,
-  },
-  {
-    name: "fork",
+  }),
+  alarm("fork", {
     help: "another cluster with the same name is running",
     isRaised: ({ status }) => status.forkedClusterIds !== undefined,
-  },
-  {
-    name: "one_copy",
+  }),
+  alarm("one_copy", {
     help: "in a cluster with a witness, only one server has the latest writes",
     isRaised: ({ status }) => hasOneCopy(status),
-  },
-  {
-    name: "witness_filling",
+  }),
+  alarm("witness_filling", {
     help: "this witness has used half of its store",
     isRaised: ({ status }) => isFilling(status),
-  },
-  {
-    name: "witness_disk",
+  }),
+  alarm("witness_disk", {
     help: "the disk of this witness does not accept writes",
     isRaised: ({ status }) => status.witness?.diskFault !== undefined,
-  },
-  {
-    name: "snapshot_unusable",
+  }),
+  alarm("snapshot_unusable", {
     help: "a damaged snapshot was replaced within the last hour",
     isRaised: (_, { snapshots }) => snapshots.recentlyUnusable,
-  },
-  {
-    name: "snapshot_failed",
+  }),
+  alarm("snapshot_failed", {
     help: "the last snapshot attempt failed, so the log keeps growing",
     isRaised: (_, { snapshots }) => snapshots.lastFailed,
-  },
-  {
-    name: "snapshot_not_received",
+  }),
+  alarm("snapshot_not_received", {
     help: "a snapshot from the leader could not be stored within the last minute",
     isRaised: (_, { snapshots }) => snapshots.notReceived,
-  },
-  {
-    name: "certificate_due",
+  }),
+  alarm("certificate_due", {
     help: "the node or CA certificate expires soon, or the new certificate is unusable",
     isRaised: ({ certificate }) => certificate?.isDue ?? false,
-  },
-  {
-    name: "backup_late",
+  }),
+  alarm("backup_late", {
     help: "a backup is overdue: the backup destination has no recent verified backup",
     isRaised: ({ backups }) => backups?.isLate ?? false,
-  },
-  {
-    name: "backup_conflict",
+  }),
+  alarm("backup_conflict", {
     help: "a restore would not use this cluster's backups, because the cluster is retired or " +
       "started empty while other backups existed",
     isRaised: ({ backups }) => backups?.hasConflict ?? false,
-  },
+  }),
 ];
 
 function samples(value: Value): Sample[] {
@@ -174,33 +154,30 @@ interface Reader<Parts extends readonly unknown[]> extends Explanation {
   readonly value: (...parts: Parts) => Value;
 }
 
-/** A gauge without labels. It has no sample if its value is null. */
-export function gauge(name: string, { value, ...docs }: Reader<[MetricReadings]>): Metric {
-  return { type: "gauge", name, ...docs, labels: [], read: (all) => samples(value(all)) };
-}
-
-/** A counter without labels. It has no sample if its value is null. */
-export function counter(name: string, { value, ...docs }: Reader<[MetricReadings]>): Metric {
-  return { type: "counter", name, ...docs, labels: [], read: (all) => samples(value(all)) };
-}
-
-/** A metric that has a sample only after the node has become part of a cluster. */
-function raftMetric(
+export function labeled(
   type: ValueMetric["type"],
   name: string,
-  { value, ...docs }: Reader<[RaftReadings]>,
+  rest: Omit<ValueMetric, "type" | "name">,
 ): Metric {
-  const read: ValueMetric["read"] = ({ raft }) => raft === null ? [] : samples(value(raft));
-  return { type, name, ...docs, labels: [], read };
+  return { type, name, ...rest };
 }
 
-function raftGauge(name: string, reader: Reader<[RaftReadings]>): Metric {
-  return raftMetric("gauge", name, reader);
+/** Defines metrics without labels. They have no sample if `select` or `value` returns null. */
+function unlabeled<Part>(type: ValueMetric["type"], select: (all: MetricReadings) => Part | null) {
+  return (name: string, { value, ...docs }: Reader<[Part]>): Metric => {
+    const read = (all: MetricReadings): Sample[] => {
+      const part = select(all);
+      return part === null ? [] : samples(value(part));
+    };
+    return { type, name, ...docs, labels: [], read };
+  };
 }
 
-function raftCounter(name: string, reader: Reader<[RaftReadings]>): Metric {
-  return raftMetric("counter", name, reader);
-}
+export const gauge = unlabeled("gauge", (all) => all);
+export const counter = unlabeled("counter", (all) => all);
+// These metrics have a sample only after the node has become part of a cluster.
+const raftGauge = unlabeled("gauge", ({ raft }) => raft);
+const raftCounter = unlabeled("counter", ({ raft }) => raft);
 
 /** A gauge with one sample per peer. */
 function ofPeers(
@@ -243,9 +220,7 @@ function leads({ status }: MetricReadings): boolean {
 
 export const metricCatalogue: readonly Metric[] = [
   // Node.
-  {
-    type: "gauge",
-    name: "raft_build_info",
+  labeled("gauge", "raft_build_info", {
     help: "Always 1; the labels identify the node, the cluster and the program version",
     alert: "nodes run different versions for longer than an upgrade takes",
     labels: ["node", "cluster", "cluster_id", "version"],
@@ -253,15 +228,13 @@ export const metricCatalogue: readonly Metric[] = [
       labels: { node: String(nodeId), cluster: clusterName, ["cluster_id"]: clusterId, version },
       value: 1,
     }],
-  },
+  }),
   gauge("raft_uptime_seconds", {
     help: "Seconds since the node started",
     alert: "it resets repeatedly: the last log lines show why the node stopped",
     value: ({ status }) => status.uptimeMs / 1000,
   }),
-  {
-    type: "gauge",
-    name: "raft_alarm",
+  labeled("gauge", "raft_alarm", {
     help: "1 if the alarm is active and needs an operator, otherwise 0",
     alert: "any alarm is 1 for a minute",
     labels: ["alarm"],
@@ -273,10 +246,8 @@ export const metricCatalogue: readonly Metric[] = [
         value: Number(isRaised(readings, raft)),
       }));
     },
-  },
-  {
-    type: "gauge",
-    name: "raft_health_finding",
+  }),
+  labeled("gauge", "raft_health_finding", {
     help: "1 for each reason code in this node's health report",
     alert: "the severity stays at warning or critical",
     labels: ["code", "severity"],
@@ -284,7 +255,7 @@ export const metricCatalogue: readonly Metric[] = [
       [...new Map(health.findings.map(({ code, severity }) => [code, severity]))].map((
         [code, severity],
       ) => ({ labels: { code, severity }, value: 1 })),
-  },
+  }),
   gauge("raft_failures_tolerated", {
     help: "Number of additional node failures that the cluster tolerates, as seen by this node; " +
       "absent without a leader",
@@ -301,9 +272,7 @@ export const metricCatalogue: readonly Metric[] = [
     alert: "it does not increase after you deploy a new version",
     value: ({ status }) => status.machine?.version ?? null,
   }),
-  {
-    type: "gauge",
-    name: "raft_certificate_expiry_timestamp_seconds",
+  labeled("gauge", "raft_certificate_expiry_timestamp_seconds", {
     help: "Expiry time of the node certificate and of the CA certificate, in Unix seconds",
     alert:
       "the node certificate expires within three weeks, or the CA certificate within three months",
@@ -313,7 +282,7 @@ export const metricCatalogue: readonly Metric[] = [
         { labels: { of: "node" }, value: certificate.expiresAtMs / 1000 },
         { labels: { of: "authority" }, value: certificate.authorityExpiresAtMs / 1000 },
       ],
-  },
+  }),
   gauge("raft_backup_age_seconds", {
     help: "Age of this cluster's last verified backup; requires --backup",
     alert: "it is much larger than --backup-every",
@@ -358,9 +327,7 @@ export const metricCatalogue: readonly Metric[] = [
     alert: "it increases while no leader is elected",
     value: ({ status }) => status.term,
   }),
-  {
-    type: "gauge",
-    name: "raft_role",
+  labeled("gauge", "raft_role", {
     help: "1 for the current role of this node, 0 for the other roles",
     alert: "`candidate` for more than a few seconds",
     labels: ["role"],
@@ -369,7 +336,7 @@ export const metricCatalogue: readonly Metric[] = [
         labels: { role },
         value: Number(role === status.role),
       })),
-  },
+  }),
 
   // Log.
   gauge("raft_commit_index", {
@@ -581,16 +548,14 @@ export const metricCatalogue: readonly Metric[] = [
     alert: "near 4,096, or near the open file limit",
     value: ({ clientConnections }) => clientConnections,
   }),
-  {
-    type: "counter",
-    name: "raft_limit_refusals_total",
+  labeled("counter", "raft_limit_refusals_total", {
     help: "Number of requests and connections rejected by a limit; the node's log identifies " +
       "the client",
     alert: "it increases",
     labels: ["limit"],
     read: ({ limitRefusals }) =>
       Object.entries(limitRefusals).map(([limit, value]) => ({ labels: { limit }, value })),
-  },
+  }),
   counter("raft_denied_requests_total", {
     help: "Number of requests denied by the client's role or by the access rules",
     alert: "it increases",
@@ -598,18 +563,14 @@ export const metricCatalogue: readonly Metric[] = [
   }),
 
   // etcd API calls, under the standard metric names of gRPC servers.
-  {
-    type: "counter",
-    name: "grpc_server_started_total",
+  labeled("counter", "grpc_server_started_total", {
     help: "Number of etcd API calls started; requires `--etcd`",
     alert: "its gap to the handled calls keeps growing: streams are left open",
     labels: CALL_LABELS,
     read: ({ etcdCalls }) =>
       etcdCalls.map((call) => ({ labels: labelsOf(call), value: call.begun })),
-  },
-  {
-    type: "counter",
-    name: "grpc_server_handled_total",
+  }),
+  labeled("counter", "grpc_server_handled_total", {
     help: "Number of etcd API calls completed, by status code",
     alert: "the count for `Unavailable` or `Internal` increases",
     labels: [...CALL_LABELS, "grpc_code"],
@@ -620,7 +581,7 @@ export const metricCatalogue: readonly Metric[] = [
           value: call.ended[status] ?? 0,
         })).filter(({ value }) => value > 0)
       ),
-  },
+  }),
 
   // Process.
   gauge("process_resident_memory_bytes", {
