@@ -150,6 +150,11 @@ export class SnapshotFrameWriter {
     this.#putByte(rest);
   }
 
+  /** Allocates an array, so use `putInteger` for records that are written once per key. */
+  putIntegers(...values: readonly number[]): void {
+    for (const value of values) this.putInteger(value);
+  }
+
   putBytes(bytes: Uint8Array): void {
     this.putPart(bytes, 0, bytes.length);
   }

@@ -66,11 +66,7 @@ const PRINTED_TEXT = /^raft-[0-7][0-9a-f]{31}$/;
  * console.log(formatRequestId(id)); // raft-0000000003e8…
  * ```
  */
-export function makeRequestId(
-  logTimeMs: LogTimeMs,
-  random: Uint8Array,
-  offset = 0,
-): Uint8Array {
+export function makeRequestId(logTimeMs: LogTimeMs, random: Uint8Array, offset = 0): Uint8Array {
   assert(Number.isSafeInteger(logTimeMs), "log time {} is not an integer", logTimeMs);
   assert(logTimeMs >= 0 && logTimeMs <= TIME_MS_MAX, "log time {} is out of range", logTimeMs);
   const left = random.length - offset;

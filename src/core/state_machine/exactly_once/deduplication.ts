@@ -170,16 +170,7 @@ export class Deduplication {
   }
 
   /** Caches the result of the command that the last `admit` call reported as new. */
-  remember(
-    id: Uint8Array,
-    answer: {
-      readonly index: Index;
-      readonly term: Term;
-      readonly result: Uint8Array;
-      readonly digest: number;
-    },
-    offset = 0,
-  ): void {
+  remember(id: Uint8Array, answer: DigestedResult & { result: Uint8Array }, offset = 0): void {
     const { index, term, result, digest } = answer;
     const sinceMs = this.#issueTimeMs === 0 ? this.#nowMs : this.#issueTimeMs;
     const kept = result.length <= this.limits.answerKeptBytesMax ? result : null;
@@ -231,10 +222,7 @@ export class Deduplication {
   }
 
   /** Results must be restored oldest first. */
-  restoreResult(
-    id: Uint8Array,
-    answer: DigestedResult & { readonly sinceMs: LogTimeMs },
-  ): void {
+  restoreResult(id: Uint8Array, answer: DigestedResult & { readonly sinceMs: LogTimeMs }): void {
     assert(this.#queue.count < this.limits.idsMax, () => `the table is full: ${this.#queue.count}`);
     const { index, term, sinceMs, result, digest } = answer;
     const hash = hashRequestId(id, 0);

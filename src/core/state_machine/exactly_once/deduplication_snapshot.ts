@@ -79,10 +79,7 @@ function* encodeFrames(
 ): Generator<Uint8Array, void> {
   const writer = new SnapshotFrameWriter(DEDUP_FORMAT, memory);
   const digestBytes = new Uint8Array(DIGEST_BYTES);
-  writer.putInteger(view.nowMs);
-  writer.putInteger(view.floorMs);
-  writer.putInteger(view.carriesSaved);
-  writer.putInteger(view.queue.count);
+  writer.putIntegers(view.nowMs, view.floorMs, view.carriesSaved, view.queue.count);
   let index = 0;
   let term = 0;
   for (const [number, page] of view.queue.pages.entries()) {

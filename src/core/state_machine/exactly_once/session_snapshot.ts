@@ -42,8 +42,7 @@ export const SESSIONS_FORMAT: SnapshotFormat = { name: "client sessions", kind: 
 /** Equal tables give identical bytes. */
 export function* encodeSessions(view: SessionTableView): Generator<Uint8Array, void> {
   const writer = new SnapshotFrameWriter(SESSIONS_FORMAT);
-  writer.putInteger(view.nowMs);
-  writer.putInteger(view.sessions.length);
+  writer.putIntegers(view.nowMs, view.sessions.length);
   for (const session of view.sessions) {
     putSession(writer, session);
     for (const [sequence, { index, term, result }] of session.answers) {
@@ -61,12 +60,8 @@ export function* encodeSessions(view: SessionTableView): Generator<Uint8Array, v
 }
 
 function putSession(writer: SnapshotFrameWriter, session: SessionView): void {
-  writer.putInteger(session.number);
-  writer.putInteger(session.term);
-  writer.putInteger(session.timeoutMs);
-  writer.putInteger(session.deadlineMs);
-  writer.putInteger(session.lowestUnanswered);
-  writer.putInteger(session.answers.length);
+  const { number, term, timeoutMs, deadlineMs, lowestUnanswered, answers } = session;
+  writer.putIntegers(number, term, timeoutMs, deadlineMs, lowestUnanswered, answers.length);
   writer.putByteString(session.nonce);
 }
 

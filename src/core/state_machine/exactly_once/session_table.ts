@@ -39,6 +39,7 @@ import { DeadlineQueue, type QueuedDeadline } from "../../../base/collections/de
 import type { SessionCommandId } from "./command_id.ts";
 import type { CachedResult } from "./deduplication.ts";
 import { ownerIn } from "./session_owner.ts";
+import type { ApplyContext } from "../state_machine.ts";
 
 /** These limits must be the same on all replicas. */
 export interface SessionLimits {
@@ -95,6 +96,8 @@ interface Session extends SessionFields, QueuedDeadline {
   readonly answers: Map<number, CachedResult>;
 }
 
+type OpenCommand = Pick<ApplyContext, "index" | "term" | "logTimeMs"> & { timeoutMs: number };
+
 export class SessionTable {
   readonly limits: SessionLimits;
   /** Session numbers only increase, so the map iterates in ascending order. */
@@ -148,15 +151,7 @@ export class SessionTable {
    * Opens a session, or renews the existing session with this nonce (a byte string). Returns null
    * if the table is full.
    */
-  open(
-    nonce: string,
-    open: {
-      readonly timeoutMs: number;
-      readonly index: Index;
-      readonly term: Term;
-      readonly logTimeMs: LogTimeMs;
-    },
-  ): SessionFields | null {
+  open(nonce: string, open: OpenCommand): SessionFields | null {
     this.expire(open.logTimeMs);
     const known = this.#byNonce.get(nonce);
     if (known !== undefined) {
@@ -228,11 +223,7 @@ export class SessionTable {
   }
 
   /** Caches the result of the command that the last `admit` call reported as new. */
-  remember(answer: {
-    readonly index: Index;
-    readonly term: Term;
-    readonly result: Uint8Array;
-  }): void {
+  remember(answer: CachedResult & { result: Uint8Array }): void {
     assert(this.#admitted !== null, "an answer is remembered of a command that was not admitted");
     const { session, sequence } = this.#admitted;
     const { index, term, result } = answer;

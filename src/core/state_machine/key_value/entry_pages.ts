@@ -277,12 +277,7 @@ export class EntryPages {
   }
 
   /** Returns the combined hash of the key and the value. The value must fit in the entry. */
-  writeValue(
-    id: EntryId,
-    bytes: Uint8Array,
-    start = 0,
-    end: number = bytes.length,
-  ): number {
+  writeValue(id: EntryId, bytes: Uint8Array, start = 0, end: number = bytes.length): number {
     const { words } = this.#pageOf(id);
     const word = wordOf(id);
     words[word + VALUE_BYTES] = end - start;
@@ -533,17 +528,17 @@ export class EntryPages {
     const number = listed[listed.length - 1] ?? this.#newPage(sizeClass);
     if (number === NO_PAGE) return this.#newDedicated(size);
     const page = this.#pages[number]!;
-    let place = page.freeSlot;
-    if (place === NO_SLOT) {
-      place = page.freshAt / UNIT_BYTES;
+    let slot = page.freeSlot;
+    if (slot === NO_SLOT) {
+      slot = page.freshAt / UNIT_BYTES;
       page.freshAt += size;
-    } else page.freeSlot = page.words[(place * UNIT_BYTES) >>> 2]!;
+    } else page.freeSlot = page.words[(slot * UNIT_BYTES) >>> 2]!;
     page.used += 1;
     if (page.freeSlot === NO_SLOT && page.freshAt + size > PAGE_BYTES) {
       page.isListed = false;
       listed.pop();
     }
-    return ((number << SLOT_BITS) | place) >>> 0;
+    return ((number << SLOT_BITS) | slot) >>> 0;
   }
 
   #newDedicated(size: number): EntryId {

@@ -129,7 +129,7 @@ export class KeyOrder {
 
 interface RunCursor {
   readonly run: KeyRun;
-  place: number;
+  position: number;
   readonly end: number;
 }
 
@@ -151,7 +151,7 @@ export class KeyCursor {
       const pos = lowerBound(pages, run, from);
       const end = until === null ? run.count : lowerBound(pages, run, until);
       if (pos >= end) continue;
-      this.#cursors.unshift({ run, place: pos, end });
+      this.#cursors.unshift({ run, position: pos, end });
       this.#reorderFirst();
     }
   }
@@ -160,17 +160,17 @@ export class KeyCursor {
   next(): EntryId {
     const first = this.#cursors[0];
     if (first === undefined) return NO_ENTRY;
-    const id = first.run.ids[first.place]!;
-    first.place += 1;
-    if (first.place < first.end) this.#reorderFirst();
+    const id = first.run.ids[first.position]!;
+    first.position += 1;
+    if (first.position < first.end) this.#reorderFirst();
     else this.#cursors.shift();
     return id;
   }
 
   /** Yields all remaining entries in batches, not in key order. */
   *rest(): Generator<Uint32Array, void> {
-    for (const { run, place, end } of this.#cursors) {
-      for (let at = place; at < end; at += BATCH_SIZE) {
+    for (const { run, position, end } of this.#cursors) {
+      for (let at = position; at < end; at += BATCH_SIZE) {
         yield run.ids.subarray(at, Math.min(at + BATCH_SIZE, end));
       }
     }
@@ -182,7 +182,7 @@ export class KeyCursor {
     let at = 1;
     for (; at < cursors.length; at += 1) {
       const other = cursors[at]!;
-      if (compareAt(this.#pages, moved.run, moved.place, other.run, other.place) <= 0) break;
+      if (compareAt(this.#pages, moved.run, moved.position, other.run, other.position) <= 0) break;
       cursors[at - 1] = other;
     }
     cursors[at - 1] = moved;
@@ -308,12 +308,11 @@ class RunMerge {
   /** Skips the comparisons, because the runs do not overlap. */
   #copy(countMax: number): void {
     const count = Math.min(countMax, this.#one.count - this.#at);
-    copyRange(this.#one, this.#at, this.#merged, { toAt: this.#count, count });
+    copyRange(this.#one, this.#at, this.#merged, this.#count, count);
     this.#at += count;
     this.#count += count;
     const otherCount = Math.min(countMax - count, this.#other.count - this.#otherAt);
-    const range = { toAt: this.#count, count: otherCount };
-    copyRange(this.#other, this.#otherAt, this.#merged, range);
+    copyRange(this.#other, this.#otherAt, this.#merged, this.#count, otherCount);
     this.#otherAt += otherCount;
     this.#count += otherCount;
   }
@@ -347,12 +346,7 @@ function copyAt(from: KeyRun, at: number, to: KeyRun, toAt: number): void {
   to.low[toAt] = from.low[at]!;
 }
 
-function copyRange(
-  from: KeyRun,
-  at: number,
-  to: KeyRun,
-  { toAt, count }: { readonly toAt: number; readonly count: number },
-): void {
+function copyRange(from: KeyRun, at: number, to: KeyRun, toAt: number, count: number): void {
   to.ids.set(from.ids.subarray(at, at + count), toAt);
   to.high.set(from.high.subarray(at, at + count), toAt);
   to.low.set(from.low.subarray(at, at + count), toAt);

@@ -45,14 +45,9 @@ export function* encodeHistory(
   view: HistoryView,
   memory?: SnapshotFrameMemory,
 ): Generator<Uint8Array, void> {
-  const { pages, revisions, previous, written, ops } = view;
+  const { pages, revisions, previous, written, ops, end, keptFrom, lastRevision, bounds } = view;
   const writer = new SnapshotFrameWriter(HISTORY_FORMAT, memory);
-  writer.putInteger(view.end);
-  writer.putInteger(view.keptFrom);
-  writer.putInteger(view.lastRevision);
-  writer.putInteger(view.bounds.changesMax);
-  writer.putInteger(view.bounds.bytesMax);
-  writer.putInteger(ops.length);
+  writer.putIntegers(end, keptFrom, lastRevision, bounds.changesMax, bounds.bytesMax, ops.length);
   let revision = 0;
   for (let at = 0; at < ops.length; at += 1) {
     writer.putInteger(revisions[at]! - revision);

@@ -33,12 +33,8 @@ import type { LongWork } from "../long_work.ts";
 type Unwrapped<Module> = Module extends { default: infer Inner } ? Inner : Module;
 type BTreeClass = Unwrapped<typeof sortedBtree.default>;
 
-function unwrapClass(): BTreeClass {
-  const exported = sortedBtree.default as unknown as { readonly default?: unknown };
-  return (exported.default ?? exported) as BTreeClass;
-}
-
-const BTree = unwrapClass();
+const exported = sortedBtree.default as unknown as { readonly default?: unknown };
+const BTree = (exported.default ?? exported) as BTreeClass;
 
 type OrderedMap<Value> = InstanceType<typeof BTree<string, Value>>;
 

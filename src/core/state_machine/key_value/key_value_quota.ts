@@ -10,13 +10,14 @@
  */
 import { unreachable } from "../../../base/assert.ts";
 import { counted } from "../../../base/counted.ts";
-import { ProtocolError, RefusedError } from "../../../base/errors.ts";
+import { RefusedError } from "../../../base/errors.ts";
 import { quotaFix, quotaUse } from "../state_machine_advice.ts";
-import type { KvCommand, KvOperation } from "../../wire/messages/kv_messages.ts";
+import type { KvOperation } from "../../wire/messages/kv_messages.ts";
 import { decodeKvCommand } from "../../wire/messages/kv_request_decoder.ts";
 import type { KeyValueData } from "./key_value_data.ts";
 import type { Fullness } from "./key_value_settings.ts";
 import { NO_ENTRY } from "./key_value_table.ts";
+import { tryDecode } from "../../wire/messages/kv_codec.ts";
 
 const NORMAL = 0;
 const NEARLY_FULL = 1;
@@ -84,14 +85,9 @@ function bytesToFree({ usedBytes, quotaBytes, fullness }: QuotaState): number {
 
 /** Returns how many bytes a command can add, or null if the quota does not apply to it. */
 function growthBy(data: KeyValueData, bytes: Uint8Array): number | null {
-  let command: KvCommand;
-  try {
-    command = decodeKvCommand(bytes);
-  } catch (error) {
-    // The state machine will reject the command when it is applied.
-    if (error instanceof ProtocolError) return null;
-    throw error;
-  }
+  const command = tryDecode(() => decodeKvCommand(bytes));
+  // The state machine will reject the command when it is applied.
+  if (command === null) return null;
   switch (command.type) {
     case "put":
       return growthByPut(data, command);

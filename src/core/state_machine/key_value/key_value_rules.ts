@@ -21,6 +21,7 @@ import {
   readPlainGet,
   readPlainPut,
   tagOfKvCommand,
+  tryDecode,
 } from "../../wire/messages/kv_codec.ts";
 import type {
   KvAccessResult,
@@ -32,7 +33,6 @@ import type {
   KvTransaction,
 } from "../../wire/messages/kv_messages.ts";
 import { decodeKvCommand, decodeKvQuery } from "../../wire/messages/kv_request_decoder.ts";
-import { ProtocolError } from "../../../base/errors.ts";
 import { comesBefore, fromByteString, toByteString } from "../byte_string.ts";
 import type { MachineAccess, MachineJudge, Missing } from "../machine_access.ts";
 import { isEverything, isOneKey, isUnbounded, keyRange, prefixRange } from "./key_range.ts";
@@ -82,6 +82,7 @@ class KeyValueAuthorizer implements MachineJudge {
     if (readPlainPut(bytes, plainPut)) return this.#key("write", bytes, plainPut);
     // Decode a copy, because decoding some old encodings modifies the buffer.
     const command = tryDecode(() => decodeKvCommand(bytes.slice()));
+    // Only clients with access to all keys may send a request that cannot be decoded.
     return command === null ? this.#keys("write", EVERYTHING) : this.#command(command);
   }
 
@@ -241,16 +242,6 @@ class KeyValueAuthorizer implements MachineJudge {
         : access.rules.filter(({ name }) => name === "*" || name === caller.name);
     }
     return access.rules.length === 0 ? null : this.#own;
-  }
-}
-
-/** Returns null if decoding fails. Only clients with access to all keys may send such a request. */
-function tryDecode<Value>(decode: () => Value): Value | null {
-  try {
-    return decode();
-  } catch (error) {
-    if (error instanceof ProtocolError) return null;
-    throw error;
   }
 }
 

@@ -93,15 +93,10 @@ export function encodeSettings(
   etcdIds: ReadonlyMap<Index, bigint>,
 ): Uint8Array[] {
   const writer = new SnapshotFrameWriter(SETTINGS_FORMAT);
-  writer.putInteger(access.revision);
-  writer.putInteger(quotaBytes);
-  writer.putInteger(fullness);
-  writer.putInteger(access.rules.length);
+  writer.putIntegers(access.revision, quotaBytes, fullness, access.rules.length);
   for (const { name, may, prefix } of access.rules) {
     const nameBytes = UTF_8.encode(name);
-    writer.putInteger(may === "write" ? 1 : 0);
-    writer.putInteger(nameBytes.length);
-    writer.putInteger(prefix.length);
+    writer.putIntegers(may === "write" ? 1 : 0, nameBytes.length, prefix.length);
     writer.putBytes(nameBytes);
     writer.putBytes(prefix);
   }

@@ -67,15 +67,9 @@ export function* encodeKeyValueStore(
 ): Generator<Uint8Array, void> {
   const { entries, leases, nowMs, revision } = view;
   const writer = new SnapshotFrameWriter(KEY_VALUE_FORMAT, memory);
-  writer.putInteger(revision);
-  writer.putInteger(nowMs);
-  writer.putInteger(leases.length);
-  writer.putInteger(entries.count);
+  writer.putIntegers(revision, nowMs, leases.length, entries.count);
   for (const { id, ttlMs, deadlineMs, isEnding } of leases) {
-    writer.putInteger(id);
-    writer.putInteger(ttlMs);
-    writer.putInteger(deadlineMs);
-    writer.putInteger(isEnding ? 1 : 0);
+    writer.putIntegers(id, ttlMs, deadlineMs, isEnding ? 1 : 0);
     for (let frame = writer.takeReady(); frame; frame = writer.takeReady()) yield frame;
   }
   for (let id = entries.next(); id !== NO_ENTRY; id = entries.next()) {
@@ -225,13 +219,26 @@ export async function restoreKeyValueStore(
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<KeyValueState> {
   const source = new ByteSource(chunks);
-  const restorer = new Restorer();
+  const table = new KeyValueTable();
+  const leases = new KeyValueLeases();
+  const records = new KeyValueRecords({
+    begin: (nowMs) => leases.restoreNow(nowMs),
+    lease: (view) => leases.restore(view),
+    entry: ({ key, value, createRevision, revision, version, leaseId, deadlineMs }) => {
+      const until = leaseId === 0 ? { deadlineMs } : { leaseId };
+      const isAttached = leaseId !== 0 || deadlineMs !== 0;
+      const attachment = isAttached ? createAttachment(toByteString(key), until) : null;
+      table.restore(key, value, { createRevision, revision, version, attachment });
+      leases.replace(null, attachment);
+    },
+  });
   try {
-    for await (const body of readSnapshotFrames(source, KEY_VALUE_FORMAT)) restorer.push(body);
-    const state = restorer.finish();
+    for await (const body of readSnapshotFrames(source, KEY_VALUE_FORMAT)) records.push(body);
+    records.finish();
+    const state = { table, leases, settings: new KeyValueSettings(), revision: records.revision };
     if (await source.isAtEnd()) return state;
-    const settings = await restoreSettings(source, state.leases);
-    const history = new HistoryRestorer(state.table, state.revision);
+    const settings = await restoreSettings(source, leases);
+    const history = new HistoryRestorer(table, state.revision);
     for await (const body of readSnapshotFrames(source, HISTORY_FORMAT)) history.push(body);
     history.finish();
     if (await source.isAtEnd()) return { ...state, settings };
@@ -263,38 +270,4 @@ export async function readKeyValueSummary(source: ByteSource): Promise<KeyValueS
     return { revision, keys, leases };
   }
   throw badSnapshot(KEY_VALUE_FORMAT, "its first record is missing");
-}
-
-class Restorer implements KeyValueRecordSink {
-  readonly #table = new KeyValueTable();
-  readonly #leases = new KeyValueLeases();
-  readonly #records = new KeyValueRecords(this);
-
-  push(body: Uint8Array): void {
-    this.#records.push(body);
-  }
-
-  finish(): KeyValueState {
-    this.#records.finish();
-    const settings = new KeyValueSettings();
-    const { revision } = this.#records;
-    return { table: this.#table, leases: this.#leases, settings, revision };
-  }
-
-  begin(nowMs: LogTimeMs): void {
-    this.#leases.restoreNow(nowMs);
-  }
-
-  lease(view: KeyLeaseView): void {
-    this.#leases.restore(view);
-  }
-
-  entry(record: KeyValueRecord): void {
-    const { key, value, createRevision, revision, version, leaseId, deadlineMs } = record;
-    const until = leaseId === 0 ? { deadlineMs } : { leaseId };
-    const isAttached = leaseId !== 0 || deadlineMs !== 0;
-    const attachment = isAttached ? createAttachment(toByteString(key), until) : null;
-    this.#table.restore(key, value, { createRevision, revision, version, attachment });
-    this.#leases.replace(null, attachment);
-  }
 }

@@ -17,8 +17,9 @@ import {
   type PlainPut,
   readPlainPut,
   tagOfKvCommand,
+  tryDecode,
 } from "../../wire/messages/kv_codec.ts";
-import type { KvCommand, KvQuery, KvResult } from "../../wire/messages/kv_messages.ts";
+import type { KvCommand, KvResult } from "../../wire/messages/kv_messages.ts";
 import {
   decodeKvCommand,
   decodeKvQuery,
@@ -90,7 +91,7 @@ const AT_LAST_ENTRY: QueryContext = { logTimeMs: 0 };
  *
  * @example Reading the store's state from the application that runs the node
  * ```ts
- * import { KeyValueStore, Raft } from "raft";
+ * import { KeyValueStore } from "raft";
  *
  * const stateMachine = new KeyValueStore();
  * export const start = (dataPath: string): Promise<Raft> =>
@@ -352,12 +353,7 @@ export class KeyValueStore implements HookedStateMachine {
 
   /** Returns a digest that does not depend on how the command is encoded. */
   digestOf(bytes: Uint8Array): number {
-    try {
-      return digestOfCommand(decodeKvCommand(bytes));
-    } catch (error) {
-      if (error instanceof ProtocolError) return digestOfBytes(bytes);
-      throw error;
-    }
+    return tryDecode(() => digestOfCommand(decodeKvCommand(bytes))) ?? digestOfBytes(bytes);
   }
 
   /** Prefetches the data for upcoming puts into the CPU cache. */
@@ -491,13 +487,8 @@ export class KeyValueStore implements HookedStateMachine {
 
   #query(bytes: Uint8Array, context: QueryContext): KvResult | LongWork<KvResult> {
     this.#assertLoaded();
-    let query: KvQuery;
-    try {
-      query = decodeKvQuery(bytes);
-    } catch (error) {
-      if (error instanceof ProtocolError) return invalidResult(UNKNOWN_QUERY);
-      throw error;
-    }
+    const query = tryDecode(() => decodeKvQuery(bytes));
+    if (query === null) return invalidResult(UNKNOWN_QUERY);
     const nowMs = Math.max(context.logTimeMs, this.#data.leases.nowMs);
     return runKeyValueQuery(this.#data, query, { revision: this.#revision, nowMs });
   }

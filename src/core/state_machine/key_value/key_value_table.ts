@@ -39,10 +39,7 @@ interface KeyRemoval {
   readonly revision: Index;
 }
 
-type EntryFields = Pick<
-  KeyValueEntry,
-  "createRevision" | "revision" | "version" | "attachment"
->;
+type EntryFields = Pick<KeyValueEntry, "createRevision" | "revision" | "version" | "attachment">;
 
 type WrittenFields = EntryFields & { readonly change: number };
 
@@ -153,11 +150,7 @@ export class KeyValueTable {
     return this.#pages.touch(hashes, count);
   }
 
-  restore(
-    key: Uint8Array,
-    value: Uint8Array,
-    fields: EntryFields,
-  ): void {
+  restore(key: Uint8Array, value: Uint8Array, fields: EntryFields): void {
     this.#insert(key, value, fields);
   }
 
@@ -315,11 +308,7 @@ export class KeyValueTable {
   }
 
   /** For an existing entry, the caller must have subtracted the old hash from the table's hash. */
-  #write(
-    id: EntryId,
-    sum: number,
-    fields: WrittenFields,
-  ): void {
+  #write(id: EntryId, sum: number, fields: WrittenFields): void {
     const { createRevision, revision, version, attachment, change } = fields;
     const generation = this.#generation;
     const pages = this.#pages;

@@ -16,7 +16,7 @@ import {
   text,
   wideUnsigned,
 } from "../protobuf/message_type.ts";
-import { ResponseHeader } from "./key_value_messages.ts";
+import { header } from "./key_value_messages.ts";
 
 export const Member = messageType("Member", {
   id: named("ID", wideUnsigned(1)),
@@ -27,13 +27,13 @@ export const Member = messageType("Member", {
 });
 export const MemberListRequest = messageType("MemberListRequest", { linearizable: flag(1) });
 export const MemberListResponse = messageType("MemberListResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   members: list(message(2, () => Member)),
 });
 
 export const StatusRequest = messageType("StatusRequest", {});
 export const StatusResponse = messageType("StatusResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   version: text(2),
   dbSize: named("dbSize", integer(3)),
   leader: wideUnsigned(4),
@@ -57,19 +57,16 @@ export const AlarmMember = messageType("AlarmMember", {
   alarm: enumOf(2, ALARMS),
 });
 export const AlarmResponse = messageType("AlarmResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   alarms: list(message(2, () => AlarmMember)),
 });
 
 export const DefragmentRequest = messageType("DefragmentRequest", {});
 export const HashRequest = messageType("HashRequest", {});
-export const HashResponse = messageType("HashResponse", {
-  header: message(1, () => ResponseHeader),
-  hash: short(2),
-});
+export const HashResponse = messageType("HashResponse", { header, hash: short(2) });
 export const HashKvRequest = messageType("HashKVRequest", { revision: integer(1) });
 export const HashKvResponse = messageType("HashKVResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   hash: short(2),
   compactRevision: integer(3),
   hashRevision: integer(4),
@@ -82,13 +79,10 @@ export const AuthenticateRequest = messageType("AuthenticateRequest", {
   name: text(1),
   password: text(2),
 });
-export const AuthenticateResponse = messageType("AuthenticateResponse", {
-  header: message(1, () => ResponseHeader),
-  token: text(2),
-});
+export const AuthenticateResponse = messageType("AuthenticateResponse", { header, token: text(2) });
 export const AuthStatusRequest = messageType("AuthStatusRequest", {});
 export const AuthStatusResponse = messageType("AuthStatusResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   enabled: flag(2),
   authRevision: named("authRevision", integer(3)),
 });

@@ -27,6 +27,9 @@ export const ResponseHeader = messageType("ResponseHeader", {
 });
 export type ResponseHeader = MessageValue<typeof ResponseHeader>;
 
+/** The first field of most responses. */
+export const header = message(1, () => ResponseHeader);
+
 export const KeyValue = messageType("KeyValue", {
   key: bytes(1),
   createRevision: integer(2),
@@ -55,7 +58,7 @@ export const RangeRequest = messageType("RangeRequest", {
 export type RangeRequest = MessageValue<typeof RangeRequest>;
 
 export const RangeResponse = messageType("RangeResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   kvs: list(message(2, () => KeyValue)),
   more: flag(3),
   count: integer(4),
@@ -78,7 +81,7 @@ export const PutRequest = messageType("PutRequest", {
 export type PutRequest = MessageValue<typeof PutRequest>;
 
 export const PutResponse = messageType("PutResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   prevKv: message(2, () => KeyValue),
 });
 export type PutResponse = MessageValue<typeof PutResponse>;
@@ -91,7 +94,7 @@ export const DeleteRangeRequest = messageType("DeleteRangeRequest", {
 export type DeleteRangeRequest = MessageValue<typeof DeleteRangeRequest>;
 
 export const DeleteRangeResponse = messageType("DeleteRangeResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   deleted: integer(2),
   prevKvs: list(message(3, () => KeyValue)),
 });
@@ -153,7 +156,7 @@ export interface TxnResponse {
   readonly responses: readonly ResponseOp[];
 }
 export const TxnResponse: MessageType<TxnResponse> = messageType("TxnResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   succeeded: flag(2),
   responses: list(message(3, () => ResponseOp)),
 });
@@ -165,7 +168,5 @@ export const CompactionRequest = messageType("CompactionRequest", {
 export type CompactionRequest = MessageValue<typeof CompactionRequest>;
 
 /** The message type for all responses that contain only a header. */
-export const HeaderResponse = messageType("HeaderResponse", {
-  header: message(1, () => ResponseHeader),
-});
+export const HeaderResponse = messageType("HeaderResponse", { header });
 export type HeaderResponse = MessageValue<typeof HeaderResponse>;

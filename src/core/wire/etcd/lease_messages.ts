@@ -15,7 +15,7 @@ import {
   text,
   wide,
 } from "../protobuf/message_type.ts";
-import { ResponseHeader } from "./key_value_messages.ts";
+import { header } from "./key_value_messages.ts";
 
 export const LeaseGrantRequest = messageType("LeaseGrantRequest", {
   ttl: named("TTL", integer(1)),
@@ -24,7 +24,7 @@ export const LeaseGrantRequest = messageType("LeaseGrantRequest", {
 export type LeaseGrantRequest = MessageValue<typeof LeaseGrantRequest>;
 
 export const LeaseGrantResponse = messageType("LeaseGrantResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   id: named("ID", wide(2)),
   ttl: named("TTL", integer(3)),
   error: text(4),
@@ -39,7 +39,7 @@ export const LeaseKeepAliveRequest = messageType("LeaseKeepAliveRequest", {
 export type LeaseKeepAliveRequest = MessageValue<typeof LeaseKeepAliveRequest>;
 
 export const LeaseKeepAliveResponse = messageType("LeaseKeepAliveResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   id: named("ID", wide(2)),
   ttl: named("TTL", integer(3)),
 });
@@ -52,7 +52,7 @@ export const LeaseTimeToLiveRequest = messageType("LeaseTimeToLiveRequest", {
 export type LeaseTimeToLiveRequest = MessageValue<typeof LeaseTimeToLiveRequest>;
 
 export const LeaseTimeToLiveResponse = messageType("LeaseTimeToLiveResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   id: named("ID", wide(2)),
   ttl: named("TTL", integer(3)),
   grantedTtl: named("grantedTTL", integer(4)),
@@ -63,7 +63,7 @@ export type LeaseTimeToLiveResponse = MessageValue<typeof LeaseTimeToLiveRespons
 export const LeaseLeasesRequest = messageType("LeaseLeasesRequest", {});
 export const LeaseStatus = messageType("LeaseStatus", { id: named("ID", wide(1)) });
 export const LeaseLeasesResponse = messageType("LeaseLeasesResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   leases: list(message(2, () => LeaseStatus)),
 });
 export type LeaseLeasesResponse = MessageValue<typeof LeaseLeasesResponse>;

@@ -11,13 +11,10 @@ import {
   type MessageValue,
   wide,
 } from "../protobuf/message_type.ts";
-import { KeyValue, ResponseHeader } from "./key_value_messages.ts";
+import { header, KeyValue } from "./key_value_messages.ts";
 
 export const LockRequest = messageType("LockRequest", { name: bytes(1), lease: wide(2) });
-export const LockResponse = messageType("LockResponse", {
-  header: message(1, () => ResponseHeader),
-  key: bytes(2),
-});
+export const LockResponse = messageType("LockResponse", { header, key: bytes(2) });
 export const UnlockRequest = messageType("UnlockRequest", { key: bytes(1) });
 
 /** The key with which a candidate won an election. It is the proof of leadership. */
@@ -35,7 +32,7 @@ export const CampaignRequest = messageType("CampaignRequest", {
   value: bytes(3),
 });
 export const CampaignResponse = messageType("CampaignResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   leader: message(2, () => LeaderKey),
 });
 export const ProclaimRequest = messageType("ProclaimRequest", {
@@ -45,7 +42,7 @@ export const ProclaimRequest = messageType("ProclaimRequest", {
 export const LeaderRequest = messageType("LeaderRequest", { name: bytes(1) });
 export type LeaderRequest = MessageValue<typeof LeaderRequest>;
 export const LeaderResponse = messageType("LeaderResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   kv: message(2, () => KeyValue),
 });
 export type LeaderResponse = MessageValue<typeof LeaderResponse>;

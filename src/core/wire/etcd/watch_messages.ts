@@ -16,7 +16,7 @@ import {
   text,
   wide,
 } from "../protobuf/message_type.ts";
-import { KeyValue, ResponseHeader } from "./key_value_messages.ts";
+import { header, KeyValue } from "./key_value_messages.ts";
 
 export const WatchCreateRequest = messageType("WatchCreateRequest", {
   key: bytes(1),
@@ -48,7 +48,7 @@ export const Event = messageType("Event", {
 export type Event = MessageValue<typeof Event>;
 
 export const WatchResponse = messageType("WatchResponse", {
-  header: message(1, () => ResponseHeader),
+  header,
   watchId: wide(2),
   created: flag(3),
   canceled: flag(4),

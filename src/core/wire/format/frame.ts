@@ -224,25 +224,19 @@ export class ForeignBytesError extends ProtocolError {
   }
 }
 
-function foreignBytes(bytes: Uint8Array, start: number): ProtocolError {
-  const first = [...bytes.subarray(start, start + 4)];
+/** Identifies another protocol by the first four bytes of its message. */
+function foreignProtocol(first: Uint8Array): string | null {
   const text = String.fromCharCode(...first);
-  if (HTTP_STARTS.includes(text)) {
-    return new ForeignBytesError(
-      "it looks like an HTTP request, but this port uses the Raft protocol",
-    );
-  }
-  if (text === "HTTP") {
-    return new ForeignBytesError("it looks like an HTTP response");
-  }
-  if (first[0]! >= 0x14 && first[0]! <= 0x17 && first[1] === 3) {
-    return new ForeignBytesError(
-      "it looks like TLS; enable TLS on both sides or on neither",
-    );
-  }
-  if (text.startsWith("SSH")) {
-    return new ForeignBytesError("it looks like SSH");
-  }
+  if (HTTP_STARTS.includes(text)) return "an HTTP request, but this port uses the Raft protocol";
+  if (text === "HTTP") return "an HTTP response";
+  const isTls = first[0]! >= 0x14 && first[0]! <= 0x17 && first[1] === 3;
+  if (isTls) return "TLS; enable TLS on both sides or on neither";
+  return text.startsWith("SSH") ? "SSH" : null;
+}
+
+function foreignBytes(bytes: Uint8Array, start: number): ProtocolError {
+  const protocol = foreignProtocol(bytes.subarray(start, start + 4));
+  if (protocol !== null) return new ForeignBytesError(`it looks like ${protocol}`);
   const count = getUint32(bytes, start) + 1;
   return new ProtocolError(`Cannot read a message of ${count} segments: expected exactly 1`);
 }

@@ -145,6 +145,11 @@ export const nullable = <Value>(slot: number, codec: Codec<Value>): Field<Value 
   },
 });
 
+/** A nested struct. A null pointer is read as undefined. */
+export function optionalStruct<Value>(slot: number, codec: Codec<Value>): Field<Value | undefined> {
+  return optional(nullable(slot, codec), null) as Field<Value | undefined>;
+}
+
 export function list<Value>(slot: number, codec: Codec<Value>): Field<readonly Value[]> {
   const { size, read, write } = codec;
   return {
@@ -213,7 +218,7 @@ export type Members<Value extends { readonly type: string }, Common = unknown> =
 };
 
 /** The object's `type` property selects the union member. */
-export function unionOf<Value extends { readonly type: string }, Common>(
+export function unionOf<Value extends { readonly type: string }, Common = unknown>(
   size: StructSize,
   union: {
     readonly tagByte: number;

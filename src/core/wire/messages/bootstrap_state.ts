@@ -7,16 +7,7 @@
 import { ProtocolError } from "../../../base/errors.ts";
 import type { ClusterId, InstanceId, Member } from "../../../base/types.ts";
 import { storageMemberLayout, storageNewcomerLayout } from "../format/generated/layouts.ts";
-import {
-  bool,
-  type Codec,
-  type Field,
-  id,
-  integer,
-  listOf,
-  structOf,
-  text,
-} from "../format/struct_codec.ts";
+import { bool, type Field, id, integer, listOf, structOf, text } from "../format/struct_codec.ts";
 
 export interface BootstrapState {
   /** The instance id that the node will keep after it is initialized. */
@@ -52,13 +43,10 @@ const checkedMembers: Field<readonly Member[]> = {
   },
 };
 
-export const BOOTSTRAP_STATE: Codec<BootstrapState> = structOf<BootstrapState>(
-  storageNewcomerLayout,
-  {
-    instanceId: id(0),
-    founders: checkedMembers,
-    isWritten: bool(0),
-    restores: bool(1),
-    knownClusterId: id(2),
-  },
-);
+export const BOOTSTRAP_STATE = structOf<BootstrapState>(storageNewcomerLayout, {
+  instanceId: id(0),
+  founders: checkedMembers,
+  isWritten: bool(0),
+  restores: bool(1),
+  knownClusterId: id(2),
+});

@@ -138,9 +138,7 @@ export interface WireEvent {
 }
 
 /** A node's recent events, oldest first. */
-export interface EventsResponse {
-  readonly type: "eventsAnswer";
-  readonly requestId: number;
+export interface EventsResponse extends Envelope<"eventsAnswer"> {
   readonly nodeId: NodeId;
   readonly events: readonly WireEvent[];
 }

@@ -18,7 +18,6 @@ import { ID_BYTES } from "../format/id_bytes.ts";
 import {
   bool,
   choice,
-  type Codec,
   data,
   duration,
   type Field,
@@ -32,6 +31,7 @@ import {
   memberOf,
   nullable,
   optional,
+  optionalStruct,
   structOf,
   text,
   texts,
@@ -277,14 +277,11 @@ const WITNESS = structOf<WitnessStatus>(layouts.clientWitnessStatusLayout, {
   diskFault: diskFault(10),
 });
 
-const LAST_WRITE = structOf<NonNullable<StatusResponse["lastWrite"]>>(
-  layouts.clientLastWriteLayout,
-  {
-    index: integer(0),
-    timeMs: integer(8),
-    isReplayed: bool(128),
-  },
-);
+const LAST_WRITE = structOf(layouts.clientLastWriteLayout, {
+  index: integer(0),
+  timeMs: integer(8),
+  isReplayed: bool(128),
+});
 
 const noteCodes = (slot: number): Field<readonly NoteCode[]> => ({
   read: (struct) =>
@@ -303,239 +300,223 @@ const BACKUP = structOf<BackupStatus>(layouts.clientBackupStatusLayout, {
   },
 });
 
-const STATUS_RESPONSE = structOf<Omit<StatusResponse, "type" | "requestId">>(
-  layouts.clientStatusAnswerLayout,
-  {
+/** The fields of a message without its envelope. */
+type Body<Whole> = Omit<Whole, "type" | "requestId">;
+
+const STATUS_RESPONSE = structOf<Body<StatusResponse>>(layouts.clientStatusAnswerLayout, {
+  nodeId: integer(0),
+  role: choice(8, NODE_ROLES),
+  term: integer(16),
+  leaderId: integer(24),
+  leaderAddress: text(0),
+  clusterId: id(1),
+  clusterName: text(2),
+  commitIndex: integer(32),
+  appliedIndex: integer(40),
+  firstIndex: integer(48),
+  lastIndex: integer(56),
+  logTimeMs: integer(64),
+  leaderContactAgeMs: duration(72),
+  configurationIndex: integer(80),
+  version: text(4),
+  uptimeMs: duration(88),
+  members: listOf(3, layouts.clientStatusMemberLayout, {
+    id: integer(0),
+    address: text(0),
+    voter: bool(64),
+    reachable: bool(65),
+    matchIndex: integer(16),
+    version: text(1),
+  }),
+  notes: texts(5),
+  snapshotIndex: integer(96),
+  joint: bool(80),
+  promotions: integers(6, layouts.storageMemberIdLayout),
+  transferTarget: integer(104),
+  alarms: listOf(7, layouts.clientAlarmLayout, {
     nodeId: integer(0),
-    role: choice(8, NODE_ROLES),
-    term: integer(16),
-    leaderId: integer(24),
-    leaderAddress: text(0),
-    clusterId: id(1),
-    clusterName: text(2),
-    commitIndex: integer(32),
-    appliedIndex: integer(40),
-    firstIndex: integer(48),
-    lastIndex: integer(56),
-    logTimeMs: integer(64),
-    leaderContactAgeMs: duration(72),
-    configurationIndex: integer(80),
-    version: text(4),
-    uptimeMs: duration(88),
-    members: listOf(3, layouts.clientStatusMemberLayout, {
-      id: integer(0),
-      address: text(0),
-      voter: bool(64),
-      reachable: bool(65),
-      matchIndex: integer(16),
-      version: text(1),
-    }),
-    notes: texts(5),
-    snapshotIndex: integer(96),
-    joint: bool(80),
-    promotions: integers(6, layouts.storageMemberIdLayout),
-    transferTarget: integer(104),
-    alarms: listOf(7, layouts.clientAlarmLayout, {
-      nodeId: integer(0),
-      index: integer(8),
-      message: text(0),
-    }),
-    format: uint32(12),
-    formatWaits: waits(8),
-    drained: integers(9, layouts.storageMemberIdLayout),
-    activity: optional(nullable(10, ACTIVITY), null),
-    wallTimeMs: optional(integer(112), 0),
-    machine: optional(nullable(11, MACHINE), null) as Field<MachineStatus | undefined>,
-    stuck: unlessEmpty(listOf(12, layouts.clientStuckNodeLayout, {
-      nodeId: integer(0),
-      index: integer(8),
-      reason: text(0),
-      passed: integers(1, layouts.storageMemberIdLayout),
-    })),
-    code: optional(text(13), ""),
-    warnings: unlessEmpty(texts(14)),
-    witness: optional(nullable(15, WITNESS), null) as Field<WitnessStatus | undefined>,
-    spares: unlessEmpty(integers(16, layouts.storageMemberIdLayout)),
-    forkedClusterIds: unlessEmpty(ids(17)),
-    lastWrite: optional(nullable(18, LAST_WRITE), null) as Field<StatusResponse["lastWrite"]>,
-    applyBehind: unlessEmpty(integers(19, layouts.storageMemberIdLayout)),
-    noteCodes: unlessEmpty(noteCodes(20)),
-    outgoingVoters: unlessEmpty(integers(21, layouts.storageMemberIdLayout)),
-    replacements: unlessEmpty(listOf(22, layouts.clientPendingReplacementLayout, {
-      id: integer(0),
-      dueInMs: duration(8),
-      hasSpare: bool(128),
-    })),
-    backup: optional(nullable(23, BACKUP), null) as Field<BackupStatus | undefined>,
-    incomingVoters: unlessEmpty(integers(24, layouts.storageMemberIdLayout)),
-    withoutSpace: unlessEmpty(integers(25, layouts.storageMemberIdLayout)),
-  },
-);
+    index: integer(8),
+    message: text(0),
+  }),
+  format: uint32(12),
+  formatWaits: waits(8),
+  drained: integers(9, layouts.storageMemberIdLayout),
+  activity: optional(nullable(10, ACTIVITY), null),
+  wallTimeMs: optional(integer(112), 0),
+  machine: optionalStruct(11, MACHINE),
+  stuck: unlessEmpty(listOf(12, layouts.clientStuckNodeLayout, {
+    nodeId: integer(0),
+    index: integer(8),
+    reason: text(0),
+    passed: integers(1, layouts.storageMemberIdLayout),
+  })),
+  code: optional(text(13), ""),
+  warnings: unlessEmpty(texts(14)),
+  witness: optionalStruct(15, WITNESS),
+  spares: unlessEmpty(integers(16, layouts.storageMemberIdLayout)),
+  forkedClusterIds: unlessEmpty(ids(17)),
+  lastWrite: optionalStruct(18, LAST_WRITE),
+  applyBehind: unlessEmpty(integers(19, layouts.storageMemberIdLayout)),
+  noteCodes: unlessEmpty(noteCodes(20)),
+  outgoingVoters: unlessEmpty(integers(21, layouts.storageMemberIdLayout)),
+  replacements: unlessEmpty(listOf(22, layouts.clientPendingReplacementLayout, {
+    id: integer(0),
+    dueInMs: duration(8),
+    hasSpare: bool(128),
+  })),
+  backup: optionalStruct(23, BACKUP),
+  incomingVoters: unlessEmpty(integers(24, layouts.storageMemberIdLayout)),
+  withoutSpace: unlessEmpty(integers(25, layouts.storageMemberIdLayout)),
+});
+
+type Message = Exclude<ClientMessage, Handshake>;
 
 /** Includes the fast-path messages, because another build may send them in a different layout. */
-export const MESSAGES: Codec<Exclude<ClientMessage, Handshake>> = unionOf<
-  Exclude<ClientMessage, Handshake>,
-  { requestId: number }
->(
-  layouts.clientClientMessageLayout,
-  {
-    tagByte: 4,
-    common: { requestId: integer(8) },
-    members: {
-      propose: member(Which.PROPOSE, layouts.clientProposeLayout, {
-        commandId: checkedCommandId,
-        command: data(1),
-      }),
-      query: member(Which.QUERY, layouts.clientQueryLayout, {
-        consistency: choice(0, CONSISTENCIES),
-        maxAgeMs: duration(8),
-        query: data(0),
-      }),
-      status: group(Which.STATUS, {}),
-      activity: group(Which.ACTIVITY, {}),
-      proposeAnswer: member(Which.PROPOSE_ANSWER, layouts.clientProposeAnswerLayout, {
-        index: integer(0),
-        term: integer(8),
-        duplicate: bool(128),
-        result: data(0),
-      }),
-      queryAnswer: member(Which.QUERY_ANSWER, layouts.clientQueryAnswerLayout, {
-        servedBy: integer(0),
-        index: integer(8),
-        ageMs: duration(16),
-        result: data(0),
-      }),
-      statusAnswer: memberOf(Which.STATUS_ANSWER, STATUS_RESPONSE),
-      errorAnswer: member<Omit<ErrorResponse, "type" | "requestId">>(
-        Which.ERROR_ANSWER,
-        layouts.clientErrorAnswerLayout,
-        {
-          code: choice(0, ERROR_CODES),
-          applied: choice(2, APPLIED),
-          message: text(0),
-          leaderId: integer(8),
-          leaderAddress: text(1),
-          logTimeMs: integer(16),
-          why: texts(2),
-          fix: adviceAt(3, 4),
-          isDenied: optional(bool(32), false),
-          lacks: optional(choice(6, LACKS), "nothing"),
-          reasonCode: reasonCodeField(5, (struct) => legacyErrorCode(struct.text(0))),
-          reasonArgs: {
-            read: (struct) => {
-              if (struct.text(5) === "") return legacyErrorArgs(struct.text(0));
-              const sent = struct.texts(6);
-              return sent.length === 0 ? undefined : sent;
-            },
-            write: (struct, value) => value !== undefined && struct.texts(6, value),
-          },
+export const MESSAGES = unionOf<Message, { requestId: number }>(layouts.clientClientMessageLayout, {
+  tagByte: 4,
+  common: { requestId: integer(8) },
+  members: {
+    propose: member(Which.PROPOSE, layouts.clientProposeLayout, {
+      commandId: checkedCommandId,
+      command: data(1),
+    }),
+    query: member(Which.QUERY, layouts.clientQueryLayout, {
+      consistency: choice(0, CONSISTENCIES),
+      maxAgeMs: duration(8),
+      query: data(0),
+    }),
+    status: group(Which.STATUS, {}),
+    activity: group(Which.ACTIVITY, {}),
+    proposeAnswer: member(Which.PROPOSE_ANSWER, layouts.clientProposeAnswerLayout, {
+      index: integer(0),
+      term: integer(8),
+      duplicate: bool(128),
+      result: data(0),
+    }),
+    queryAnswer: member(Which.QUERY_ANSWER, layouts.clientQueryAnswerLayout, {
+      servedBy: integer(0),
+      index: integer(8),
+      ageMs: duration(16),
+      result: data(0),
+    }),
+    statusAnswer: memberOf(Which.STATUS_ANSWER, STATUS_RESPONSE),
+    errorAnswer: member<Body<ErrorResponse>>(Which.ERROR_ANSWER, layouts.clientErrorAnswerLayout, {
+      code: choice(0, ERROR_CODES),
+      applied: choice(2, APPLIED),
+      message: text(0),
+      leaderId: integer(8),
+      leaderAddress: text(1),
+      logTimeMs: integer(16),
+      why: texts(2),
+      fix: adviceAt(3, 4),
+      isDenied: optional(bool(32), false),
+      lacks: optional(choice(6, LACKS), "nothing"),
+      reasonCode: reasonCodeField(5, (struct) => legacyErrorCode(struct.text(0))),
+      reasonArgs: {
+        read: (struct) => {
+          if (struct.text(5) === "") return legacyErrorArgs(struct.text(0));
+          const sent = struct.texts(6);
+          return sent.length === 0 ? undefined : sent;
         },
-      ),
-      changeMembership: member<Omit<ChangeMembershipRequest, "type" | "requestId">>(
-        Which.CHANGE_MEMBERSHIP,
-        layouts.clientChangeMembershipLayout,
-        {
-          changes: checkedChanges,
-          force: bool(0),
-          replaces: optional(ids(1), [], (value) => value.length === 0),
-          joinIndex: optional(integer(8), 0),
-          isDrain: optional(bool(1), false),
-          isWitness: optional(bool(2), false),
-        },
-      ),
-      transferLeadership: member(
-        Which.TRANSFER_LEADERSHIP,
-        layouts.clientTransferLeadershipLayout,
-        {
-          target: integer(0),
-        },
-      ),
-      retire: member(Which.RETIRE, layouts.clientRetireLayout, { clusterId: id(0) }),
-      retireAnswer: member(Which.RETIRE_ANSWER, layouts.clientRetireAnswerLayout, {
-        backupFailure: text(0),
+        write: (struct, value) => value !== undefined && struct.texts(6, value),
+      },
+    }),
+    changeMembership: member<Body<ChangeMembershipRequest>>(
+      Which.CHANGE_MEMBERSHIP,
+      layouts.clientChangeMembershipLayout,
+      {
+        changes: checkedChanges,
+        force: bool(0),
+        replaces: optional(ids(1), [], (value) => value.length === 0),
+        joinIndex: optional(integer(8), 0),
+        isDrain: optional(bool(1), false),
+        isWitness: optional(bool(2), false),
+      },
+    ),
+    transferLeadership: member(Which.TRANSFER_LEADERSHIP, layouts.clientTransferLeadershipLayout, {
+      target: integer(0),
+    }),
+    retire: member(Which.RETIRE, layouts.clientRetireLayout, { clusterId: id(0) }),
+    retireAnswer: member(Which.RETIRE_ANSWER, layouts.clientRetireAnswerLayout, {
+      backupFailure: text(0),
+    }),
+    triggerSnapshot: group(Which.TRIGGER_SNAPSHOT, {}),
+    membershipAnswer: member<Body<MembershipResponse>>(
+      Which.MEMBERSHIP_ANSWER,
+      layouts.clientMembershipAnswerLayout,
+      {
+        configurationIndex: integer(0),
+        givenId: optional(integer(8), 0),
+      },
+    ),
+    transferAnswer: member(Which.TRANSFER_ANSWER, layouts.clientTransferAnswerLayout, {
+      leaderId: integer(0),
+      term: integer(8),
+    }),
+    snapshotAnswer: member(Which.SNAPSHOT_ANSWER, layouts.clientSnapshotAnswerLayout, {
+      index: integer(0),
+    }),
+    openSnapshot: member(Which.OPEN_SNAPSHOT, layouts.clientOpenSnapshotLayout, {
+      consistency: choice(0, CONSISTENCIES),
+    }),
+    readSnapshot: member(Which.READ_SNAPSHOT, layouts.clientReadSnapshotLayout, {
+      offset: integer(0),
+    }),
+    snapshotOpened: member(Which.SNAPSHOT_OPENED, layouts.clientSnapshotOpenedLayout, {
+      nodeId: integer(0),
+      snapshotId: id(0),
+      clusterId: id(1),
+      index: integer(8),
+      term: integer(16),
+      totalBytes: integer(24),
+    }),
+    openRecording: member(Which.OPEN_RECORDING, layouts.clientOpenRecordingLayout, {
+      version: integer(0),
+    }),
+    recordingOpened: member(Which.RECORDING_OPENED, layouts.clientRecordingOpenedLayout, {
+      nodeId: integer(0),
+      snapshotBytes: integer(8),
+      firstIndex: integer(16),
+      lastIndex: integer(24),
+      logTimeMs: integer(32),
+    }),
+    readEntries: member(Which.READ_ENTRIES, layouts.clientReadEntriesLayout, { index: integer(0) }),
+    entriesData: member(Which.ENTRIES_DATA, layouts.clientEntriesDataLayout, { data: data(0) }),
+    readBlackBox: member(Which.READ_BLACK_BOX, layouts.clientReadBlackBoxLayout, {
+      fromStretch: integer(0),
+    }),
+    blackBoxData: member(Which.BLACK_BOX_DATA, layouts.clientBlackBoxDataLayout, {
+      nextStretch: integer(0),
+      bytes: data(0),
+    }),
+    watch: member(Which.WATCH, layouts.clientWatchLayout, {
+      consistency: choice(0, CONSISTENCIES),
+      maxAgeMs: duration(8),
+      watch: data(0),
+    }),
+    cancelWatch: group(Which.CANCEL_WATCH, {}),
+    watchAnswer: member(Which.WATCH_ANSWER, layouts.clientWatchAnswerLayout, {
+      servedBy: integer(0),
+      others: requestIds,
+      result: data(1),
+    }),
+    events: member(Which.EVENTS, layouts.clientEventsLayout, {
+      after: integer(0),
+      waitMs: duration(8),
+    }),
+    eventsAnswer: member(Which.EVENTS_ANSWER, layouts.clientEventsAnswerLayout, {
+      nodeId: integer(0),
+      events: listOf(0, layouts.clientEventLayout, {
+        number: integer(0),
+        ageMs: duration(8),
+        name: text(0),
+        message: text(1),
+        details: text(2),
       }),
-      triggerSnapshot: group(Which.TRIGGER_SNAPSHOT, {}),
-      membershipAnswer: member<Omit<MembershipResponse, "type" | "requestId">>(
-        Which.MEMBERSHIP_ANSWER,
-        layouts.clientMembershipAnswerLayout,
-        {
-          configurationIndex: integer(0),
-          givenId: optional(integer(8), 0),
-        },
-      ),
-      transferAnswer: member(Which.TRANSFER_ANSWER, layouts.clientTransferAnswerLayout, {
-        leaderId: integer(0),
-        term: integer(8),
-      }),
-      snapshotAnswer: member(Which.SNAPSHOT_ANSWER, layouts.clientSnapshotAnswerLayout, {
-        index: integer(0),
-      }),
-      openSnapshot: member(Which.OPEN_SNAPSHOT, layouts.clientOpenSnapshotLayout, {
-        consistency: choice(0, CONSISTENCIES),
-      }),
-      readSnapshot: member(Which.READ_SNAPSHOT, layouts.clientReadSnapshotLayout, {
-        offset: integer(0),
-      }),
-      snapshotOpened: member(Which.SNAPSHOT_OPENED, layouts.clientSnapshotOpenedLayout, {
-        nodeId: integer(0),
-        snapshotId: id(0),
-        clusterId: id(1),
-        index: integer(8),
-        term: integer(16),
-        totalBytes: integer(24),
-      }),
-      openRecording: member(Which.OPEN_RECORDING, layouts.clientOpenRecordingLayout, {
-        version: integer(0),
-      }),
-      recordingOpened: member(Which.RECORDING_OPENED, layouts.clientRecordingOpenedLayout, {
-        nodeId: integer(0),
-        snapshotBytes: integer(8),
-        firstIndex: integer(16),
-        lastIndex: integer(24),
-        logTimeMs: integer(32),
-      }),
-      readEntries: member(Which.READ_ENTRIES, layouts.clientReadEntriesLayout, {
-        index: integer(0),
-      }),
-      entriesData: member(Which.ENTRIES_DATA, layouts.clientEntriesDataLayout, {
-        data: data(0),
-      }),
-      readBlackBox: member(Which.READ_BLACK_BOX, layouts.clientReadBlackBoxLayout, {
-        fromStretch: integer(0),
-      }),
-      blackBoxData: member(Which.BLACK_BOX_DATA, layouts.clientBlackBoxDataLayout, {
-        nextStretch: integer(0),
-        bytes: data(0),
-      }),
-      watch: member(Which.WATCH, layouts.clientWatchLayout, {
-        consistency: choice(0, CONSISTENCIES),
-        maxAgeMs: duration(8),
-        watch: data(0),
-      }),
-      cancelWatch: group(Which.CANCEL_WATCH, {}),
-      watchAnswer: member(Which.WATCH_ANSWER, layouts.clientWatchAnswerLayout, {
-        servedBy: integer(0),
-        others: requestIds,
-        result: data(1),
-      }),
-      events: member(Which.EVENTS, layouts.clientEventsLayout, {
-        after: integer(0),
-        waitMs: duration(8),
-      }),
-      eventsAnswer: member(Which.EVENTS_ANSWER, layouts.clientEventsAnswerLayout, {
-        nodeId: integer(0),
-        events: listOf(0, layouts.clientEventLayout, {
-          number: integer(0),
-          ageMs: duration(8),
-          name: text(0),
-          message: text(1),
-          details: text(2),
-        }),
-      }),
-      snapshotData: member(Which.SNAPSHOT_DATA, layouts.clientSnapshotDataLayout, {
-        offset: integer(0),
-        data: snapshotBytes,
-      }),
-    },
+    }),
+    snapshotData: member(Which.SNAPSHOT_DATA, layouts.clientSnapshotDataLayout, {
+      offset: integer(0),
+      data: snapshotBytes,
+    }),
   },
-);
+});

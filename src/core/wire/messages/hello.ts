@@ -170,20 +170,24 @@ export interface Hello extends MachineFields, CloneFields {
   readonly dialedAddress?: Address | undefined;
 }
 
-export type HelloRefusal =
-  | "none"
-  | "wrongCluster"
-  | "wrongInstance"
-  | "wrongNode"
-  | "unknownMember"
-  | "noCommonVersion"
-  | "tooManyConnections"
-  | "notReady"
-  | "removedMember"
+/** A position is the value on the wire, so add new reasons only at the end. */
+export const HELLO_REFUSALS = [
+  "none",
+  "wrongCluster",
+  "wrongInstance",
+  "wrongNode",
+  "unknownMember",
+  "noCommonVersion",
+  "tooManyConnections",
+  "notReady",
+  "removedMember",
   /** The dialer's cluster lost its quorum and was replaced by the responding node's cluster. */
-  | "formerCluster"
+  "formerCluster",
   /** The dialer's certificate does not match the node that it claims to be. Sent only with TLS. */
-  | "wrongCertificate";
+  "wrongCertificate",
+] as const;
+
+export type HelloRefusal = typeof HELLO_REFUSALS[number];
 
 export interface HelloReply extends MachineFields, CloneFields {
   readonly refusal: HelloRefusal;

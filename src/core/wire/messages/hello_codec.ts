@@ -17,13 +17,12 @@ import {
 import {
   bool,
   choice,
-  type Codec,
   type Field,
   formatMax,
   id,
   integer,
-  nullable,
   optional,
+  optionalStruct,
   structAt,
   structOf,
   text,
@@ -38,6 +37,7 @@ import {
   type Hello,
   HELLO_MAGIC_FIRST,
   HELLO_MAGIC_SECOND,
+  HELLO_REFUSALS,
   type HelloReply,
   type NodeProcess,
 } from "./hello.ts";
@@ -56,19 +56,6 @@ const HELLO_REPLY_TAG = 1;
 
 const ROLES = ["peer", "client", "bulk"] as const;
 const FORWARDINGS = ["none", "wanted", "done"] as const;
-const REFUSALS = [
-  "none",
-  "wrongCluster",
-  "wrongInstance",
-  "wrongNode",
-  "unknownMember",
-  "noCommonVersion",
-  "tooManyConnections",
-  "notReady",
-  "removedMember",
-  "formerCluster",
-  "wrongCertificate",
-] as const;
 
 const CALLER_ROLES = ["nobody", "noRole", "reader", "writer", "operator"] as const;
 
@@ -111,10 +98,6 @@ const CLONE_PAIR = structOf<ClonePair>(peerClonePairLayout, {
   isConfirmed: bool(0),
 });
 
-function optionalStruct<Value>(slot: number, codec: Codec<Value>): Field<Value | undefined> {
-  return optional(nullable(slot, codec), null) as Field<Value | undefined>;
-}
-
 const HELLO = structOf<Hello>(peerHelloLayout, {
   protocolMin: uint16(8),
   protocolMax: uint16(10),
@@ -140,7 +123,7 @@ const HELLO = structOf<Hello>(peerHelloLayout, {
 });
 
 const HELLO_REPLY = structOf<HelloReply>(peerHelloReplyLayout, {
-  refusal: choice(0, REFUSALS),
+  refusal: choice(0, HELLO_REFUSALS),
   protocol: uint16(2),
   reason: text(0),
   clusterId: id(1),

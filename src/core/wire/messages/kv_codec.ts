@@ -25,6 +25,7 @@
  * @module
  */
 import { getUint32, getUint64, putUint32 } from "../../../base/bytes.ts";
+import { ProtocolError } from "../../../base/errors.ts";
 import { type Bytes, INTEGER_MAX } from "../../../base/types.ts";
 import { ByteBuilder } from "../format/byte_builder.ts";
 import {
@@ -311,4 +312,14 @@ function readMissing(bytes: Uint8Array): KvGetResult | null {
   if (!isMissing) return null;
   const value = new Uint8Array(0);
   return { type: "get", found: false, revision: 0, createRevision: 0, version: 0, value };
+}
+
+/** Returns null if `decode` throws a ProtocolError. */
+export function tryDecode<Value>(decode: () => Value): Value | null {
+  try {
+    return decode();
+  } catch (error) {
+    if (error instanceof ProtocolError) return null;
+    throw error;
+  }
 }

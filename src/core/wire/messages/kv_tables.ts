@@ -84,7 +84,7 @@ import {
   transactionResult,
 } from "./kv_transaction_codec.ts";
 
-const CONDITION = unionOf<KvCondition, unknown>(kvConditionLayout, {
+const CONDITION = unionOf<KvCondition>(kvConditionLayout, {
   tagByte: 0,
   members: {
     none: group(Condition_Which.NONE, {}),
@@ -125,25 +125,22 @@ export type FirstCommand =
 export type LaterCommand = Exclude<KvCommand, FirstCommand>;
 
 /** The codec for all commands of release 0.1.0, except for puts with a TTL or lease. */
-const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">, unknown>(
-  kvCommandLayout,
-  {
-    tagByte: 2,
-    members: {
-      put: group(Command_Which.PUT, PUT),
-      delete: {
-        ...group(Command_Which.DELETE, { key: data(0), condition: condition(1) }),
-        // Read the condition before the key. The order matters: see kv_request_decoder.ts.
-        read: group(Command_Which.DELETE, { condition: condition(1), key: data(0) }).read,
-      },
-      deletePrefix: group(Command_Which.DELETE_PREFIX, { prefix: data(0), dryRun: bool(0) }),
-      increment: group(Command_Which.INCREMENT, { key: data(0), amount: signedInteger(8) }),
-      leaseGrant: group(Command_Which.LEASE_GRANT, { ttlMs: integer(8) }),
-      leaseKeepAlive: group(Command_Which.LEASE_KEEP_ALIVE, { leaseId: integer(8) }),
-      leaseRevoke: group(Command_Which.LEASE_REVOKE, { leaseId: integer(8) }),
+const PERMANENT = unionOf<Exclude<FirstCommand, KvPut> | Omit<KvPut, "lifetime">>(kvCommandLayout, {
+  tagByte: 2,
+  members: {
+    put: group(Command_Which.PUT, PUT),
+    delete: {
+      ...group(Command_Which.DELETE, { key: data(0), condition: condition(1) }),
+      // Read the condition before the key. The order matters: see kv_request_decoder.ts.
+      read: group(Command_Which.DELETE, { condition: condition(1), key: data(0) }).read,
     },
+    deletePrefix: group(Command_Which.DELETE_PREFIX, { prefix: data(0), dryRun: bool(0) }),
+    increment: group(Command_Which.INCREMENT, { key: data(0), amount: signedInteger(8) }),
+    leaseGrant: group(Command_Which.LEASE_GRANT, { ttlMs: integer(8) }),
+    leaseKeepAlive: group(Command_Which.LEASE_KEEP_ALIVE, { leaseId: integer(8) }),
+    leaseRevoke: group(Command_Which.LEASE_REVOKE, { leaseId: integer(8) }),
   },
-);
+});
 
 export const COMMANDS: Codec<FirstCommand> = {
   size: kvCommandLayout,
@@ -189,7 +186,7 @@ const LATER_COMMAND_MEMBERS: Members<LaterCommand> = {
   raiseRevision: group(Command_Which.RAISE_REVISION, { above: integer(8), despiteKeys: bool(0) }),
 };
 
-export const LATER_COMMANDS: Codec<LaterCommand> = unionOf<LaterCommand, unknown>(kvCommandLayout, {
+export const LATER_COMMANDS = unionOf<LaterCommand>(kvCommandLayout, {
   tagByte: 2,
   members: LATER_COMMAND_MEMBERS,
 });
@@ -202,7 +199,7 @@ export function isLaterCommand(command: KvCommand): command is LaterCommand {
 type FirstQuery = KvGet | KvList | KvLeaseQuery | KvLeasesQuery;
 type LaterQuery = Exclude<KvQuery, FirstQuery>;
 
-export const QUERIES: Codec<FirstQuery> = unionOf<FirstQuery, unknown>(kvQueryLayout, {
+export const QUERIES = unionOf<FirstQuery>(kvQueryLayout, {
   tagByte: 0,
   members: {
     get: group(Query_Which.GET, { key: data(0) }),
@@ -226,7 +223,7 @@ const LATER_QUERY_MEMBERS: Members<LaterQuery> = {
   copy: group(Query_Which.COPY, { keys: keysAt(0), revision: integer(8) }),
 };
 
-export const LATER_QUERIES: Codec<LaterQuery> = unionOf<LaterQuery, unknown>(kvQueryLayout, {
+export const LATER_QUERIES = unionOf<LaterQuery>(kvQueryLayout, {
   tagByte: 0,
   members: LATER_QUERY_MEMBERS,
 });
@@ -275,32 +272,26 @@ const leases: Field<readonly KvLease[]> = {
   },
 };
 
-const history = structAt<Omit<KvHistoryResult, "type" | "revision">>(
-  0,
-  structOf(kvHistoryLayout, {
-    changesMax: integer(0),
-    bytesMax: integer(8),
-    changes: integer(16),
-    bytes: integer(24),
-    keptFrom: integer(32),
-  }),
-);
+const HISTORY = structOf<Omit<KvHistoryResult, "type" | "revision">>(kvHistoryLayout, {
+  changesMax: integer(0),
+  bytesMax: integer(8),
+  changes: integer(16),
+  bytes: integer(24),
+  keptFrom: integer(32),
+});
 
-const copy = structAt<Omit<KvCopyResult, "type" | "revision">>(
-  0,
-  structOf(kvCopyLayout, {
-    entries: listOf(0, kvCopiedEntryLayout, {
-      leaseId: integer(0),
-      deadlineMs: integer(8),
-      key: bytes(0),
-      value: bytes(1),
-    }),
-    more: bool(0),
-    logTimeMs: integer(8),
-    changesMax: integer(16),
-    bytesMax: integer(24),
+const COPY = structOf<Omit<KvCopyResult, "type" | "revision">>(kvCopyLayout, {
+  entries: listOf(0, kvCopiedEntryLayout, {
+    leaseId: integer(0),
+    deadlineMs: integer(8),
+    key: bytes(0),
+    value: bytes(1),
   }),
-);
+  more: bool(0),
+  logTimeMs: integer(8),
+  changesMax: integer(16),
+  bytesMax: integer(24),
+});
 
 const revision = integer(0);
 const more = bool(64);
@@ -316,10 +307,7 @@ const withRevision = <Rest>(tag: number, rest: Field<Rest>) => ({
 });
 
 /** kv_changes_codec.ts handles the changes for watches. */
-export const RESULTS: Codec<Exclude<KvResult, KvChanges>> = unionOf<
-  Exclude<KvResult, KvChanges>,
-  unknown
->(kvResultLayout, {
+export const RESULTS = unionOf<Exclude<KvResult, KvChanges>>(kvResultLayout, {
   tagByte: 10,
   members: {
     put: group(Result_Which.PUT, { revision, created: bool(64), previous: nullable(0, ITEM) }),
@@ -335,12 +323,7 @@ export const RESULTS: Codec<Exclude<KvResult, KvChanges>> = unionOf<
       value: bytes(0),
     }),
     list: group(Result_Which.LIST, { revision, items: list(0, ITEM), more }),
-    lease: group(Result_Which.LEASE, {
-      revision,
-      lease,
-      items: list(1, ITEM),
-      more,
-    }),
+    lease: group(Result_Which.LEASE, { revision, lease, items: list(1, ITEM), more }),
     leases: group(Result_Which.LEASES, { revision, leases, more }),
     leaseNotFound: group(Result_Which.LEASE_NOT_FOUND, { revision, leaseId: integer(16) }),
     leaseIdTaken: group(Result_Which.LEASE_ID_TAKEN, { revision, etcdId: etcdIdAt(16) }),
@@ -351,8 +334,8 @@ export const RESULTS: Codec<Exclude<KvResult, KvChanges>> = unionOf<
       more,
     }),
     transaction: { tag: Result_Which.TRANSACTION, ...transactionResult },
-    history: withRevision(Result_Which.HISTORY, history),
-    copy: withRevision(Result_Which.COPY, copy),
+    history: withRevision(Result_Which.HISTORY, structAt(0, HISTORY)),
+    copy: withRevision(Result_Which.COPY, structAt(0, COPY)),
     compacted: group(Result_Which.COMPACTED, { revision, keptFrom: integer(16) }),
     futureRevision: group(Result_Which.FUTURE_REVISION, { revision }),
     keyNotFound: group(Result_Which.KEY_NOT_FOUND, { revision, key: bytes(0) }),
@@ -366,7 +349,7 @@ export const RESULTS: Codec<Exclude<KvResult, KvChanges>> = unionOf<
   },
 });
 
-export const WATCH: Codec<KvWatch> = structOf<KvWatch>(kvWatchLayout, {
+export const WATCH = structOf<KvWatch>(kvWatchLayout, {
   keys: keysAt(0),
   from: integer(0),
   withPrevious: bool(64),

@@ -147,33 +147,30 @@ interface Branches {
   readonly else: number;
 }
 
-const OPERATION = unionOf<Exclude<KvOperation, KvTransaction> | Branches, unknown>(
-  kvOperationLayout,
-  {
-    tagByte: 0,
-    members: {
-      range: memberOf(Operation_Which.RANGE, RANGE),
-      put: member<Omit<KvPutOperation, "type">>(Operation_Which.PUT, kvOperationPutLayout, {
-        key: data(0),
-        value: data(1),
-        returnPrevious: bool(128),
-        keepValue: bool(129),
-        keepLease: bool(130),
-        lifetime: lifetimeAt(0),
-      }),
-      delete: member<Omit<KvDeleteOperation, "type">>(
-        Operation_Which.DELETE,
-        kvOperationDeleteLayout,
-        { keys: keysAt(0), returnPrevious: bool(0) },
-      ),
-      transaction: member(Operation_Which.TRANSACTION, kvOperationBranchesLayout, {
-        compares: uint32(0),
-        then: uint32(4),
-        else: uint32(8),
-      }),
-    },
+const OPERATION = unionOf<Exclude<KvOperation, KvTransaction> | Branches>(kvOperationLayout, {
+  tagByte: 0,
+  members: {
+    range: memberOf(Operation_Which.RANGE, RANGE),
+    put: member<Omit<KvPutOperation, "type">>(Operation_Which.PUT, kvOperationPutLayout, {
+      key: data(0),
+      value: data(1),
+      returnPrevious: bool(128),
+      keepValue: bool(129),
+      keepLease: bool(130),
+      lifetime: lifetimeAt(0),
+    }),
+    delete: member<Omit<KvDeleteOperation, "type">>(
+      Operation_Which.DELETE,
+      kvOperationDeleteLayout,
+      { keys: keysAt(0), returnPrevious: bool(0) },
+    ),
+    transaction: member(Operation_Which.TRANSACTION, kvOperationBranchesLayout, {
+      compares: uint32(0),
+      then: uint32(4),
+      else: uint32(8),
+    }),
   },
-);
+});
 
 const compares = list(0, COMPARE);
 const operations = list(1, OPERATION);
@@ -244,7 +241,7 @@ type FlatResult =
   | BranchResult;
 
 /** Omits the revision, which all steps share with the transaction. */
-const OPERATION_RESULT = unionOf<FlatResult, unknown>(kvOperationResultLayout, {
+const OPERATION_RESULT = unionOf<FlatResult>(kvOperationResultLayout, {
   tagByte: 10,
   members: {
     range: group(OperationResult_Which.RANGE, {

@@ -181,10 +181,7 @@ const MESSAGES = unionOf<PeerFrame, { term: number }>(layouts.peerPeerMessageLay
     requestVoteResponse: member(
       Which.REQUEST_VOTE_RESPONSE,
       layouts.peerRequestVoteResponseLayout,
-      {
-        voteGranted: bool(0),
-        preVote: bool(1),
-      },
+      { voteGranted: bool(0), preVote: bool(1) },
     ),
     appendEntriesRequest: member(
       Which.APPEND_ENTRIES_REQUEST,

@@ -64,7 +64,7 @@ interface Slot {
   readonly schemaName: string;
   readonly kind: FieldKind;
   readonly use: FieldUse;
-  readonly words: readonly string[];
+  readonly names: readonly string[];
   readonly wireType: number;
   /** `(field number << 3) | wire type`. */
   readonly tag: number;
@@ -105,18 +105,18 @@ export function defaultOf(field: NamedField): unknown {
   if (field.kind === "bytes") return NO_BYTES;
   if (field.kind === "text") return "";
   if (field.kind === "flag") return false;
-  if (field.kind === "word") return field.words![0];
+  if (field.kind === "word") return field.names![0];
   return field.kind === "wide" || field.kind === "wideUnsigned" ? 0n : 0;
 }
 
 export function isOmitted(
-  { use, kind, words }: Pick<NamedField, "use" | "kind" | "words">,
+  { use, kind, names }: Pick<NamedField, "use" | "kind" | "names">,
   value: unknown,
 ): boolean {
   if (value === undefined) return true;
   if (use === "choice" || kind === "message") return false;
   if (kind === "bytes") return (value as Uint8Array).length === 0;
-  return kind === "word" ? value === words![0] : !value;
+  return kind === "word" ? value === names![0] : !value;
 }
 
 function planOf(type: MessageType): Plan {
@@ -134,11 +134,11 @@ function planOf(type: MessageType): Plan {
   return plan;
 }
 
-function slotOf({ name, schemaName, number, kind, use, words = [], message }: NamedField): Slot {
+function slotOf({ name, schemaName, number, kind, use, names = [], message }: NamedField): Slot {
   const isDelimited = kind === "bytes" || kind === "text" || kind === "message";
   const wireType = isDelimited ? DELIMITED : VARINT;
   const tag = number * 8 + wireType;
-  return { name, schemaName, kind, use, words, wireType, tag, type: message, plan: undefined };
+  return { name, schemaName, kind, use, names, wireType, tag, type: message, plan: undefined };
 }
 
 function innerPlanOf(slot: Slot): Plan {
@@ -228,7 +228,7 @@ class Reader {
       case "wideUnsigned":
         return high === 0 ? BigInt(low) : (BigInt(high) << 32n) | BigInt(low);
       case "word":
-        return slot.words[low] ?? this.#fail(`${slot.schemaName} has no enum value ${low | 0}`);
+        return slot.names[low] ?? this.#fail(`${slot.schemaName} has no enum value ${low | 0}`);
       default:
         return low;
     }
@@ -419,7 +419,7 @@ class Writer {
       case "flag":
         return this.#number(value === true ? 1 : 0);
       case "word": {
-        const ordinal = slot.words.indexOf(value as string);
+        const ordinal = slot.names.indexOf(value as string);
         assert(ordinal >= 0, () => `${slot.schemaName} has no word ${String(value)}`);
         return this.#number(ordinal);
       }

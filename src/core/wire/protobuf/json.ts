@@ -192,7 +192,7 @@ function itemFromJson(field: NamedField, json: unknown, pos: Position): unknown 
     case "flag":
       return typeof json === "boolean" ? json : refuse(pos, json, "true or false");
     case "word":
-      return enumFromJson(field.words!, json, pos);
+      return enumFromJson(field.names!, json, pos);
     case "message":
       return messageFromJson(field.message!(), json, { ...pos, depth: pos.depth + 1 });
     case "wide":
@@ -215,9 +215,9 @@ function bytesFromJson(json: unknown, pos: Position): Uint8Array {
   );
 }
 
-function enumFromJson(words: readonly string[], json: unknown, pos: Position): string {
-  const word = typeof json === "number" ? words[json] : words.find((one) => one === json);
-  return word ?? refuse(pos, json, `one of ${words.join(", ")}`);
+function enumFromJson(names: readonly string[], json: unknown, pos: Position): string {
+  const word = typeof json === "number" ? names[json] : names.find((one) => one === json);
+  return word ?? refuse(pos, json, `one of ${names.join(", ")}`);
 }
 
 function integerFromJson(

@@ -22,7 +22,7 @@ export type FieldKind =
   | "wide"
   /** A uint64 as a `bigint`. */
   | "wideUnsigned"
-  /** An enum. The wire value is the index of the name in `words`. */
+  /** An enum. The wire value is the index of the name in `names`. */
   | "word"
   | "message";
 
@@ -45,7 +45,7 @@ export interface Field<Value> {
   /** The name in the protobuf schema. Default: the TypeScript name in snake_case. */
   readonly schemaName?: string;
   /** The names of an enum's values, in numeric order. */
-  readonly words?: readonly string[];
+  readonly names?: readonly string[];
   readonly message?: () => MessageType;
   /** Phantom field for type inference; never set. */
   readonly holds?: Value;
@@ -89,21 +89,17 @@ export function messageType<All extends Fields>(
   return { name, fields: named.sort((a, b) => a.number - b.number) };
 }
 
-export function bytes(number: number): Field<Uint8Array> {
-  return { number, kind: "bytes", use: "plain" };
+function scalar<Value>(kind: FieldKind): (number: number) => Field<Value> {
+  return (number) => ({ number, kind, use: "plain" });
 }
 
-export function text(number: number): Field<string> {
-  return { number, kind: "text", use: "plain" };
-}
-
-export function flag(number: number): Field<boolean> {
-  return { number, kind: "flag", use: "plain" };
-}
-
-export function integer(number: number): Field<number> {
-  return { number, kind: "integer", use: "plain" };
-}
+export const bytes = scalar<Uint8Array>("bytes");
+export const text = scalar<string>("text");
+export const flag = scalar<boolean>("flag");
+export const integer = scalar<number>("integer");
+export const short = scalar<number>("short");
+export const wide = scalar<bigint>("wide");
+export const wideUnsigned = scalar<bigint>("wideUnsigned");
 
 /**
  * Clamps a decoded int64 to the range of safe integers. Clients send the largest int64 to mean "no
@@ -113,24 +109,12 @@ export function nearestInteger(value: number): number {
   return Math.max(Number.MIN_SAFE_INTEGER, Math.min(value, Number.MAX_SAFE_INTEGER));
 }
 
-export function short(number: number): Field<number> {
-  return { number, kind: "short", use: "plain" };
-}
-
-export function wide(number: number): Field<bigint> {
-  return { number, kind: "wide", use: "plain" };
-}
-
-export function wideUnsigned(number: number): Field<bigint> {
-  return { number, kind: "wideUnsigned", use: "plain" };
-}
-
-/** `words` are the names of the values, in order. The first name is the default. */
-export function enumOf<const Words extends readonly string[]>(
+/** `names` are the names of the values, in order. The first name is the default. */
+export function enumOf<const Names extends readonly string[]>(
   number: number,
-  words: Words,
-): Field<Words[number]> {
-  return { number, kind: "word", use: "plain", words };
+  names: Names,
+): Field<Names[number]> {
+  return { number, kind: "word", use: "plain", names };
 }
 
 export function message<Value>(
@@ -141,22 +125,17 @@ export function message<Value>(
 }
 
 export function list<Value>(field: Field<Value>): Field<readonly Exclude<Value, undefined>[]> {
-  return { ...withoutValue(field), use: "list" };
+  return { ...field as Field<never>, use: "list" };
 }
 
 export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
-  return { ...withoutValue(field), use: "optional" };
+  return { ...field, use: "optional" };
 }
 
 export function choice<Value>(field: Field<Value>): Field<Value | undefined> {
-  return { ...withoutValue(field), use: "choice" };
+  return { ...field, use: "choice" };
 }
 
 export function named<Value>(schemaName: string, field: Field<Value>): Field<Value> {
   return { ...field, schemaName };
-}
-
-function withoutValue(field: Field<unknown>): Omit<Field<never>, "holds"> {
-  const { holds: _, ...rest } = field;
-  return rest;
 }

@@ -15,7 +15,7 @@ interface EtcdSample {
   readonly json: unknown;
 }
 
-const types = { ...cluster, ...keyValue, ...lease, ...watch } as Record<string, MessageType>;
+const types: Record<string, unknown> = { ...cluster, ...keyValue, ...lease, ...watch };
 const file = new URL("../../../testdata/etcd/messages.json", import.meta.url);
 const stored = JSON.parse(readFileSync(file, "utf8")) as {
   type: string;
@@ -25,7 +25,7 @@ const stored = JSON.parse(readFileSync(file, "utf8")) as {
 
 export const etcdSamples: readonly EtcdSample[] = stored.map((sample) => ({
   ...sample,
-  type: types[sample.type]!,
+  type: types[sample.type] as MessageType,
 }));
 
 export function bytesOfHex(hex: string): Uint8Array {
