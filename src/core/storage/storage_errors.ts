@@ -62,13 +62,10 @@ export function isShortage(error: unknown): error is FileError {
 export class NewerFormatError extends BadDataError {}
 
 export function checkFormatVersion(path: string, found: number, known: number): void {
-  if (found > known) throw newerFormatError(path, { found, known });
+  if (found > known) throw newerFormatError(path, found, known);
 }
 
-export function newerFormatError(
-  path: string,
-  { found, known }: { readonly found: number; readonly known: number },
-): NewerFormatError {
+export function newerFormatError(path: string, found: number, known: number): NewerFormatError {
   assert(found > known, () => `format version ${found} is known, up to ${known}`);
   return new NewerFormatError(
     `Cannot read "${path}": its format version is ${found}, but this program supports only ` +

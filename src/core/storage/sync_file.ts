@@ -9,7 +9,7 @@ import { type File, FileError, type Runtime } from "../../base/runtime/runtime.t
 /** The maximum number of zeros per write call, so that no write blocks the event loop for long. */
 export const ZERO_SLICE_BYTES = 1024 * 1024;
 
-export function syncFile(file: File): Promise<void> {
+export function syncFile(file: Pick<File, "sync">): Promise<void> {
   return new Promise((resolve, reject) => {
     file.sync((error) => {
       if (error === null) resolve();
@@ -18,14 +18,17 @@ export function syncFile(file: File): Promise<void> {
   });
 }
 
+type FileRange = { readonly start: number; readonly end: number };
+
+function bufferFor({ start, end }: FileRange): Uint8Array {
+  assert(start >= 0, () => `the start is ${start}`);
+  assert(end >= start, () => `the range ends at ${end}, before ${start}`);
+  return new Uint8Array(Math.min(ZERO_SLICE_BYTES, end - start));
+}
+
 /** Writes a range back and syncs it, because its data may exist only in the page cache. */
-export async function rewriteFile(
-  file: File,
-  range: { readonly start: number; readonly end: number },
-): Promise<void> {
-  assert(range.start >= 0, () => `the start is ${range.start}`);
-  assert(range.end >= range.start, () => `the range ends at ${range.end}, before ${range.start}`);
-  const slice = new Uint8Array(Math.min(ZERO_SLICE_BYTES, range.end - range.start));
+export async function rewriteFile(file: File, range: FileRange): Promise<void> {
+  const slice = bufferFor(range);
   for (let at = range.start; at < range.end; at += slice.length) {
     const wanted = slice.subarray(0, range.end - at);
     const count = await file.read(wanted, at);
@@ -35,13 +38,8 @@ export async function rewriteFile(
   await syncFile(file);
 }
 
-export async function zeroFile(
-  file: File,
-  range: { readonly start: number; readonly end: number },
-): Promise<void> {
-  assert(range.start >= 0, () => `the start is ${range.start}`);
-  assert(range.end >= range.start, () => `the range ends at ${range.end}, before ${range.start}`);
-  const zeros = new Uint8Array(Math.min(ZERO_SLICE_BYTES, range.end - range.start));
+export async function zeroFile(file: File, range: FileRange): Promise<void> {
+  const zeros = bufferFor(range);
   for (let at = range.start; at < range.end; at += zeros.length) {
     file.write([zeros.subarray(0, range.end - at)], at);
     await syncFile(file);

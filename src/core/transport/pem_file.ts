@@ -36,19 +36,13 @@ const DER_FORMS: readonly (readonly [RegExp, string])[] = [
   [/^06 a0$/, "PKCS7"],
 ];
 
+const SWAPPED_FIX = "check whether the certificate and key files are swapped";
+
 /** Common wrong file types: label pattern, reason and advice. The file's path replaces PATH. */
 const WRONG_TYPES: readonly (readonly [RegExp, string, string])[] = [
   [/^OPENSSH/, "it is an SSH key", "use the key that belongs to the certificate"],
-  [
-    /^CERTIFICATE$/,
-    "it is a certificate",
-    "check whether the certificate and key files are swapped",
-  ],
-  [
-    /PRIVATE KEY$/,
-    "it is a private key",
-    "check whether the certificate and key files are swapped",
-  ],
+  [/^CERTIFICATE$/, "it is a certificate", SWAPPED_FIX],
+  [/PRIVATE KEY$/, "it is a private key", SWAPPED_FIX],
   [
     /REQUEST$/,
     "it is a certificate signing request",

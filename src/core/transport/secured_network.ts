@@ -13,16 +13,14 @@ import {
 } from "../../base/runtime/runtime.ts";
 import type { Credentials } from "./credentials.ts";
 
-/** If `isOptional` is true, plaintext connections are also allowed for peers without TLS. */
-export interface SecurityOptions {
-  readonly isOptional?: boolean;
-}
-
-/** Each new connection uses the credentials that are current at that time. */
+/**
+ * Each new connection uses the credentials that are current at that time. If `isOptional` is true,
+ * plaintext connections are also allowed for peers without TLS.
+ */
 export function securedNetwork(
   network: Network,
   credentials: Credentials,
-  { isOptional = false }: SecurityOptions = {},
+  { isOptional = false }: { readonly isOptional?: boolean } = {},
 ): Network {
   return {
     connect: (options) =>

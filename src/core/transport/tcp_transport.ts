@@ -106,9 +106,7 @@ export class TcpTransport implements Transport {
       if (wanted.get(id)?.address === link.address) continue;
       link.close();
       this.#links.delete(id);
-      if (wanted.has(id)) continue;
-      endInbound(this.#inboundBulk, id);
-      endInbound(this.#inbound, id);
+      if (!wanted.has(id)) this.endAccepted(id);
     }
     for (const peer of wanted.values()) {
       if (!this.#links.has(peer.id)) this.#links.set(peer.id, this.#link(peer));

@@ -17,23 +17,23 @@ export function shortRetentionAdvice(spanMs: number, everyMs: number): string {
 /**
  * Advice for a cluster that started empty although the destination has backups of other clusters.
  */
-export function heldAdvice(place: string, otherIds: readonly ClusterId[]): string {
+export function heldAdvice(url: string, otherIds: readonly ClusterId[]): string {
   return `this cluster was not restored from the backups of cluster ${otherIds.join(", ")} at ` +
-    `${place}, and may have started empty by accident. --restore latest will not use this ` +
+    `${url}, and may have started empty by accident. --restore latest will not use this ` +
     "cluster's backups. To get the earlier data back, stop all nodes, move their data " +
     "directories away, and start them with --restore latest. To keep this cluster instead, " +
-    `run: ${retireCommands(place, otherIds)}`;
+    `run: ${retireCommands(url, otherIds)}`;
 }
 
 /** Advice for a manually restored cluster whose backups `--restore latest` will not use. */
-export function rivalsAdvice(place: string, rivalIds: readonly ClusterId[]): string {
-  return `the restored cluster does not replace cluster ${rivalIds.join(", ")} at ${place}, so ` +
+export function rivalsAdvice(url: string, rivalIds: readonly ClusterId[]): string {
+  return `the restored cluster does not replace cluster ${rivalIds.join(", ")} at ${url}, so ` +
     "--restore latest will not use the restored cluster's backups. To make them the latest, " +
-    `run: ${retireCommands(place, rivalIds)}`;
+    `run: ${retireCommands(url, rivalIds)}`;
 }
 
-export function foreignBackupAdvice(place: string, { file, clusterId }: Backup): string {
-  return `the backup ${place}/${file} was written by another cluster with the same id. This ` +
+export function foreignBackupAdvice(url: string, { file, clusterId }: Backup): string {
+  return `the backup ${url}/${file} was written by another cluster with the same id. This ` +
     "cluster may have started empty by accident, so it writes and deletes no backups there. " +
     foreignBackupFix(clusterId);
 }
@@ -44,18 +44,18 @@ export function foreignBackupFix(clusterId: ClusterId): string {
     `*.${clusterId}.* out of the destination`;
 }
 
-export function retiredAdvice(place: string, file: string): string {
-  return `this cluster is retired at ${place} (marked as no longer in use), so --restore latest ` +
-    `ignores its backups. Stop its nodes, or delete ${place}/${file} to undo the retirement`;
+export function retiredAdvice(url: string, file: string): string {
+  return `this cluster is retired at ${url} (marked as no longer in use), so --restore latest ` +
+    `ignores its backups. Stop its nodes, or delete ${url}/${file} to undo the retirement`;
 }
 
-export function ambiguityAdvice(place: string, clusterIds: readonly ClusterId[]): string {
-  return `clusters ${clusterIds.join(" and ")} have written competing backups to ${place}, so ` +
+export function ambiguityAdvice(url: string, clusterIds: readonly ClusterId[]): string {
+  return `clusters ${clusterIds.join(" and ")} have written competing backups to ${url}, so ` +
     "--restore latest restores none of them. Retire each cluster that you do not want, so that " +
     "its backups are ignored: " +
-    `raft backup retire ${shellQuote(place)} CLUSTER_ID`;
+    `raft backup retire ${shellQuote(url)} CLUSTER_ID`;
 }
 
-function retireCommands(place: string, clusterIds: readonly ClusterId[]): string {
-  return clusterIds.map((id) => `raft backup retire ${shellQuote(place)} ${id}`).join(" && ");
+function retireCommands(url: string, clusterIds: readonly ClusterId[]): string {
+  return clusterIds.map((id) => `raft backup retire ${shellQuote(url)} ${id}`).join(" && ");
 }

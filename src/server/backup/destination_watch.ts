@@ -11,7 +11,6 @@
 import { BACKUP_POLL_MS } from "../../base/limits.ts";
 import type { BackedUpNode, ClusterAtDestination } from "../node/options/node_wiring.ts";
 import { pause } from "../../base/runtime/pause.ts";
-import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { ClusterId } from "../../base/types.ts";
 import type { Note } from "../../core/wire/messages/note_codes.ts";
 import {
@@ -20,9 +19,9 @@ import {
   heldAdvice,
   retiredAdvice,
 } from "./backup_advice.ts";
-import { reasonOf } from "./backup_keeper.ts";
+import { type KeeperOptions, reasonOf } from "./backup_keeper.ts";
 import { type Backup, prefixOf } from "./backup_names.ts";
-import type { Destination, DestinationIo } from "./destination.ts";
+import type { DestinationIo } from "./destination.ts";
 import { membersOf, readHistories, SurveyCache } from "./destination_survey.ts";
 import { findForeignBackup, ForeignBackupError } from "./foreign_backups.ts";
 import {
@@ -54,10 +53,7 @@ const BUSY_POLL_MS = 2_000;
  */
 const EVIDENCE_MS = BACKUP_POLL_MS + 3 * BUSY_POLL_MS;
 
-export interface WatchOptions {
-  readonly runtime: Pick<Runtime, "clock" | "random">;
-  readonly place: Destination;
-  readonly everyMs: number;
+export interface WatchOptions extends Pick<KeeperOptions, "runtime" | "place" | "everyMs"> {
   readonly startsNewHistory: boolean;
 }
 

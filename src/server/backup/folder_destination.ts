@@ -64,10 +64,7 @@ export class FolderDestination implements Destination {
       if (!isMissing(cause)) throw cause;
       throw new NotFoundError(
         `Cannot use "${this.name}" for backups: the directory does not exist`,
-        {
-          fix: ["check that its disk is mounted, or create the directory with mkdir -p"],
-          cause,
-        },
+        { fix: ["check that its disk is mounted, or create the directory with mkdir -p"], cause },
       );
     }
   }
@@ -133,9 +130,7 @@ export class FolderDestination implements Destination {
       "ETIMEDOUT",
       this.name,
       `The backup directory "${this.name}" did not respond within ${waited}`,
-      {
-        fix: ["check its disk, or the file server that it is mounted from"],
-      },
+      { fix: ["check its disk, or the file server that it is mounted from"] },
     );
   }
 }

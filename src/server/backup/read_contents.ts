@@ -34,21 +34,16 @@ export async function readContents(
   try {
     const sessions = (await restoreSessions(source, SESSION_LIMITS)).count;
     const answers = (await restoreDeduplication(source, DEDUPLICATION_LIMITS)).count;
-    return { sessions, answers, keyValue: await keyValueSummary(source) };
+    return { sessions, answers, keyValue: await readKeyValueSummary(source).catch(nullIfBad) };
   } catch (error) {
-    if (error instanceof BadDataError) return null;
-    throw error;
+    return nullIfBad(error);
   } finally {
     await source.close();
     await file.close();
   }
 }
 
-async function keyValueSummary(source: ByteSource): Promise<KeyValueSummary | null> {
-  try {
-    return await readKeyValueSummary(source);
-  } catch (error) {
-    if (error instanceof BadDataError) return null;
-    throw error;
-  }
+function nullIfBad(error: unknown): null {
+  if (error instanceof BadDataError) return null;
+  throw error;
 }

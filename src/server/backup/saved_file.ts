@@ -27,12 +27,7 @@ export class SavedFile {
   #syncedBytes = 0;
   #isClosed = false;
 
-  private constructor(
-    runtime: Runtime,
-    options: SavedFileOptions,
-    temporary: string,
-    file: File,
-  ) {
+  private constructor(runtime: Runtime, options: SavedFileOptions, temporary: string, file: File) {
     this.#runtime = runtime;
     this.#options = options;
     this.#temporary = temporary;

@@ -27,10 +27,10 @@ const NEWCOMER_BYTES_MAX = 8 * 1024;
 export async function writeNewcomer(
   files: FileSystem,
   path: string,
-  newcomer: BootstrapState,
+  state: BootstrapState,
 ): Promise<void> {
   const header = { magic: NEWCOMER_FILE, formatVersion: SPARE_FORMAT, generation: 0 };
-  const bytes = encodeChecked(header, encodeStartupState(newcomer));
+  const bytes = encodeChecked(header, encodeStartupState(state));
   await replaceFile(files, path, { name: NEWCOMER_FILE, bytes });
 }
 
@@ -49,9 +49,9 @@ export async function readNewcomer(runtime: Runtime, path: string): Promise<Boot
   if (typeof checked === "string") throw damaged(checked);
   checkFormatVersion(path, checked.formatVersion, FORMAT_MAX);
   try {
-    const newcomer = decodeStartupState(checked.message);
-    if (newcomer.instanceId === "") throw damaged("its instance id is empty");
-    return newcomer;
+    const state = decodeStartupState(checked.message);
+    if (state.instanceId === "") throw damaged("its instance id is empty");
+    return state;
   } catch (error) {
     throw error instanceof ProtocolError ? damaged(error.message) : error;
   }

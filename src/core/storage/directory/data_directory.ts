@@ -118,14 +118,14 @@ export async function openDataDirectory(
   await inspectDirectory(runtime.files, path);
   const lock = await takeLock(runtime.files, path);
   try {
-    const { hasIdentity, mark, hasNewcomerFile } = await inspectDirectory(runtime.files, path);
+    const { hasIdentity, mark, hasBootstrapFile } = await inspectDirectory(runtime.files, path);
     // Files left by a killed process may be visible but not yet durable.
     if (!hasIdentity || mark !== null) await syncAncestors(runtime.files, path);
     await runtime.files.syncDirectory(path);
     if (!hasIdentity) await create(runtime, options);
     else if (mark !== null) await removeMark(runtime.files, path, mark);
     const identity = await readIdentity(runtime, path);
-    if (hasNewcomerFile) await removeMark(runtime.files, path, NEWCOMER_FILE);
+    if (hasBootstrapFile) await removeMark(runtime.files, path, NEWCOMER_FILE);
     checkOwner(identity, options);
     if (identity.recovery !== null && options.isRecovering !== true) {
       throw new BadDataError(...recoveryInterrupted(path, identity.nodeId, identity.clusterId));
@@ -282,7 +282,7 @@ export class DataDirectory {
 export async function inspectDirectory(
   files: FileSystem,
   path: string,
-): Promise<{ hasIdentity: boolean; mark: string | null; hasNewcomerFile: boolean }> {
+): Promise<{ hasIdentity: boolean; mark: string | null; hasBootstrapFile: boolean }> {
   const names = await files.readDirectory(path);
   const hasIdentity = names.includes("identity");
   const mark = names.find((name) => name === CREATING_MARK || name === RESTORING_MARK) ?? null;
@@ -290,7 +290,7 @@ export async function inspectDirectory(
   if (mark === RESTORING_MARK && !hasIdentity) throw new BadDataError(...restoreInterrupted(path));
   const others = unexpectedNames(names);
   if (hasIdentity || mark !== null || others.length === 0) {
-    return { hasIdentity, mark, hasNewcomerFile: names.includes(NEWCOMER_FILE) };
+    return { hasIdentity, mark, hasBootstrapFile: names.includes(NEWCOMER_FILE) };
   }
   if (others.some((name) => OWN_NAMES.has(name))) {
     throw new BadDataError(

@@ -46,6 +46,15 @@ export async function takeLock(files: FileSystem, path: string): Promise<FileLoc
   }
 }
 
+export async function withLock<Result>(
+  files: FileSystem,
+  path: string,
+  use: () => Promise<Result>,
+): Promise<Result> {
+  const lock = await takeLock(files, path);
+  return await use().finally(() => lock.release());
+}
+
 /** Returns the names that prevent a directory from counting as empty. */
 export function unexpectedNames(names: readonly string[]): string[] {
   return names.filter((name) =>
@@ -104,11 +113,7 @@ export async function makeHardState(
 ): Promise<void> {
   await HardStateFile.create(runtime, `${path}/hard_state`);
   const file = await HardStateFile.open(runtime, `${path}/hard_state`);
-  try {
-    await file.save(state);
-  } finally {
-    await file.close();
-  }
+  await file.save(state).finally(() => file.close());
 }
 
 export const NEW_IDENTITY = {

@@ -50,11 +50,14 @@ const FILE_BYTES = 8192;
 const BLOCK_BYTES = 4096;
 const COPIES = [{ name: "A", position: 0 }, { name: "B", position: 4096 }] as const;
 
+type SavedState = { readonly state: HardState; readonly generation: number };
+type Recovered = SavedState & { readonly note: string | null };
+
 /** If the copy is invalid, `found` is an error message. */
 interface HardStateCopy {
   readonly name: "A" | "B";
   readonly position: number;
-  readonly found: { readonly state: HardState; readonly generation: number } | string;
+  readonly found: SavedState | string;
   /** The file offset of the first non-zero byte in the padding after the copy. */
   readonly strayAt: number | null;
 }
@@ -62,7 +65,7 @@ interface HardStateCopy {
 /** `newest` is null if both copies are invalid. */
 export interface HardStateReading {
   readonly copies: readonly HardStateCopy[];
-  readonly newest: { readonly state: HardState; readonly generation: number } | null;
+  readonly newest: SavedState | null;
 }
 
 export class HardStateFile implements HardStateStore {
@@ -76,10 +79,7 @@ export class HardStateFile implements HardStateStore {
   #failure: StorageError | null = null;
   #isClosed = false;
 
-  private constructor(
-    file: File,
-    found: { state: HardState; generation: number; note: string | null },
-  ) {
+  private constructor(file: File, found: Recovered) {
     this.#file = file;
     this.#state = found.state;
     this.#generation = found.generation;
@@ -176,14 +176,8 @@ export async function readHardState(file: File): Promise<HardStateReading> {
     const found = decodeCopy(file.path, bytes);
     // The length of an invalid copy is unknown, so check the padding only after its sector.
     const end = typeof found === "string" ? SECTOR_BYTES : Number(checkedBytes(MAGIC, bytes));
-    let stray = end;
-    while (stray < BLOCK_BYTES && block[stray] === 0) stray += 1;
-    copies.push({
-      name,
-      position,
-      found,
-      strayAt: stray === BLOCK_BYTES ? null : position + stray,
-    });
+    const stray = block.findIndex((byte, at) => at >= end && byte !== 0);
+    copies.push({ name, position, found, strayAt: stray < 0 ? null : position + stray });
   }
   let newest: HardStateReading["newest"] = null;
   for (const { found } of copies) {
@@ -193,9 +187,7 @@ export async function readHardState(file: File): Promise<HardStateReading> {
   return { copies, newest };
 }
 
-async function recover(
-  file: File,
-): Promise<{ state: HardState; generation: number; note: string | null }> {
+async function recover(file: File): Promise<Recovered> {
   const { copies, newest } = await readHardState(file);
   if (newest === null) {
     const faults = copies.map(({ name, found }) => `copy ${name}: ${found}`).join(", ");

@@ -93,10 +93,7 @@ function bindingOf(
 }
 
 /** A joint configuration can have two instances, if the node is replacing a lost directory. */
-function instancesOf(
-  nodeId: number,
-  { voters, votersOld, learners }: Configuration,
-): InstanceId[] {
+function instancesOf(nodeId: number, { voters, votersOld, learners }: Configuration): InstanceId[] {
   return [...votersOld, ...voters, ...learners]
     .filter(({ id }) => id === nodeId)
     .map(({ instanceId }) => instanceId);

@@ -18,8 +18,6 @@ export function refuseWitness(path: string, { isWitness, nodeId }: Identity): vo
   throw new RefusedError(
     `Cannot use "${path}": node ${nodeId} is a witness, and has no application data`,
     [],
-    {
-      fix: ["use the data directory of a server, or a backup"],
-    },
+    { fix: ["use the data directory of a server, or a backup"] },
   );
 }

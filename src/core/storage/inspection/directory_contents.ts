@@ -93,11 +93,7 @@ export async function findSnapshots(runtime: Runtime, path: string): Promise<Fou
     const file = await openIfExists(runtime, `${directory}/${fileName}`);
     // A newer snapshot replaced this file after the directory was listed.
     if (file === null) continue;
-    try {
-      found.push({ fileName, name, ...await inspect(file, name) });
-    } finally {
-      await file.close();
-    }
+    found.push({ fileName, name, ...await inspect(file, name).finally(() => file.close()) });
   }
   return found;
 }

@@ -115,11 +115,7 @@ export class LogView {
     if (names.some((name) => segmentFirstIndex(name) === nextIndex)) return true;
     const file = await this.#tryOpen(segment.name);
     if (file === null) return true;
-    try {
-      return !await isSameSegment(file, segment);
-    } finally {
-      await file.close();
-    }
+    return !await isSameSegment(file, segment).finally(() => file.close());
   }
 
   async close(): Promise<void> {

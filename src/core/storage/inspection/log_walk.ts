@@ -278,7 +278,7 @@ class SegmentWalk {
     const bytes = unitBytes(stop);
     if (!this.#scanner.holds(offset, bytes)) await this.#scanner.load(offset, bytes);
     const unit = this.#scanner.view(offset, bytes);
-    for (const problem of unitProblems(unit, { header: stop, segment: name, fault })) {
+    for (const problem of unitProblems(unit, stop, name, fault)) {
       yield { type: "problem", problem };
     }
   }
@@ -342,11 +342,9 @@ class SegmentWalk {
 /** For a unit with a valid header and an invalid body. The end of the file may cut `unit` short. */
 function unitProblems(
   unit: Uint8Array,
-  { header, segment, fault }: {
-    readonly header: UnitHeader;
-    readonly segment: string;
-    readonly fault: string;
-  },
+  header: UnitHeader,
+  segment: string,
+  fault: string,
 ): Problem[] {
   const { position: offset, firstIndex: index, recordCount } = header;
   const base = { segment, offset, index, lastIndex: index + recordCount - 1, message: fault };

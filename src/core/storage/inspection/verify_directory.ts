@@ -81,12 +81,7 @@ export async function verifyDirectory(
   path: string,
   options: VerifyOptions,
 ): Promise<DirectoryReport> {
-  const verifier = new Verifier(runtime, path, options);
-  await verifier.readIdentity();
-  const log = await verifier.readLog();
-  const snapshots = await verifier.readSnapshots();
-  const hardState = await verifier.readHardState();
-  return verifier.report({ log, snapshots, hardState });
+  return await new Verifier(runtime, path, options).verify();
 }
 
 class Verifier {
@@ -104,15 +99,39 @@ class Verifier {
     this.#options = options;
   }
 
-  async readIdentity(): Promise<void> {
-    const kind = "bad_identity";
+  async verify(): Promise<DirectoryReport> {
     this.#identity = await this.#orProblem(
-      { segment: "identity", offset: 0, kind },
+      { segment: "identity", offset: 0, kind: "bad_identity" },
       () => readOwner(this.#runtime, this.#path),
     );
+    const log = await this.#readLog();
+    const snapshots = await this.#readSnapshots();
+    const hardState = await this.#readHardState();
+    const meta = newestSnapshot(snapshots)?.meta ?? null;
+    const first = log.segments[0]?.name ?? "log";
+    // An unusable snapshot or segment causes a gap, but is already reported.
+    const isComplete = this.#problems.every(({ kind }) => !HIDING_ENTRIES.has(kind));
+    const gap = gapOf(log, meta);
+    if (isComplete && log.segments.length > 0 && gap !== null) {
+      const range = { index: (meta?.lastIncludedIndex ?? 0) + 1, lastIndex: log.firstIndex - 1 };
+      const message = `the log ${gap}`;
+      this.#add({ segment: first, offset: 0, ...range, kind: "missing_entries", message });
+    }
+    if (log.segments.length > 0) this.#checkConfigurations(log, meta?.configuration ?? null);
+    const stale = hardState === null ? null : staleTermOf(hardState, log, meta);
+    if (stale !== null) {
+      this.#add({ segment: "hard_state", offset: 0, kind: "stale_hard_state", message: stale });
+    }
+    const holder = await this.#orProblem(
+      { segment: "lock", offset: 0, kind: "unreadable" },
+      () => directoryHolder(this.#runtime, this.#path),
+    );
+    const tornTail = log.tail.state === "torn" && holder === null;
+    const problems = this.#problems;
+    return { identity: this.#identity, hardState, log, snapshots, holder, tornTail, problems };
   }
 
-  async readLog(): Promise<LogSummary> {
+  async #readLog(): Promise<LogSummary> {
     for (const { fileBytes } of await findSnapshots(this.#runtime, this.#path)) {
       this.#totalBytes += fileBytes;
     }
@@ -141,7 +160,7 @@ class Verifier {
     }
   }
 
-  async readSnapshots(): Promise<FoundSnapshot[]> {
+  async #readSnapshots(): Promise<FoundSnapshot[]> {
     const found = await findSnapshots(this.#runtime, this.#path);
     for (const { fileName, error, snapshot } of found) {
       const at = { segment: `snapshots/${fileName}`, offset: 0, kind: "bad_snapshot" } as const;
@@ -161,7 +180,7 @@ class Verifier {
     return found;
   }
 
-  async readHardState(): Promise<HardState | null> {
+  async #readHardState(): Promise<HardState | null> {
     const at = { segment: "hard_state", offset: 0, kind: "bad_hard_state" } as const;
     const reading = await this.#orProblem(at, () => readHardStateCopies(this.#runtime, this.#path));
     if (reading === null) return null;
@@ -179,37 +198,6 @@ class Verifier {
       this.#add({ ...at, offset: strayAt, kind: "stray_bytes", isHarmless, message });
     }
     return reading.newest?.state ?? null;
-  }
-
-  async report(
-    { log, snapshots, hardState }: {
-      readonly log: LogSummary;
-      readonly snapshots: readonly FoundSnapshot[];
-      readonly hardState: HardState | null;
-    },
-  ): Promise<DirectoryReport> {
-    const meta = newestSnapshot(snapshots)?.meta ?? null;
-    const first = log.segments[0]?.name ?? "log";
-    // An unusable snapshot or segment causes a gap, but is already reported.
-    const isComplete = this.#problems.every(({ kind }) => !HIDING_ENTRIES.has(kind));
-    const gap = gapOf(log, meta);
-    if (isComplete && log.segments.length > 0 && gap !== null) {
-      const range = { index: (meta?.lastIncludedIndex ?? 0) + 1, lastIndex: log.firstIndex - 1 };
-      const message = `the log ${gap}`;
-      this.#add({ segment: first, offset: 0, ...range, kind: "missing_entries", message });
-    }
-    if (log.segments.length > 0) this.#checkConfigurations(log, meta?.configuration ?? null);
-    const stale = hardState === null ? null : staleTermOf(hardState, log, meta);
-    if (stale !== null) {
-      this.#add({ segment: "hard_state", offset: 0, kind: "stale_hard_state", message: stale });
-    }
-    const holder = await this.#orProblem(
-      { segment: "lock", offset: 0, kind: "unreadable" },
-      () => directoryHolder(this.#runtime, this.#path),
-    );
-    const tornTail = log.tail.state === "torn" && holder === null;
-    const problems = this.#problems;
-    return { identity: this.#identity, hardState, log, snapshots, holder, tornTail, problems };
   }
 
   #checkConfigurations(
@@ -240,7 +228,7 @@ class Verifier {
     try {
       return await LogView.open(this.#runtime, this.#path);
     } catch (error) {
-      // `readLog` reports a missing log directory as a log without segments.
+      // `#readLog` reports a missing log directory as a log without segments.
       if (!(error instanceof FileError)) throw error;
       if (error.code !== "ENOENT") {
         this.#addError({ segment: "log", offset: 0, kind: "unreadable" }, error);
@@ -378,8 +366,8 @@ async function sealFault({ segment, file, usedBytes }: ClosedSegment): Promise<s
   const bytes = new Uint8Array(SEAL_BYTES);
   const count = await file.read(bytes, usedBytes);
   if (count < SEAL_BYTES) return `the file ends at offset ${usedBytes + count}`;
-  const place = { seed: segmentSeed(logId, firstIndex), position: usedBytes };
-  const header = decodeUnitHeader(bytes, 0, place);
+  const seed = segmentSeed(logId, firstIndex);
+  const header = decodeUnitHeader(bytes, 0, { seed, position: usedBytes });
   if (header === "blank") {
     return isZero(bytes, UNIT_HEADER_BYTES, SEAL_BYTES) ? null : "it has no header";
   }

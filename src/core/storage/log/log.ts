@@ -170,3 +170,5 @@ export function syncLog(log: Log): Promise<void> {
     });
   });
 }
+
+export type ReadRange = Parameters<Log["read"]>[0];

@@ -104,10 +104,8 @@ async function readHeader(file: File, firstIndex: number): Promise<DecodedSegmen
   const header = await readSegmentHeader(file, firstIndex);
   if (!("fault" in header)) return header;
   const { newerVersion: found } = header;
-  if (found !== undefined) {
-    throw newerFormatError(file.path, { found, known: SEGMENT_FORMAT_VERSION });
-  }
-  throw corruptLogError(file, { ...header, index: firstIndex });
+  if (found !== undefined) throw newerFormatError(file.path, found, SEGMENT_FORMAT_VERSION);
+  throw corruptLogError(file, header.offset, firstIndex, header.fault);
 }
 
 function checkSameLog(found: readonly Segment[], directory: string): void {
@@ -181,16 +179,14 @@ async function scanSegment(
 }
 
 function damageAfter({ file, end, lastIndex }: Segment, fault: string): BadDataError {
-  return corruptLogError(file, { offset: end, index: lastIndex + 1, fault });
+  return corruptLogError(file, end, lastIndex + 1, fault);
 }
 
 function corruptLogError(
   { path }: File,
-  { offset, index, fault }: {
-    readonly offset: number;
-    readonly index: Index;
-    readonly fault: string;
-  },
+  offset: number,
+  index: Index,
+  fault: string,
 ): BadDataError {
   return new BadDataError(
     `The log in "${path}" is damaged at offset ${offset}, starting at index ${index}: ${fault}`,
@@ -198,7 +194,7 @@ function corruptLogError(
   );
 }
 
-interface LogFiles {
+export interface LogFiles {
   readonly store: SegmentStore;
   readonly segments: readonly Segment[];
   readonly recovery: LogRecovery;

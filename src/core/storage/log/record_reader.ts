@@ -8,7 +8,7 @@ import { getUint32, getUint64 } from "../../../base/bytes.ts";
 import { StorageError } from "../../../base/errors.ts";
 import { crc32 } from "../../../base/runtime/checksum.ts";
 import type { Index } from "../../../base/types.ts";
-import type { RecordBatch } from "./log.ts";
+import type { ReadRange, RecordBatch } from "./log.ts";
 import { RECORD_HEADER_BYTES, recordEnd, recordFault } from "./record.ts";
 import { type Point, POINT_BYTES, type Segment } from "./segment.ts";
 import {
@@ -55,10 +55,7 @@ export class RecordCollector {
   #lastIndex: Index;
   #isFull = false;
 
-  constructor(
-    range: { readonly firstIndex: Index; readonly lastIndex: Index; readonly bytesMax: number },
-    window: ReadWindow,
-  ) {
+  constructor(range: ReadRange, window: ReadWindow) {
     assert(range.firstIndex <= range.lastIndex, () => `${range.firstIndex} to ${range.lastIndex}`);
     assert(range.bytesMax >= 0, () => `the limit is ${range.bytesMax} bytes`);
     this.firstIndex = range.firstIndex;

@@ -49,8 +49,8 @@ import {
 import type { Runtime, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
 import { LostDirectoryError, NoSpaceError, storageError } from "../storage_errors.ts";
-import type { Log, LogRecovery, LogShortage, RecordBatch } from "./log.ts";
-import { openLogFiles } from "./log_recovery.ts";
+import type { Log, LogRecovery, LogShortage, ReadRange, RecordBatch } from "./log.ts";
+import { type LogFiles, openLogFiles } from "./log_recovery.ts";
 import { type Operation, PendingRecords, WorkQueue } from "./pending_work.ts";
 import { readFromSegment, ReadWindow, RecordCollector } from "./record_reader.ts";
 import type { Segment } from "./segment.ts";
@@ -79,6 +79,8 @@ interface SegmentedLogOptions {
  * node never reaches it, which halves its disk writes and disk usage.
  */
 const FIRST_SPARE_AT = 1 / 16;
+
+type OpenedFiles = LogFiles & { readonly path: string; readonly isOftenEmptied: boolean };
 
 /** A log that stores its entries in segment files. It follows the contract in log.ts. */
 export class SegmentedLog implements Log {
@@ -110,16 +112,7 @@ export class SegmentedLog implements Log {
   #isClosed = false;
   #onIdle: (() => void) | null = null;
 
-  private constructor(
-    runtime: Runtime,
-    files: {
-      store: SegmentStore;
-      segments: readonly Segment[];
-      recovery: LogRecovery;
-      path: string;
-      isOftenEmptied: boolean;
-    },
-  ) {
+  private constructor(runtime: Runtime, files: OpenedFiles) {
     this.#runtime = runtime;
     this.#store = files.store;
     this.#isOftenEmptied = files.isOftenEmptied;
@@ -288,9 +281,7 @@ export class SegmentedLog implements Log {
   }
 
   /** Reads the records in a range of indexes, limited by `bytesMax`. */
-  async read(
-    range: { readonly firstIndex: Index; readonly lastIndex: Index; readonly bytesMax: number },
-  ): Promise<RecordBatch> {
+  async read(range: ReadRange): Promise<RecordBatch> {
     this.#checkUsable();
     const { firstIndex, lastIndex } = range;
     assert(firstIndex >= this.firstIndex, () => `${firstIndex} is before ${this.firstIndex}`);

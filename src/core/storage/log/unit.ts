@@ -282,10 +282,7 @@ export function sectorOf(position: number): number {
  * Encodes the weak sector map for the records in `parts`, which will be written at the offset
  * `recordsPosition` of the segment.
  */
-export function mapWeakSectors(
-  parts: readonly Uint8Array[],
-  recordsPosition: number,
-): Uint8Array {
+export function mapWeakSectors(parts: readonly Uint8Array[], recordsPosition: number): Uint8Array {
   assert(recordsPosition > 0, "records at {} have no header before them", recordsPosition);
   const headerSector = sectorOf(recordsPosition - 1);
   const map: number[] = [];

@@ -13,7 +13,7 @@ import {
   type Runtime,
 } from "../../../base/runtime/runtime.ts";
 import type { Index } from "../../../base/types.ts";
-import { takeLock } from "../directory/directory_steps.ts";
+import { withLock } from "../directory/directory_steps.ts";
 import { summarizeLog, type SummarizeOptions } from "../inspection/log_summary.ts";
 import { LogView } from "../inspection/log_view.ts";
 import type { LogTail } from "../inspection/log_walk.ts";
@@ -47,14 +47,11 @@ export async function cutTail(
   path: string,
   { decide, onProgress }: CutTailOptions,
 ): Promise<string | null> {
-  const lock = await takeLock(runtime.files, path);
-  try {
+  return await withLock(runtime.files, path, async () => {
     const finding = await findTail(runtime, path, onProgress);
     if (!decide(finding) || finding.type !== "bad tail") return null;
     return await cut(runtime.files, path, finding.tail);
-  } finally {
-    await lock.release();
-  }
+  });
 }
 
 async function findTail(

@@ -44,7 +44,7 @@ import {
   removeMark,
   setMark,
   SUBDIRECTORIES,
-  takeLock,
+  withLock,
 } from "../directory/directory_steps.ts";
 import {
   identityPath,
@@ -232,8 +232,7 @@ export async function resetToJoiner(
   { clusterId, reason }: { readonly clusterId: ClusterId; readonly reason: QuarantineReason },
 ): Promise<string> {
   const { files, random } = runtime;
-  const lock = await takeLock(files, path);
-  try {
+  return await withLock(files, path, async () => {
     const folder = await quarantine(runtime, path, reason);
     await writeNewcomer(files, path, {
       instanceId: randomHexId(random),
@@ -250,9 +249,7 @@ export async function resetToJoiner(
     await files.syncDirectory(folder);
     await files.syncDirectory(path);
     return folder;
-  } finally {
-    await lock.release();
-  }
+  });
 }
 
 /**
@@ -265,17 +262,14 @@ export async function resetForRejoin(
   identity: Identity,
 ): Promise<string> {
   const { files } = runtime;
-  const lock = await takeLock(files, path);
-  try {
+  return await withLock(files, path, async () => {
     const folder = await quarantine(runtime, path, "damaged");
     const bytes = await readIdentityBytes(runtime, path);
     await setMark(files, path, REJOINING_MARK);
     await writeIdentity(runtime, path, identity);
     await replaceFile(files, folder, { name: "identity", bytes });
     return folder;
-  } finally {
-    await lock.release();
-  }
+  });
 }
 
 /**

@@ -60,7 +60,7 @@ import {
   removeMark,
   setMark,
   SUBDIRECTORIES,
-  takeLock,
+  withLock,
 } from "../directory/directory_steps.ts";
 import { readHardState } from "../directory/hard_state_file.ts";
 import { readIdentity, writeIdentity } from "../directory/identity_file.ts";
@@ -121,8 +121,7 @@ export async function rejoinDirectory(
   const { files } = runtime;
   // Check before locking too, so that no lock file is left in an unrelated directory.
   await readIdentity(runtime, path);
-  const lock = await takeLock(files, path);
-  try {
+  return await withLock(files, path, async () => {
     let identity = await readIdentity(runtime, path);
     const names = await files.readDirectory(path);
     const isMarked = names.includes(REJOINING_MARK);
@@ -134,9 +133,7 @@ export async function rejoinDirectory(
     const kept = await rebuild(runtime, identity, options);
     await removeMark(files, path, REJOINING_MARK);
     return outcomeOf(path, identity, kept);
-  } finally {
-    await lock.release();
-  }
+  });
 }
 
 export function quarantineName(instanceId: InstanceId): string {
@@ -351,11 +348,8 @@ async function salvageData(
 async function intactHardState(runtime: Runtime, path: string): Promise<HardState | null> {
   const file = await openIfExists(runtime, `${path}/hard_state`);
   if (file === null) return null;
-  try {
-    return (await readHardState(file)).newest?.state ?? null;
-  } finally {
-    await file.close();
-  }
+  const { newest } = await readHardState(file).finally(() => file.close());
+  return newest?.state ?? null;
 }
 
 /** Returns the newest snapshot of this cluster that passes full verification, or null. */
@@ -376,16 +370,17 @@ async function newestSnapshot(
   return null;
 }
 
+type CopyStart = { readonly start: Position; readonly owner: LogOwner };
+
 async function copyLog(
   runtime: Runtime,
-  { start, owner }: { readonly start: Position; readonly owner: LogOwner },
+  { start, owner }: CopyStart,
   { from, path, segmentBytes, onProgress = () => {} }: SalvageOptions,
 ): Promise<Pick<IntactData, "damage" | "reason"> & { readonly last: Position }> {
   const view = await LogView.open(runtime, from);
   const totalBytes = view.segments.reduce((sum, { fileBytes }) => sum + fileBytes, 0);
   const log = await SegmentedLog.open(runtime, { path, segmentBytes, create: false });
-  const isJoined = startsAfter(view, start.index);
-  const copy = new LogCopy(log, { start, owner, isJoined });
+  const copy = new LogCopy(log, { start, owner }, startsAfter(view, start.index));
   let doneBytes = 0;
   try {
     const fromIndex = Math.min(start.index, owner.fromIndex);
@@ -422,14 +417,7 @@ class LogCopy {
   #damageBefore: DamageSite | null = null;
   #unsyncedBytes = 0;
 
-  constructor(
-    log: SegmentedLog,
-    { start, owner, isJoined }: {
-      readonly start: Position;
-      readonly owner: LogOwner;
-      readonly isJoined: boolean;
-    },
-  ) {
+  constructor(log: SegmentedLog, { start, owner }: CopyStart, isJoined: boolean) {
     this.#log = log;
     this.#start = start;
     this.#owner = owner;

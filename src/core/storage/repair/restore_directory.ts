@@ -44,8 +44,8 @@ import {
   RESTORING_MARK,
   setMark,
   syncAncestors,
-  takeLock,
   unexpectedNames,
+  withLock,
 } from "../directory/directory_steps.ts";
 import { writeIdentity } from "../directory/identity_file.ts";
 import { refuseBase } from "../directory/witness_files.ts";
@@ -111,14 +111,11 @@ export async function restoreDirectory(
   await files.makeDirectory(path);
   // Check before locking too, so that no lock file is left in an unrelated directory.
   await checkEmpty(files, path);
-  const lock = await takeLock(files, path);
-  try {
+  return await withLock(files, path, async () => {
     await checkEmpty(files, path);
     await syncAncestors(files, path);
     return await make(runtime, options, { ...verified, revision });
-  } finally {
-    await lock.release();
-  }
+  });
 }
 
 async function make(

@@ -101,9 +101,7 @@ export class DamagedSnapshotError extends BadDataError {
 export function snapshotError(path: string, error: unknown): unknown {
   if (!(error instanceof SnapshotFault)) return asStorageError(`Cannot read "${path}"`, error);
   const { newerVersion, offset, message } = error;
-  if (newerVersion !== null) {
-    return newerFormatError(path, { found: newerVersion, known: SNAPSHOT_FORMAT_VERSION });
-  }
+  if (newerVersion !== null) return newerFormatError(path, newerVersion, SNAPSHOT_FORMAT_VERSION);
   return new DamagedSnapshotError(
     `The snapshot in "${path}" is damaged at offset ${offset}: ${message}`,
     { path, fix: DAMAGED_DIRECTORY_FIX, cause: error },

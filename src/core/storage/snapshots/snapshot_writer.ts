@@ -25,9 +25,11 @@ import {
 } from "./snapshot_format.ts";
 import type { StateChunks } from "./snapshot_store.ts";
 
+export type FileSink = Pick<File, "write" | "sync">;
+
 interface WriteSnapshotOptions {
   /** The destination file, which must be empty. */
-  readonly file: File;
+  readonly file: FileSink;
   readonly clock: Clock;
   readonly meta: SnapshotMeta;
   readonly chunks: StateChunks;
@@ -109,14 +111,14 @@ function writeSlice(
 }
 
 class SnapshotFileWriter {
-  readonly #file: File;
+  readonly #file: FileSink;
   #bytes = 0;
   #syncedBytes = 0;
   #stateBytes = 0;
   #chunkCount = 0;
   #checksum: number;
 
-  constructor(file: File, header: Uint8Array) {
+  constructor(file: FileSink, header: Uint8Array) {
     this.#file = file;
     this.#checksum = crc32(header);
     this.#write([header]);

@@ -8,10 +8,10 @@
  */
 import { assert } from "../../../base/assert.ts";
 import { StorageError } from "../../../base/errors.ts";
-import type { Clock, File } from "../../../base/runtime/runtime.ts";
+import type { Clock } from "../../../base/runtime/runtime.ts";
 import type { SnapshotMeta } from "./snapshot_format.ts";
 import type { SnapshotReader, StateChunks } from "./snapshot_store.ts";
-import { writeSnapshotFile } from "./snapshot_writer.ts";
+import { type FileSink, writeSnapshotFile } from "./snapshot_writer.ts";
 
 interface StreamedSnapshotOptions {
   readonly clock: Clock;
@@ -55,8 +55,7 @@ interface Reader {
 }
 
 /** An in-memory pipe. For backpressure, `sync` completes only after the data has been read. */
-class PipeFile implements File {
-  readonly path = "the snapshot";
+class PipeFile implements FileSink {
   /** If false, written data is discarded and only its length is counted. */
   readonly #isRead: boolean;
   #parts: Uint8Array[] = [];
@@ -143,24 +142,4 @@ class PipeFile implements File {
     this.#heldBytes -= bytes;
     return target;
   }
-
-  async size(): Promise<number> {
-    return this.#writtenBytes;
-  }
-
-  read(): Promise<number> {
-    return Promise.reject(new StorageError("Cannot read back a streamed snapshot"));
-  }
-
-  truncate(): Promise<void> {
-    return Promise.reject(new StorageError("Cannot truncate a streamed snapshot"));
-  }
-
-  async reserve(): Promise<boolean> {
-    return false;
-  }
-
-  forget(): void {}
-
-  async close(): Promise<void> {}
 }
