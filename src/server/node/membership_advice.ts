@@ -42,10 +42,7 @@ export function keepingRole(
   if (isWitness !== true) return fix;
   return fix.map((step) => ({
     program: typeof step === "string" ? step : step.witnessProgram ?? step.program,
-    command: cliText(step).replace(
-      /raft start --id \S+(?!\S|.* --witness(?: |$))/,
-      "$& --witness",
-    ),
+    command: cliText(step).replace(/raft start --id \S+(?!\S|.* --witness(?: |$))/, "$& --witness"),
   }));
 }
 
@@ -102,11 +99,7 @@ export function findMembersFix(id: NodeId, whose: string): Words {
 export function rejoinFix(id: NodeId, member: Address): Words[] {
   return [
     "keep the old data directory: it may contain data that no other node has",
-    startJoining("to join again, with an empty directory", {
-      id,
-      data: "NEW_DIR",
-      join: member,
-    }),
+    startJoining("to join again, with an empty directory", { id, data: "NEW_DIR", join: member }),
   ];
 }
 

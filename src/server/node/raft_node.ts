@@ -266,26 +266,13 @@ export class RaftNode implements ServedNode {
     else this.#running.driver.propose({ commandId, command, sink, requestId });
   }
 
-  queryTo(
-    query: Uint8Array,
-    freshness: QueryFreshness,
-    sink: QuerySink,
-    requestId: number,
-  ): void {
-    if (this.#running === null) {
-      sink.queryFailed(requestId, this.#parts.init.notFormed());
-      return;
-    }
+  queryTo(query: Uint8Array, freshness: QueryFreshness, sink: QuerySink, requestId: number): void {
+    if (this.#running === null) return sink.queryFailed(requestId, this.#parts.init.notFormed());
     const askedAtMs = this.#node.clock.nowMs();
     this.#running.driver.query({ query, sink, requestId, askedAtMs }, freshness);
   }
 
-  watchTo(
-    watch: Uint8Array,
-    freshness: QueryFreshness,
-    sink: WatchSink,
-    requestId: number,
-  ): void {
+  watchTo(watch: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void {
     if (this.#running === null) sink.watchFailed(requestId, this.#parts.init.notFormed());
     else this.#running.driver.watch(watch, freshness, sink, requestId);
   }
@@ -381,9 +368,7 @@ export class RaftNode implements ServedNode {
     if (this.#client?.isClosed === false) return this.#client;
     const { gate } = this.#parts;
     const { limiter } = this;
-    const versioned = gate.inForce.isVersioned
-      ? { gate, node: this.#node, patience: limiter }
-      : undefined;
+    const versioned = gate.inForce.isVersioned ? { gate, node: this.#node, limiter } : undefined;
     this.#client = createEmbeddedClient(this.#node.runtime, this, { versioned });
     // A client that is created after the shutdown would otherwise never be closed.
     if (this.#ending !== null) this.#client.close(this.#endNote);
@@ -425,10 +410,10 @@ export class RaftNode implements ServedNode {
     if (this.#running === null) return;
     const { clock } = this.#node;
     let expire: () => void = () => {};
-    const limiter = new Promise<void>((resolve) => expire = resolve);
+    const expired = new Promise<void>((resolve) => expire = resolve);
     const timer = clock.setTimer(expire, timeoutMs);
     this.#leaving ??= handOverAndDrain(this.#parts, this.#running, this.#client);
-    await Promise.race([this.#leaving, limiter, this.stopped]);
+    await Promise.race([this.#leaving, expired, this.stopped]);
     clock.clearTimer(timer);
   }
 

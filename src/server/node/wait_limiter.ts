@@ -53,9 +53,7 @@ export class WaitLimiter {
       if (signal?.aborted) throw new AbortedError(signal, "no");
       const fail = (error: RaftError): void =>
         finish(() => reject(commandId === undefined ? error : ofCommand(error, commandId)));
-      const abortable = {
-        aborted: (by: AbortSignal): void => fail(new AbortedError(by, applied)),
-      };
+      const abortable = { aborted: (by: AbortSignal): void => fail(new AbortedError(by, applied)) };
       const timer = timeoutMs === null
         ? null
         : this.#clock.setTimer(() => fail(expired(timeoutMs)), timeoutMs);

@@ -27,11 +27,6 @@ export interface AdviceContext {
 
 export const SKIP_WAIT_FLAG = "--restore-after 0s";
 
-export function adviseOn(reason: StartupReason, context: AdviceContext): StartupAdvice {
-  return adviseOnClusters(reason, context) ?? adviseOnBackups(reason, context) ??
-    adviseOnPeers(reason, context) ?? advice(reason.code);
-}
-
 /** Exported because a node started through the library also reports this reason. */
 export function adviseOnTwoClusters(clusters: readonly SeenCluster[]): StartupAdvice {
   const seen = clusters.map(({ clusterId, address }) => `${clusterId} at ${address}`);
@@ -41,9 +36,12 @@ export function adviseOnTwoClusters(clusters: readonly SeenCluster[]): StartupAd
   );
 }
 
-function adviseOnClusters(reason: StartupReason, context: AdviceContext): StartupAdvice | null {
-  const { clusterName, destination, restoreAfterMs } = context;
+export function adviseOn(reason: StartupReason, context: AdviceContext): StartupAdvice {
+  const { clusterName, discovery, destination, restoreAfterMs } = context;
+  const list = `raft backup ls ${shellQuote(destination)}`;
   switch (reason.code) {
+    case "no_formation":
+      return advice(reason.code);
     case "no_member":
       return advice("no member of the cluster responds");
     case "two_clusters":
@@ -58,8 +56,7 @@ function adviseOnClusters(reason: StartupReason, context: AdviceContext): Startu
     case "cluster_alive":
       return advice(
         `cluster ${reason.clusterId} is running at ${reason.address}, according to the ` +
-          "backup destination " +
-          destination,
+          `backup destination ${destination}`,
         "to join it, omit --new",
         "to start a separate cluster, use another --cluster or --backup",
       );
@@ -85,15 +82,6 @@ function adviseOnClusters(reason: StartupReason, context: AdviceContext): Startu
         "or, if the address comes from the member list at the backup destination and is " +
           `obsolete, add ${SKIP_WAIT_FLAG}`,
       );
-    default:
-      return null;
-  }
-}
-
-function adviseOnBackups(reason: StartupReason, context: AdviceContext): StartupAdvice | null {
-  const { clusterName, destination } = context;
-  const list = `raft backup ls ${shellQuote(destination)}`;
-  switch (reason.code) {
     case "destination_pending":
       return advice(`this node is reading the backups at ${destination}`);
     case "destination_unreadable":
@@ -138,14 +126,6 @@ function adviseOnBackups(reason: StartupReason, context: AdviceContext): Startup
         `${reason.address} sees a backup to restore, and this node sees none at ${destination}`,
         "check that the destination is mounted on this machine",
       );
-    default:
-      return null;
-  }
-}
-
-function adviseOnPeers(reason: StartupReason, context: AdviceContext): StartupAdvice | null {
-  const { clusterName, discovery } = context;
-  switch (reason.code) {
     case "no_address":
       return advice(`${discovery} does not resolve to this machine yet`, ADVERTISE_FIX);
     case "discovery_failed":
@@ -192,8 +172,6 @@ function adviseOnPeers(reason: StartupReason, context: AdviceContext): StartupAd
         "if such a node has lost its data directory, empty the directories of all nodes: they " +
           "hold no data yet",
       );
-    default:
-      return null;
   }
 }
 

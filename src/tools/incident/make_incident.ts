@@ -75,13 +75,9 @@ function checkBoxes(
 ): void {
   const newer = boxes.find(({ pages }) => findSections(pages).hasNewerPages);
   if (newer !== undefined) {
-    throw new BadDataError(
-      `Cannot read the flight recorder of ${newer.source}: a newer raft ` +
-        "version wrote it",
-      [
-        "save the incident with the release that the nodes run",
-      ],
-    );
+    const message =
+      `Cannot read the flight recorder of ${newer.source}: a newer raft version wrote it`;
+    throw new BadDataError(message, ["save the incident with the release that the nodes run"]);
   }
   const first = sections.findIndex((own) => own.length > 0);
   if (first < 0) {
@@ -99,8 +95,7 @@ function checkBoxes(
   if (other < 0) return;
   throw new InvalidRequestError(
     `Cannot combine two clusters in one incident: ${boxes[other]!.source} belongs to a different ` +
-      "cluster than " +
-      boxes[first]!.source,
+      `cluster than ${boxes[first]!.source}`,
     { fix: ["save a separate incident for each cluster"] },
   );
 }

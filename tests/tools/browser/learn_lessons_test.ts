@@ -4,11 +4,11 @@ import { perform, sendAction } from "../../../src/tools/browser/learn/user_actio
 import { leaderOf } from "../../../src/tools/browser/parts/picture.ts";
 import { lessons } from "../../../src/tools/browser/learn/lessons.ts";
 import { LearnSession } from "../../../src/tools/browser/learn/learn_session.ts";
-import { openTape, tapeFromText } from "../../../src/tools/browser/learn/tape.ts";
+import { Tape, tapeFromText } from "../../../src/tools/browser/learn/tape.ts";
 
 function open(id: string): LearnSession {
   const lesson = lessons.find((lesson) => lesson.id === id)!;
-  return new LearnSession(lesson, openTape(lesson.scenario));
+  return new LearnSession(lesson, new Tape(lesson.scenario));
 }
 
 function passUntil(session: LearnSession, isSo: () => boolean): void {

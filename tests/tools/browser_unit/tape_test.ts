@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { openTape, tapeFromText } from "../../../src/tools/browser/learn/tape.ts";
-import type { Action, Scenario, Tape } from "../../../src/tools/browser/learn/world.ts";
+import { Tape, tapeFromText } from "../../../src/tools/browser/learn/tape.ts";
+import type { Action, Scenario } from "../../../src/tools/browser/learn/world.ts";
 import { figure8 } from "../../../src/tools/browser/learn/world_scenarios.ts";
 import { valuesOf } from "../../kit/slice.ts";
 import { sharedText } from "./shared_text.ts";
@@ -41,7 +41,7 @@ function act(tape: Tape, action: Action): void {
 
 describe("tape", () => {
   it("elects a leader, replicates, and survives the leader's crash", () => {
-    const tape = openTape(five);
+    const tape = new Tape(five);
     tape.seek(5_000);
     const first = leaderOf(tape);
     tape.act({ type: "propose", node: first, text: "x" });
@@ -60,7 +60,7 @@ describe("tape", () => {
   });
 
   it("adds a node and removes the leader", () => {
-    const tape = openTape(five);
+    const tape = new Tape(five);
     tape.seek(5_000);
     tape.act({ type: "add", node: 6 });
     tape.seek(8_000);
@@ -72,7 +72,7 @@ describe("tape", () => {
   });
 
   it("Figure 8: an old-term entry on a majority can still be lost", () => {
-    const tape = openTape(figure8());
+    const tape = new Tape(figure8());
     const holders = () =>
       tape.facts().picture.nodes.filter(({ entries }) =>
         entries.some(({ text }) => text === "blue")
@@ -86,20 +86,20 @@ describe("tape", () => {
   });
 
   it("commits an old-term entry together with the first entry of the new term", () => {
-    const tape = openTape(figure8());
+    const tape = new Tape(figure8());
     tape.seek(tape.nowMs + 1_000);
     assert.deepEqual(tape.facts().committed, ["blue"]);
   });
 
   it("steps back through every event, and forward again", () => {
-    const tape = openTape(five);
+    const tape = new Tape(five);
     tape.seek(4_000);
     const seen = [JSON.stringify(tape.facts())];
     while (tape.nowMs > 0) {
       tape.step(-1);
       seen.push(JSON.stringify(tape.facts()));
     }
-    const again = openTape(five);
+    const again = new Tape(five);
     // Skip the final state: `seek` reached it between two events, so no step lands on it.
     while (seen.length > 1) {
       assert.equal(JSON.stringify(again.facts()), seen.pop());
@@ -108,7 +108,7 @@ describe("tape", () => {
   });
 
   it("writes and parses the same shared link on every runtime", () => {
-    const tape = openTape(five);
+    const tape = new Tape(five);
     const steps: readonly (readonly [number, Action])[] = [
       [5_000, { type: "propose", node: 5, text: "x=ü" }],
       [5_500, { type: "kill", node: 5 }],
@@ -141,7 +141,7 @@ describe("tape", () => {
         fc.nat(),
         fc.array(fc.tuple(delayMs, anyAction), { minLength: 20, maxLength: 40 }),
         (seed, script) => {
-          const tape = openTape({ ...five, seed });
+          const tape = new Tape({ ...five, seed });
           tape.seek(3_000);
           for (const [delay, action] of script) {
             tape.seek(tape.nowMs + delay);

@@ -11,11 +11,14 @@ import type { Tally } from "../http/calls.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
 import type { Stopping } from "./stopping.ts";
 
-export interface UnaryCall<Request = unknown, Response = unknown> {
+interface Call<Request, Response> {
   readonly request: MessageType<Request>;
   readonly response: MessageType<Response>;
   /** The paths in the JSON gateway, relative to `/v3/`. If absent, only gRPC serves the method. */
   readonly json?: readonly string[];
+}
+
+export interface UnaryCall<Request = unknown, Response = unknown> extends Call<Request, Response> {
   /** True if the call waits for other clients, as a lock does, and so may block indefinitely. */
   readonly isEndless?: boolean;
   /**
@@ -70,10 +73,7 @@ export class Wait {
 }
 
 /** A bidirectional streaming RPC. */
-export interface StreamCall<Request = unknown, Response = unknown> {
-  readonly request: MessageType<Request>;
-  readonly response: MessageType<Response>;
-  readonly json?: readonly string[];
+export interface StreamCall<Request = unknown, Response = unknown> extends Call<Request, Response> {
   open(client: EtcdClient, stream: ResponseStream<Response>): RequestStream<Request>;
 }
 

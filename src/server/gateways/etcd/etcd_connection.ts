@@ -19,7 +19,7 @@ import type {
   HttpHandler,
   HttpOptions,
 } from "../http/calls.ts";
-import { acceptHttp, type HttpConnection } from "../http/connection.ts";
+import { HttpConnection } from "../http/connection.ts";
 import type { Holder, MemoryLimit } from "../../node/port/memory_limit.ts";
 import type { CallContext } from "./etcd_calls.ts";
 import { etcdError, GRPC_STATUS } from "./etcd_error.ts";
@@ -53,7 +53,7 @@ export class EtcdConnection implements HttpHandler, Holder, WatchConnection {
     this.#gateway = gateway;
     this.#stream = stream;
     this.#takesCalls = others.takesCalls;
-    this.#http = acceptHttp(stream, {
+    this.#http = new HttpConnection(stream, {
       ...gateway.httpOptions,
       ...others,
       handler: this,

@@ -5,17 +5,14 @@
  * @module
  */
 import { hostOf } from "../../../base/address.ts";
-import type { Requests } from "../../../core/driver/requests/requests.ts";
 import type { WatchConnection } from "../../../core/driver/requests/unread_events.ts";
 import { ENTRY_BYTES_MAX, ETCD_WATCH_PROGRESS_MS } from "../../../base/limits.ts";
 import { etcdMetrics } from "../../../core/observability/etcd_metrics.ts";
 import type { Clock } from "../../../base/runtime/runtime.ts";
-import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
 import type { Term } from "../../../base/types.ts";
 import { Forwarders } from "../../node/clients/forwarder.ts";
 import { MetricsPage } from "../metrics_page.ts";
 import type { ServingNode } from "../../node/gateway.ts";
-import type { ThisNode } from "../../node/this_node.ts";
 import type { HttpClient, HttpOptions, HttpResponse } from "../http/calls.ts";
 import { ClusterClient } from "./cluster/cluster_client.ts";
 import type { EtcdClient } from "./cluster/etcd_client.ts";
@@ -100,62 +97,58 @@ class NodeAdapter implements EtcdNode {
   readonly missedBytesMax: number | undefined;
   readonly watchProgressMs: number;
   readonly maxRequestBytes: number;
-  readonly #node: ThisNode;
-  readonly #requests: Requests;
-  readonly #store: KeyValueStore;
+  readonly #host: ServingNode;
   #clusterId = 0n;
 
-  constructor({ node, requests, store }: ServingNode) {
-    const { nodeId, etcd } = node.options;
-    this.clock = node.clock;
+  constructor(host: ServingNode) {
+    const { nodeId, etcd } = host.node.options;
+    this.clock = host.node.clock;
     this.nodeId = nodeId;
     this.missedBytesMax = etcd?.missedBytesMax;
     this.watchProgressMs = etcd?.watchProgressMs ?? ETCD_WATCH_PROGRESS_MS;
     this.maxRequestBytes = etcd?.maxRequestBytes ?? ENTRY_BYTES_MAX;
-    this.#node = node;
-    this.#requests = requests;
-    this.#store = store;
+    this.#host = host;
   }
 
   /** The first 64 bits of the Raft cluster id, or 0 until the node knows it. */
   get clusterId(): bigint {
     if (this.#clusterId !== 0n) return this.#clusterId;
-    return this.#clusterId = BigInt(`0x0${this.#node.identity.clusterId.slice(0, 16)}`);
+    return this.#clusterId = BigInt(`0x0${this.#host.node.identity.clusterId.slice(0, 16)}`);
   }
 
   get term(): Term {
-    return this.#node.running?.driver.term ?? 0;
+    return this.#host.node.running?.driver.term ?? 0;
   }
 
   get leader(): EtcdNode["leader"] {
-    return this.#requests.leader;
+    return this.#host.requests.leader;
   }
 
   status(): ReturnType<EtcdNode["status"]> {
-    return this.#requests.status();
+    return this.#host.requests.status();
   }
 
   get appliedIndex(): EtcdNode["appliedIndex"] {
-    return this.#node.running?.driver.appliedIndex ?? 0;
+    return this.#host.node.running?.driver.appliedIndex ?? 0;
   }
 
   get lastChange(): number {
-    return this.#store.history.lastRevision;
+    return this.#host.store.history.lastRevision;
   }
 
   get keptFrom(): number {
-    return this.#store.history.keptFrom;
+    return this.#host.store.history.keptFrom;
   }
 
   leaseOf(key: Uint8Array): number {
-    return this.#store.leaseOf(key);
+    return this.#host.store.leaseOf(key);
   }
 
   get heldBytes(): number {
-    return this.#node.port.memory.heldBytes;
+    return this.#host.node.port.memory.heldBytes;
   }
 
   get leaseIds(): EtcdNode["leaseIds"] {
-    return this.#store.leaseIds;
+    return this.#host.store.leaseIds;
   }
 }

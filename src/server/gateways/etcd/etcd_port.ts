@@ -24,7 +24,7 @@ import type { NamedListener, NodeAddresses } from "../../node/port/named_listene
 import type { Port } from "../../node/port/port.ts";
 import type { ThisNode } from "../../node/this_node.ts";
 import { JSON_TYPE } from "../http/calls.ts";
-import { acceptHttp, type HttpConnection } from "../http/connection.ts";
+import { HttpConnection } from "../http/connection.ts";
 import { GRPC_STATUS } from "../http/grpc_status.ts";
 import { EtcdConnection } from "./etcd_connection.ts";
 import { EtcdGateway } from "./etcd_gateway.ts";
@@ -146,7 +146,7 @@ export class EtcdPort implements Gateway {
     const { connections, limitReports, runtime: { clock } } = this.#port;
     const message = "etcdserver: the node is starting: use another node, or retry shortly";
     const body = JSON.stringify({ error: message, message, code: GRPC_STATUS.unavailable });
-    const connection = acceptHttp(stream, {
+    const connection = new HttpConnection(stream, {
       clock,
       limitReports,
       takesCalls: () => false,

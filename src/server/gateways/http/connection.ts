@@ -28,28 +28,12 @@ const SNIFF_BYTES = 3;
  */
 const EXPIRY_NOTICE_MS = 2_000;
 
-export interface HttpConnection {
-  /** Approximate memory use of pending requests and unread responses. */
-  readonly heldBytes: number;
-  /** Excludes the queued remainder of completed responses. */
-  readonly unreadBytes: number;
-  cut(): void;
-  /** See {@linkcode HttpProtocol}. Resolves when the connection has ended. */
-  stop(): Promise<void>;
-  /** Like `stop`, but also serves the requests that are still in transit. */
-  drain(reason: string): Promise<void>;
-}
-
-export function acceptHttp(stream: ByteStream, options: HttpOptions): HttpConnection {
-  return new Acceptor(stream, options);
-}
-
-class Acceptor implements ByteStreamHandler, HttpConnection {
+export class HttpConnection implements ByteStreamHandler {
   readonly #stream: ByteStream;
   readonly #options: HttpOptions;
   readonly #onClosed: HttpOptions["closed"];
-  readonly #over: Promise<void>;
   #resolveOver: () => void = () => {};
+  readonly #over = new Promise<void>((resolve) => this.#resolveOver = resolve);
   #isOver = false;
   /** Closes the connection if the client does not send its first bytes in time. */
   #timer: TimerHandle;
@@ -64,9 +48,6 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
 
   constructor(stream: ByteStream, options: HttpOptions) {
     this.#stream = stream;
-    this.#over = new Promise((resolve) => {
-      this.#resolveOver = resolve;
-    });
     this.#onClosed = options.closed;
     this.#options = { ...options, closed: (fault) => this.#end(fault) };
     this.#timer = options.clock.setTimer(() => this.#close(), HANDSHAKE_TIMEOUT_MS);
@@ -101,10 +82,12 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     this.#end(isTlsError ? error.message : null);
   }
 
+  /** Approximate memory use of pending requests and unread responses. */
   get heldBytes(): number {
     return (this.#protocol?.heldBytes ?? 0) + this.#stream.writeBufferedBytes;
   }
 
+  /** Excludes the queued remainder of completed responses. */
   get unreadBytes(): number {
     if (this.#isOver) return 0;
     return (this.#protocol?.unreadBytes ?? 0) + this.#stream.writeBufferedBytes;
@@ -114,12 +97,14 @@ class Acceptor implements ByteStreamHandler, HttpConnection {
     this.#stream.destroy();
   }
 
+  /** See {@linkcode HttpProtocol}. Resolves when the connection has ended. */
   stop(): Promise<void> {
     if (this.#protocol !== null) this.#protocol.stop();
     else this.#close();
     return this.#over;
   }
 
+  /** Like `stop`, but also serves the requests that are still in transit. */
   drain(reason: string): Promise<void> {
     this.#drainReason = reason;
     if (this.#protocol !== null) this.#protocol.drain(reason);

@@ -139,7 +139,7 @@ export class ClientAuthorizer implements Authorizer {
   constructor(caller: Caller | null, machine: MachineAccess | null, hooks: AuthorizerHooks) {
     this.#caller = caller;
     this.#machine = machine;
-    this.#checker = machine?.judgeOf(caller) ?? new RoleAuthorizer(caller);
+    this.#checker = machine?.judgeOf(caller) ?? roleChecker(caller);
     this.#hooks = hooks;
   }
 
@@ -200,32 +200,11 @@ export class ClientAuthorizer implements Authorizer {
 }
 
 /** For state machines that do not support access rules. */
-class RoleAuthorizer implements MachineJudge {
-  readonly #isReader: boolean;
-
-  constructor(caller: Caller | null) {
-    this.#isReader = caller?.role === "reader";
-  }
-
-  command(): Missing | null {
-    return this.#isReader ? { may: "write", what: "anything" } : null;
-  }
-
-  writeAnything(): Missing | null {
-    return this.command();
-  }
-
-  query(): null {
-    return null;
-  }
-
-  watch(): null {
-    return null;
-  }
-
-  readEverything(): null {
-    return null;
-  }
+function roleChecker(caller: Caller | null): MachineJudge {
+  const write = (): Missing | null =>
+    caller?.role === "reader" ? { may: "write", what: "anything" } : null;
+  const read = (): null => null;
+  return { command: write, writeAnything: write, query: read, watch: read, readEverything: read };
 }
 
 /** True if the command opens, renews or closes a session. */
@@ -235,11 +214,7 @@ function isOfSession(id: Uint8Array): boolean {
   return numbers !== null && (numbers.session === 0 || numbers.sequence === 0);
 }
 
-function deniedError(
-  caller: Caller | null,
-  { may, what }: Missing,
-  hasTls: boolean,
-): DeniedError {
+function deniedError(caller: Caller | null, { may, what }: Missing, hasTls: boolean): DeniedError {
   const verb = may === "operate" ? "manage" : may;
   if (caller === null) {
     return new DeniedError(`Cannot ${verb} ${what} without a certificate`, {
@@ -249,12 +224,8 @@ function deniedError(
   const { name, role } = caller;
   const who = `"${name}"${role === null ? "" : ` (role ${role})`}`;
   if (may === "operate") {
-    return new DeniedError(
-      `Only operators may ${verb} ${what}: the certificate belongs to ${who}`,
-      {
-        fix: ["use a certificate with the role operator"],
-      },
-    );
+    const message = `Only operators may ${verb} ${what}: the certificate belongs to ${who}`;
+    return new DeniedError(message, { fix: ["use a certificate with the role operator"] });
   }
   if (may === "write" && role === "reader") {
     return new DeniedError(`Cannot write ${what}: the certificate belongs to ${who}`, {

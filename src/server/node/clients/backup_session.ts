@@ -171,11 +171,9 @@ export class BackupSession {
  * Converts file read errors to `InternalError`, because the client protocol has no code for them.
  */
 function rethrow(cause: unknown): never {
-  if (
-    cause instanceof RaftError && !(cause instanceof StorageError || cause instanceof BadDataError)
-  ) throw cause;
+  const isFileError = cause instanceof StorageError || cause instanceof BadDataError;
+  if (cause instanceof RaftError && !isFileError) throw cause;
   const reason = cause instanceof Error ? cause.message : String(cause);
-  throw new InternalError(`Cannot read the node's stored snapshot or log: ${reason}`, "no", {
-    cause,
-  });
+  const message = `Cannot read the node's stored snapshot or log: ${reason}`;
+  throw new InternalError(message, "no", { cause });
 }

@@ -421,8 +421,7 @@ export class ClientServiceConnection
     if (nowMs - this.#keepaliveAtMs < KEEPALIVE_MS) return;
     this.#keepaliveAtMs = nowMs;
     const answer = { requestId: 0, servedBy: 0, index: 0, ageMs: 0, result: NO_BYTES };
-    writeClientMessage(this.#builder, { type: "queryAnswer", ...answer });
-    this.#scheduleFlush();
+    this.#send({ type: "queryAnswer", ...answer });
   }
 
   #handleFrames(): void {
@@ -463,13 +462,12 @@ export class ClientServiceConnection
         return this.#sendBlackBox(message);
       case "status":
       case "activity":
-        writeClientMessage(this.#builder, {
+        return this.#send({
           ...this.#node.status(),
           activity: message.type === "activity" ? this.#node.activity() : null,
           type: "statusAnswer",
           requestId: message.requestId,
         });
-        return this.#scheduleFlush();
       case "changeMembership":
         return this.#administer(
           message.requestId,
@@ -545,9 +543,7 @@ export class ClientServiceConnection
     if (!this.#admit(requestId)) return;
     perform().then((answer) => {
       this.#pendingCount--;
-      if (this.#isClosed) return;
-      writeClientMessage(this.#builder, answer);
-      this.#scheduleFlush();
+      if (!this.#isClosed) this.#send(answer);
     }, (error) => {
       this.#pendingCount--;
       if (error instanceof RaftError) return this.#writeError(requestId, error);
@@ -593,8 +589,7 @@ export class ClientServiceConnection
       const message = `Cannot send ${bytes.length} bytes at once: the limit is ${RESULT_BYTES_MAX}`;
       return this.#writeError(requestId, new TooLargeError(message));
     }
-    writeClientMessage(this.#builder, { type: "blackBoxData", requestId, nextStretch, bytes });
-    this.#scheduleFlush();
+    this.#send({ type: "blackBoxData", requestId, nextStretch, bytes });
   }
 
   async #perform(request: AdminRequest): Promise<AdminResponse> {
@@ -635,10 +630,13 @@ export class ClientServiceConnection
     return false;
   }
 
-  #writeError(requestId: number, error: RaftError): void {
-    if (this.#isClosed) return;
-    writeClientMessage(this.#builder, this.#errorResponse(requestId, error));
+  #send(message: ClientMessage): void {
+    writeClientMessage(this.#builder, message);
     this.#scheduleFlush();
+  }
+
+  #writeError(requestId: number, error: RaftError): void {
+    if (!this.#isClosed) this.#send(this.#errorResponse(requestId, error));
   }
 
   #errorResponse(requestId: number, error: RaftError): ErrorResponse {

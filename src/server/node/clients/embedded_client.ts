@@ -127,7 +127,8 @@ class PipeEnd implements ByteStream {
     this.#arrived = [];
     this.#arrivedBytes = 0;
     this.#schedule();
-    this.#other.#end();
+    this.#other.#isEnding = true;
+    this.#other.#schedule();
   }
 
   destroy(): void {
@@ -138,11 +139,6 @@ class PipeEnd implements ByteStream {
     if (this.#isClosed) return;
     this.#arrived.push(bytes);
     this.#arrivedBytes += bytes.length;
-    this.#schedule();
-  }
-
-  #end(): void {
-    this.#isEnding = true;
     this.#schedule();
   }
 

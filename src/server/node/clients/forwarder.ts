@@ -108,17 +108,12 @@ class Forwarder implements LeaderRequests {
     });
   }
 
-  async changeMembership(
-    request: MembershipRequest,
-  ): Promise<MembershipOutcome> {
+  async changeMembership(request: MembershipRequest): Promise<MembershipOutcome> {
     // The leader must learn a joining node's formats from that node's own handshake.
     const link = request.formatMax === undefined ? this.#linkToLeader() : null;
     if (link === null) return await this.#node.changeMembership(request);
-    const answer = await this.#request(link, {
-      ...request,
-      type: "changeMembership",
-      requestId: 0,
-    });
+    const message = { ...request, type: "changeMembership" as const, requestId: 0 };
+    const answer = await this.#request(link, message);
     if (answer.type !== "membershipAnswer") throw unexpected(answer);
     return { configurationIndex: answer.configurationIndex };
   }
@@ -222,11 +217,8 @@ class Forwarder implements LeaderRequests {
     this.#bytes += bytes;
     link.waitingCount += 1;
     if (isFull || !link.connection.send(request)) {
-      done(
-        new OverloadedError(
-          "Cannot forward the request to the leader: too many forwarded requests are pending",
-        ),
-      );
+      const reason = "too many forwarded requests are pending";
+      done(new OverloadedError(`Cannot forward the request to the leader: ${reason}`));
     }
   }
 }

@@ -34,7 +34,7 @@ const POLL_MS = 10;
 export interface VersionedNode {
   readonly gate: CommandGate;
   readonly node: Pick<ThisNode, "running" | "leader" | "clock">;
-  readonly patience: WaitLimiter;
+  readonly limiter: WaitLimiter;
 }
 
 export class VersionedClient extends RaftClient {
@@ -46,7 +46,7 @@ export class VersionedClient extends RaftClient {
   }
 
   override propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
-    const { gate, patience } = this.#own;
+    const { gate, limiter } = this.#own;
     // Let the base class report the error for an invalid command or a closed client.
     if (!isBytes(command) || this.isClosed) return super.propose(command, options);
     const commandId = options?.commandId;
@@ -57,7 +57,7 @@ export class VersionedClient extends RaftClient {
     const copy = new Uint8Array(command);
     const { timeoutMs = CLIENT_TIMEOUT_MS, signal } = options;
     const wait = { isOver: false };
-    return patience.within({ timeoutMs, signal }, {
+    return limiter.within({ timeoutMs, signal }, {
       // The leader rejects a command that needs a version beyond the newest.
       begin: () => this.#reach(Math.min(needed, versions.newest), wait),
       applied: "no",

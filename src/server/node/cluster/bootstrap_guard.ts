@@ -14,12 +14,11 @@
  * @module
  */
 import { allMembers } from "../../../core/consensus/quorum.ts";
-import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
-import { callNode } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import type { StatusResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { Hello } from "../../../core/wire/messages/hello.ts";
+import { probeNode, statusRequest } from "../probe_node.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
 import { isReachedAt } from "./own_address.ts";
@@ -94,13 +93,8 @@ export class BootstrapGuard {
   async #statusOf(hello: Hello, id: NodeId, address: Address | ""): Promise<StatusResponse | null> {
     if (address === "") return null;
     try {
-      const { answer } = await callNode(this.#node.runtime, {
-        address,
-        hello: helloOfClient(hello, id),
-        request: ({ refusal }) => refusal === "none" ? { type: "status", requestId: 1 } : null,
-        connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
-        timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
-      });
+      const call = { address, hello: helloOfClient(hello, id) };
+      const { answer } = await probeNode(this.#node, call, statusRequest);
       return answer?.type === "statusAnswer" ? answer : null;
     } catch {
       return null;

@@ -400,11 +400,7 @@ export class Members {
       this.#wrongAddress = known;
       logger.warn(
         "This node is registered at another address, and peers still connect to that address",
-        {
-          known,
-          address,
-          fix: movedFix(nodeId, address),
-        },
+        { known, address, fix: movedFix(nodeId, address) },
       );
     }
   }

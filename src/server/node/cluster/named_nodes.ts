@@ -228,10 +228,7 @@ export class NamedNodes implements NodeService {
       logger.warn(
         "Found two clusters: a configured peer is in another cluster, and this node " +
           "stays in its own",
-        {
-          reason: message,
-          fix: fix.map((step) => this.#format(step)).join("; "),
-        },
+        { reason: message, fix: fix.map((step) => this.#format(step)).join("; ") },
       );
     }
   };

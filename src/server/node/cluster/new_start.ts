@@ -22,6 +22,7 @@ import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address } from "../../../base/types.ts";
 import type { StatusResponse } from "../../../core/wire/messages/client_messages.ts";
 import type { StatusMember } from "../../../core/wire/messages/node_status.ts";
+import { statusRequest } from "../probe_node.ts";
 import type { ThisNode } from "../this_node.ts";
 
 type Where = Pick<NodeCall, "address" | "signal">;
@@ -40,10 +41,7 @@ export function askAnyNode(
 }
 
 export async function askStatus(node: ThisNode, where: Where): Promise<StatusResponse | null> {
-  const result = await askAnyNode(node, {
-    ...where,
-    request: ({ refusal }) => refusal === "none" ? { type: "status", requestId: 1 } : null,
-  }).catch(() => null);
+  const result = await askAnyNode(node, { ...where, request: statusRequest }).catch(() => null);
   return result?.answer?.type === "statusAnswer" ? result.answer : null;
 }
 
@@ -101,12 +99,8 @@ export async function idInUseError(
   const holder = await holderOf(node, known);
   const fix = keepingRole(node.identity, idInUseFix(holder, { member, start }));
   if (!isOtherCluster) return new DeniedError(`${what}: ${idInUse(holder)}`, { fix });
-  return new DeniedError(
-    `${what}: ${holderStatus(holder)}, in that peer's cluster. ${reason}`,
-    {
-      fix: [WRONG_CLUSTER_FIX, ...fix],
-    },
-  );
+  const message = `${what}: ${holderStatus(holder)}, in that peer's cluster. ${reason}`;
+  return new DeniedError(message, { fix: [WRONG_CLUSTER_FIX, ...fix] });
 }
 
 /** Returns an unused path next to the data directory, with `id` in its name. */

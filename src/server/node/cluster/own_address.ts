@@ -15,11 +15,11 @@
 import { splitAddress } from "../../../base/address.ts";
 import { allMembers, memberOf } from "../../../core/consensus/quorum.ts";
 import { ChangeInProgressError, ProtocolError, RefusedError } from "../../../base/errors.ts";
-import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
-import { callNode, type NodeCall } from "../../../core/transport/call_node.ts";
+import type { NodeCall } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, MemberChange, NodeId } from "../../../base/types.ts";
 import type { HelloReply } from "../../../core/wire/messages/hello.ts";
+import { probeNode } from "../probe_node.ts";
 import type { Running, ThisNode } from "../this_node.ts";
 import type { Members } from "./members.ts";
 
@@ -128,12 +128,8 @@ export class OwnAddress {
     }
     if (consensus.isLeader) await this.checkNew([change]);
     const isFound = this.#node.options.found !== undefined;
-    await driver.changeMembership({
-      changes: [change],
-      force: false,
-      reached: [change.id],
-      isFound,
-    });
+    const reached = [change.id];
+    await driver.changeMembership({ changes: [change], force: false, reached, isFound });
   }
 }
 
@@ -143,15 +139,10 @@ export async function chooseAddress(node: ThisNode): Promise<void> {
   if (knownAs === undefined || knownAs === address) return;
   if (await isReachedAt(node, knownAs)) node.keptAddress = knownAs;
   else {
-    node.logger.warn(
-      "This node's address has changed: it is unreachable at its registered address",
-      {
-        known: knownAs,
-        address,
-        next:
-          "the node advertises the new address, and the leader registers it after connecting to it",
-      },
-    );
+    const message = "This node's address has changed: it is unreachable at its registered address";
+    const next =
+      "the node advertises the new address, and the leader registers it after connecting to it";
+    node.logger.warn(message, { known: knownAs, address, next });
   }
 }
 
@@ -185,15 +176,8 @@ export async function isReachedAt(
 }
 
 async function handshakeAt(
-  { runtime, identity }: ThisNode,
+  node: ThisNode,
   { id, ...where }: Pick<NodeCall, "address" | "signal"> & { readonly id: NodeId },
 ): Promise<HelloReply> {
-  const { reply } = await callNode(runtime, {
-    ...where,
-    hello: helloOfClient(identity, id),
-    request: () => null,
-    connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
-    timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
-  });
-  return reply;
+  return (await probeNode(node, { ...where, hello: helloOfClient(node.identity, id) })).reply;
 }

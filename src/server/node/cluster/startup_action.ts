@@ -5,16 +5,15 @@
  *
  * @module
  */
-import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
 import { decideStartup } from "../../startup/decide_startup.ts";
 import { classifyReply } from "../../startup/probe_result.ts";
 import type { StartupDecision } from "../../startup/startup_decision.ts";
 import { blankState, type Probe } from "../../startup/startup_facts.ts";
-import { callNode } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address } from "../../../base/types.ts";
 import type { Identity } from "../../../core/wire/messages/storage_codec.ts";
 import type { ClusterFormation } from "../options/node_options.ts";
+import { probeNode, statusRequest } from "../probe_node.ts";
 import type { ThisNode } from "../this_node.ts";
 
 export function startupAction(
@@ -37,18 +36,13 @@ export function startupAction(
 }
 
 export async function probeEndpoints(
-  { runtime, identity, address: own }: ThisNode,
+  node: ThisNode,
   { endpoints, signal }: { readonly endpoints: readonly Address[]; readonly signal: AbortSignal },
 ): Promise<Probe[]> {
+  const { identity, address: own } = node;
   const probes = await Promise.all(endpoints.map(async (address): Promise<Probe[]> => {
-    const response = await callNode(runtime, {
-      address,
-      signal,
-      hello: helloOfClient(identity),
-      request: ({ refusal }) => refusal === "none" ? { type: "status", requestId: 1 } : null,
-      connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
-      timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
-    }).catch(() => null);
+    const call = { address, signal, hello: helloOfClient(identity) };
+    const response = await probeNode(node, call, statusRequest).catch(() => null);
     if (response === null) return [];
     const { reply, answer } = response;
     const status = answer?.type === "statusAnswer" ? answer : null;

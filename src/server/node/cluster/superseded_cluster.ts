@@ -90,8 +90,9 @@ export class SupersededCluster {
     const isQuorumLeft = configuration.voters.length === 0 ||
       hasQuorum(configuration, (id) => !lasting.includes(id));
     if (isQuorumLeft) return null;
-    if (refusal === "wrongInstance") return this.#replaced(reply, lasting);
-    if (refusal === "wrongCertificate") return this.#uncertified(reply, lasting);
+    if (refusal === "wrongInstance" || refusal === "wrongCertificate") {
+      return this.#denied(reply, lasting);
+    }
     if (clusterName !== "" && clusterName === identity.clusterName) {
       const isAlone = configuration.voters.every(({ id }) =>
         id === identity.nodeId || lasting.includes(id)
@@ -122,27 +123,19 @@ export class SupersededCluster {
     });
   }
 
-  #replaced({ reason, address }: HelloReply, lasting: readonly NodeId[]): DeniedError {
-    const { nodeId } = this.#node.identity;
+  /** The peers reject this node's data directory or its certificate. */
+  #denied({ refusal, reason, address }: HelloReply, lasting: readonly NodeId[]): DeniedError {
+    const { identity } = this.#node;
     const ids = lasting.join(", ");
-    return new DeniedError(
-      `Nodes ${ids} rejected this node, and there is no quorum without them: ${reason}`,
-      {
-        fix: [
-          ...keepingRole(this.#node.identity, lostDirectoryFix(nodeId, address || "HOST:PORT")),
-          `or, if the data directories of nodes ${ids} were mixed up, restart those nodes ` +
-          "with their own",
-        ],
-      },
-    );
-  }
-
-  #uncertified({ reason }: HelloReply, lasting: readonly NodeId[]): DeniedError {
-    const ids = lasting.join(", ");
-    return new DeniedError(
-      `Nodes ${ids} rejected this node, and there is no quorum without them: ${reason}`,
-      { fix: [certificateFix(this.#node.identity.nodeId), WRONG_CLUSTER_FIX] },
-    );
+    const message = `Nodes ${ids} rejected this node, and there is no quorum without them`;
+    const fix = refusal === "wrongCertificate"
+      ? [certificateFix(identity.nodeId), WRONG_CLUSTER_FIX]
+      : [
+        ...keepingRole(identity, lostDirectoryFix(identity.nodeId, address || "HOST:PORT")),
+        `or, if the data directories of nodes ${ids} were mixed up, restart those nodes ` +
+        "with their own",
+      ];
+    return new DeniedError(`${message}: ${reason}`, { fix });
   }
 
   #foreign(reply: HelloReply, lasting: readonly NodeId[]): DeniedError {

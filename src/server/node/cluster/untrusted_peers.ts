@@ -54,9 +54,7 @@ export class UntrustedPeers {
     if (!isFinal) return null;
     return new DeniedError(
       `This node and its peers do not trust each other's certificates: ${error.message}`,
-      {
-        fix: [certificateFix(this.#nodeId)],
-      },
+      { fix: [certificateFix(this.#nodeId)] },
     );
   }
 }

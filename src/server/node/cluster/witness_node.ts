@@ -16,17 +16,13 @@ export function checkWitnessOptions({ formation, etcd }: NodeOptions): void {
   if (etcd !== undefined) {
     throw new InvalidRequestError(
       "Cannot serve etcd's API on a witness: a witness stores no keys",
-      {
-        fix: ["point etcd clients at the servers"],
-      },
+      { fix: ["point etcd clients at the servers"] },
     );
   }
   if (formation.kind === "bootstrap" || formation.kind === "peers") {
     throw new InvalidRequestError(
       "Cannot bootstrap a cluster with a witness: a witness stores no state",
-      {
-        fix: ["start the servers first, and have the witness join them"],
-      },
+      { fix: ["start the servers first, and have the witness join them"] },
     );
   }
   if (formation.kind === "join" && formation.learner) {
@@ -49,9 +45,7 @@ export function optionsFor({ path, identity }: DataDirectory, options: NodeOptio
   if (options.witness !== true) return options;
   throw new InvalidRequestError(
     `Cannot use "${path}" for a witness: it is a server's data directory`,
-    {
-      fix: ["a witness joins with its own id, with an empty data directory"],
-    },
+    { fix: ["a witness joins with its own id, with an empty data directory"] },
   );
 }
 

@@ -4,9 +4,7 @@
  *
  * @module
  */
-import { ADDRESS_CHECK_TIMEOUT_MS } from "../../../base/limits.ts";
 import { randomHexId } from "../../../base/runtime/runtime.ts";
-import { callNode } from "../../../core/transport/call_node.ts";
 import { helloOfClient } from "../../../core/transport/dial.ts";
 import type { Address, NodeId } from "../../../base/types.ts";
 import type {
@@ -15,6 +13,7 @@ import type {
   HelloReply,
   NodeProcess,
 } from "../../../core/wire/messages/hello.ts";
+import { probeNode } from "../probe_node.ts";
 import type { ThisNode } from "../this_node.ts";
 import type { CloneAlarm } from "./clone_alarm.ts";
 import { ClonedNodeError, markAsClone } from "./clone_mark.ts";
@@ -130,15 +129,10 @@ export class OwnProcess {
 
 /** Sends a hello on a new connection. Returns the reply, or null if there is none. */
 export async function probe(
-  { runtime }: ThisNode,
+  node: ThisNode,
   question: { readonly address: Address; readonly hello: Hello; readonly signal: AbortSignal },
 ): Promise<HelloReply | null> {
   if (question.signal.aborted) return null;
-  const result = await callNode(runtime, {
-    ...question,
-    request: () => null,
-    connectTimeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
-    timeoutMs: ADDRESS_CHECK_TIMEOUT_MS,
-  }).catch(() => null);
+  const result = await probeNode(node, question).catch(() => null);
   return result?.reply ?? null;
 }

@@ -183,8 +183,8 @@ class GroupPort extends Port {
     return this.#shared.address;
   }
 
-  override listen(greet: (hello: Hello) => HelloReply): Promise<void> {
-    this.replyTo = greet;
+  override listen(replyTo: (hello: Hello) => HelloReply): Promise<void> {
+    this.replyTo = replyTo;
     const name = this.#clusterName;
     if (name !== undefined && this.identity.clusterName !== name) {
       const error = `Cannot find this cluster by the name "${name}": it was created without a name`;

@@ -164,9 +164,7 @@ export class WitnessWatch implements NodeService {
         logger.warn(
           "A server that missed writes loses its vote until it catches up, so the witness no " +
             "longer acknowledges writes in its place",
-          {
-            node,
-          },
+          { node },
         );
       }
       if (ends(`vote ${node}`, voter)) {

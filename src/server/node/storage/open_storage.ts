@@ -73,10 +73,7 @@ export async function openStorage(runtime: Runtime, options: NodeOptions): Promi
     if (tornTailBytes > 0) {
       options.logger?.warn(
         "Truncated an incomplete write at the end of the log; it was never durable",
-        {
-          bytes: tornTailBytes,
-          lastIndex: log.lastIndex,
-        },
+        { bytes: tornTailBytes, lastIndex: log.lastIndex },
       );
     }
     const snapshots = await openSnapshots(runtime, directory, options);

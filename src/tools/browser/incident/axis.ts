@@ -5,26 +5,12 @@
  * @module
  */
 import type { Span } from "../../incident/report/report.ts";
+import { countUntil } from "../parts/count_until.ts";
 
 /** Longer gaps are compressed to this length. */
 const GAP_MS = 2_000;
 
-/** Counts the items whose time is at most `atMs`. The items must be sorted by time. */
-export function countUntil<Thing>(
-  items: readonly Thing[],
-  atMs: number,
-  timeOf: (item: Thing) => number,
-): number {
-  let [low, high] = [0, items.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (timeOf(items[middle]!) <= atMs) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
-
-type Point = readonly [atMs: number, place: number];
+type Point = readonly [atMs: number, position: number];
 
 export class Axis {
   /** The time ranges of the compressed gaps. */

@@ -11,7 +11,7 @@ import type {
   ReportNode,
 } from "../../incident/report/report.ts";
 import type { DrawnMessage, DrawnNode, DrawnRole, Picture } from "../parts/picture.ts";
-import { countUntil } from "./axis.ts";
+import { countUntil } from "../parts/count_until.ts";
 
 /** The maximum number of entries drawn from the end of each log. */
 export const ENTRIES_MAX = 24;

@@ -8,7 +8,7 @@ import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { type IncidentReport, WEIGHTS } from "../../incident/report/report.ts";
 import { dayAndTime, timeOfDay } from "../../incident/report/wording.ts";
 import { Panel } from "../parts/panel.tsx";
-import { countUntil } from "./axis.ts";
+import { countUntil } from "../parts/count_until.ts";
 import type { Player } from "./use_player.ts";
 
 /** Shows the impact and its cause, followed by the episodes (groups of related events). */

@@ -6,7 +6,8 @@
  */
 import { leaderOf } from "../parts/picture.ts";
 import type { Lesson, Note } from "./lesson.ts";
-import type { Action, Tape, TimedAction, WorldEvent, WorldFacts } from "./world.ts";
+import type { Tape } from "./tape.ts";
+import type { Action, TimedAction, WorldEvent, WorldFacts } from "./world.ts";
 
 export class LearnSession {
   facts: WorldFacts;

@@ -8,21 +8,21 @@ import { type DrawnNode, leaderOf, type Picture, sidesOf } from "../parts/pictur
 import type { Scenario, WorldFacts } from "./world.ts";
 
 /** Explanatory text. A term between two asterisks is displayed as a newly defined term. */
-export type Words = string;
+export type Markup = string;
 
 /** A paragraph that appears when its condition is first met, and then stays visible. */
 export interface Note {
-  readonly text: Words;
+  readonly text: Markup;
   /** The condition for showing the paragraph. Default: shown from the start. */
   readonly when?: (facts: WorldFacts) => boolean;
 }
 
 export interface Goal {
-  readonly task: Words;
-  readonly hint: Words;
+  readonly task: Markup;
+  readonly hint: Markup;
   readonly isReached: (facts: WorldFacts) => boolean;
   /** The text shown after the task is solved. */
-  readonly conclusion: Words;
+  readonly conclusion: Markup;
 }
 
 export interface Lesson {

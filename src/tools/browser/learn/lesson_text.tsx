@@ -4,7 +4,7 @@
  * @module
  */
 import type { JSX } from "preact";
-import type { Lesson, Words } from "./lesson.ts";
+import type { Lesson, Markup } from "./lesson.ts";
 import { lessons } from "./lessons.ts";
 import type { LearnSession } from "./learn_session.ts";
 import { ShareButton } from "../parts/share_button.tsx";
@@ -12,7 +12,7 @@ import type { OpenSession } from "./use_session.ts";
 
 const PAPER = "https://raft.github.io/raft.pdf";
 
-function Text({ markup }: { readonly markup: Words }): JSX.Element {
+function Text({ markup }: { readonly markup: Markup }): JSX.Element {
   return (
     <>{markup.split("*").map((part, at) => at % 2 === 0 ? part : <dfn key={at}>{part}</dfn>)}</>
   );

@@ -1,16 +1,12 @@
 /**
- * Implements `Tape`: a recorded simulation that can be rewound, advanced and restored from a link.
+ * A recorded simulation that can be rewound, advanced and restored from a link.
  *
  * @module
  */
 import { digestOf, LinkError, readTape, writeTape } from "./tape_text.ts";
-import type { Action, Scenario, Tape, TimedAction, WorldFacts } from "./world.ts";
+import type { Action, Scenario, TimedAction, WorldFacts } from "./world.ts";
 import { WorldRun } from "./world_run.ts";
 import { worldSettings } from "./world_settings.ts";
-
-export function openTape(scenario: Scenario): Tape {
-  return new WorldTape(scenario, []);
-}
 
 /**
  * Parses the output of {@linkcode Tape.toText}. Throws a `LinkError` if the text is invalid or the
@@ -21,7 +17,7 @@ export function tapeFromText(text: string): Tape {
   const { scenario, actions, nowMs } = readTape(text.slice(0, Math.max(0, end)));
   let tape: Tape;
   try {
-    tape = new WorldTape(scenario, actions);
+    tape = new Tape(scenario, actions);
   } catch (cause) {
     throw new LinkError({ cause });
   }
@@ -30,22 +26,24 @@ export function tapeFromText(text: string): Tape {
   return tape;
 }
 
-class WorldTape implements Tape {
+export class Tape {
   readonly scenario: Scenario;
   nowMs: number;
   readonly #run: WorldRun;
 
-  constructor(scenario: Scenario, actions: readonly TimedAction[]) {
+  constructor(scenario: Scenario, actions: readonly TimedAction[] = []) {
     this.scenario = scenario;
     this.#run = new WorldRun(scenario);
     this.#run.play(actions);
     this.nowMs = this.endMs;
   }
 
+  /** The latest time that has been simulated. */
   get endMs(): number {
     return this.#run.nowMs;
   }
 
+  /** Runs the simulation further if `atMs` is after `endMs`. */
   seek(atMs: number): void {
     const { startMs } = this.scenario;
     const wantedMs = Math.min(Math.max(startMs, Math.round(atMs)), worldSettings.lengthMaxMs);
@@ -53,6 +51,7 @@ class WorldTape implements Tape {
     this.nowMs = Math.min(wantedMs, this.endMs);
   }
 
+  /** Moves to the next or previous message delivery or timeout. */
   step(direction: 1 | -1): void {
     if (direction === -1) return this.seek(this.#run.lastBefore(this.nowMs));
     const nextMs = this.#run.firstAfter(this.nowMs);
@@ -61,6 +60,7 @@ class WorldTape implements Tape {
     this.seek(this.endMs);
   }
 
+  /** Performs an action at the current time, and discards the recording after that time. */
   act(action: Action): void {
     if (this.nowMs < this.endMs) this.#run.rewind(this.nowMs);
     this.#run.act(action);

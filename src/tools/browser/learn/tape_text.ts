@@ -61,16 +61,16 @@ export function readTape(text: string): TapeData {
   const voterCount = readNumber(voters, { min: 1, max: nodesMax });
   const spareCount = readNumber(spares, { max: nodesMax - voterCount });
   const startMs = readNumber(start, { max: lengthMaxMs });
-  const reader = new ActionReader(voterCount + spareCount);
+  const nodeCount = voterCount + spareCount;
   return {
     scenario: {
       seed: readNumber(seed),
       voters: voterCount,
       spares: spareCount,
       startMs,
-      before: reader.read(before!, 0),
+      before: readActions(before!, 0, nodeCount),
     },
-    actions: reader.read(actions, startMs),
+    actions: readActions(actions, startMs, nodeCount),
     nowMs: readNumber(now, { min: startMs, max: lengthMaxMs }),
   };
 }
@@ -109,41 +109,27 @@ function fieldsOf(action: Action): string[] {
   }
 }
 
-class ActionReader {
-  readonly #nodes: number;
+function readActions(text: string, startMs: number, nodeCount: number): TimedAction[] {
+  let atMs = startMs;
+  return text === "" ? [] : text.split(".").map((word) => {
+    const type = (Object.keys(letters) as Action["type"][])
+      .find((one) => letters[one] === word[0]);
+    if (type === undefined) throw new LinkError();
+    const [delay, ...fields] = word.slice(1).split("_");
+    atMs += readNumber(delay, { max: worldSettings.lengthMaxMs - atMs });
+    return { atMs, action: actionOf(type, fields, nodeCount) };
+  });
+}
 
-  constructor(nodes: number) {
-    this.#nodes = nodes;
-  }
-
-  read(text: string, startMs: number): TimedAction[] {
-    let atMs = startMs;
-    return text === "" ? [] : text.split(".").map((word) => {
-      const type = (Object.keys(letters) as Action["type"][])
-        .find((one) => letters[one] === word[0]);
-      if (type === undefined) throw new LinkError();
-      const [delay, ...fields] = word.slice(1).split("_");
-      atMs += readNumber(delay, { max: worldSettings.lengthMaxMs - atMs });
-      return { atMs, action: this.#actionOf(type, fields) };
-    });
-  }
-
-  #actionOf(type: Action["type"], fields: readonly string[]): Action {
-    if (type === "heal") return { type };
-    if (type === "split") return { type, nodes: fields.map((field) => this.#node(field)) };
-    const node = this.#node(fields[0]);
-    if (type === "propose") return { type, node, text: readText(fields[1]) };
-    if (type !== "slow") return { type, node };
-    return {
-      type,
-      node,
-      factor: readNumber(fields[1], { min: 1, max: worldSettings.slownessMax }),
-    };
-  }
-
-  #node(field: string | undefined): number {
-    return readNumber(field, { min: 1, max: this.#nodes });
-  }
+function actionOf(type: Action["type"], fields: readonly string[], nodeCount: number): Action {
+  const readNode = (field?: string) => readNumber(field, { min: 1, max: nodeCount });
+  if (type === "heal") return { type };
+  if (type === "split") return { type, nodes: fields.map(readNode) };
+  const node = readNode(fields[0]);
+  if (type === "propose") return { type, node, text: readText(fields[1]) };
+  if (type !== "slow") return { type, node };
+  const factor = readNumber(fields[1], { min: 1, max: worldSettings.slownessMax });
+  return { type, node, factor };
 }
 
 function readNumber(

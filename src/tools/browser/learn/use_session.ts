@@ -7,10 +7,9 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { usePlaying } from "../parts/use_playing.ts";
 import { lessons } from "./lessons.ts";
-import { parseFragment, toFragment } from "./link.ts";
 import { loadSolved, saveSolved } from "./progress.ts";
 import { LearnSession } from "./learn_session.ts";
-import { openTape, tapeFromText } from "./tape.ts";
+import { Tape, tapeFromText } from "./tape.ts";
 
 export interface OpenSession {
   readonly session: LearnSession;
@@ -25,11 +24,14 @@ export interface OpenSession {
   readonly share: () => string;
 }
 
-/** If the shared recording is invalid, starts the lesson from the beginning with an error. */
+/**
+ * The URL fragment is a lesson id, optionally followed by `/` and the output of `Tape.toText`. If
+ * that recording is invalid, the lesson starts from the beginning with an error.
+ */
 function sessionFor(fragment: string): { session: LearnSession; linkError: string | null } {
-  const { lesson: wanted, world } = parseFragment(fragment);
+  const [wanted, world = ""] = fragment.replace(/^#/, "").split("/");
   const lesson = lessons.find(({ id }) => id === wanted) ?? lessons[0]!;
-  const fresh = () => new LearnSession(lesson, openTape(lesson.scenario));
+  const fresh = () => new LearnSession(lesson, new Tape(lesson.scenario));
   if (world === "") return { session: fresh(), linkError: null };
   try {
     return { session: new LearnSession(lesson, tapeFromText(world)), linkError: null };
@@ -74,8 +76,7 @@ export function useSession(): OpenSession {
       setOpened(sessionFor(id));
     },
     share() {
-      const fragment = toFragment({ lesson: id, world: session.tape.toText() });
-      history.replaceState(null, "", `#${fragment}`);
+      history.replaceState(null, "", `#${id}/${session.tape.toText()}`);
       return location.href;
     },
   };

@@ -43,7 +43,6 @@ export interface Scenario {
 
 export interface WorldEvent {
   readonly atMs: number;
-  readonly node: number | null;
   readonly text: string;
 }
 
@@ -60,19 +59,4 @@ export interface WorldFacts {
   readonly actions: readonly TimedAction[];
   /** The violated safety property (Figure 3 of the Raft paper). A violation stops the run. */
   readonly violation: string | null;
-}
-
-export interface Tape {
-  readonly scenario: Scenario;
-  readonly nowMs: number;
-  /** The latest time that has been simulated. */
-  readonly endMs: number;
-  /** Runs the simulation further if `atMs` is after `endMs`. */
-  seek(atMs: number): void;
-  /** Moves to the next or previous message delivery or timeout. */
-  step(direction: 1 | -1): void;
-  /** Performs an action at the current time, and discards the recording after that time. */
-  act(action: Action): void;
-  facts(): WorldFacts;
-  toText(): string;
 }

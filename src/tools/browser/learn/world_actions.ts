@@ -6,17 +6,17 @@
 import { unreachable } from "../../../base/assert.ts";
 import type { MemberAction, NodeId } from "../../../base/types.ts";
 import { memberChange, refusalMessage } from "../../simulator/cores/cluster.ts";
-import { listOf } from "../parts/sentences.ts";
-import type { Action, WorldEvent } from "./world.ts";
+import { listOf } from "../../incident/report/wording.ts";
+import type { Action } from "./world.ts";
 import type { WorldCluster } from "./world_cluster.ts";
 
-export function perform(cluster: WorldCluster, action: Action): Omit<WorldEvent, "atMs"> {
-  const event = applyAction(cluster, action);
+export function perform(cluster: WorldCluster, action: Action): string {
+  const outcome = applyAction(cluster, action);
   cluster.armTimers();
-  return event;
+  return outcome;
 }
 
-function applyAction(cluster: WorldCluster, action: Action): Omit<WorldEvent, "atMs"> {
+function applyAction(cluster: WorldCluster, action: Action): string {
   const { type } = action;
   switch (type) {
     case "kill":
@@ -26,7 +26,7 @@ function applyAction(cluster: WorldCluster, action: Action): Omit<WorldEvent, "a
     case "isolate": {
       const others = [...cluster.nodes.keys()].filter((id) => id !== action.node);
       cutBetween(cluster, [action.node], others);
-      return { node: action.node, text: `Node ${action.node} is isolated from all other nodes` };
+      return `Node ${action.node} is isolated from all other nodes`;
     }
     case "split": {
       heal(cluster);
@@ -34,22 +34,19 @@ function applyAction(cluster: WorldCluster, action: Action): Omit<WorldEvent, "a
       const some = ids.filter((id) => action.nodes.includes(id));
       const others = ids.filter((id) => !action.nodes.includes(id));
       if (some.length === 0 || others.length === 0) {
-        return { node: null, text: "No partition: all nodes are on the same side" };
+        return "No partition: all nodes are on the same side";
       }
       cutBetween(cluster, some, others);
-      return {
-        node: null,
-        text: `The network is partitioned: ${listOf(some)} cannot reach ${listOf(others)}`,
-      };
+      return `The network is partitioned: ${listOf(some)} cannot reach ${listOf(others)}`;
     }
     case "heal":
       heal(cluster);
-      return { node: null, text: "The network is healed" };
+      return "The network is healed";
     case "slow": {
       const { node, factor } = action;
       cluster.slowness.set(node, factor);
       const speed = factor === 1 ? "the normal time" : `${factor} times as long`;
-      return { node, text: `Messages to and from node ${node} take ${speed}` };
+      return `Messages to and from node ${node} take ${speed}`;
     }
     case "expire":
       return expire(cluster, action.node);
@@ -63,18 +60,18 @@ function applyAction(cluster: WorldCluster, action: Action): Omit<WorldEvent, "a
   }
 }
 
-function kill(cluster: WorldCluster, node: NodeId): Omit<WorldEvent, "atMs"> {
-  if (!cluster.node(node).isUp) return { node, text: `Node ${node} is already down` };
+function kill(cluster: WorldCluster, node: NodeId): string {
+  if (!cluster.node(node).isUp) return `Node ${node} is already down`;
   cluster.crash(node);
   breakAll(cluster, node);
-  return { node, text: `Node ${node} is killed` };
+  return `Node ${node} is killed`;
 }
 
-function restart(cluster: WorldCluster, node: NodeId): Omit<WorldEvent, "atMs"> {
-  if (cluster.node(node).isUp) return { node, text: `Node ${node} is already running` };
+function restart(cluster: WorldCluster, node: NodeId): string {
+  if (cluster.node(node).isUp) return `Node ${node} is already running`;
   cluster.restart(node);
   breakAll(cluster, node);
-  return { node, text: `Node ${node} restarts with the term, vote and log from its disk` };
+  return `Node ${node} restarts with the term, vote and log from its disk`;
 }
 
 /** Breaks all connections of a node, as happens when its process exits or restarts. */
@@ -102,54 +99,43 @@ function heal(cluster: WorldCluster): void {
   for (const [a, b] of pairs) if (a! < b!) cluster.disconnect(a!, b!);
 }
 
-function expire(cluster: WorldCluster, node: NodeId): Omit<WorldEvent, "atMs"> {
+function expire(cluster: WorldCluster, node: NodeId): string {
   const { isUp } = cluster.node(node);
   if (!isUp || cluster.node(node).core.isLeader) {
-    return {
-      node,
-      text: `Node ${node} ${isUp ? "is the leader" : "is down"}, so it has no ` +
-        "election timer",
-    };
+    return `Node ${node} ${isUp ? "is the leader" : "is down"}, so it has no election timer`;
   }
   cluster.node(node).fire("election");
-  return { node, text: `The election timer of node ${node} expires` };
+  return `The election timer of node ${node} expires`;
 }
 
-function propose(cluster: WorldCluster, node: NodeId, text: string): Omit<WorldEvent, "atMs"> {
+function propose(cluster: WorldCluster, node: NodeId, text: string): string {
   if (!cluster.node(node).isUp) {
-    return {
-      node,
-      text: `Node ${node} is down and cannot accept ` +
-        `"${text}"`,
-    };
+    return `Node ${node} is down and cannot accept "${text}"`;
   }
   const { core } = cluster.node(node);
   const refusals = cluster.node(node).refusals.length;
   const index = cluster.propose(node, text);
   if (cluster.node(node).refusals.length === refusals) {
-    return { node, text: `Node ${node} appends "${text}" as entry ${index} of term ${core.term}` };
+    return `Node ${node} appends "${text}" as entry ${index} of term ${core.term}`;
   }
   const { leaderId } = core;
   const hint = leaderId === null ? "no leader is known" : `the leader is node ${leaderId}`;
-  return { node, text: `Node ${node} rejects "${text}" because it is not the leader: ${hint}` };
+  return `Node ${node} rejects "${text}" because it is not the leader: ${hint}`;
 }
 
 function changeMembers(
   cluster: WorldCluster,
   action: MemberAction & ("add" | "remove"),
   node: NodeId,
-): Omit<WorldEvent, "atMs"> {
+): string {
   const { leader } = cluster;
   const what = action === "add" ? `add node ${node}` : `remove node ${node}`;
-  if (leader === null) return { node, text: `Cannot ${what}: there is no leader` };
+  if (leader === null) return `Cannot ${what}: there is no leader`;
   if (action === "add" && cluster.removed.has(node)) cluster.restart(node);
   const change = memberChange({ id: node, action });
   const outcome = cluster.change(leader.id, [change]);
   if (outcome?.type === "refused") {
-    return {
-      node,
-      text: `Node ${leader.id} rejects the request to ${what}: ${refusalMessage(outcome.refusal)}`,
-    };
+    return `Node ${leader.id} rejects the request to ${what}: ${refusalMessage(outcome.refusal)}`;
   }
-  return { node, text: `Node ${leader.id} receives a request to ${what}` };
+  return `Node ${leader.id} receives a request to ${what}`;
 }

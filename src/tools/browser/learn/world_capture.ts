@@ -41,7 +41,7 @@ export function captureNode(
   return {
     drawn: {
       id,
-      role: roleOf(role, { isMember, isVoter }),
+      role: isMember ? roleOf(role, isVoter) : "silent",
       note: noteOf(cluster, node, isMember),
       // The term and the vote are persisted before any other node can observe them.
       term: storage.currentTerm,
@@ -66,11 +66,8 @@ function hasVote({ voters, votersOld }: Configuration, id: NodeId): boolean {
   return [...voters, ...votersOld].some((member) => member.id === id);
 }
 
-function roleOf(
-  role: Role | null,
-  { isMember, isVoter }: { readonly isMember: boolean; readonly isVoter: boolean },
-): DrawnRole {
-  if (role === null || !isMember) return "silent";
+function roleOf(role: Role | null, isVoter: boolean): DrawnRole {
+  if (role === null) return "silent";
   if (role === "preCandidate") return "candidate";
   return role === "follower" && !isVoter ? "learner" : role;
 }
@@ -101,8 +98,11 @@ function entriesOf(
 export function textOf({ configuration, isNoop, payload }: CoreEntry): string {
   if (configuration === undefined) return isNoop === true ? "new term" : payload;
   if (configuration.votersOld.length > 0) return "joint";
-  const idsOf = (members: Configuration["voters"]) =>
-    members.map(({ id }) => id).sort((a, b) => a - b).join(" ");
   const { voters, learners } = configuration;
-  return learners.length > 0 ? `${idsOf(learners)} learns` : idsOf(voters);
+  return learners.length > 0 ? `${idsOf(learners).join(" ")} learns` : idsOf(voters).join(" ");
+}
+
+/** Returns the ids in ascending order. */
+export function idsOf(members: Configuration["voters"]): NodeId[] {
+  return members.map(({ id }) => id).sort((a, b) => a - b);
 }

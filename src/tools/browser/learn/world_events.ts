@@ -8,8 +8,8 @@ import type { Message } from "../../../core/consensus/messages.ts";
 import type { CoreEntriesSource } from "../../simulator/cores/log.ts";
 import type { Configuration } from "../../../base/types.ts";
 import type { DrawnMessageKind } from "../parts/picture.ts";
-import { listOf } from "../parts/sentences.ts";
-import { type NodeCapture, textOf } from "./world_capture.ts";
+import { listOf } from "../../incident/report/wording.ts";
+import { idsOf, type NodeCapture, textOf } from "./world_capture.ts";
 
 /** Returns null if nothing notable changed. */
 export function describeChange(
@@ -42,15 +42,12 @@ export function describeChange(
 }
 
 export function describeMembers(before: Configuration, after: Configuration): string | null {
-  const idsOf = (members: Configuration["voters"]) =>
-    members.map(({ id }) => id).sort((a, b) => a - b);
   // A joint configuration is only an intermediate step (§6).
   if (after.votersOld.length > 0) return null;
   const known = idsOf([...before.voters, ...before.learners]);
   const learners = idsOf(after.learners).filter((id) => !known.includes(id));
   if (learners.length > 0) {
-    return `Node ${listOf(learners)} joins as a learner: it receives the ` +
-      "log but cannot vote yet";
+    return `Node ${listOf(learners)} joins as a learner: it receives the log but cannot vote yet`;
   }
   return `The voters are now ${listOf(idsOf(after.voters))}`;
 }

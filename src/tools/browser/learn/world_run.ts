@@ -4,12 +4,13 @@
  *
  * @module
  */
-import type { Configuration, NodeId } from "../../../base/types.ts";
+import type { Configuration } from "../../../base/types.ts";
+import { countUntil } from "../parts/count_until.ts";
 import type { DrawnNode, Picture } from "../parts/picture.ts";
 import type { Action, Scenario, TimedAction, WorldEvent, WorldFacts } from "./world.ts";
 import { perform } from "./world_actions.ts";
 import { type Transit, WorldCluster } from "./world_cluster.ts";
-import { captureNode, type NodeCapture } from "./world_capture.ts";
+import { captureNode, idsOf, type NodeCapture } from "./world_capture.ts";
 import { describeChange, describeMembers, kindOf, labelOf } from "./world_events.ts";
 
 interface Frame {
@@ -77,7 +78,7 @@ export class WorldRun {
     }
     this.#cluster.goTo(atMs);
     this.#frames.length = this.#positionAt(atMs) + 1;
-    this.events.length = this.#frames[this.#frames.length - 1]!.events;
+    this.events.length = this.#frames.at(-1)!.events;
     this.violation = null;
     this.nowMs = atMs;
   }
@@ -87,13 +88,13 @@ export class WorldRun {
     if ("node" in action) this.#cluster.node(action.node);
     this.actions.push({ atMs: this.nowMs, action });
     this.#guard(() => {
-      const { length: position } = this.events;
+      const position = this.events.length;
       this.#cluster.goTo(this.nowMs);
-      const event = perform(this.#cluster, action);
+      const text = perform(this.#cluster, action);
       this.#record(true);
       // List the action before the events that it caused.
-      this.events.splice(position, 0, { atMs: this.nowMs, ...event });
-      this.#frames[this.#frames.length - 1]!.events = this.events.length;
+      this.events.splice(position, 0, { atMs: this.nowMs, text });
+      this.#frames.at(-1)!.events = this.events.length;
     });
   }
 
@@ -116,7 +117,7 @@ export class WorldRun {
       committed: committed.slice(0, frame.committed)
         .filter(({ configuration, isNoop }) => configuration === undefined && isNoop !== true)
         .map(({ payload }) => payload),
-      voters: frame.configuration.voters.map(({ id }) => id).sort((a, b) => a - b),
+      voters: idsOf(frame.configuration.voters),
       events: this.events.slice(0, frame.events),
       violation: atMs < this.nowMs ? null : this.violation,
     };
@@ -128,26 +129,26 @@ export class WorldRun {
       step();
     } catch (error) {
       this.violation = error instanceof Error ? error.message : String(error);
-      this.#addEvent(null, `Safety violation (a bug in this program): ${this.violation}`);
-      const last = this.#frames[this.#frames.length - 1]!;
+      this.#addEvent(`Safety violation (a bug in this program): ${this.violation}`);
+      const last = this.#frames.at(-1)!;
       this.#frames.push({ ...last, atMs: this.nowMs, events: this.events.length });
     }
   }
 
-  #addEvent(node: NodeId | null, text: string): void {
-    this.events.push({ atMs: this.nowMs, node, text });
+  #addEvent(text: string): void {
+    this.events.push({ atMs: this.nowMs, text });
   }
 
   /** A user action can affect any node, so all nodes are captured again after one. */
   #record(isAction = false): void {
     const cluster = this.#cluster;
-    const last = this.#frames[this.#frames.length - 1];
+    const last = this.#frames.at(-1);
     const captures = [...cluster.nodes.values()].map((node, position) => {
       const before = last?.captures[position];
       if (before !== undefined && !isAction && !cluster.touched.has(node.id)) return before;
       const capture = captureNode(cluster, node, before);
       const text = before === undefined ? null : describeChange(before, capture, this.nowMs);
-      if (text !== null) this.#addEvent(node.id, text);
+      if (text !== null) this.#addEvent(text);
       return capture;
     });
     cluster.touched.clear();
@@ -158,13 +159,9 @@ export class WorldRun {
       if (entry.configuration !== undefined) {
         const text = describeMembers(configuration, entry.configuration);
         configuration = entry.configuration;
-        if (text !== null) this.#addEvent(null, text);
+        if (text !== null) this.#addEvent(text);
       } else if (entry.isNoop !== true) {
-        this.#addEvent(
-          cluster.leader?.id ?? null,
-          `A majority has stored "${entry.payload}": it is ` +
-            "committed",
-        );
+        this.#addEvent(`A majority has stored "${entry.payload}": it is committed`);
       }
     }
     if (last?.atMs === this.nowMs) this.#frames.pop();
@@ -180,13 +177,7 @@ export class WorldRun {
 
   /** Returns the index of the last frame at or before `atMs`. */
   #positionAt(atMs: number): number {
-    let [low, high] = [0, this.#frames.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.#frames[middle]!.atMs <= atMs) low = middle + 1;
-      else high = middle;
-    }
-    return low - 1;
+    return countUntil(this.#frames, atMs, (frame) => frame.atMs) - 1;
   }
 }
 
@@ -196,9 +187,7 @@ function pictureOf({ captures, transits }: Frame, nowMs: number): Picture {
     nodes: captures.map((capture) => drawnNode(capture, nowMs)),
     messages: transits.filter(({ sentMs, arrivesMs, lostMs }) =>
       sentMs <= nowMs && (lostMs > nowMs || arrivesMs > nowMs)
-    ).map((
-      { number, from, to, message, sentMs, arrivesMs, lostMs },
-    ) => ({
+    ).map(({ number, from, to, message, sentMs, arrivesMs, lostMs }) => ({
       key: `${number}`,
       from,
       to,

@@ -6,8 +6,8 @@
  */
 import { assert } from "../../../base/assert.ts";
 import type { DrawnRole } from "../parts/picture.ts";
-import { openTape } from "./tape.ts";
-import type { Action, Scenario, Tape, WorldFacts } from "./world.ts";
+import { Tape } from "./tape.ts";
+import type { Action, Scenario, WorldFacts } from "./world.ts";
 import { worldSettings } from "./world_settings.ts";
 
 export type Setup = Pick<Scenario, "seed" | "voters" | "spares">;
@@ -19,7 +19,7 @@ export class Script {
   readonly #tape: Tape;
 
   constructor(setup: Setup) {
-    this.#tape = openTape({ ...setup, before: [], startMs: 0 });
+    this.#tape = new Tape({ ...setup, before: [], startMs: 0 });
   }
 
   act(action: Action): this {

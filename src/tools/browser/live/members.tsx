@@ -9,12 +9,9 @@ import { Panel } from "../parts/panel.tsx";
 import { countOf } from "./sampler.ts";
 import "./members.css";
 
-interface MembersProps {
-  readonly view: LiveView;
-  readonly command: string;
-}
-
-export function Members({ view: { members, witness }, command }: MembersProps): JSX.Element {
+export function Members(
+  { view: { members, witness }, command }: { readonly view: LiveView; readonly command: string },
+): JSX.Element {
   return (
     <Panel title="Members" command={command} class="members">
       <table>

@@ -5,7 +5,8 @@
  */
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import type { Picture } from "../parts/picture.ts";
-import { capital, nodesOf } from "../parts/sentences.ts";
+import { capital } from "../../incident/report/wording.ts";
+import { nodesOf } from "../parts/sentences.ts";
 
 interface Reason {
   readonly holds: (member: LiveMember) => boolean;

@@ -6,16 +6,13 @@
 import type { JSX } from "preact";
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
 import { Command } from "../parts/command.tsx";
-import { listOf } from "../parts/sentences.ts";
+import { listOf } from "../../incident/report/wording.ts";
 import { atCluster } from "./situation.ts";
 import "./node_details.css";
 
-interface NodeDetailsProps {
-  readonly view: LiveView;
-  readonly id: number;
-}
-
-export function NodeDetails({ view, id }: NodeDetailsProps): JSX.Element | null {
+export function NodeDetails(
+  { view, id }: { readonly view: LiveView; readonly id: number },
+): JSX.Element | null {
   const member = view.members.find((member) => member.id === id);
   if (member === undefined) return null;
   const { address, status, activity } = member;

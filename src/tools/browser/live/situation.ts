@@ -10,7 +10,8 @@ import type {
   HealthFinding,
 } from "../../../core/wire/messages/health_verdict.ts";
 import type { LiveMember, LiveView } from "../../../core/wire/messages/live_view.ts";
-import { capital, nodesOf } from "../parts/sentences.ts";
+import { capital } from "../../incident/report/wording.ts";
+import { nodesOf } from "../parts/sentences.ts";
 
 /**
  * `waiting` means that writes are paused briefly, and `alarm` that they fail or data is at risk.

@@ -8,13 +8,10 @@ import type { JSX } from "preact";
 import type { DrawnNode } from "./picture.ts";
 import { radiusOf, type RingLayout } from "./ring_layout.ts";
 
-interface BallotsProps {
-  readonly nodes: readonly DrawnNode[];
-  readonly layout: RingLayout;
-}
-
 /** Hidden from screen readers, because each node's label already includes its vote. */
-export function Ballots({ nodes, layout }: BallotsProps): JSX.Element {
+export function Ballots(
+  { nodes, layout }: { readonly nodes: readonly DrawnNode[]; readonly layout: RingLayout },
+): JSX.Element {
   const isDecided = (term: number) =>
     nodes.some((other) => other.role === "leader" && other.term === term);
   const shown = nodes.filter(({ role, term, votedFor }) =>

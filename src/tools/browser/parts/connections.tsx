@@ -16,18 +16,14 @@ export function Sides({ layout }: { readonly layout: RingLayout }): JSX.Element 
   );
 }
 
-interface OutlineProps {
-  readonly side: Side;
-  readonly layout: RingLayout;
-}
-
 /** With more sides than this, the labels with the voter counts would not fit. */
 const COUNTED_SIDES_MAX = 3;
 
 function Outline(
-  { side, layout: { width, centers: places, radius, sides } }: OutlineProps,
+  { side, layout }: { readonly side: Side; readonly layout: RingLayout },
 ): JSX.Element {
-  const centers = side.nodes.map((id) => places.get(id)!);
+  const { width, radius, sides } = layout;
+  const centers = side.nodes.map((id) => layout.centers.get(id)!);
   const points = centers.map(({ x, y }) => `${x},${y}`);
   // Duplicate a single point, because SVG draws no stroke for a polygon with one point.
   const outline = (points.length === 1 ? [...points, ...points] : points).join(" ");
@@ -50,12 +46,9 @@ function Outline(
   );
 }
 
-interface ConnectionsProps {
-  readonly nodes: readonly DrawnNode[];
-  readonly layout: RingLayout;
-}
-
-export function Connections({ nodes, layout }: ConnectionsProps): JSX.Element {
+export function Connections(
+  { nodes, layout }: { readonly nodes: readonly DrawnNode[]; readonly layout: RingLayout },
+): JSX.Element {
   const { centers, sides } = layout;
   const partition = sides.map((side) => side.nodes.join()).join("|");
   const reachable = nodes.filter(({ role }) => role !== "silent");

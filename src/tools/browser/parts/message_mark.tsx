@@ -15,11 +15,7 @@ const shapes: Readonly<Record<DrawnMessageKind, JSX.Element>> = {
   other: <path d="M0-7 7 6-7 6Z" />,
 };
 
-interface MessageMarkProps {
-  readonly kind: DrawnMessageKind;
-}
-
-export function MessageMark({ kind }: MessageMarkProps): JSX.Element {
+export function MessageMark({ kind }: { readonly kind: DrawnMessageKind }): JSX.Element {
   // The animation sets attributes directly on the DOM, so rendering must not overwrite them.
   return <g class={`message ${kind}`}>{shapes[kind]}</g>;
 }

@@ -5,19 +5,17 @@
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-function useMedia(query: string): boolean {
-  const [matches, setMatches] = useState(() => matchMedia(query).matches);
+const REDUCED_MOTION = "(prefers-reduced-motion: reduce)";
+
+export function useReducedMotion(): boolean {
+  const [matches, setMatches] = useState(() => matchMedia(REDUCED_MOTION).matches);
   useEffect(() => {
-    const media = matchMedia(query);
+    const media = matchMedia(REDUCED_MOTION);
     const update = () => setMatches(media.matches);
     media.addEventListener("change", update);
     return () => media.removeEventListener("change", update);
-  }, [query]);
+  }, []);
   return matches;
-}
-
-export function useReducedMotion(): boolean {
-  return useMedia("(prefers-reduced-motion: reduce)");
 }
 
 /** Calls `draw` after each render, and on every animation frame while `isRunning` is true. */

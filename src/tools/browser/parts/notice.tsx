@@ -8,12 +8,9 @@ import "./notice.css";
 
 const icons = { alarm: "!", note: "i", good: "✓" } as const;
 
-interface NoticeProps {
-  readonly kind: keyof typeof icons;
-  readonly children: ComponentChildren;
-}
-
-export function Notice({ kind, children }: NoticeProps): JSX.Element {
+export function Notice(
+  { kind, children }: { readonly kind: keyof typeof icons; readonly children: ComponentChildren },
+): JSX.Element {
   return (
     <div class={`notice ${kind}`}>
       <span class="sign" aria-hidden="true">{icons[kind]}</span>

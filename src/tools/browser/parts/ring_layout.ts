@@ -179,11 +179,7 @@ interface Fitted extends Pick<RingLayout, "radius" | "centers"> {
 }
 
 /** Scales the points to fill the drawing area, and chooses a node radius that fits between them. */
-function fit(
-  points: Points,
-  width: number,
-  height: number,
-): Fitted {
+function fit(points: Points, width: number, height: number): Fitted {
   const all = [...points.values()];
   const [left, right] = [Math.min(...all.map(({ x }) => x)), Math.max(...all.map(({ x }) => x))];
   const [top, bottom] = [Math.min(...all.map(({ y }) => y)), Math.max(...all.map(({ y }) => y))];

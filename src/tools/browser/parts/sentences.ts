@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { listOf } from "../../incident/report/wording.ts";
 import { type DrawnNode, type DrawnRole, leaderOf, type Picture, sidesOf } from "./picture.ts";
 
 const roleLabels: Readonly<Record<DrawnRole, string>> = {
@@ -42,18 +43,9 @@ export function nodeSentence(node: DrawnNode): string {
   ].filter((part) => part !== "").join(", ");
 }
 
-/** Joins items as "1", "1 and 2" or "1, 2 and 3". */
-export function listOf(items: readonly (number | string)[]): string {
-  return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
-}
-
 /** Formats node ids as "node 1" or "nodes 1 and 2". */
 export function nodesOf(ids: readonly number[]): string {
   return `${ids.length === 1 ? "node" : "nodes"} ${listOf(ids)}`;
-}
-
-export function capital(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
 export function pictureSentence(picture: Pick<Picture, "nodes">): string {

@@ -15,8 +15,8 @@ const FRAME_MS_MAX = 100;
 /** While `isPlaying` is true, calls `tick` for each frame to draw. */
 export function usePlaying(isPlaying: boolean, tick: (elapsedMs: number) => void): void {
   const isSlow = useReducedMotion();
-  const newest = useRef({ isPlaying, pass: tick });
-  newest.current = { isPlaying, pass: tick };
+  const newest = useRef({ isPlaying, tick });
+  newest.current = { isPlaying, tick };
   useEffect(() => {
     if (!isPlaying) return;
     let lastMs = performance.now();
@@ -24,7 +24,7 @@ export function usePlaying(isPlaying: boolean, tick: (elapsedMs: number) => void
       const elapsedMs = nowMs - lastMs;
       if (newest.current.isPlaying && (!isSlow || elapsedMs >= SLOW_MS)) {
         lastMs = nowMs;
-        newest.current.pass(Math.min(Math.max(elapsedMs, 0), isSlow ? SLOW_MS : FRAME_MS_MAX));
+        newest.current.tick(Math.min(Math.max(elapsedMs, 0), isSlow ? SLOW_MS : FRAME_MS_MAX));
       }
       frame = requestAnimationFrame(next);
     });

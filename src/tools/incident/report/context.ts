@@ -28,6 +28,8 @@ export interface Analyzer {
   finish?(): void;
 }
 
+type NodeMoment = Pick<Moment, "kind" | "weight" | "text"> & { readonly atMs?: number };
+
 /** Events with the same key are merged if they are closer than this. */
 const REPEAT_MS = 5_000;
 
@@ -137,6 +139,11 @@ export class Context {
   /** Adds an event to the timeline. Events may be added in any order. */
   report(moment: Moment): void {
     if (this.#moments.push(moment) >= 2 * TIMELINE_EVENTS_MAX) this.#dropLightest();
+  }
+
+  /** Reports an event that concerns one node. The default time is now. */
+  reportNode(id: NodeId, { kind, atMs = this.nowMs, weight, text }: NodeMoment): void {
+    this.report({ kind, atMs, nodes: [id], weight, text });
   }
 
   /**

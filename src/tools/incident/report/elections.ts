@@ -79,10 +79,10 @@ export class Elections implements Analyzer {
     if (record.type === "role") this.#role(node, view, record);
     else if (record.type === "send") {
       const { send } = record;
-      if (send.type === "message") this.#send(node, view, send);
+      if (send.type === "message") this.#send(node, view, send.to, send.message);
     } else if (record.type === "input") {
       const { input } = record;
-      if (input.type === "message") this.#arrive(node, view, input);
+      if (input.type === "message") this.#arrive(node, view, input.from, input.message);
       else if (input.type === "transferLeadership") view.askedMs = nowMs;
       else if (input.type === "peerGone" && view.leader?.id === input.peer) {
         view.leader.isGone = true;
@@ -134,14 +134,12 @@ export class Elections implements Analyzer {
   }
 
   #transferReason({ inputs }: NodeView): Reason | null {
-    const preVote = inputs.find((one) =>
+    const transfer = inputs.find((one) =>
       one.type === "message" && one.message.type === "timeoutNow"
     );
-    if (preVote?.type !== "message") return null;
-    return {
-      text: `node ${preVote.from} had transferred leadership to it`,
-      weight: WEIGHTS.notable,
-    };
+    if (transfer?.type !== "message") return null;
+    const text = `node ${transfer.from} had transferred leadership to it`;
+    return { text, weight: WEIGHTS.notable };
   }
 
   #reasonOf(node: NodeView, { leader }: ElectionView): Reason {
@@ -169,11 +167,7 @@ export class Elections implements Analyzer {
     return { text: `it had no message from its leader, node ${leader.id}, for ${silence}`, weight };
   }
 
-  #send(
-    node: NodeView,
-    view: ElectionView,
-    { to, message }: { to: NodeId; message: Message },
-  ): void {
+  #send(node: NodeView, view: ElectionView, to: NodeId, message: Message): void {
     const { nowMs, electionTimeoutMs, members } = this.#context;
     if (message.type === "requestVoteResponse") this.#vote(message, { by: node.id, to });
     else if (message.type === "requestVoteRequest" && message.preVote) {
@@ -197,11 +191,7 @@ export class Elections implements Analyzer {
     }
   }
 
-  #arrive(
-    node: NodeView,
-    view: ElectionView,
-    { from, message }: { from: NodeId; message: Message },
-  ): void {
+  #arrive(node: NodeView, view: ElectionView, from: NodeId, message: Message): void {
     const { nowMs } = this.#context;
     if (message.type === "appendEntriesRequest" || message.type === "installSnapshotRequest") {
       if (view.leader?.id !== from || message.term !== node.term) return;
@@ -246,13 +236,9 @@ export class Elections implements Analyzer {
     // The step-down is only a detail if a leadership transfer explains it. A leader with a disk or
     // state problem transfers leadership too, but that record may come later in this turn.
     const isExplained = faultOf(node) !== null || this.#elections.get(node.term)?.handover;
-    context.report({
-      kind: "stepped_down",
-      atMs: context.nowMs,
-      nodes: [node.id],
-      weight: isExplained ? WEIGHTS.detail : hasNoQuorum ? WEIGHTS.trouble : WEIGHTS.notable,
-      text: `Node ${node.id} stepped down because ${why}.`,
-    });
+    const weight = isExplained ? WEIGHTS.detail : hasNoQuorum ? WEIGHTS.trouble : WEIGHTS.notable;
+    const text = `Node ${node.id} stepped down because ${why}.`;
+    context.reportNode(node.id, { kind: "stepped_down", weight, text });
   }
 
   #endPreVote({ id }: NodeView, view: ElectionView, end = "No election followed."): void {
@@ -297,16 +283,10 @@ export class Elections implements Analyzer {
     }
     if (won !== null) {
       const isSeen = candidates.has(won.by);
-      const isNews = !isSeen && term > this.#firstLedTerm;
-      context.report({
-        kind: "elected",
-        atMs: won.atMs,
-        nodes: [won.by],
-        weight: isNews ? WEIGHTS.notable : WEIGHTS.detail,
-        text: `Node ${won.by} was the leader in term ${term}${
-          isSeen ? "" : "; its election is not recorded"
-        }.`,
-      });
+      const weight = !isSeen && term > this.#firstLedTerm ? WEIGHTS.notable : WEIGHTS.detail;
+      const caveat = isSeen ? "" : "; its election is not recorded";
+      const text = `Node ${won.by} was the leader in term ${term}${caveat}.`;
+      context.reportNode(won.by, { kind: "elected", atMs: won.atMs, weight, text });
     }
     if (handover === null) return;
     const { atMs, from, to, why } = handover;

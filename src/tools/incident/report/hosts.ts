@@ -178,25 +178,15 @@ export class Hosts implements Analyzer {
     if (isStalled) {
       const what = isDone ? "stalled" : "stalled or failed";
       const text = `${disk} ${what}: ${took}.${cost}`;
-      context.report({
-        ...about,
-        kind: "disk_stalled",
-        condition: "disk_stalled",
-        weight: WEIGHTS.fault,
-        text,
-      });
+      const kind = "disk_stalled";
+      context.report({ ...about, kind, condition: kind, weight: WEIGHTS.fault, text });
       if (isDone) this.#recovered(node, `The disk of node ${node.id} responded again.`);
       return;
     }
     const weight = tookMs >= context.electionTimeoutMs ? WEIGHTS.fault : WEIGHTS.notable;
     const text = `${disk} was slow: ${took}.${cost}`;
-    context.reportOnce(`sync ${node.id}`, {
-      ...about,
-      kind: "slow_sync",
-      condition: "disk_slow",
-      weight,
-      text,
-    });
+    const moment = { ...about, kind: "slow_sync", condition: "disk_slow", weight, text } as const;
+    context.reportOnce(`sync ${node.id}`, moment);
   }
 
   #setFull(node: NodeView, host: Host, isFull: boolean): void {
@@ -238,8 +228,7 @@ export class Hosts implements Analyzer {
   }
 
   #recovered({ id }: NodeView, text: string): void {
-    const atMs = this.#context.nowMs;
-    this.#context.report({ kind: "recovered", atMs, nodes: [id], weight: WEIGHTS.detail, text });
+    this.#context.reportNode(id, { kind: "recovered", weight: WEIGHTS.detail, text });
   }
 
   #jump({ id }: NodeView, jumpMs: number): void {

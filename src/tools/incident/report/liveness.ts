@@ -153,13 +153,9 @@ export class Liveness implements Analyzer {
     if (!node.isRecording) node.starts.push(context.nowMs);
     Object.assign(node, { isNew, inputs: [] });
     const how = isReset ? " with a new data directory" : isNew ? " for the first time" : "";
-    context.report({
-      kind: "started",
-      atMs: context.nowMs,
-      nodes: [node.id],
-      weight: isReset || !(isNew || isMissed) ? WEIGHTS.notable : WEIGHTS.detail,
-      text: `Node ${node.id} started${how}.`,
-    });
+    const weight = isReset || !(isNew || isMissed) ? WEIGHTS.notable : WEIGHTS.detail;
+    const text = `Node ${node.id} started${how}.`;
+    context.reportNode(node.id, { kind: "started", weight, text });
   }
 
   /** Reports the absence and returns true if it was a shutdown or a failure. */

@@ -16,7 +16,7 @@ import {
   spanOf,
 } from "./availability.ts";
 import type { Condition, Moment, OutageCause, Span } from "./report.ts";
-import { listed, named } from "./wording.ts";
+import { listOf, named } from "./wording.ts";
 
 export interface Cause {
   readonly code: OutageCause;
@@ -76,7 +76,7 @@ function lostQuorum(interval: Interval, moments: readonly Moment[]): Cause {
       ...(servers.length > 0 ? [named(servers)] : []),
       ...(ids.includes(witness) ? [`the witness (node ${witness})`] : []),
     ];
-    return `${listed(subjects)} ${PREDICATES[condition][ids.length === 1 ? 0 : 1]}`;
+    return `${listOf(subjects)} ${PREDICATES[condition][ids.length === 1 ? 0 : 1]}`;
   });
   const partitions = cuts.length === 0 || !hasConnectedQuorum({ ...interval, cuts: [] })
     ? []
@@ -87,6 +87,6 @@ function lostQuorum(interval: Interval, moments: readonly Moment[]): Cause {
   return {
     code: "quorum_lost",
     nodes: [...nodes].sort((a, b) => a - b),
-    text: listed([...clauses, ...partitions.map(({ clause }) => clause!)]),
+    text: listOf([...clauses, ...partitions.map(({ clause }) => clause!)]),
   };
 }

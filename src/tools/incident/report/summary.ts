@@ -97,16 +97,11 @@ function impactOf(moments: readonly Moment[], facts: Facts): string[] {
   if (rejection !== "") return [rejection];
   const recordedMs = lengthOf(recorded);
   const subject = `The recording (${lasting(recordedMs)})`;
+  if (!wasWritable) return [`${subject} does not show whether the cluster could accept writes.`];
   const gapsMs = context.nowMs - recordedMs;
-  return [
-    wasWritable
-      ? `${subject} shows no interruption of writes.`
-      : `${subject} does not show whether the cluster could accept writes.`,
-    gapsMs > context.electionTimeoutMs
-      ? "An outage could have occurred in its gaps " +
-        `(${lasting(gapsMs)}).`
-      : "",
-  ].slice(0, wasWritable ? 2 : 1);
+  const gaps = `An outage could have occurred in its gaps (${lasting(gapsMs)}).`;
+  const hasGaps = gapsMs > context.electionTimeoutMs;
+  return [`${subject} shows no interruption of writes.`, hasGaps ? gaps : ""];
 }
 
 function outageSentences(outages: readonly Outage[]): string[] {

@@ -41,10 +41,11 @@ export function dayAndTime(wallMs: number): string {
 /** Formats node ids as "node 1" or "nodes 1, 2 and 3". */
 export function named(nodes: Iterable<NodeId>): string {
   const ids = [...nodes].sort((a, b) => a - b);
-  return `${ids.length === 1 ? "node" : "nodes"} ${listed(ids)}`;
+  return `${ids.length === 1 ? "node" : "nodes"} ${listOf(ids)}`;
 }
 
-export function listed(items: readonly (string | number)[]): string {
+/** Joins items as "1", "1 and 2" or "1, 2 and 3". */
+export function listOf(items: readonly (string | number)[]): string {
   return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)}`;
 }
 

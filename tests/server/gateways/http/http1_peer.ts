@@ -1,8 +1,5 @@
 import type { HttpExchange } from "../../../../src/server/gateways/http/calls.ts";
-import {
-  acceptHttp,
-  type HttpConnection,
-} from "../../../../src/server/gateways/http/connection.ts";
+import { HttpConnection } from "../../../../src/server/gateways/http/connection.ts";
 import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { DriverClock } from "../../../core/driver/driver_world.ts";
@@ -25,7 +22,7 @@ export class Http1Peer {
   closeError: string | null | undefined = undefined;
 
   constructor(answer: (exchange: HttpExchange) => void = () => {}) {
-    this.connection = acceptHttp(this.stream, {
+    this.connection = new HttpConnection(this.stream, {
       clock: this.clock,
       limitReports: new LimitReports(this.clock, silentLogger),
       handler: {

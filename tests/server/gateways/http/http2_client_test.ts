@@ -5,10 +5,7 @@ import * as http2 from "node:http2";
 import process from "node:process";
 import { describe, it } from "node:test";
 import type { GrpcCall } from "../../../../src/server/gateways/http/calls.ts";
-import {
-  acceptHttp,
-  type HttpConnection,
-} from "../../../../src/server/gateways/http/connection.ts";
+import { HttpConnection } from "../../../../src/server/gateways/http/connection.ts";
 import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { detectRuntime } from "../../../../src/base/runtime/detect.ts";
@@ -45,7 +42,7 @@ function ask(session: http2.ClientHttp2Session, body: Uint8Array): Promise<Reply
   });
 }
 
-describe("acceptHttp", () => {
+describe("HttpConnection", () => {
   it(
     "serves many concurrent and large calls from node:http2, then stops",
     { skip },
@@ -57,12 +54,14 @@ describe("acceptHttp", () => {
         host: "127.0.0.1",
         port: 0,
         onConnection: (stream) => {
-          connections.push(acceptHttp(stream, {
-            clock,
-            limitReports: new LimitReports(clock, silentLogger),
-            handler: { grpc: echo, http: (exchange) => exchange.respond(404, "text/plain", "") },
-            closed: (complaint) => closeErrors.push(complaint),
-          }));
+          connections.push(
+            new HttpConnection(stream, {
+              clock,
+              limitReports: new LimitReports(clock, silentLogger),
+              handler: { grpc: echo, http: (exchange) => exchange.respond(404, "text/plain", "") },
+              closed: (complaint) => closeErrors.push(complaint),
+            }),
+          );
         },
       });
       const session = http2.connect(`http://127.0.0.1:${listener.port}`);

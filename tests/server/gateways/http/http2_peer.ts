@@ -4,10 +4,7 @@ import type {
   GrpcListener,
   HttpExchange,
 } from "../../../../src/server/gateways/http/calls.ts";
-import {
-  acceptHttp,
-  type HttpConnection,
-} from "../../../../src/server/gateways/http/connection.ts";
+import { HttpConnection } from "../../../../src/server/gateways/http/connection.ts";
 import { Flag, FrameType, PREFACE } from "../../../../src/server/gateways/http/http2/frames.ts";
 import { HeaderReader } from "../../../../src/server/gateways/http/http2/header_reader.ts";
 import { LimitReports } from "../../../../src/core/observability/limit_reports.ts";
@@ -139,7 +136,7 @@ export class Http2Peer {
       warn: (_: string, fields: LogFields = {}) => void this.logged.push(fields),
     };
     this.limitReports = new LimitReports(this.clock, logger);
-    this.connection = acceptHttp(this.stream, {
+    this.connection = new HttpConnection(this.stream, {
       clock: this.clock,
       limitReports: this.limitReports,
       isMemoryFull: () => this.isMemoryFull,

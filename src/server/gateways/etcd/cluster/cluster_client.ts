@@ -112,7 +112,6 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   readonly #requests: Requests;
   readonly #proposer: Pick<Requests, "proposeTo">;
   readonly #commandIds: RequestIds;
-  readonly #commandBytesMax: number;
   readonly #line: WatchConnection | undefined;
   /** In the order in which the requests started. */
   readonly #pending = new RequestWindow<Pending>();
@@ -130,23 +129,19 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   knownIndex: Index = 0;
 
   constructor(options: ClusterClientOptions) {
-    const { node, administration, requests, random, judge, clientName, line } = options;
-    this.#line = line;
-    this.node = node;
-    this.administration = administration;
-    this.judge = judge;
-    this.clientName = clientName;
-    this.#requests = requests;
-    this.#proposer = options.forwarder ?? requests;
-    this.#commandIds = new RequestIds(random);
-    this.#commandBytesMax = node.maxRequestBytes;
+    this.node = options.node;
+    this.administration = options.administration;
+    this.judge = options.judge;
+    this.clientName = options.clientName;
+    this.#line = options.line;
+    this.#requests = options.requests;
+    this.#proposer = options.forwarder ?? options.requests;
+    this.#commandIds = new RequestIds(options.random);
   }
 
   command(command: KvCommand, wait?: Abortable): Promise<ValidResult> {
     const bytes = encodeKvCommand(command);
-    return new Promise((resolve, reject) => {
-      this.propose(bytes, new PromisedResult(resolve, reject, wait));
-    });
+    return resultOf((sink) => this.propose(bytes, sink), wait);
   }
 
   query(
@@ -159,14 +154,12 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     const isSettled = query.type === "range" && query.revision > 0 &&
       query.revision <= this.node.lastChange;
     const isLocal = isSerializable && (isSettled || !this.#isBehind);
-    return new Promise((resolve, reject) => {
-      const sink = new PromisedResult(resolve, reject);
-      this.#begin(bytes, null, isLocal ? STALE : LINEARIZABLE, sink);
-    });
+    return resultOf((sink) => this.#begin(bytes, null, isLocal ? STALE : LINEARIZABLE, sink));
   }
 
   propose(command: Uint8Array, sink: ResultSink): void {
-    if (command.length > this.#commandBytesMax) return sink.failed(etcdError("requestTooLarge"));
+    const { maxRequestBytes } = this.node;
+    if (command.length > maxRequestBytes) return sink.failed(etcdError("requestTooLarge"));
     this.#begin(command, this.#newCommandId(), LINEARIZABLE, sink);
   }
 
@@ -220,7 +213,18 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   }
 
   proposalFailed(requestId: number, error: RaftError): void {
-    this.#onFailure(requestId, error);
+    const pending = this.#pending.get(requestId);
+    if (pending === null) return;
+    if (error instanceof ForwardedError) {
+      this.#leaderLogTimeMs = Math.max(this.#leaderLogTimeMs, error.answer.logTimeMs);
+    }
+    const refusal = refusalOf(error);
+    if (!this.#mayTryAgain(pending, refusal)) return this.#fail(requestId, refusal.error);
+    pending.refusal = refusal.error;
+    this.#toRetry.push(requestId);
+    if (this.#retryTimer !== null) return;
+    this.#retryTimer = this.node.clock.setTimer(() => this.#retry(), this.#retryMs);
+    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
   }
 
   queryAnswered(requestId: number, { result }: QueryOutcome<Uint8Array>): void {
@@ -228,7 +232,7 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   }
 
   queryFailed(requestId: number, error: RaftError): void {
-    this.#onFailure(requestId, error);
+    this.proposalFailed(requestId, error);
   }
 
   /**
@@ -283,21 +287,6 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
     pending?.sink.failed(pending.isInDoubt ? etcdError("timedOut") : error);
   }
 
-  #onFailure(requestId: number, error: RaftError): void {
-    const pending = this.#pending.get(requestId);
-    if (pending === null) return;
-    if (error instanceof ForwardedError) {
-      this.#leaderLogTimeMs = Math.max(this.#leaderLogTimeMs, error.answer.logTimeMs);
-    }
-    const refusal = refusalOf(error);
-    if (!this.#mayTryAgain(pending, refusal)) return this.#fail(requestId, refusal.error);
-    pending.refusal = refusal.error;
-    this.#toRetry.push(requestId);
-    if (this.#retryTimer !== null) return;
-    this.#retryTimer = this.node.clock.setTimer(() => this.#retry(), this.#retryMs);
-    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
-  }
-
   #mayTryAgain(pending: Pending, { next, isInDoubt }: Refusal): boolean {
     if (next === "renew") {
       // The command id has expired. A new id is safe only if no earlier attempt may have been
@@ -335,32 +324,19 @@ export class ClusterClient implements EtcdClient, ProposalSink, QuerySink {
   }
 }
 
-class PromisedResult implements ResultSink {
-  readonly #resolve: (result: ValidResult) => void;
-  readonly #reject: (error: EtcdError) => void;
-  readonly #wait: Abortable | undefined;
-
-  constructor(
-    resolve: (result: ValidResult) => void,
-    reject: (error: EtcdError) => void,
-    wait?: Abortable,
-  ) {
-    this.#resolve = resolve;
-    this.#reject = reject;
-    this.#wait = wait;
-  }
-
-  get isGone(): boolean {
-    return this.#wait?.aborted === true;
-  }
-
-  succeeded(bytes: Uint8Array): void {
-    const result = decodeKvResult(bytes.slice());
-    if (result.type === "invalid") this.#reject(invalidError(result.message));
-    else this.#resolve(result);
-  }
-
-  failed(error: EtcdError): void {
-    this.#reject(error);
-  }
+/** Returns a promise for the result of the request that `start` sends. */
+function resultOf(start: (sink: ResultSink) => void, wait?: Abortable): Promise<ValidResult> {
+  return new Promise((resolve, reject) =>
+    start({
+      get isGone() {
+        return wait?.aborted === true;
+      },
+      succeeded(bytes) {
+        const result = decodeKvResult(bytes.slice());
+        if (result.type === "invalid") reject(invalidError(result.message));
+        else resolve(result);
+      },
+      failed: reject,
+    })
+  );
 }

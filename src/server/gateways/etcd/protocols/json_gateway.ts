@@ -74,7 +74,9 @@ export function handleHttp(exchange: HttpExchange, context: JsonContext): void {
   const page = pages.get(path);
   if (page !== undefined) {
     if (method === "GET" || method === "HEAD") {
-      return void sendPage(exchange, page(context, exchange.query));
+      return void page(context, exchange.query).then(({ status, contentType, body }) =>
+        exchange.respond(status, contentType, body)
+      );
     }
     return refuse(405, "Method Not Allowed");
   }
@@ -87,12 +89,7 @@ export function handleHttp(exchange: HttpExchange, context: JsonContext): void {
   const tally = served.tally.begin();
   if (served.unary === null) {
     void new StreamHandler(exchange, served.stream, tally).run(context);
-  } else void handleUnary(exchange, context.client, { unary: served.unary, tally });
-}
-
-async function sendPage(exchange: HttpExchange, page: Promise<HttpResponse>): Promise<void> {
-  const { status, contentType, body } = await page;
-  exchange.respond(status, contentType, body);
+  } else void handleUnary(exchange, context.client, { call: served.unary, tally });
 }
 
 function versionPage(): Promise<HttpResponse> {
@@ -122,10 +119,7 @@ function sendError(exchange: HttpExchange, { status, message }: EtcdError): void
 }
 
 /** Encodes the strings as UTF-8 chunks, and yields to the event loop after each chunk. */
-async function encodeChunks(
-  parts: Iterable<string>,
-  clock: Clock,
-): Promise<readonly Uint8Array[]> {
+async function encodeChunks(parts: Iterable<string>, clock: Clock): Promise<readonly Uint8Array[]> {
   const written: Uint8Array[] = [];
   let text = "";
   for (const part of parts) {
@@ -142,7 +136,7 @@ async function encodeChunks(
 async function handleUnary(
   exchange: HttpExchange,
   client: EtcdClient,
-  { unary: call, tally }: { readonly unary: UnaryCall; readonly tally: Tally },
+  { call, tally }: { readonly call: UnaryCall; readonly tally: Tally },
 ): Promise<void> {
   const reply = new PromisedReply(call);
   exchange.listen({ cancelled: () => reply.abort(), drained: () => {} });

@@ -71,10 +71,8 @@ export const ELECTION_CALLS: EtcdCalls = {
       response: LeaderResponse,
       json: ["election/leader"],
       answer: async (client, { name }) => {
-        const { entries, revision } = expectResult(
-          await client.query(firstOf(queueOf(name))),
-          "range",
-        );
+        const found = await client.query(firstOf(queueOf(name)));
+        const { entries, revision } = expectResult(found, "range");
         if (entries[0] === undefined) throw electionError("no leader");
         const kv = etcdKeyValue(entries[0], client.node.leaseIds);
         return { header: client.header(revision), kv };

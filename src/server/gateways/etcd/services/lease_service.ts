@@ -98,11 +98,8 @@ async function revoke(
   { id }: LeaseRevokeRequest,
   wait: Wait,
 ): Promise<Sendable<HeaderResponse>> {
-  const result = await withLease(
-    client,
-    id,
-    (leaseId) => client.command({ type: "leaseRevoke", leaseId }, wait),
-  );
+  const run = (leaseId: Index) => client.command({ type: "leaseRevoke", leaseId }, wait);
+  const result = await withLease(client, id, run);
   if (result === null) throw etcdError("leaseNotFound");
   const { revision, count } = expectResult(result, "delete");
   return { header: count === 0 ? client.header() : client.header(revision) };
@@ -116,11 +113,8 @@ async function timeToLive(
   for (;;) {
     const after = keys.at(-1) ?? new Uint8Array(0);
     const limit = withKeys ? 0 : 1;
-    const result = await withLease(
-      client,
-      id,
-      (leaseId) => client.query({ type: "lease", leaseId, after, limit }),
-    );
+    const run = (leaseId: Index) => client.query({ type: "lease", leaseId, after, limit });
+    const result = await withLease(client, id, run);
     if (result === null) return { header: client.header(), id, ttl: -1 };
     const { lease, items, more } = expectResult(result, "lease");
     if (withKeys) keys.push(...items.map(({ key }) => key));
@@ -207,11 +201,8 @@ class KeepAliveStream implements RequestStream<LeaseKeepAliveRequest> {
     const client = this.#client;
     const { signal } = this.#over;
     try {
-      const result = await withLease(
-        client,
-        id,
-        (leaseId) => client.command({ type: "leaseKeepAlive", leaseId }, signal),
-      );
+      const run = (leaseId: Index) => client.command({ type: "leaseKeepAlive", leaseId }, signal);
+      const result = await withLease(client, id, run);
       await before;
       if (signal.aborted) return;
       // A TTL of 0 means that the lease no longer exists.

@@ -59,13 +59,8 @@ export function queueOf(name: Uint8Array): KvKeys {
 
 /** Queries the key with the lowest create revision. A `revision` of 0 reads the current state. */
 export function firstOf(keys: KvKeys, revision: Index = 0): KvRange {
-  return {
-    ...PLAIN_RANGE,
-    keys,
-    revision,
-    limit: 1,
-    order: { by: "createRevision", descending: false },
-  };
+  const order = { by: "createRevision", descending: false } as const;
+  return { ...PLAIN_RANGE, keys, revision, limit: 1, order };
 }
 
 function firstEntry(result: KvOperationResult | undefined): KvEntry | undefined {
@@ -116,10 +111,7 @@ export async function awaitTurn(
   if (lease !== 0n) {
     return await turnOf(client, candidate, await storeLeaseId(client, lease), signal);
   }
-  const { id: leaseId } = await grantLease(client, {
-    type: "leaseGrant",
-    ttlMs: ETCD_LOCK_TTL_MS,
-  });
+  const { id: leaseId } = await grantLease(client, { type: "leaseGrant", ttlMs: ETCD_LOCK_TTL_MS });
   try {
     return await turnOf(client, candidate, leaseId, signal);
   } catch (error) {

@@ -157,14 +157,7 @@ function alarm(
 async function hashKeys(
   client: EtcdClient,
   revision: Index,
-): Promise<
-  {
-    header: ReturnType<EtcdClient["header"]>;
-    hash: number;
-    compactRevision: Index;
-    hashRevision: Index;
-  }
-> {
+): Promise<Required<MessageValue<typeof HashKvResponse>>> {
   const history = expectResult(
     await client.query({ type: "history" }, { isSerializable: true }),
     "history",
@@ -185,10 +178,6 @@ async function hashKeys(
     const last = found.entries.at(-1);
     if (last !== undefined) keys = { ...keys, key: endOfRange(keyRange(last.key))! };
   }
-  return {
-    header: client.header(),
-    hash: hash >>> 0,
-    compactRevision: history.keptFrom,
-    hashRevision,
-  };
+  const compactRevision = history.keptFrom;
+  return { header: client.header(), hash: hash >>> 0, compactRevision, hashRevision };
 }

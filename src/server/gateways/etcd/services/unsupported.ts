@@ -3,8 +3,7 @@
  *
  * @module
  */
-import type { EtcdUnsupported } from "../etcd_advice.ts";
-import { ETCD_UNSUPPORTED } from "../etcd_advice.ts";
+import { ETCD_UNSUPPORTED, type EtcdUnsupported } from "../etcd_advice.ts";
 import { Empty } from "../../../../core/wire/etcd/cluster_messages.ts";
 import { stream, type StreamCall, unary, type UnaryCall } from "../etcd_calls.ts";
 import { EtcdError, GRPC_STATUS } from "../etcd_error.ts";
@@ -27,8 +26,6 @@ export function unsupportedStream(what: EtcdUnsupported, ...json: readonly strin
 }
 
 function stubError(what: EtcdUnsupported): EtcdError {
-  return new EtcdError(
-    GRPC_STATUS.unimplemented,
-    `etcdserver: not supported: ${ETCD_UNSUPPORTED[what]}`,
-  );
+  const message = `etcdserver: not supported: ${ETCD_UNSUPPORTED[what]}`;
+  return new EtcdError(GRPC_STATUS.unimplemented, message);
 }

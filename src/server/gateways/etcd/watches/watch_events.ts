@@ -42,18 +42,18 @@ export class WatchEvents implements SharedFields<WatchResponse> {
 
   /** Events that are adjacent in a block are returned as one chunk. */
   get chunks(): readonly Uint8Array[] {
-    const pieces: Uint8Array[] = [];
+    const chunks: Uint8Array[] = [];
     let { block, start, end } = this.#bytesOf(0);
     for (let index = 1; index < this.#changes.length; index += 1) {
       const next = this.#bytesOf(index);
       if (next.block !== block || next.start !== end) {
-        pieces.push(block.subarray(start, end));
+        chunks.push(block.subarray(start, end));
         ({ block, start } = next);
       }
       ({ end } = next);
     }
-    pieces.push(block.subarray(start, end));
-    return pieces;
+    chunks.push(block.subarray(start, end));
+    return chunks;
   }
 
   #bytesOf(index: number): EventBytes {

@@ -58,17 +58,14 @@ export class Http1Error extends Error {
 }
 
 /** The part of the request that is expected next. */
-type State = "line" | "headers" | "body" | "pieceLine" | "piece" | "pieceEnd" | "trailers" | "end";
+type State = "line" | "headers" | "body" | "chunkLine" | "chunk" | "chunkEnd" | "trailers" | "end";
 
 export class RequestReader {
   readonly #headBytesMax: number;
   #bytes: Uint8Array = NO_BYTES;
   #at = 0;
   #state: State = "line";
-  #method = "";
-  #path = "";
-  #query = "";
-  #isHttp10 = false;
+  #requestLine = { method: "", path: "", query: "", isHttp10: false };
   #headers = new Map<string, string>();
   /** Total size of the lines parsed since the start of the request or of the current body chunk. */
   #lineBytes = 0;
@@ -103,7 +100,7 @@ export class RequestReader {
    */
   next(): RequestPart | null {
     for (;;) {
-      if (this.#state === "body" || this.#state === "piece") return this.#readBody();
+      if (this.#state === "body" || this.#state === "chunk") return this.#readBody();
       if (this.#state === "end") {
         this.#state = "line";
         this.#lineBytes = 0;
@@ -127,12 +124,12 @@ export class RequestReader {
         if (line === "") return this.#endHead();
         this.#readHeader(line);
         return null;
-      case "pieceLine":
+      case "chunkLine":
         this.#beginChunk(line);
         return null;
-      case "pieceEnd":
+      case "chunkEnd":
         if (line !== "") throw new Http1Error(400, "A body chunk is longer than its declared size");
-        this.#state = "pieceLine";
+        this.#state = "chunkLine";
         return null;
       default:
         if (line === "") this.#state = "end";
@@ -143,7 +140,7 @@ export class RequestReader {
   }
 
   #line(): string | null {
-    const isOfBody = this.#state === "pieceLine" || this.#state === "pieceEnd";
+    const isOfBody = this.#state === "chunkLine" || this.#state === "chunkEnd";
     const bytesMax = isOfBody ? CHUNK_LINE_BYTES_MAX : this.#headBytesMax;
     const end = this.#bytes.indexOf(LINE_FEED, this.#at);
     const length = (end < 0 ? this.#bytes.length : end + 1) - this.#at;
@@ -168,10 +165,7 @@ export class RequestReader {
     if (!path.startsWith("/")) {
       throw new Http1Error(400, `The request target "${target}" is not a path`);
     }
-    this.#method = method;
-    this.#path = path;
-    this.#query = query;
-    this.#isHttp10 = version === "0";
+    this.#requestLine = { method, path, query, isHttp10: version === "0" };
     this.#headers = new Map();
     this.#state = "headers";
   }
@@ -186,41 +180,32 @@ export class RequestReader {
 
   #endHead(): RequestHead {
     const headers = this.#headers;
-    if (!this.#isHttp10 && !headers.has("host")) {
+    const { method, path, query, isHttp10 } = this.#requestLine;
+    if (!isHttp10 && !headers.has("host")) {
       throw new Http1Error(400, "The Host header is missing");
     }
     this.#lineBytes = 0;
     this.#bodyBytes = 0;
     this.#beginBody(headers.get("content-length"), headers.get("transfer-encoding"));
     const connection = (headers.get("connection") ?? "").toLowerCase().split(/[ \t]*,[ \t]*/);
-    return {
-      method: this.#method,
-      path: this.#path,
-      query: this.#query,
-      headers,
-      isHttp10: this.#isHttp10,
-      isKeptAlive: !connection.includes("close") &&
-        (!this.#isHttp10 || connection.includes("keep-alive")),
-      expectsContinue: !this.#isHttp10 && headers.get("expect")?.toLowerCase() === "100-continue" &&
-        this.#state !== "end",
-    };
+    const isKeptAlive = !connection.includes("close") &&
+      (!isHttp10 || connection.includes("keep-alive"));
+    const expectsContinue = !isHttp10 && headers.get("expect")?.toLowerCase() === "100-continue" &&
+      this.#state !== "end";
+    return { method, path, query, headers, isHttp10, isKeptAlive, expectsContinue };
   }
 
   #beginBody(length: string | undefined, encoding: string | undefined): void {
     if (encoding !== undefined) {
-      if (length !== undefined || this.#isHttp10) {
-        throw new Http1Error(
-          400,
-          "Transfer-Encoding is not allowed with Content-Length or in HTTP/1.0",
-        );
+      if (length !== undefined || this.#requestLine.isHttp10) {
+        const message = "Transfer-Encoding is not allowed with Content-Length or in HTTP/1.0";
+        throw new Http1Error(400, message);
       }
       if (encoding.toLowerCase() !== "chunked") {
-        throw new Http1Error(
-          501,
-          `Unsupported Transfer-Encoding "${encoding}", expected "chunked"`,
-        );
+        const message = `Unsupported Transfer-Encoding "${encoding}", expected "chunked"`;
+        throw new Http1Error(501, message);
       }
-      this.#state = "pieceLine";
+      this.#state = "chunkLine";
       return;
     }
     if (length !== undefined && !/^\d+$/.test(length)) {
@@ -235,7 +220,7 @@ export class RequestReader {
     if (length === undefined) throw new Http1Error(400, "A body chunk has no valid size");
     this.#lineBytes = 0;
     this.#expect(parseInt(length, 16));
-    this.#state = this.#leftBytes === 0 ? "trailers" : "piece";
+    this.#state = this.#leftBytes === 0 ? "trailers" : "chunk";
   }
 
   #expect(bytes: number): void {
@@ -251,7 +236,7 @@ export class RequestReader {
     const bytes = this.#bytes.subarray(this.#at, this.#at + count);
     this.#at += count;
     this.#leftBytes -= count;
-    if (this.#leftBytes === 0) this.#state = this.#state === "piece" ? "pieceEnd" : "end";
+    if (this.#leftBytes === 0) this.#state = this.#state === "chunk" ? "chunkEnd" : "end";
     return bytes;
   }
 }
