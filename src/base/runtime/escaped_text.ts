@@ -6,6 +6,7 @@
  * @module
  */
 import { joinBytes } from "../bytes.ts";
+import { orElse } from "../or_else.ts";
 
 const ESCAPE = 0xdc00;
 const escaped = /([\u{dc80}-\u{dcff}])/u;
@@ -21,11 +22,7 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Decodes UTF-8. Returns null if the bytes are invalid. */
 export function toText(bytes: Uint8Array): string | null {
-  try {
-    return decoder.decode(bytes);
-  } catch {
-    return null;
-  }
+  return orElse(() => decoder.decode(bytes), null);
 }
 
 /** Returns the length of the UTF-8 sequence that starts with the lead byte `byte`. */

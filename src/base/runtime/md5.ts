@@ -4,6 +4,7 @@
  * @module
  */
 import { createHash } from "node:crypto";
+import { orElse } from "../or_else.ts";
 import { nextTurn } from "./next_turn.ts";
 import type { Clock } from "./runtime.ts";
 
@@ -15,12 +16,8 @@ export async function md5Base64(
   bytes: Uint8Array,
   clock: Pick<Clock, "defer">,
 ): Promise<string | null> {
-  let hash: ReturnType<typeof createHash>;
-  try {
-    hash = createHash("md5");
-  } catch {
-    return null;
-  }
+  const hash = orElse(() => createHash("md5"), null);
+  if (hash === null) return null;
   for (let at = 0; at < bytes.length; at += SLICE_BYTES) {
     if (at > 0) await nextTurn(clock);
     hash.update(bytes.subarray(at, at + SLICE_BYTES));

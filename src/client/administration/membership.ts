@@ -151,9 +151,7 @@ function describeMembership({ members }: Membership): string {
     .join(", ");
 }
 
-export function findLeader(
-  call: CallContext,
-): Promise<LeaderStatus> {
+export function findLeader(call: CallContext): Promise<LeaderStatus> {
   return perform(call, (options) => new FindLeaderOperation(options));
 }
 

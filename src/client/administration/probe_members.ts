@@ -62,6 +62,8 @@ const UNREACHABLE_WAIT_MS = 250;
 /** How often to ask the leader again which members it can reach, while responses are missing. */
 const LEADER_POLL_MS = 1_000;
 
+const EMPTY = { status: null, error: null, failure: null, roundTripMs: null, clockAheadMs: null };
+
 class StatusRound implements Abortable {
   readonly #host: OperationHost;
   readonly #startedMs: number;
@@ -79,10 +81,8 @@ class StatusRound implements Abortable {
   #isSending = false;
   #isAborted = false;
 
-  constructor(
-    { host, timeoutMs, signal }: CallContext,
-    { waitMs, settle }: { waitMs: number; settle: Settle<MemberStatus[]> },
-  ) {
+  constructor(call: CallContext, waitMs: number, settle: Settle<MemberStatus[]>) {
+    const { host, timeoutMs, signal } = call;
     this.#host = host;
     this.#startedMs = host.clock.nowMs();
     this.#deadlineMs = this.#startedMs + timeoutMs;
@@ -159,20 +159,14 @@ class StatusRound implements Abortable {
       const clockAheadMs = wallTimeMs === undefined
         ? null
         : Math.round(wallTimeMs + roundTripMs / 2 - this.#host.clock.wallMs());
-      this.#settle(endpoint, {
-        status: nodeStatusOf(answer),
-        error: null,
-        failure: null,
-        roundTripMs,
-        clockAheadMs,
-      });
+      this.#settle(endpoint, { status: nodeStatusOf(answer), roundTripMs, clockAheadMs });
     } else {
       const message = answer.type === "errorAnswer"
         ? answer.message
         : `Unexpected response of type "${answer.type}"`;
       const error = new InternalError(message, "no");
       const failure: ProbeFailure = { code: "other", detail: message };
-      this.#settle(endpoint, { status: null, error, failure, roundTripMs, clockAheadMs: null });
+      this.#settle(endpoint, { error, failure, roundTripMs });
     }
   }
 
@@ -181,17 +175,21 @@ class StatusRound implements Abortable {
     const failure = probeFailureOf(sendFailure);
     const message = `Cannot get the status of ${endpoint.address}: ${reason}`;
     const error = kind === "denied" ? new DeniedError(message) : new UnreachableError(message);
-    this.#settle(endpoint, { status: null, error, failure, roundTripMs: null, clockAheadMs: null });
+    this.#settle(endpoint, { error, failure });
   }
 
-  #settle(
-    endpoint: Endpoint,
-    result: Pick<MemberStatus, "status" | "error" | "failure" | "roundTripMs" | "clockAheadMs">,
-  ): void {
+  #settle(endpoint: Endpoint, result: Partial<Pick<MemberStatus, keyof typeof EMPTY>>): void {
     // Ignore a late result from an endpoint that has already timed out.
     if (this.#isAborted || this.#results.get(endpoint) !== null) return;
     const { address, nodeId, voter } = endpoint;
-    this.#results.set(endpoint, { address, id: nodeId || null, nodeId, voter, ...result });
+    this.#results.set(endpoint, {
+      address,
+      id: nodeId || null,
+      nodeId,
+      voter,
+      ...EMPTY,
+      ...result,
+    });
     this.#openCount--;
     if (!this.#isSending) this.probeNew();
   }
@@ -224,14 +222,8 @@ class StatusRound implements Abortable {
       this.#timer.arm(Math.min(earliestMs, nowMs + LEADER_POLL_MS, this.#deadlineMs));
     }
     const reason = `no response within ${formatSpan(nowMs - this.#startedMs)}`;
-    for (const endpoint of late) {
-      this.#onFailure(endpoint, {
-        kind: "unreachable",
-        sent: true,
-        reason,
-        reasonCode: "no_response",
-      });
-    }
+    const failure = { kind: "unreachable", sent: true, reason, reasonCode: "no_response" } as const;
+    for (const endpoint of late) this.#onFailure(endpoint, failure);
   }
 
   #isUnreachable({ address, nodeId }: Endpoint): boolean {
@@ -272,8 +264,7 @@ class StatusRound implements Abortable {
       if (byNode.has(String(id))) continue;
       const error = new UnreachableError(`Cannot get the status of ${address}: ${reason}`);
       const failure: ProbeFailure = { code: "address_reused", detail: reason };
-      const failed = { status: null, error, failure, roundTripMs: null, clockAheadMs: null };
-      byNode.set(String(id), { address, id, nodeId: id, voter, ...failed });
+      byNode.set(String(id), { address, id, nodeId: id, voter, ...EMPTY, error, failure });
     }
     return [...byNode.values()].sort((a, b) =>
       a.nodeId - b.nodeId || (a.address < b.address ? -1 : 1)
@@ -283,6 +274,6 @@ class StatusRound implements Abortable {
 
 export function probeMembers(call: CallContext, waitMs: number): Promise<MemberStatus[]> {
   return new Promise((resolve, reject) =>
-    new StatusRound(call, { waitMs, settle: { resolve, reject } }).start()
+    new StatusRound(call, waitMs, { resolve, reject }).start()
   );
 }

@@ -23,20 +23,14 @@ import type {
   ReadSnapshotResponse,
 } from "../../core/wire/messages/client_messages.ts";
 import { CONNECT_TIMEOUT_MS } from "../connections/client_connection.ts";
-import { Link } from "../connections/link.ts";
+import { Link, type LinkOptions } from "../connections/link.ts";
 
 const CHUNK_TIMEOUT_MS = 30_000;
 
-export interface SnapshotDownloadOptions {
-  readonly address: Address;
-  readonly clusterId: ClusterId | "";
-  readonly clusterName: string;
-  /** If true, a cluster with a different name is rejected. Default: false. */
-  readonly isNameRequired?: boolean;
+export interface SnapshotDownloadOptions extends LinkOptions {
   /** Default: CONNECT_TIMEOUT_MS. */
   readonly connectTimeoutMs?: number;
   readonly consistency: Consistency;
-  readonly signal?: AbortSignal | undefined;
 }
 
 /** Describes the snapshot that a node has opened for download. */

@@ -520,11 +520,9 @@ export class ClientConnection {
       case "blackBoxData":
       case "retireAnswer":
       case "errorAnswer":
-        this.#onResponse(message);
-        return;
+        return this.#onResponse(message);
       case "watchAnswer":
-        this.#onWatchResponse(message);
-        return;
+        return this.#onWatchResponse(message);
       default:
         throw new ProtocolError(
           `Unexpected message "${message.type}" from a node: expected a response`,
@@ -594,13 +592,8 @@ export class ClientConnection {
     } else if (refusal !== "none") {
       this.#end({ kind: "denied", sent: false, reason, reasonCode, cluster: reply });
     } else if (mismatch !== null) {
-      this.#end({
-        kind: "denied",
-        sent: false,
-        reason: mismatch,
-        reasonCode: "wrong_cluster",
-        cluster: reply,
-      });
+      const denial = { reason: mismatch, reasonCode: "wrong_cluster" } as const;
+      this.#end({ kind: "denied", sent: false, ...denial, cluster: reply });
     } else if (protocol < PROTOCOL_VERSION_MIN || protocol > PROTOCOL_VERSION_MAX) {
       const range = `${PROTOCOL_VERSION_MIN} to ${PROTOCOL_VERSION_MAX}`;
       const error = new ProtocolError(

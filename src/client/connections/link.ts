@@ -15,7 +15,7 @@ import { ClientConnection, type OutgoingRequest, type SendFailure } from "./clie
 import { responseError } from "./response_error.ts";
 import { ProcessHold } from "../pending/process_hold.ts";
 
-interface LinkOptions {
+export interface LinkOptions {
   readonly address: Address;
   readonly clusterId: ClusterId | "";
   readonly clusterName: string;

@@ -387,8 +387,7 @@ export class KeyValueClient {
   ): Promise<KvDeleteResult & AppliedCommand> {
     checkOptions(options, OPTIONS.delete);
     const condition = conditionOf(options);
-    const command: FirstCommand = { type: "delete", key: toBytes(key), condition };
-    return await this.#delete(command, options);
+    return await this.#delete({ type: "delete", key: toBytes(key), condition }, options);
   }
 
   /**
@@ -406,8 +405,7 @@ export class KeyValueClient {
   ): Promise<KvDeleteResult & AppliedCommand> {
     checkOptions(options, OPTIONS.deletePrefix);
     const dryRun = options.dryRun ?? false;
-    const command: FirstCommand = { type: "deletePrefix", prefix: toBytes(prefix), dryRun };
-    return await this.#delete(command, options);
+    return await this.#delete({ type: "deletePrefix", prefix: toBytes(prefix), dryRun }, options);
   }
 
   /**
@@ -504,8 +502,7 @@ export class KeyValueClient {
     }
     // Every release supports `list`, which is the older form of a range query.
     const outcome = await this.#query(query, options);
-    const result = resultOf(outcome, "list");
-    return { ...result, servedBy: outcome.servedBy, ageMs: outcome.ageMs };
+    return { ...resultOf(outcome, "list"), servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }
 
   /**
@@ -628,8 +625,7 @@ export class KeyValueClient {
   ): Promise<KvRangeResult & AnsweredQuery> {
     checkIndex("revision", range.revision);
     const outcome = await this.#query({ ...PLAIN_RANGE, ...range }, options);
-    const result = resultOf(outcome, "range");
-    return { ...result, servedBy: outcome.servedBy, ageMs: outcome.ageMs };
+    return { ...resultOf(outcome, "range"), servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }
 
   /**
@@ -658,8 +654,7 @@ export class KeyValueClient {
    * ```
    */
   async history(options: QueryOptions = {}): Promise<KvHistoryResult> {
-    const outcome = await this.#query({ type: "history" }, options);
-    return resultOf(outcome, "history");
+    return resultOf(await this.#query({ type: "history" }, options), "history");
   }
 
   /**
@@ -711,8 +706,7 @@ export class KeyValueClient {
    * ```
    */
   async quota(options: QueryOptions = {}): Promise<KvQuotaResult> {
-    const outcome = await this.#query({ type: "quota" }, options);
-    return resultOf(outcome, "quota");
+    return resultOf(await this.#query({ type: "quota" }, options), "quota");
   }
 
   /**
@@ -742,8 +736,7 @@ export class KeyValueClient {
    * ```
    */
   async access(options: QueryOptions = {}): Promise<KvAccessResult> {
-    const outcome = await this.#query({ type: "access" }, options);
-    return resultOf(outcome, "access");
+    return resultOf(await this.#query({ type: "access" }, options), "access");
   }
 
   /**
@@ -863,8 +856,7 @@ export class KeyValueClient {
     checkIndex("limit", limit);
     const query: KvQuery = { type: "lease", leaseId, after: toBytes(after), limit };
     const outcome = await this.#query(query, options);
-    const result = resultOf(outcome, "lease");
-    return { ...result, servedBy: outcome.servedBy, ageMs: outcome.ageMs };
+    return { ...resultOf(outcome, "lease"), servedBy: outcome.servedBy, ageMs: outcome.ageMs };
   }
 
   /**

@@ -13,19 +13,13 @@ import type {
 } from "../../core/wire/messages/client_messages.ts";
 import { ACTIVITY_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import type { SendFailure, Unnumbered } from "../connections/client_connection.ts";
-import type { OperationOptions } from "./operation.ts";
-import { ReadOperation, type ReadRoute } from "./read_operation.ts";
+import { ReadOperation, type ReadOptions } from "./read_operation.ts";
 
 export class StatusOperation extends ReadOperation<StatusResponse> {
   readonly message: { type: "status" | "activity"; requestId: number };
   readonly #type: "status" | "activity";
 
-  constructor(
-    options: OperationOptions<StatusResponse> & {
-      readonly route: ReadRoute;
-      readonly activity: boolean;
-    },
-  ) {
+  constructor(options: ReadOptions<StatusResponse> & { readonly activity: boolean }) {
     super(options);
     this.#type = options.activity ? "activity" : "status";
     this.message = { type: this.#type, requestId: 0 };
@@ -62,11 +56,7 @@ export class StatusOperation extends ReadOperation<StatusResponse> {
 export class EventsOperation extends ReadOperation<EventsResponse> {
   readonly message: Unnumbered<EventsRequest>;
 
-  constructor(
-    options: OperationOptions<EventsResponse> & Pick<EventsRequest, "after" | "waitMs"> & {
-      readonly route: ReadRoute;
-    },
-  ) {
+  constructor(options: ReadOptions<EventsResponse> & Pick<EventsRequest, "after" | "waitMs">) {
     super(options);
     const { after, waitMs } = options;
     this.message = { type: "events", requestId: 0, after, waitMs };

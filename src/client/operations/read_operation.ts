@@ -24,6 +24,8 @@ export interface ReadRoute {
   readonly turn: number | null;
 }
 
+export type ReadOptions<Outcome> = OperationOptions<Outcome> & { readonly route: ReadRoute };
+
 /** A shared empty list, which avoids an allocation for each read. */
 const NONE: readonly Endpoint[] = [];
 
@@ -33,7 +35,7 @@ export abstract class ReadOperation<Outcome> extends Operation<Outcome> {
   #tried: readonly Endpoint[] = NONE;
   #triedRound = 0;
 
-  constructor(options: OperationOptions<Outcome> & { readonly route: ReadRoute }) {
+  constructor(options: ReadOptions<Outcome>) {
     super(options);
     this.#route = options.route;
   }
@@ -118,10 +120,7 @@ export class QueryOperation extends ReadOperation<QueryOutcome> {
   readonly message: Unnumbered<QueryRequest>;
 
   constructor(
-    options: OperationOptions<QueryOutcome> & QueryFreshness & {
-      readonly route: ReadRoute;
-      readonly query: Uint8Array;
-    },
+    options: ReadOptions<QueryOutcome> & QueryFreshness & { readonly query: Uint8Array },
   ) {
     super(options);
     const { consistency, maxAgeMs } = options;
@@ -130,18 +129,12 @@ export class QueryOperation extends ReadOperation<QueryOutcome> {
   }
 
   responded(answer: ClientResponse, atMs: number): void {
-    switch (answer.type) {
-      case "queryAnswer": {
-        const { servedBy, index, ageMs } = answer;
-        this.host.finder.confirmed(atMs);
-        const result = this.host.slab.detach(answer.result);
-        return this.succeed({ result, servedBy, index, ageMs });
-      }
-      case "errorAnswer":
-        return this.refused(answer);
-      default:
-        this.failUnexpected(answer);
-    }
+    if (answer.type === "errorAnswer") return this.refused(answer);
+    if (answer.type !== "queryAnswer") return this.failUnexpected(answer);
+    const { servedBy, index, ageMs } = answer;
+    this.host.finder.confirmed(atMs);
+    const result = this.host.slab.detach(answer.result);
+    this.succeed({ result, servedBy, index, ageMs });
   }
 
   override failed(failure: SendFailure): void {

@@ -121,13 +121,8 @@ class ScheduledRun {
   constructor(store: LockStore, name: string, options: OnceOptions & { readonly clock: Clock }) {
     const { clock, withinMs } = options;
     this.#store = store;
-    this.#caller = {
-      name,
-      withinMs,
-      clock,
-      calledAtMs: clock.nowMs(),
-      calledWallMs: clock.wallMs(),
-    };
+    const calledAtMs = clock.nowMs();
+    this.#caller = { name, withinMs, clock, calledAtMs, calledWallMs: clock.wallMs() };
     this.#keys = jobKeys(name);
     this.#options = options;
   }
@@ -194,9 +189,9 @@ class ScheduledRun {
       compare: [lock.isHeld, ...unchanged],
       then: [
         { put: record, value: JSON.stringify(run) },
-        expiringPut(span, { value: "", ttlMs: withinMs }),
-        expiringPut(markers.done, { value: "", ttlMs: withinMs + RETENTION_MS }),
-        expiringPut(markers.failed, { value: "", ttlMs: withinMs + RETENTION_MS }),
+        expiringPut(span, "", withinMs),
+        expiringPut(markers.done, "", withinMs + RETENTION_MS),
+        expiringPut(markers.failed, "", withinMs + RETENTION_MS),
       ],
     }, send);
     return succeeded ? { ...run, startedAt: revision, revision } : null;
@@ -240,7 +235,7 @@ class ScheduledRun {
 
   #resultStep({ revision: _revision, ...run }: StoredRun): PutStep {
     const ttlMs = this.#options.withinMs + RETENTION_MS;
-    return expiringPut(this.#keys.record, { value: JSON.stringify(run), ttlMs });
+    return expiringPut(this.#keys.record, JSON.stringify(run), ttlMs);
   }
 
   /**
@@ -261,10 +256,7 @@ class ScheduledRun {
   }
 }
 
-function expiringPut(
-  key: string,
-  { value, ttlMs }: { readonly value: string; readonly ttlMs: number },
-): PutStep {
+function expiringPut(key: string, value: string, ttlMs: number): PutStep {
   return { put: key, value, lifetime: { type: "ttl", ttlMs } };
 }
 
@@ -277,11 +269,9 @@ type Attempt<Result> =
 /** If the job throws after it was interrupted, the error is rethrown and no failure is recorded. */
 async function runLocked<Result>(
   scheduled: ScheduledRun,
-  { lock, job, signal }: {
-    readonly lock: HeldLock;
-    readonly job: (run: OnceRun) => Result | Promise<Result>;
-    readonly signal: AbortSignal | undefined;
-  },
+  lock: HeldLock,
+  job: (run: OnceRun) => Result | Promise<Result>,
+  signal: AbortSignal | undefined,
 ): Promise<Attempt<Result>> {
   let run: StoredRun | null = null;
   try {
@@ -367,7 +357,7 @@ export async function runOnce<Result>(
   let own: { readonly error: unknown } | null = null;
   for (let request = locking; outcome === null; request = { ...locking, timeoutMs: Infinity }) {
     const lock = await acquireLock(store, name, request);
-    const attempt = await runLocked(scheduled, { lock, job, signal }).finally(() => lock.release());
+    const attempt = await runLocked(scheduled, lock, job, signal).finally(() => lock.release());
     if (attempt?.state !== "threw") outcome = attempt;
     else if (retries === 0) throw attempt.error;
     else own = attempt;

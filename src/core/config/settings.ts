@@ -14,9 +14,8 @@ import {
   parseAddressList,
   parseHostList,
   parsePeers,
-  type Peer,
 } from "./address.ts";
-import { parseRetention, type RetentionPolicy } from "./retention_policy.ts";
+import { parseRetention } from "./retention_policy.ts";
 import { nearestMatch } from "./nearest_match.ts";
 import {
   DURATION_FORMS,
@@ -269,25 +268,16 @@ export function address(metadata: SettingMetadata): Setting<Address> {
   return setting(parsed(normalAddress, ADDRESS_FORMS), { placeholder: "HOST:PORT", ...metadata });
 }
 
-export function addressList(metadata: SettingMetadata): Setting<Address[]> {
-  const described = { placeholder: "HOST:PORT,…", isList: true, ...metadata };
-  return setting(parsed(parseAddressList, ADDRESS_FORMS), described);
+/** Returns a builder for a setting whose value is a comma-separated list. */
+function list<T>(parse: (text: string) => T, example: string, shown: { placeholder?: string }) {
+  return (metadata: SettingMetadata): Setting<T> =>
+    setting(parsed(parse, example), { ...shown, isList: true, ...metadata });
 }
 
-export function hostList(metadata: SettingMetadata): Setting<string[]> {
-  const described = { placeholder: "HOST,…", isList: true, ...metadata };
-  return setting(parsed(parseHostList, "node-1.example,10.0.0.1"), described);
-}
-
-export function peerList(metadata: SettingMetadata): Setting<Peer[]> {
-  const described = { isList: true, ...metadata };
-  return setting(parsed(parsePeers, "1=10.0.0.1:7238,2=10.0.0.2:7238"), described);
-}
-
-export function retention(metadata: SettingMetadata): Setting<RetentionPolicy> {
-  const described = { placeholder: "SPAN,…", isList: true, ...metadata };
-  return setting(parsed(parseRetention, "24h,7d,4w"), described);
-}
+export const addressList = list(parseAddressList, ADDRESS_FORMS, { placeholder: "HOST:PORT,…" });
+export const hostList = list(parseHostList, "node-1.example,10.0.0.1", { placeholder: "HOST,…" });
+export const peerList = list(parsePeers, "1=10.0.0.1:7238,2=10.0.0.2:7238", {});
+export const retention = list(parseRetention, "24h,7d,4w", { placeholder: "SPAN,…" });
 
 export interface ReadConsistency {
   readonly level: "linearizable" | "lease" | "stale";

@@ -150,14 +150,9 @@ export function parseSize(text: string, range: QuantityRange = {}): number {
 /** Formats a non-negative duration for display, such as `350ms`, `5s` or `2.5m`. */
 export function formatDuration(durationMs: number): string {
   if (durationMs < 1000) return `${Math.round(durationMs)}ms`;
-  const [unit, factor] = durationMs < 60_000
-    ? ["s", 1000]
-    : durationMs < 3_600_000
-    ? ["m", 60_000]
-    : durationMs < 86_400_000
-    ? ["h", 3_600_000]
-    : ["d", 86_400_000];
-  return `${Math.round((durationMs / Number(factor)) * 10) / 10}${unit}`;
+  const [unit, factor] = [...DURATION_UNITS_MS].findLast(([, ms]) => ms <= durationMs) ??
+    ["d", NaN];
+  return `${Math.round((durationMs / factor) * 10) / 10}${unit}`;
 }
 
 /** Formats a non-negative size for display, such as `512B`, `64KiB` or `1.5MiB`. */

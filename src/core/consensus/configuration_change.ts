@@ -32,6 +32,8 @@ import { checkTarget } from "./target_checks.ts";
 /** The first data format in which a configuration lists the drained members. */
 const DRAINED_FORMAT: Format = 2;
 
+type Feature = "spare" | "any_id" | "witness";
+
 type ChangePlan =
   | { readonly target: Configuration; readonly refusal: null }
   | { readonly target: null; readonly refusal: ChangeRefusal };
@@ -45,16 +47,11 @@ export function planChange(
   const noId = checkAnyId(current, asked, facts) ?? checkAssignedId(current, asked, facts);
   if (noId !== null) return { target: null, refusal: noId };
   const changes = asked.map((change) => withId(current, change));
-  const { joinerFormatMax } = facts;
-  if (joinerFormatMax !== null && joinerFormatMax < current.format) {
+  const { format } = current;
+  const formatMax = facts.joinerFormatMax ?? format;
+  if (formatMax < format) {
     const ids = changes.map(({ id }) => id);
-    const { format } = current;
-    const refusal = refuse("refused", {
-      code: "joiner_too_old",
-      ids,
-      formatMax: joinerFormatMax,
-      format,
-    });
+    const refusal = refuse("refused", { code: "joiner_too_old", ids, formatMax, format });
     return { target: null, refusal };
   }
   const noWitness = checkWitness(current, changes, facts);
@@ -88,7 +85,7 @@ export function planChange(
 function checkAnyId(
   { format }: Configuration,
   changes: readonly MemberChange[],
-  { formatWaits: waits = [] }: ChangeFacts,
+  facts: ChangeFacts,
 ): ChangeRefusal | null {
   const anyIdChange = changes.find(({ id }) => id === ANY_ID);
   if (anyIdChange !== undefined) {
@@ -96,8 +93,12 @@ function checkAnyId(
     if (!isAdded || changes.length > 1) return refuse("invalid", { code: "any_id_not_alone" });
   } else if (!changes.some(({ action }) => action === "addSpare")) return null;
   if (format >= SPARE_FORMAT) return null;
-  const feature = anyIdChange === undefined ? "spare" : "any_id";
-  return refuse("in_progress", { code: "needs_format", feature, format: SPARE_FORMAT, waits });
+  return needsFormat(anyIdChange === undefined ? "spare" : "any_id", SPARE_FORMAT, facts);
+}
+
+function needsFormat(feature: Feature, format: Format, facts: ChangeFacts): ChangeRefusal {
+  const waits = facts.formatWaits ?? [];
+  return refuse("in_progress", { code: "needs_format", feature, format, waits });
 }
 
 /** Refuses a copy of a member's data directory: two directories must never vote under one id. */
@@ -243,15 +244,7 @@ function checkWitness(
     if (witness !== undefined) {
       return refuse("refused", { code: "second_witness", id, other: witness });
     }
-    if (current.format < WITNESS_FORMAT) {
-      const { formatWaits: waits = [] } = facts;
-      return refuse("in_progress", {
-        code: "needs_format",
-        feature: "witness",
-        format: WITNESS_FORMAT,
-        waits,
-      });
-    }
+    if (current.format < WITNESS_FORMAT) return needsFormat("witness", WITNESS_FORMAT, facts);
     witness = id;
   }
   return null;

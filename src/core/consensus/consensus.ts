@@ -123,12 +123,16 @@ export interface MembershipView {
 }
 
 export class Consensus {
+  readonly nodeId: NodeId;
+  readonly isWitness: boolean;
   readonly #state: ConsensusState;
   /** The highest data format that the driver knows of (`Effects.format`). */
   #formatReported: Format;
 
   constructor(options: ConsensusOptions) {
     this.#state = new ConsensusState(options);
+    this.nodeId = this.#state.nodeId;
+    this.isWitness = this.#state.isWitness;
     this.#formatReported = this.#state.membership.formatSeen;
     this.#state.tracing?.note("InitState");
     this.#state.outbox.arm("election");
@@ -144,14 +148,6 @@ export class Consensus {
     loadState(core.#state, checkpoint);
     core.#formatReported = checkpoint.membership.formatSeen;
     return core;
-  }
-
-  get nodeId(): NodeId {
-    return this.#state.nodeId;
-  }
-
-  get isWitness(): boolean {
-    return this.#state.isWitness;
   }
 
   get isLeader(): boolean {

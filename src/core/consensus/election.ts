@@ -8,7 +8,7 @@ import type { NodeId } from "../../base/types.ts";
 import { transferIfBehind } from "./apply_lag.ts";
 import { dropRemovedMembers } from "./followers.ts";
 import { maybePromote, maybeUpgrade } from "./membership_change.ts";
-import type { TimeoutNow } from "./messages.ts";
+import type { RequestVoteRequest, TimeoutNow } from "./messages.ts";
 import { hasQuorum, voteResult } from "./quorum.ts";
 import {
   becomeCandidate,
@@ -21,15 +21,12 @@ import type { ConsensusState } from "./state.ts";
 import { handOverIfFull } from "./unfit_to_lead.ts";
 import { checkWitnessIdle } from "./witness_replication.ts";
 
+type VoteKind = Pick<RequestVoteRequest, "preVote" | "leadershipTransfer">;
+
 export function stepElectionTimer(state: ConsensusState): void {
   if (state.role === "leader") return;
-  if (state.lease.promised || state.health.storageStalled) {
+  if (state.lease.promised || state.health.storageStalled || !state.mayCampaign) {
     // A self-vote would break the lease promise, and a node with stalled storage cannot lead.
-    state.follower.leaderContact = false;
-    state.outbox.arm("election");
-    return;
-  }
-  if (!state.mayCampaign) {
     state.follower.leaderContact = false;
     state.outbox.arm("election");
     return;
@@ -88,11 +85,8 @@ function withdraw(state: ConsensusState): void {
  * lease promise still applies.
  */
 export function stepPeerGone(state: ConsensusState, peer: NodeId): void {
-  if (
-    state.role !== "follower" || ![state.leaderId, state.follower.failedLeaderId].includes(peer)
-  ) {
-    return;
-  }
+  if (state.role !== "follower") return;
+  if (peer !== state.leaderId && peer !== state.follower.failedLeaderId) return;
   state.follower.failedLeaderId = peer;
   state.follower.leaderContact = false;
   state.outbox.arm("succession");
@@ -150,10 +144,7 @@ export function receiveTimeoutNow(state: ConsensusState, from: NodeId, message: 
   campaign(state, { leadershipTransfer: true });
 }
 
-function campaign(
-  state: ConsensusState,
-  options: { readonly leadershipTransfer: boolean },
-): void {
+function campaign(state: ConsensusState, options: Omit<VoteKind, "preVote">): void {
   becomeCandidate(state);
   requestVotes(state, { preVote: false, ...options });
   countVotes(state);
@@ -179,10 +170,7 @@ export function stepQuorumTimer(state: ConsensusState): void {
   const active = hasQuorum(state.membership.latest.configuration, (id) => {
     return id === state.nodeId || (state.leader.progress.get(id)?.recentlyActive ?? false);
   });
-  if (!active) {
-    becomeFollower(state, state.currentTerm, null);
-    return;
-  }
+  if (!active) return becomeFollower(state, state.currentTerm, null);
   dropRemovedMembers(state);
   for (const progress of state.leader.progress.values()) progress.quorumChecked();
   checkWitnessIdle(state);
@@ -203,20 +191,14 @@ export function countVotes(state: ConsensusState): void {
   const result = voteResult(state.membership.latest.configuration, state.candidate.votes);
   if (result === "pending") return;
   if (result === "lost") return withdraw(state);
-  if (state.role === "preCandidate") {
-    campaign(state, { leadershipTransfer: false });
-  } else {
-    becomeLeader(state);
-  }
+  if (state.role === "preCandidate") campaign(state, { leadershipTransfer: false });
+  else becomeLeader(state);
 }
 
 /**
  * The requests share an `Effects` record with the hard state, so the self-vote is durable first.
  */
-function requestVotes(
-  state: ConsensusState,
-  options: { readonly preVote: boolean; readonly leadershipTransfer: boolean },
-): void {
+function requestVotes(state: ConsensusState, options: VoteKind): void {
   const { voters, votersOld } = state.membership.latest.configuration;
   const recipients = new Set([...voters, ...votersOld].map((member) => member.id));
   recipients.delete(state.nodeId);

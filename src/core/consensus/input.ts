@@ -171,3 +171,5 @@ export type Input =
   | { readonly type: "peerGone"; readonly peer: NodeId }
   /** It is this node's turn for an early pre-vote (election.ts). The driver may omit this input. */
   | { readonly type: "leaderSilent" };
+
+export type InputOf<Type extends Input["type"]> = Input & { readonly type: Type };

@@ -8,10 +8,10 @@
  * @module
  */
 import { assert } from "../../base/assert.ts";
-import type { Index, NodeId, Term } from "../../base/types.ts";
+import type { Index, NodeId } from "../../base/types.ts";
 import { acknowledge, acknowledgedIndex, followLeader } from "./append_entries.ts";
 import { advanceCommitIndex } from "./commit.ts";
-import type { SnapshotSummary } from "./input.ts";
+import type { InputOf, SnapshotSummary } from "./input.ts";
 import type {
   InstallSnapshotRequest,
   InstallSnapshotResponse,
@@ -28,10 +28,7 @@ export function receiveInstallSnapshotRequest(
 ): void {
   // 1. "Reply immediately if term < currentTerm". The term in the response makes a stale leader
   //    step down.
-  if (request.term < state.currentTerm) {
-    respond(state, { to: from, request, status: "refused" });
-    return;
-  }
+  if (request.term < state.currentTerm) return respond(state, from, request, "refused");
   followLeader(state, from, request);
   // Store the chunk only if the log lacks the snapshot's last entry. This check must come first:
   // after a crash, a witness would restart its log from any stored base and lose its entries.
@@ -42,14 +39,14 @@ export function receiveInstallSnapshotRequest(
   verify(state, request.lastIncludedIndex);
   const isDurable = state.log.durableIndex >= request.lastIncludedIndex;
   // If the entries are not durable yet, the next log sync acknowledges them.
-  respond(state, { to: from, request, status: isDurable ? "installed" : "refused" });
+  respond(state, from, request, isDurable ? "installed" : "refused");
   if (!isDurable) state.follower.acknowledgementDue = true;
 }
 
 /** The snapshot may have been sent by a previous leader. */
 export function stepSnapshotReceived(
   state: ConsensusState,
-  input: { readonly snapshot: SnapshotSummary; readonly source: unknown },
+  input: InputOf<"snapshotReceived">,
 ): void {
   const { snapshot, source } = input;
   assert(
@@ -69,7 +66,7 @@ export function stepSnapshotReceived(
   const isDurable = state.log.durableIndex >= snapshot.lastIncludedIndex;
   if (!isDurable) return acknowledge(state);
   const request = { ...snapshot, session: state.follower.leaderSession };
-  respond(state, { to: state.leaderId, request, status: "installed" });
+  respond(state, state.leaderId, request, "installed");
 }
 
 /** A learner may now acknowledge the entries after the snapshot. */
@@ -93,10 +90,7 @@ export function receiveInstallSnapshotResponse(
   if (response.status === "installed") accept(state, progress, response.lastIncludedIndex);
 }
 
-export function stepSnapshotEnded(
-  state: ConsensusState,
-  input: { readonly peer: NodeId; readonly term: Term; readonly session: number },
-): void {
+export function stepSnapshotEnded(state: ConsensusState, input: InputOf<"snapshotEnded">): void {
   if (state.role !== "leader" || input.term !== state.currentTerm) return;
   const progress = state.leader.progress.get(input.peer);
   if (progress?.session === input.session && progress.snapshotSending) progress.snapshotEnded();
@@ -122,7 +116,7 @@ export function stepCompacted(state: ConsensusState, index: Index): void {
  */
 function logCovers(
   state: ConsensusState,
-  snapshot: { readonly lastIncludedIndex: Index; readonly lastIncludedTerm: Term },
+  snapshot: SnapshotSummary | InstallSnapshotRequest,
 ): boolean {
   const { lastIncludedIndex, lastIncludedTerm } = snapshot;
   // Committed entries always match, even if they are already compacted on this node.
@@ -159,16 +153,11 @@ function replaceLog(state: ConsensusState, snapshot: SnapshotSummary, source: un
 
 function respond(
   state: ConsensusState,
-  options: {
-    readonly to: NodeId;
-    readonly request: Pick<
-      InstallSnapshotRequest,
-      "snapshotId" | "lastIncludedIndex" | "session"
-    >;
-    readonly status: SnapshotStatus;
-  },
+  to: NodeId,
+  request: Pick<InstallSnapshotRequest, "snapshotId" | "lastIncludedIndex" | "session">,
+  status: SnapshotStatus,
 ): void {
-  const { to, request: { snapshotId, lastIncludedIndex, session }, status } = options;
+  const { snapshotId, lastIncludedIndex, session } = request;
   state.outbox.send(to, {
     type: "installSnapshotResponse",
     term: state.currentTerm,

@@ -5,21 +5,11 @@
  * @module
  */
 import { assert } from "../../base/assert.ts";
-import type { Index, NodeId, Term } from "../../base/types.ts";
-import type { Role } from "./effects.ts";
 import type { ConsensusState } from "./state.ts";
 
-interface Observed {
-  readonly currentTerm: Term;
-  readonly votedFor: NodeId;
-  readonly role: Role;
-  readonly commitIndex: Index;
-  readonly baseIndex: Index;
-  readonly lastIndex: Index;
-  readonly lastTerm: Term;
-}
+type Observed = Readonly<ReturnType<typeof observe>>;
 
-export function observe(state: ConsensusState): Observed {
+export function observe(state: ConsensusState) {
   return {
     currentTerm: state.currentTerm,
     votedFor: state.votedFor,

@@ -11,14 +11,14 @@
 import { assert } from "../../base/assert.ts";
 import type { NodeId } from "../../base/types.ts";
 import type { TransferFailure } from "./effects.ts";
-import type { Input } from "./input.ts";
+import type { InputOf } from "./input.ts";
 import type { ConsensusState } from "./state.ts";
 import type { Transfer } from "./state_groups.ts";
 import { votingServers } from "./witness_quorum.ts";
 
 export function stepTransferLeadership(
   state: ConsensusState,
-  input: Input & { readonly type: "transferLeadership" },
+  input: InputOf<"transferLeadership">,
 ): void {
   const { source } = input;
   if (state.role !== "leader" || state.isWitness) return refuse(state, source, "not_leader");

@@ -39,18 +39,10 @@ export class LogView {
     this.#lastIndex = options.lastIndex;
     this.#runs = [...options.termRuns];
     this.#durability = new Durability(options.lastIndex);
-    const first = this.#runs[0];
+    const { baseIndex, lastIndex, termRuns: [first] } = options;
     if (first === undefined) {
-      assert(
-        this.#lastIndex === this.baseIndex,
-        () => `log ends at ${this.#lastIndex} without a run`,
-      );
-    } else {
-      assert(
-        first.firstIndex === this.baseIndex + 1,
-        () => `first run starts at ${first.firstIndex}`,
-      );
-    }
+      assert(lastIndex === baseIndex, "log ends at {} without a run", lastIndex);
+    } else assert(first.firstIndex === baseIndex + 1, "first run starts at {}", first.firstIndex);
   }
 
   /** The index just before the first entry. All entries up to it are committed. */

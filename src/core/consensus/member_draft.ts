@@ -61,9 +61,9 @@ export function applyChange(
       drafts.delete(id);
       return null;
     case "rejoin":
-      return rejoin(drafts, { known, change, facts });
+      return rejoin(drafts, change, facts);
     case "suspend":
-      return suspend(drafts, { known, change, facts });
+      return suspend(drafts, change, facts);
     case "setAddress":
       drafts.set(id, { ...known, member: { ...member, address: change.address } });
       return null;
@@ -122,7 +122,7 @@ function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRe
     return refuse("refused", { code: "already_member", member, address });
   }
   if (!isFree(known) && member.instanceId !== instanceId) {
-    return inUse(drafts, { change, facts, replaces: null });
+    return inUse(drafts, change, facts, null);
   }
   drafts.set(id, { ...known, member: { id, address, instanceId } });
   return null;
@@ -130,11 +130,9 @@ function add(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRe
 
 function inUse(
   drafts: Drafts,
-  { change: { id, address }, facts, replaces }: {
-    readonly change: MemberChange;
-    readonly facts: ChangeFacts;
-    readonly replaces: ChangeFacts["replaces"] | null;
-  },
+  { id, address }: MemberChange,
+  facts: ChangeFacts,
+  replaces: ChangeFacts["replaces"] | null,
 ): ChangeRefusal {
   const holder = { ...drafts.get(id)!.member, isUp: facts.isUp(id) };
   const contact = [...drafts.values()].find(({ member }) => facts.isUp(member.id))?.member.address;
@@ -157,15 +155,9 @@ function isFree({ member, voter }: Draft): boolean {
  * The node starts listening only after the whole change is committed. By then, no candidate that
  * relies on the vote of the lost directory can win an election.
  */
-function rejoin(
-  drafts: Drafts,
-  { known, change, facts }: {
-    readonly known: Draft;
-    readonly change: MemberChange;
-    readonly facts: ChangeFacts;
-  },
-): ChangeRefusal | null {
+function rejoin(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRefusal | null {
   const { id, address, instanceId } = change;
+  const known = drafts.get(id)!;
   const { member, voter, promote, drained } = known;
   if (instanceId === "") return refuse("invalid", { code: "rejoin_unidentified", id });
   if (member.instanceId === instanceId || isFree(known)) {
@@ -175,7 +167,7 @@ function rejoin(
   }
   const isAny = !voter && facts.replaces.includes(ANY_INSTANCE);
   if (!isAny && !facts.replaces.includes(member.instanceId)) {
-    return inUse(drafts, { change, facts, replaces: facts.replaces });
+    return inUse(drafts, change, facts, facts.replaces);
   }
   if (facts.isUp(id)) return refuse("in_progress", { code: "rejoin_still_up", id });
   drafts.set(id, {
@@ -195,14 +187,9 @@ function rejoin(
  *
  * A node that has lost its instance id identifies the member by its address.
  */
-function suspend(
-  drafts: Drafts,
-  { known, change: { id, address, instanceId }, facts }: {
-    readonly known: Draft;
-    readonly change: MemberChange;
-    readonly facts: ChangeFacts;
-  },
-): ChangeRefusal | null {
+function suspend(drafts: Drafts, change: MemberChange, facts: ChangeFacts): ChangeRefusal | null {
+  const { id, address, instanceId } = change;
+  const known = drafts.get(id)!;
   if (instanceId === "" && known.member.address !== address) {
     return refuse("invalid", { code: "suspend_unidentified", id });
   }

@@ -33,7 +33,7 @@ import {
 } from "./configuration_change.ts";
 import { storedIndex } from "./followers.ts";
 import { formatWaits } from "./format_upgrade.ts";
-import type { Input } from "./input.ts";
+import type { InputOf } from "./input.ts";
 import { sendTimeoutNow } from "./leadership_transfer.ts";
 import { appendConfiguration } from "./own_entries.ts";
 import type { Progress } from "./progress.ts";
@@ -46,7 +46,7 @@ import { hasQuorumOfServers, votingServers } from "./witness_quorum.ts";
 
 export function stepChangeMembership(
   state: ConsensusState,
-  input: Input & { readonly type: "changeMembership" },
+  input: InputOf<"changeMembership">,
 ): void {
   const { source } = input;
   const refusal = refusalOfAnyChange(state);

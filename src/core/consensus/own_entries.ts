@@ -15,11 +15,12 @@ import {
 } from "../../base/types.ts";
 import type { Refusal } from "./effects.ts";
 import { followConfiguration } from "./followers.ts";
-import type { Input } from "./input.ts";
+import type { InputOf } from "./input.ts";
 import { hasQuorum } from "./quorum.ts";
 import type { ConsensusState } from "./state.ts";
 
-type Proposal = Input & { readonly type: "propose" };
+type Proposal = InputOf<"propose">;
+type OwnEntries = { readonly kind: EntryKind } & Pick<Proposal, "count" | "source">;
 
 export function stepPropose(state: ConsensusState, proposal: Proposal): void {
   const { kind, count, bytes, source } = proposal;
@@ -68,11 +69,7 @@ function isFull(state: ConsensusState, id: NodeId): boolean {
 }
 
 /** Returns the index of the last appended entry. */
-export function appendOwn(
-  state: ConsensusState,
-  entries: { readonly kind: EntryKind; readonly count: number; readonly source: unknown },
-): Index {
-  const { kind, count, source } = entries;
+export function appendOwn(state: ConsensusState, { kind, count, source }: OwnEntries): Index {
   const { currentTerm: term, log, outbox: { record } } = state;
   const firstIndex = log.lastIndex + 1;
   const lastIndex = log.lastIndex + count;

@@ -10,6 +10,7 @@ import { failReads, roundAcknowledged, startAgeProof, startRound } from "./confi
 import { dropIfRemoved } from "./followers.ts";
 import { advanceTransfer } from "./leadership_transfer.ts";
 import { checkWaitingChange, maybePromote } from "./membership_change.ts";
+import type { InputOf } from "./input.ts";
 import type { AppendEntriesRequest, AppendEntriesResponse } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { hasQuorum } from "./quorum.ts";
@@ -98,10 +99,7 @@ export function stepCommitNoticeTimer(state: ConsensusState): void {
   state.leader.commitNoticeDue = state.role === "leader";
 }
 
-export function stepSent(
-  state: ConsensusState,
-  input: { readonly peer: NodeId; readonly term: number; lastIndex: number; bytes: number },
-): void {
+export function stepSent(state: ConsensusState, input: InputOf<"sent">): void {
   if (state.role !== "leader" || input.term !== state.currentTerm) return;
   const progress = state.leader.progress.get(input.peer);
   if (progress === undefined || !progress.sending) return;

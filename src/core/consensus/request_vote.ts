@@ -19,14 +19,12 @@ export function receiveRequestVoteRequest(
   // "If a server receives a RequestVote within the minimum election timeout of hearing from a
   // current leader, it does not update its term or grant its vote (§6)."
   if ((hasLeaderContact(state) || state.lease.promised) && !request.leadershipTransfer) {
-    respond(state, from, { granted: false, request });
-    return;
+    return respond(state, from, { granted: false, request });
   }
   // A node that has not joined yet must not vote. Learners and removed nodes do vote, because the
   // candidate may have a newer configuration in which they are voters.
   if (!state.hasJoined) {
-    respond(state, from, { granted: false, request });
-    return;
+    return respond(state, from, { granted: false, request });
   }
   if (request.preVote) {
     // A pre-vote must not change the term, the vote or the election timer. Stalled storage could
@@ -52,8 +50,7 @@ export function receiveRequestVoteResponse(
   const electionTerm = response.preVote ? state.currentTerm + 1 : state.currentTerm;
   const expectedRole = response.preVote ? "preCandidate" : "candidate";
   if (!response.voteGranted && response.term > state.currentTerm) {
-    becomeFollower(state, response.term, null);
-    return;
+    return becomeFollower(state, response.term, null);
   }
   if (state.role !== expectedRole) return;
   // Ignore a grant from an earlier election.

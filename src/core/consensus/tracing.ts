@@ -12,6 +12,15 @@ import type { Effects, Role } from "./effects.ts";
 import type { AppendEntriesRequest, Message } from "./messages.ts";
 import { allMembers } from "./quorum.ts";
 
+/** The name of each traced message type, as it appears in the name of a transition. */
+const RPC_NAMES = {
+  MsgApp: "AppendEntriesRequest",
+  MsgAppResp: "AppendEntriesResponse",
+  MsgVote: "RequestVoteRequest",
+  MsgVoteResp: "RequestVoteResponse",
+  MsgSnap: "Snapshot",
+} as const;
+
 export type TransitionName =
   | "InitState"
   | "BecomeCandidate"
@@ -23,21 +32,11 @@ export type TransitionName =
   | "ApplyConfChange"
   | "Ready"
   | "Sync"
-  | "SendAppendEntriesRequest"
-  | "ReceiveAppendEntriesRequest"
-  | "SendAppendEntriesResponse"
-  | "ReceiveAppendEntriesResponse"
-  | "SendRequestVoteRequest"
-  | "ReceiveRequestVoteRequest"
-  | "SendRequestVoteResponse"
-  | "ReceiveRequestVoteResponse"
-  | "SendSnapshot"
-  | "ReceiveSnapshot";
+  | `${"Send" | "Receive"}${(typeof RPC_NAMES)[keyof typeof RPC_NAMES]}`;
 
 /** A message in the trace format. Node ids are decimal strings. */
 export interface TransitionMessage {
-  /** `MsgApp`, `MsgAppResp`, `MsgVote`, `MsgVoteResp` or `MsgSnap`. */
-  readonly type: string;
+  readonly type: keyof typeof RPC_NAMES;
   readonly term: Term;
   readonly from: string;
   readonly to: string;
@@ -190,7 +189,7 @@ export class Tracing {
 
   sent(to: NodeId, message: Message): void {
     const traced = toTraced(message, this.#state.nodeId, to);
-    if (traced !== null) this.#emit(sendName(traced.type), { msg: traced });
+    if (traced !== null) this.#emit(`Send${RPC_NAMES[traced.type]}`, { msg: traced });
   }
 
   sending(to: NodeId, message: AppendEntriesRequest): void {
@@ -219,7 +218,7 @@ export class Tracing {
   /** Call before the core processes the message. */
   received(from: NodeId, message: Message): void {
     const traced = toTraced(message, from, this.#state.nodeId);
-    if (traced !== null) this.#emit(receiveName(traced.type), { msg: traced });
+    if (traced !== null) this.#emit(`Receive${RPC_NAMES[traced.type]}`, { msg: traced });
   }
 
   /** Traces a synthetic message that an etcd node would send to itself. */
@@ -229,10 +228,7 @@ export class Tracing {
     this.#emit(name, { msg: { ...MESSAGE_DEFAULTS, type, term, from: id, to: id, index } });
   }
 
-  #emit(
-    name: TransitionName,
-    more: { readonly msg?: TransitionMessage; readonly prop?: TransitionProperties } = {},
-  ): void {
+  #emit(name: TransitionName, more: Pick<Transition, "msg" | "prop"> = {}): void {
     const { nodeId, currentTerm, votedFor, commitIndex, role, log, membership } = this.#state;
     const { voters, votersOld } = membership.latest.configuration;
     this.#tracer({
@@ -290,19 +286,6 @@ function toTraced(message: Message, sender: NodeId, receiver: NodeId): Transitio
     default:
       return null;
   }
-}
-
-function sendName(type: string): TransitionName {
-  if (type === "MsgApp") return "SendAppendEntriesRequest";
-  if (type === "MsgAppResp") return "SendAppendEntriesResponse";
-  return type === "MsgVote" ? "SendRequestVoteRequest" : "SendRequestVoteResponse";
-}
-
-function receiveName(type: string): TransitionName {
-  if (type === "MsgApp") return "ReceiveAppendEntriesRequest";
-  if (type === "MsgAppResp") return "ReceiveAppendEntriesResponse";
-  if (type === "MsgVote") return "ReceiveRequestVoteRequest";
-  return type === "MsgVoteResp" ? "ReceiveRequestVoteResponse" : "ReceiveSnapshot";
 }
 
 function change(id: NodeId, action: string): { readonly nid: string; readonly action: string } {

@@ -397,12 +397,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       this.lease.isHeldIn(this.term);
   }
 
-  watch(
-    request: Uint8Array,
-    freshness: QueryFreshness,
-    sink: WatchSink,
-    requestId: number,
-  ): void {
+  watch(request: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void {
     if (this.witness !== null) return sink.watchFailed(requestId, this.contact.notLeader());
     if (this.#options.gate.watches !== null) {
       return this.watches.open(request, freshness, sink, requestId);
@@ -538,14 +533,9 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
 
   readonly #shutdown = (): RaftError => {
     const failure = this.#failure;
-    return failure === null
-      ? new ShutdownError("Cannot accept the request because the node is stopping")
-      : new ShutdownError(
-        `Cannot accept the request because the node has failed: ${failure.message}`,
-        {
-          cause: failure,
-        },
-      );
+    const prefix = "Cannot accept the request because the node";
+    if (failure === null) return new ShutdownError(`${prefix} is stopping`);
+    return new ShutdownError(`${prefix} has failed: ${failure.message}`, { cause: failure });
   };
 
   get #isClosed(): boolean {
@@ -610,10 +600,7 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
       // Do not touch a stuck state machine. The node restores the snapshot at its next start.
       return this.push({ type: "snapshotRestored", index: meta.lastIncludedIndex });
     }
-    applyLoop.restore({
-      position: positionOf(meta),
-      run: () => this.#restore(received),
-    });
+    applyLoop.restore({ position: positionOf(meta), run: () => this.#restore(received) });
   }
 
   async #restore({ stored, from, startMs }: ReceivedSnapshot): Promise<void> {

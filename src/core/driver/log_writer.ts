@@ -311,21 +311,12 @@ export class LogWriter {
     }
     const { voters } = configuration;
     const full = voters.filter(({ id }) => withoutRoom.includes(id)).map(({ id }) => id);
-    return new RefusedError(
-      "The command was not applied because too few voters have space to store it",
-      [
-        `${full.length} of ${counted(voters.length, "voter")} cannot store more entries: ` +
-        `${nodes(full)}`,
-      ],
-      {
-        fix: [
-          SEE_STATUS_FIX,
-          `free space (bytes or inodes) on ${nodes(full)}, or put a missing data directory ` +
-          "back: writes resume automatically within seconds",
-        ],
-        lacks: "room",
-      },
-    );
+    const message = "The command was not applied because too few voters have space to store it";
+    const count = `${full.length} of ${counted(voters.length, "voter")}`;
+    const why = `${count} cannot store more entries: ${nodes(full)}`;
+    const fix = `free space (bytes or inodes) on ${nodes(full)}, or put a missing data directory ` +
+      "back: writes resume automatically within seconds";
+    return new RefusedError(message, [why], { fix: [SEE_STATUS_FIX, fix], lacks: "room" });
   }
 
   get #shortage(): LogShortage | null {

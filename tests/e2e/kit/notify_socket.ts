@@ -27,12 +27,10 @@ export class NotifySocket {
   }
 
   static async bind(path: string): Promise<NotifySocket> {
-    const [socket, bind, receive, close] = await Promise.all([
-      loadBunFunction("socket", ["int", "int", "int"]),
-      loadBunFunction("bind", ["int", "ptr", "u32"]),
-      loadBunFunction("recv", ["int", "ptr", "u64", "int"]),
-      loadBunFunction("close", ["int"]),
-    ]);
+    const socket = loadBunFunction("socket", ["int", "int", "int"]);
+    const bind = loadBunFunction("bind", ["int", "ptr", "u32"]);
+    const receive = loadBunFunction("recv", ["int", "ptr", "u64", "int"]);
+    const close = loadBunFunction("close", ["int"]);
     const descriptor = socket!(AF_UNIX, SOCK_DGRAM, 0);
     const address = unixAddress(path)!;
     if (bind!(descriptor, address, address.length) !== 0) throw new Error(`Cannot bind ${path}`);

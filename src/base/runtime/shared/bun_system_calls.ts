@@ -25,17 +25,10 @@ const LIBRARIES = [
 ];
 
 /**
- * Loads a C library function that returns an int. Resolves to null if it is not available. `args`
+ * Loads a C library function that returns an int. Returns null if it is not available. `args`
  * holds the argument types in the notation of `bun:ffi`.
  */
-export async function loadBunFunction(
-  name: string,
-  args: readonly string[],
-): Promise<ForeignFunction | null> {
-  return findBunFunction(name, args);
-}
-
-export function findBunFunction(name: string, args: readonly string[]): ForeignFunction | null {
+export function loadBunFunction(name: string, args: readonly string[]): ForeignFunction | null {
   // Avoid `import`, because bundlers and other type checkers cannot resolve `bun:ffi`.
   // `getBuiltinModule` does not exist before Node 20.16.
   const foreign = process.getBuiltinModule?.("bun:ffi") as ForeignFunctions | undefined;
@@ -55,11 +48,11 @@ const LOCK_EXCLUSIVE = 2;
 const LOCK_NONBLOCKING = 4;
 
 /** `int flock(int fd, int operation)` */
-let flock: ReturnType<typeof loadBunFunction> | null = null;
+let flock: ForeignFunction | null | undefined;
 
 export async function loadBunKernelLock(): Promise<KernelLock | null> {
-  flock ??= loadBunFunction("flock", ["int", "int"]);
-  const lock = await flock;
+  if (flock === undefined) flock = loadBunFunction("flock", ["int", "int"]);
+  const lock = flock;
   if (lock === null) return null;
   return lockByDescriptor((descriptor, kind) => {
     const operation = kind === "exclusive" ? LOCK_EXCLUSIVE : LOCK_SHARED;
@@ -73,7 +66,7 @@ const READER_GONE = 0x8 | 0x10;
 /** Loads a function that checks whether the reader of a descriptor has closed its end. */
 export async function loadBunReaderCheck(): Promise<((descriptor: number) => boolean) | null> {
   // `int poll(struct pollfd *fds, nfds_t nfds, int timeout)`
-  const poll = await loadBunFunction("poll", ["ptr", "u64", "int"]);
+  const poll = loadBunFunction("poll", ["ptr", "u64", "int"]);
   if (poll === null) return null;
   return (descriptor) => {
     // `struct pollfd` is a 32-bit `fd`, followed by the 16-bit fields `events` and `revents`.
@@ -87,13 +80,14 @@ export async function loadBunReaderCheck(): Promise<((descriptor: number) => boo
 const MODE_EXTEND = 0;
 
 /** `int fallocate(int fd, int mode, off_t offset, off_t len)` */
-let fallocate: ReturnType<typeof loadBunFunction> | null = null;
+let fallocate: ForeignFunction | null | undefined;
 
 /** Returns false on failure, and on platforms other than Linux. */
 export async function preallocateOnBun(descriptor: number, bytes: number): Promise<boolean> {
-  fallocate ??= loadBunFunction("fallocate", ["int", "int", "i64", "i64"]);
-  const reserve = await fallocate;
-  return reserve !== null && reserve(descriptor, MODE_EXTEND, 0, bytes) === 0;
+  if (fallocate === undefined) {
+    fallocate = loadBunFunction("fallocate", ["int", "int", "i64", "i64"]);
+  }
+  return fallocate?.(descriptor, MODE_EXTEND, 0, bytes) === 0;
 }
 
 /** The Linux value, on all architectures that Bun supports. */
@@ -101,18 +95,13 @@ const POSIX_FADV_DONTNEED = 4;
 
 /**
  * `int posix_fadvise(int fd, off_t offset, off_t len, int advice)`. Undefined before the first use,
- * and null while loading or if it is unavailable.
+ * and null if it is unavailable.
  */
 let advise: ForeignFunction | null | undefined;
 
 export function dropPagesOnBun(descriptor: number, start: number, bytes: number): void {
   if (advise === undefined) {
-    // Dropping hints while the function loads is harmless.
-    advise = null;
-    void loadBunFunction("posix_fadvise", ["int", "i64", "i64", "int"]).then((found) => {
-      advise = found;
-    });
-    return;
+    advise = loadBunFunction("posix_fadvise", ["int", "i64", "i64", "int"]);
   }
   advise?.(descriptor, start, bytes, POSIX_FADV_DONTNEED);
 }

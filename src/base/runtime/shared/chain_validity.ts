@@ -67,10 +67,9 @@ function tryParse(raw: Uint8Array): X509Certificate[] {
 }
 
 export function hasSigned(issuer: X509Certificate, certificate: X509Certificate): boolean {
-  try {
-    return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
-  } catch {
-    // This runtime does not support the key type.
-    return false;
-  }
+  // The check throws if this runtime does not support the key type.
+  return orElse(
+    () => certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey),
+    false,
+  );
 }

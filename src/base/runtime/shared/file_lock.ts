@@ -199,38 +199,25 @@ class LockAttempt {
   acquire(): HeldFileLock {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
       const newest = this.#newestGeneration();
-      if (newest > 0) this.#refuseIfHeld(newest);
+      const refusal = this.#refusal(newest);
+      if (refusal !== null) throw refusal;
       const lock = this.#claim(newest + 1);
       if (lock === null) continue;
-      try {
-        this.#cleanUp(newest + 1);
-      } catch {
-        // Leftover files are harmless.
-      }
+      // Leftover files are harmless.
+      orElse(() => this.#cleanUp(newest + 1), null);
       return lock;
     }
     throw new LockedError(this.#path, null);
   }
 
   holder(): LockHolder | null {
-    const newest = this.#newestGeneration();
-    if (newest === 0) return null;
-    try {
-      this.#refuseIfHeld(newest);
-      return null;
-    } catch (error) {
-      if (error instanceof LockedError) return { pid: error.holderPid };
-      throw error;
-    }
+    const refusal = this.#refusal(this.#newestGeneration());
+    return refusal && { pid: refusal.holderPid };
   }
 
   newestSocket(): string | null {
-    try {
-      return this.#read(this.#newestGeneration())?.socket ?? null;
-    } catch {
-      // Either no generation exists, or the next read of it will report the error.
-      return null;
-    }
+    // If the read fails, either no generation exists, or the next read will report the error.
+    return orElse(() => this.#read(this.#newestGeneration())?.socket ?? null, null);
   }
 
   #read(generation: number): LockRecord | null {
@@ -259,18 +246,18 @@ class LockAttempt {
     return `${this.#path}.${generation}`;
   }
 
-  #refuseIfHeld(generation: number): void {
+  /** Returns null if no process holds the generation. */
+  #refusal(generation: number): LockedError | null {
+    if (generation === 0) return null;
     const path = this.#pathOf(generation);
     try {
       const record = this.#read(generation);
-      if (record?.released) return;
-      if (this.#isHeld(path, record)) {
-        throw new LockedError(this.#path, record?.pid ?? null, { isOwn: this.#isOwn(path) });
-      }
+      if (record?.released || !this.#isHeld(path, record)) return null;
+      return new LockedError(this.#path, record?.pid ?? null, { isOwn: this.#isOwn(path) });
     } catch (error) {
       // After ENOENT, a newer holder has deleted this generation. `#claim` detects that case.
-      if (error instanceof LockedError) throw error;
-      if (systemErrorCode(error) !== "ENOENT") throw fileError({ verb: "read", path, error });
+      if (systemErrorCode(error) === "ENOENT") return null;
+      throw fileError({ verb: "read", path, error });
     }
   }
 

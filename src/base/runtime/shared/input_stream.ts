@@ -9,7 +9,7 @@
 import { closeSync, openSync } from "node:fs";
 import process from "node:process";
 import { isatty } from "node:tty";
-import { findBunFunction } from "./bun_system_calls.ts";
+import { loadBunFunction } from "./bun_system_calls.ts";
 import { isWorkingDirectoryGone } from "./working_directory.ts";
 
 let isInputOpen = false;
@@ -17,7 +17,7 @@ let isInputOpen = false;
 export function inputStream(): typeof process.stdin {
   const isStuck = !isInputOpen && isatty(0) && isWorkingDirectoryGone();
   isInputOpen = true;
-  const enter = isStuck ? findBunFunction("fchdir", ["int"]) : null;
+  const enter = isStuck ? loadBunFunction("fchdir", ["int"]) : null;
   if (enter === null) return process.stdin;
   const [here, root] = [openSync(".", "r"), openSync("/", "r")];
   try {

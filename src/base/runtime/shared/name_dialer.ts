@@ -67,30 +67,24 @@ export class NameDialer {
     const lookup = this.#lookUp(host);
     const known = this.#lastGood.get(host);
     if (known === undefined) {
-      const addresses = await within(lookup, { ending, waitMs: timeoutMs });
-      return await this.#dialFirst(options, { addresses, ending });
+      const addresses = await within(lookup, ending, timeoutMs);
+      return await this.#dialFirst({ ...options, signal: ending }, addresses);
     }
     const waitMs = Math.min(LOOK_UP_TIMEOUT_MS, timeoutMs / 2);
     let failure: unknown = null;
-    const addresses = await within(lookup, { ending, waitMs }).catch((error) => {
+    const addresses = await within(lookup, ending, waitMs).catch((error) => {
       if (!(error instanceof NameError)) failure = error;
       return [known];
     });
     try {
-      return await this.#dialFirst(options, { addresses, ending });
+      return await this.#dialFirst({ ...options, signal: ending }, addresses);
     } catch (error) {
       // The DNS error is more informative than a failure to reach the old address.
       throw failure ?? error;
     }
   }
 
-  #dialFirst(
-    options: ConnectOptions,
-    { addresses, ending }: {
-      readonly addresses: readonly string[];
-      readonly ending: AbortSignal;
-    },
-  ): Promise<ByteStream> {
+  #dialFirst(options: ConnectOptions, addresses: readonly string[]): Promise<ByteStream> {
     return new Promise((resolve, reject) => {
       let next = 0;
       let inFlight = 0;
@@ -104,7 +98,7 @@ export class NameDialer {
         next += 1;
         inFlight += 1;
         if (next < addresses.length) timer = setTimeout(dialNext, NEXT_ADDRESS_MS);
-        this.#dialAddress({ ...options, host: address, signal: ending }).then((stream) => {
+        this.#dialAddress({ ...options, host: address }).then((stream) => {
           if (isOver) return stream.destroy();
           isOver = true;
           if (timer !== null) clearTimeout(timer);
@@ -136,10 +130,7 @@ export class NameDialer {
 class NameError extends Error {}
 
 /** Rejects with a `NameError` after `waitMs`, or if `ending` is aborted. */
-function within<Result>(
-  lookup: Promise<Result>,
-  { ending, waitMs }: { readonly ending: AbortSignal; readonly waitMs: number },
-): Promise<Result> {
+function within<T>(lookup: Promise<T>, ending: AbortSignal, waitMs: number): Promise<T> {
   return new Promise((resolve, reject) => {
     const end = (): void => {
       clearTimeout(timer);

@@ -12,7 +12,7 @@ const PROGRAM_TIMEOUT_MS = 2_000;
 
 /** Failures, such as a missing socket, are ignored. */
 export async function notifyServiceManager(socketPath: string, state: string): Promise<void> {
-  if ("Bun" in globalThis && await sendDatagramOnBun(socketPath, state)) return;
+  if ("Bun" in globalThis && sendDatagramOnBun(socketPath, state)) return;
   // `systemd-notify` is installed with systemd, and notifies on behalf of its parent process.
   await new Promise<void>((resolve) => {
     const args = state.split("\n");
@@ -26,13 +26,11 @@ const SOCK_DGRAM = 2;
 /** The size of `sun_path` in `sockaddr_un` on Linux, excluding the terminating NUL. */
 const PATH_BYTES_MAX = 107;
 
-/** Resolves to true on success. A leading `@` selects the Linux abstract namespace. */
-async function sendDatagramOnBun(path: string, text: string): Promise<boolean> {
-  const [socket, sendTo, close] = await Promise.all([
-    loadBunFunction("socket", ["int", "int", "int"]),
-    loadBunFunction("sendto", ["int", "ptr", "u64", "int", "ptr", "u32"]),
-    loadBunFunction("close", ["int"]),
-  ]);
+/** Returns true on success. A leading `@` selects the Linux abstract namespace. */
+function sendDatagramOnBun(path: string, text: string): boolean {
+  const socket = loadBunFunction("socket", ["int", "int", "int"]);
+  const sendTo = loadBunFunction("sendto", ["int", "ptr", "u64", "int", "ptr", "u32"]);
+  const close = loadBunFunction("close", ["int"]);
   const address = unixAddress(path);
   if (socket === null || sendTo === null || close === null || address === null) return false;
   const descriptor = socket(AF_UNIX, SOCK_DGRAM, 0);

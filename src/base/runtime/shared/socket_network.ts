@@ -105,15 +105,16 @@ async function dialAddress(options: ConnectOptions, streamOf: StreamOf): Promise
   if (signal?.aborted === true) throw new NetworkError("ECANCELED", `${what}: canceled`);
   return await new Promise((resolve, reject) => {
     const { socket, opened, open } = dial();
-    const timer = setTimeout(() => {
-      reject(new NetworkError("ETIMEDOUT", `${what}: no response within ${timeoutMs} ms`));
-      socket.destroy();
-    }, timeoutMs);
-    // The signal applies only until the connection is established.
-    const abort = (): void => {
-      reject(new NetworkError("ECANCELED", `${what}: canceled`));
+    const fail = (code: "ETIMEDOUT" | "ECANCELED", why: string): void => {
+      reject(new NetworkError(code, `${what}: ${why}`));
       socket.destroy();
     };
+    const timer = setTimeout(
+      () => fail("ETIMEDOUT", `no response within ${timeoutMs} ms`),
+      timeoutMs,
+    );
+    // The signal applies only until the connection is established.
+    const abort = (): void => fail("ECANCELED", "canceled");
     signal?.addEventListener("abort", abort, { once: true });
     // Never remove this listener, because a socket without one throws on later errors.
     socket.on("error", (error) => {
@@ -122,12 +123,8 @@ async function dialAddress(options: ConnectOptions, streamOf: StreamOf): Promise
     });
     socket.once("close", () => {
       clearTimeout(timer);
-      reject(
-        new NetworkError(
-          "ECONNRESET",
-          `${what}: the other side closed the connection (ECONNRESET)`,
-        ),
-      );
+      const message = `${what}: the other side closed the connection (ECONNRESET)`;
+      reject(new NetworkError("ECONNRESET", message));
     });
     socket.once(opened, () => {
       clearTimeout(timer);

@@ -16,6 +16,7 @@ import * as fs from "node:fs";
 import { constants } from "node:os";
 import process from "node:process";
 import { isatty } from "node:tty";
+import { orElse } from "../../or_else.ts";
 import type { GroupOptions, NamedProcess, ProcessGroup, SignalName } from "../process.ts";
 import { fileError, systemErrorCode } from "./system_error.ts";
 
@@ -92,12 +93,9 @@ function readProcess(name: string): Member | null {
 }
 
 function hasInEnvironment(name: string, line: string): boolean {
-  try {
-    return fs.readFileSync(`/proc/${name}/environ`, "latin1").split("\0").includes(line);
-  } catch {
-    // The process belongs to another user, or has exited.
-    return false;
-  }
+  // The read fails if the process belongs to another user, or has exited.
+  const text = orElse(() => fs.readFileSync(`/proc/${name}/environ`, "latin1"), "");
+  return text.split("\0").includes(line);
 }
 
 /** Returns "refused" if the process belongs to another user. */

@@ -9,27 +9,17 @@ import type { HostResources } from "../process.ts";
 
 const MODE_BITS = 0o777;
 
-async function orNull<Result>(read: () => Promise<Result>): Promise<Result | null> {
-  try {
-    return await read();
-  } catch {
-    return null;
-  }
-}
-
 export const systemMachine: HostResources = {
   diskSpace: (path) =>
-    orNull(async () => {
-      const { bavail, blocks, bsize, ffree, files } = await statfs(path);
+    statfs(path).then(({ bavail, blocks, bsize, ffree, files }) => {
       const inodes = files > 0 ? { inodes: { free: ffree, total: files } } : {};
       return { freeBytes: bavail * bsize, totalBytes: blocks * bsize, ...inodes };
-    }),
+    }, () => null),
 
   ownership: (path) =>
-    orNull(async () => {
-      const { uid, mode } = await stat(path);
+    stat(path).then(({ uid, mode }) => {
       return { isOwn: process.getuid?.() === uid, mode: mode & MODE_BITS };
-    }),
+    }, () => null),
 
   openFilesMax,
 };

@@ -8,6 +8,7 @@ import * as fs from "node:fs";
 import { hostname, uptime } from "node:os";
 import process from "node:process";
 import { setInterval, setTimeout } from "node:timers";
+import { orElse } from "../../or_else.ts";
 import type {
   ChildExit,
   ChildProcess,
@@ -74,8 +75,7 @@ export class SystemProcess implements HostProcess {
   }
 
   async requestHttp(options: HttpRequestOptions): Promise<HttpReply> {
-    const { requestHttp } = await import("./http_request.ts");
-    return await requestHttp(options);
+    return await (await import("./http_request.ts")).requestHttp(options);
   }
 
   setExitCode(code: number): void {
@@ -93,8 +93,7 @@ export class SystemProcess implements HostProcess {
   async notifyServiceManager(state: string): Promise<void> {
     const socketPath = process.env["NOTIFY_SOCKET"];
     if (socketPath === undefined || socketPath === "") return;
-    const { notifyServiceManager } = await import("./service_manager.ts");
-    await notifyServiceManager(socketPath, state);
+    await (await import("./service_manager.ts")).notifyServiceManager(socketPath, state);
   }
 
   exitAfterFlush(): void {
@@ -118,13 +117,11 @@ export class SystemProcess implements HostProcess {
   }
 
   async importModule(options: UserModuleOptions): Promise<Readonly<Record<string, unknown>>> {
-    const { importUserModule } = await import("./user_module.ts");
-    return await importUserModule(options);
+    return await (await import("./user_module.ts")).importUserModule(options);
   }
 
   async sumModule(options: UserModuleOptions): Promise<ModuleSum> {
-    const { sumModule } = await import("./module_sum.ts");
-    return await sumModule(options);
+    return await (await import("./module_sum.ts")).sumModule(options);
   }
 
   spawn(options: SpawnOptions): ChildProcess {
@@ -139,8 +136,8 @@ export class SystemProcess implements HostProcess {
     signalGroup(id, "SIGKILL");
   }
 
-  startHelper(words: readonly string[]): HelperProcess {
-    return startSystemHelper(this.ownCommand, words);
+  startHelper(args: readonly string[]): HelperProcess {
+    return startSystemHelper(this.ownCommand, args);
   }
 
   parentPipe(): HelperPipe {
@@ -161,13 +158,11 @@ export class SystemProcess implements HostProcess {
   }
 
   async openLineEditor(options: LineEditorOptions): Promise<LineEditor> {
-    const { openSystemLineEditor } = await import("./line_editor.ts");
-    return openSystemLineEditor(options);
+    return (await import("./line_editor.ts")).openSystemLineEditor(options);
   }
 
   async openLinePipe(): Promise<LinePipe> {
-    const { openSystemLinePipe } = await import("./line_editor.ts");
-    return openSystemLinePipe();
+    return (await import("./line_editor.ts")).openSystemLinePipe();
   }
 }
 
@@ -199,11 +194,8 @@ function spawnChild(options: SpawnOptions): ChildProcess {
       ended,
       kill(signal: SignalName): void {
         if (hasEnded || pid === 0) return;
-        try {
-          process.kill(pid, signal);
-        } catch {
-          // The child has already exited.
-        }
+        // The call throws if the child has just exited.
+        orElse(() => process.kill(pid, signal), false);
       },
       send: (text) => void child.stdin?.write(text),
     };

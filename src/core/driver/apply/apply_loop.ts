@@ -349,7 +349,7 @@ export class ApplyLoop {
     try {
       for (let groupEnd = index; index <= last && this.#holderCount === 0; index += 1) {
         if (index === groupEnd) {
-          groupEnd = this.#ahead.prefetch(batch.bytes, { offset, index, last });
+          groupEnd = this.#ahead.prefetch(batch.bytes, offset, index, last);
         }
         const wasPartial = this.#isPartial;
         this.#isPartial = !this.#applyRecord(batch.bytes, offset);
@@ -369,7 +369,7 @@ export class ApplyLoop {
       }
       this.#appliedBytes += offset;
     } catch (error) {
-      this.#failAt(batch.bytes, { offset, error });
+      this.#failAt(batch.bytes, offset, error);
       return false;
     }
     return true;
@@ -418,10 +418,7 @@ export class ApplyLoop {
    * Reports a state machine error with a description of the entry. Passes other errors on
    * unchanged.
    */
-  #failAt(
-    bytes: Uint8Array,
-    { offset, error }: { readonly offset: number; readonly error: unknown },
-  ): void {
+  #failAt(bytes: Uint8Array, offset: number, error: unknown): void {
     const isOwn = error instanceof AssertionError || error instanceof BadDataError;
     if (isOwn || this.#stopped) return this.#fail(error);
     const { index } = recordHeader(bytes, offset);
@@ -541,14 +538,7 @@ export class Prefetcher {
    * Prefetches for a group of entries that starts with the record at `offset`. Returns the index
    * after the group, which is at most `last + 1`.
    */
-  prefetch(
-    bytes: Uint8Array,
-    { offset, index, last }: {
-      readonly offset: number;
-      readonly index: Index;
-      readonly last: Index;
-    },
-  ): Index {
+  prefetch(bytes: Uint8Array, offset: number, index: Index, last: Index): Index {
     const end = Math.min(last + 1, index + COMMANDS_AHEAD_MAX);
     if (end - index < PREFETCH_MIN) return end;
     const ahead = this.#ahead;

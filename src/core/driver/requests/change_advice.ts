@@ -100,9 +100,8 @@ function messageOf(cause: RefusalCause): string {
         `${cause.up} of ${counted(cause.voters, "voter")} ${isOrAre(cause.up)} reachable, ` +
         `and ${cause.needed} ${isOrAre(cause.needed)} needed`;
     case "suspend_unidentified":
-      return `${
-        cannotSuspend(cause.id)
-      }: the request must identify its data directory or its address`;
+      return `${cannotSuspend(cause.id)}: the request must identify its data directory or ` +
+        "its address";
     case "suspend_other_instance":
       return `${cannotSuspend(cause.id)} because it is registered with another data directory`;
     case "suspend_still_up":

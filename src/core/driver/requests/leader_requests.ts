@@ -56,6 +56,11 @@ const UNTARGETED_REASONS: Readonly<Record<StillLeader, string>> = {
   "target_behind": "no other voter has applied the log yet",
 };
 
+const LOST_IN_CHANGE = "The node lost leadership while the membership change was in its log: " +
+  "the change may or may not complete";
+const STOPPED_IN_CHANGE =
+  "The node stopped during the membership change: the change may still complete";
+
 export class LeaderRequests {
   readonly #driver: Inbox;
   readonly #contact: LeaderContact;
@@ -81,14 +86,7 @@ export class LeaderRequests {
     if (!this.#changes.delete(change)) return;
     if (outcome.type === "done") change.resolve(outcome.configurationIndex);
     else if (outcome.type === "refused") change.reject(this.#refusal(outcome.refusal));
-    else {
-      change.reject(
-        new LeadershipLostError(
-          "The node lost leadership while the membership change was in its log: the change may " +
-            "or may not complete",
-        ),
-      );
-    }
+    else change.reject(new LeadershipLostError(LOST_IN_CHANGE));
   }
 
   /** The caller shares a pending transfer if it has the same target, or if `target` is null. */
@@ -120,13 +118,7 @@ export class LeaderRequests {
   }
 
   failAll(error: () => RaftError): void {
-    for (const { reject } of this.#changes) {
-      reject(
-        new LeadershipLostError(
-          "The node stopped during the membership change: the change may still complete",
-        ),
-      );
-    }
+    for (const { reject } of this.#changes) reject(new LeadershipLostError(STOPPED_IN_CHANGE));
     for (const { reject } of this.#transfers) reject(error());
     this.#changes.clear();
     this.#transfers.clear();

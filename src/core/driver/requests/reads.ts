@@ -317,7 +317,7 @@ export class Reads {
     this.#confirmedCount = 0;
     this.#inFlight = null;
     this.#waiting = [];
-    for (const query of queries) query.sink.queryFailed(query.requestId, error());
+    for (const query of queries) reject(query, error());
   }
 
   #confirm(readIndex: Index, queries: Query[]): void {
@@ -341,21 +341,16 @@ export class Reads {
 
   /** `ageMs` is the age of the state for a stale read. */
   #serve(query: Query, ageMs = 0): void {
-    if (this.#refusal !== null) {
-      query.sink.queryFailed(query.requestId, this.#refusal);
-      return;
-    }
+    if (this.#refusal !== null) return reject(query, this.#refusal);
     let result: Uint8Array = READ_POINT;
     if (query.query !== READ_POINT) {
-      if (this.#options.gate.isTooEarly(query.query)) {
-        return query.sink.queryFailed(query.requestId, this.#parts.tooEarly());
-      }
+      if (this.#options.gate.isTooEarly(query.query)) return reject(query, this.#parts.tooEarly());
       const denied = query.sink.judge?.queryError(query.query) ?? null;
-      if (denied !== null) return query.sink.queryFailed(query.requestId, denied);
+      if (denied !== null) return reject(query, denied);
       const mayBlock = !this.#options.gate.answersInParts;
       if (mayBlock && query.sink.beforeBlockingQuery?.() === false) {
         const error = new ShutdownError("The query was not run because its client disconnected");
-        return query.sink.queryFailed(query.requestId, error);
+        return reject(query, error);
       }
       try {
         const answer = this.#run(query.query, mayBlock ? 1 : TIMED_QUERY_STRIDE);
@@ -364,8 +359,7 @@ export class Reads {
       } catch (error) {
         // An invalid query fails only its caller, not the node.
         if (!(error instanceof InvalidRequestError)) throw error;
-        query.sink.queryFailed(query.requestId, error);
-        return;
+        return reject(query, error);
       }
     }
     this.#respond({ query, ageMs, index: this.#driver.appliedIndex }, result);
@@ -429,18 +423,20 @@ export class Reads {
     const ageMs = Math.ceil(this.#driver.stateAgeMs);
     const isFresh = ageMs !== Infinity && (maxAgeMs === 0 || ageMs <= maxAgeMs);
     if (isFresh) this.#serve(query, ageMs);
-    else query.sink.queryFailed(query.requestId, staleReadError(ageMs, maxAgeMs));
+    else reject(query, staleReadError(ageMs, maxAgeMs));
   }
 }
 
-function refuse({ sink, requestId }: Query, why: string): void {
-  sink.queryFailed(requestId, new OverloadedError(`Cannot accept the query because ${why}`));
+function reject({ sink, requestId }: Query, error: RaftError): void {
+  sink.queryFailed(requestId, error);
+}
+
+function refuse(query: Query, why: string): void {
+  reject(query, new OverloadedError(`Cannot accept the query because ${why}`));
 }
 
 function fail(queries: readonly Query[], why: string): void {
-  for (const query of queries) {
-    query.sink.queryFailed(query.requestId, new NoQuorumError(`Cannot serve the read: ${why}`));
-  }
+  for (const query of queries) reject(query, new NoQuorumError(`Cannot serve the read: ${why}`));
 }
 
 export function staleReadError(ageMs: number, maxAgeMs: number): StaleReadError {

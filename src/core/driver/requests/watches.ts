@@ -20,7 +20,7 @@ import type { DriverOptions } from "../driver_options.ts";
 import type { DriverView } from "../inbox.ts";
 import type { LeaderContact } from "./leader_contact.ts";
 import type { ClientShares } from "./client_shares.ts";
-import { type Query, READ_POINT, type Reads, staleReadError } from "./reads.ts";
+import { LINEARIZABLE, type Query, READ_POINT, type Reads, staleReadError } from "./reads.ts";
 import type { WatchSink } from "./requests.ts";
 import { UnreadEvents } from "./unread_events.ts";
 
@@ -127,12 +127,7 @@ export class Watches {
     if (access !== null) access.rulesChanged = () => this.#recheckAccess();
   }
 
-  open(
-    request: Uint8Array,
-    freshness: QueryFreshness,
-    sink: WatchSink,
-    requestId: number,
-  ): void {
+  open(request: Uint8Array, freshness: QueryFreshness, sink: WatchSink, requestId: number): void {
     this.cancel(sink, requestId);
     const { reads } = this.#parts;
     if (reads.watchCount >= WATCHES_STARTING_MAX) {
@@ -226,10 +221,10 @@ export class Watches {
     });
   }
 
-  failAll(errorOf: (watch: QueryFreshness) => RaftError | null): void {
+  failAll(errorOf: (watch: OpenWatch, sink: WatchSink) => RaftError | null): void {
     for (const reader of [...this.#readers.values()]) {
       for (const [requestId, watch] of [...reader.watches]) {
-        const error = errorOf(watch);
+        const error = errorOf(watch, reader.sink);
         if (error !== null) this.#fail(reader, requestId, error);
       }
     }
@@ -242,13 +237,9 @@ export class Watches {
 
   /** A watch that has not started is checked when it starts. */
   #recheckAccess(): void {
-    for (const reader of [...this.#readers.values()]) {
-      for (const [requestId, { request, handle }] of [...reader.watches]) {
-        if (request === null || handle === null) continue;
-        const denied = reader.sink.judge?.watchError(request) ?? null;
-        if (denied !== null) this.#fail(reader, requestId, denied);
-      }
-    }
+    this.failAll(({ request, handle }, sink) =>
+      request === null || handle === null ? null : sink.judge?.watchError(request) ?? null
+    );
   }
 
   #fail(reader: Reader, requestId: number, error: RaftError): void {
@@ -280,9 +271,7 @@ export class Watches {
     const { clock, electionTimeoutMs } = this.#options;
     this.#timer ??= clock.setTimer(() => {
       this.#timer = null;
-      if (
-        this.#hasMaxAge || this.#staleError({ consistency: "linearizable", maxAgeMs: 0 }) !== null
-      ) {
+      if (this.#hasMaxAge || this.#staleError(LINEARIZABLE) !== null) {
         this.#hasMaxAge = false;
         this.failAll((watch) => {
           this.#hasMaxAge ||= watch.consistency === "stale" && watch.maxAgeMs > 0;

@@ -41,6 +41,8 @@ const UNUSABLE_MS = 60 * 60_000;
 /** An attempt to open a snapshot fails if a newer snapshot has just replaced the file. */
 const OPEN_ATTEMPTS_MAX = 5;
 
+type Taker = Pick<SnapshotTaker, "replace" | "trigger" | "openStreamed">;
+
 type SnapshotFaultsOptions = Pick<DriverOptions, "clock" | "logger"> & {
   readonly snapshots: Pick<SnapshotStore, "latest" | "state" | "openReader">;
 };
@@ -53,7 +55,7 @@ interface Fault {
 export class SnapshotFaults {
   readonly #options: SnapshotFaultsOptions;
   readonly #driver: Pick<Inbox, "fail">;
-  readonly #taker: Pick<SnapshotTaker, "replace" | "trigger" | "openStreamed">;
+  readonly #taker: Taker;
   /** The latest failure to store a snapshot from the leader. Null after a success. */
   #receptionFault: Fault | null = null;
   /** The id of the last snapshot that was verified after a follower rejected it. */
@@ -65,11 +67,7 @@ export class SnapshotFaults {
   #unusableCount = 0;
   #receivedCount = 0;
 
-  constructor(
-    options: SnapshotFaultsOptions,
-    driver: Pick<Inbox, "fail">,
-    taker: Pick<SnapshotTaker, "replace" | "trigger" | "openStreamed">,
-  ) {
+  constructor(options: SnapshotFaultsOptions, driver: Pick<Inbox, "fail">, taker: Taker) {
     this.#options = options;
     this.#driver = driver;
     this.#taker = taker;

@@ -36,10 +36,12 @@ export interface ReceivedSnapshot {
   readonly startMs: number;
 }
 
+type Faults = Pick<SnapshotFaults, "received" | "notReceived">;
+
 export class SnapshotIntake {
   readonly #options: SnapshotIntakeOptions;
   readonly #driver: Inbox & DriverView;
-  readonly #faults: Pick<SnapshotFaults, "received" | "notReceived">;
+  readonly #faults: Faults;
   #queue: SnapshotChunk[] = [];
   #queuedBytes = 0;
   #receiver: SnapshotReceiver | null = null;
@@ -47,11 +49,7 @@ export class SnapshotIntake {
   #isBusy = false;
   #stopped = false;
 
-  constructor(
-    options: SnapshotIntakeOptions,
-    driver: Inbox & DriverView,
-    faults: Pick<SnapshotFaults, "received" | "notReceived">,
-  ) {
+  constructor(options: SnapshotIntakeOptions, driver: Inbox & DriverView, faults: Faults) {
     this.#options = options;
     this.#driver = driver;
     this.#faults = faults;
@@ -93,7 +91,7 @@ export class SnapshotIntake {
         this.#receiver = null;
         if (this.#stopped) break;
         this.#faults.notReceived(error);
-        this.#respond(chunk, { status: "refused", storedBytes: 0 });
+        this.#respond(chunk, "refused", 0);
       }
     }
     this.#isBusy = false;
@@ -108,10 +106,8 @@ export class SnapshotIntake {
     const receiver = this.#receiver;
     if (offset === receiver.storedBytes && data.length > 0) await receiver.append(offset, data);
     if (this.#stopped) return;
-    if (receiver.storedBytes < totalBytes) {
-      this.#respond(chunk, { status: "receiving", storedBytes: receiver.storedBytes });
-      return;
-    }
+    const { storedBytes } = receiver;
+    if (storedBytes < totalBytes) return this.#respond(chunk, "receiving", storedBytes);
     this.#receiver = null;
     const stored = await receiver.finish();
     if (this.#stopped) return;
@@ -128,20 +124,12 @@ export class SnapshotIntake {
     const reception = { snapshotId, lastIncludedIndex, totalBytes };
     if (this.#isWitness) return await snapshots.receive({ ...reception, isBase: true });
     const receiver = await snapshots.receive(reception);
-    const { storedBytes } = receiver;
-    logger.info("Receiving a snapshot", {
-      index: lastIncludedIndex,
-      from,
-      bytes: totalBytes,
-      storedBytes,
-    });
+    const fields = { index: lastIncludedIndex, from, bytes: totalBytes };
+    logger.info("Receiving a snapshot", { ...fields, storedBytes: receiver.storedBytes });
     return receiver;
   }
 
-  #respond(
-    { from, request }: SnapshotChunk,
-    outcome: { readonly status: SnapshotStatus; readonly storedBytes: number },
-  ): void {
+  #respond({ from, request }: SnapshotChunk, status: SnapshotStatus, storedBytes: number): void {
     const { term, snapshotId, lastIncludedIndex, session } = request;
     this.#options.transport.send(from, {
       type: "installSnapshotResponse",
@@ -149,7 +137,8 @@ export class SnapshotIntake {
       snapshotId,
       lastIncludedIndex,
       session,
-      ...outcome,
+      status,
+      storedBytes,
     }, []);
     this.#options.transport.flush();
   }

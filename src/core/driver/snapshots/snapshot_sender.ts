@@ -43,6 +43,7 @@ type SnapshotSenderOptions =
 
 /** The transfer of one snapshot file to one follower. It may take several attempts. */
 interface Transfer {
+  readonly to: NodeId;
   readonly snapshot: StoredSnapshot;
   readonly reader: Promise<SnapshotReader>;
   readonly startMs: number;
@@ -62,19 +63,17 @@ interface Transfer {
 
 const NO_BYTES = new Uint8Array(0);
 
+type Faults = Pick<SnapshotFaults, "unusable" | "refused">;
+
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #driver: Inbox & DriverView;
-  readonly #faults: Pick<SnapshotFaults, "unusable" | "refused">;
+  readonly #faults: Faults;
   readonly #transfers = new Map<NodeId, Transfer>();
   /** Backoff timers that delay reporting the end of a failed attempt to the core. */
   readonly #pauses = new Set<TimerHandle>();
 
-  constructor(
-    options: SnapshotSenderOptions,
-    driver: Inbox & DriverView,
-    faults: Pick<SnapshotFaults, "unusable" | "refused">,
-  ) {
+  constructor(options: SnapshotSenderOptions, driver: Inbox & DriverView, faults: Faults) {
     this.#options = options;
     this.#driver = driver;
     this.#faults = faults;
@@ -83,17 +82,14 @@ export class SnapshotSender {
   send(effect: SendSnapshot): void {
     const { transport, snapshots } = this.#options;
     const { latest } = snapshots;
-    if (latest === null || !transport.isConnected(effect.to)) {
-      this.#report(effect);
-      return;
-    }
+    if (latest === null || !transport.isConnected(effect.to)) return this.#report(effect);
     const transfer = this.#usable(effect.to) ?? this.#open(effect.to, latest);
     // An attempt still in progress belongs to an older session, so its end need not be reported.
     this.#clearTimer(transfer);
     transfer.effect = effect;
     transfer.started = false;
     transfer.retries = 0;
-    this.#probe(effect.to, transfer);
+    this.#probe(transfer);
   }
 
   onResponse(from: NodeId, response: InstallSnapshotResponse): void {
@@ -103,11 +99,11 @@ export class SnapshotSender {
     const { snapshotId } = transfer.snapshot.meta;
     if (response.term !== effect.term || response.session !== effect.session) return;
     if (response.snapshotId !== snapshotId) return;
-    if (response.status === "refused") return this.#refused(from, transfer);
+    if (response.status === "refused") return this.#refused(transfer);
     if (response.status === "installed") {
-      this.#logInstalled(from, transfer);
-      this.#end(from, transfer);
-      this.#close(from, transfer);
+      this.#logInstalled(transfer);
+      this.#end(transfer);
+      this.#close(transfer);
       return;
     }
     const { storedBytes } = response;
@@ -116,8 +112,7 @@ export class SnapshotSender {
       transfer.offset = storedBytes;
     } else if (storedBytes < transfer.storedBytes) {
       // The follower has lost stored bytes. End this attempt, so that the next one probes again.
-      this.#end(from, transfer);
-      return;
+      return this.#end(transfer);
     } else if (transfer.retries > 0) {
       // This responds to a retried probe. Chunks that were sent before the probe and are not stored
       // were lost, so rewind.
@@ -126,24 +121,28 @@ export class SnapshotSender {
     transfer.retries = 0;
     transfer.storedBytes = storedBytes;
     transfer.offset = Math.max(transfer.offset, storedBytes);
-    this.#armTimer(from, transfer);
-    this.#pump(from, transfer);
+    this.#armTimer(transfer);
+    this.#pump(transfer);
   }
 
   /** Ends the attempt, because chunks in flight may be lost. */
   connectionLost(peer: NodeId): void {
     const transfer = this.#transfers.get(peer);
-    if (transfer !== undefined) this.#end(peer, transfer);
+    if (transfer !== undefined) this.#end(transfer);
   }
 
   /** Called when this node loses leadership or stops. */
   stop(): void {
-    for (const [peer, transfer] of this.#transfers) {
-      this.#end(peer, transfer);
-      this.#close(peer, transfer);
+    for (const transfer of this.#transfers.values()) {
+      this.#end(transfer);
+      this.#close(transfer);
     }
     for (const timer of this.#pauses) this.#options.clock.clearTimer(timer);
     this.#pauses.clear();
+  }
+
+  #isCurrent(transfer: Transfer): boolean {
+    return this.#transfers.get(transfer.to) === transfer;
   }
 
   #usable(to: NodeId): Transfer | null {
@@ -151,11 +150,11 @@ export class SnapshotSender {
     if (transfer === undefined) return null;
     // The follower can continue from the snapshot only if the log has all entries after it.
     const isUsable = transfer.snapshot.meta.lastIncludedIndex >= this.#options.log.firstIndex - 1;
-    if (!isUsable) this.#close(to, transfer);
+    if (!isUsable) this.#close(transfer);
     return isUsable ? transfer : null;
   }
 
-  #logInstalled(to: NodeId, { snapshot, startMs }: Transfer): void {
+  #logInstalled({ to, snapshot, startMs }: Transfer): void {
     const { clock, logger } = this.#options;
     logger.info("A follower received the snapshot", {
       index: snapshot.meta.lastIncludedIndex,
@@ -170,6 +169,7 @@ export class SnapshotSender {
     const { logger, clock } = this.#options;
     logger.info("Sending a snapshot", { index: meta.lastIncludedIndex, to, bytes: totalBytes });
     const transfer: Transfer = {
+      to,
       snapshot,
       reader: this.#options.snapshots.openReader(snapshot),
       startMs: clock.nowMs(),
@@ -183,17 +183,17 @@ export class SnapshotSender {
       timer: null,
     };
     this.#transfers.set(to, transfer);
-    transfer.reader.catch((error) => this.#readFailed(to, transfer, error));
+    transfer.reader.catch((error) => this.#readFailed(transfer, error));
     return transfer;
   }
 
   /** The follower responds to an empty chunk with the number of bytes that it has stored. */
-  #probe(to: NodeId, transfer: Transfer): void {
-    this.#sendChunk(to, transfer, { offset: 0, data: NO_BYTES });
-    this.#armTimer(to, transfer);
+  #probe(transfer: Transfer): void {
+    this.#sendChunk(transfer, 0, NO_BYTES);
+    this.#armTimer(transfer);
   }
 
-  #pump(to: NodeId, transfer: Transfer): void {
+  #pump(transfer: Transfer): void {
     const { snapshot: { totalBytes }, offset, storedBytes, effect } = transfer;
     const isFull = offset - storedBytes >= SNAPSHOT_WINDOW_BYTES_MAX;
     if (transfer.reading || !transfer.started || isFull || offset >= totalBytes) return;
@@ -205,24 +205,20 @@ export class SnapshotSender {
         if (transfer.effect === null) return;
         // Discard the chunk if the attempt or the offset changed during the disk read.
         if (transfer.effect === effect && transfer.offset === offset) {
-          if (!this.#sendChunk(to, transfer, { offset, data })) return;
+          if (!this.#sendChunk(transfer, offset, data)) return;
           transfer.offset = offset + data.length;
         }
-        this.#pump(to, transfer);
-      }, (error) => this.#readFailed(to, transfer, error));
+        this.#pump(transfer);
+      }, (error) => this.#readFailed(transfer, error));
   }
 
   /** Returns false if the attempt has ended. */
-  #sendChunk(
-    to: NodeId,
-    transfer: Transfer,
-    chunk: { readonly offset: number; readonly data: Uint8Array },
-  ): boolean {
+  #sendChunk(transfer: Transfer, offset: number, data: Uint8Array): boolean {
     const { transport } = this.#options;
-    const { effect, snapshot: { meta, totalBytes } } = transfer;
+    const { to, effect, snapshot: { meta, totalBytes } } = transfer;
     if (effect === null) return false;
     if (!this.#driver.isLeader || this.#driver.term !== effect.term) {
-      this.#end(to, transfer);
+      this.#end(transfer);
       return false;
     }
     transport.send(to, {
@@ -233,14 +229,15 @@ export class SnapshotSender {
       lastIncludedIndex: meta.lastIncludedIndex,
       lastIncludedTerm: meta.lastIncludedTerm,
       totalBytes,
-      dataChecksum: crc32(chunk.data),
-      ...chunk,
+      dataChecksum: crc32(data),
+      offset,
+      data,
     }, []);
     transport.flush();
     return true;
   }
 
-  #end(peer: NodeId, transfer: Transfer): void {
+  #end(transfer: Transfer): void {
     this.#clearTimer(transfer);
     const { effect } = transfer;
     transfer.effect = null;
@@ -248,46 +245,43 @@ export class SnapshotSender {
     const { clock, electionTimeoutMs } = this.#options;
     transfer.timer = clock.setTimer(() => {
       transfer.timer = null;
-      this.#close(peer, transfer);
+      this.#close(transfer);
     }, KEPT_ELECTION_TIMEOUTS * electionTimeoutMs);
-    if (effect !== null && this.#transfers.get(peer) === transfer) this.#report(effect);
+    if (effect !== null && this.#isCurrent(transfer)) this.#report(effect);
   }
 
-  #close(peer: NodeId, transfer: Transfer): void {
+  #close(transfer: Transfer): void {
     this.#clearTimer(transfer);
     transfer.effect = null;
-    if (this.#transfers.get(peer) === transfer) this.#transfers.delete(peer);
+    if (this.#isCurrent(transfer)) this.#transfers.delete(transfer.to);
     transfer.reader.then((reader) => reader.close()).catch(() => {
       // Ignore the error. The file was only read, so no data can be lost.
     });
   }
 
   /** After a read error, the next attempt opens whichever snapshot is then the newest. */
-  #readFailed(peer: NodeId, transfer: Transfer, error: unknown): void {
-    const isCurrent = this.#transfers.get(peer) === transfer;
+  #readFailed(transfer: Transfer, error: unknown): void {
+    if (!this.#isCurrent(transfer)) return;
     const { effect, snapshot } = transfer;
-    if (!isCurrent) return;
-    this.#close(peer, transfer);
+    this.#close(transfer);
     this.#reportAfter(effect, this.#faults.unusable(snapshot, error));
   }
 
   /**
    * The follower cannot store the snapshot, or it is corrupt. An immediate retry would fail too.
    */
-  #refused(peer: NodeId, transfer: Transfer): void {
+  #refused(transfer: Transfer): void {
     const { snapshots, logger } = this.#options;
     const { effect, snapshot: { meta } } = transfer;
     transfer.effect = null;
-    this.#end(peer, transfer);
+    this.#end(transfer);
     if (!transfer.isRefused) {
-      const fields = { index: meta.lastIncludedIndex, to: peer };
-      logger.warn(
-        "A follower rejected the snapshot: see the follower's log output for the reason",
-        fields,
-      );
+      const message =
+        "A follower rejected the snapshot: see the follower's log output for the reason";
+      logger.warn(message, { index: meta.lastIncludedIndex, to: transfer.to });
       transfer.isRefused = true;
     }
-    if (snapshots.latest?.meta.snapshotId !== meta.snapshotId) this.#close(peer, transfer);
+    if (snapshots.latest?.meta.snapshotId !== meta.snapshotId) this.#close(transfer);
     const settled = [this.#pause(), this.#faults.refused(transfer.snapshot)];
     this.#reportAfter(effect, Promise.all(settled));
   }
@@ -314,14 +308,14 @@ export class SnapshotSender {
     this.#driver.push({ type: "snapshotEnded", peer, term, session });
   }
 
-  #armTimer(to: NodeId, transfer: Transfer): void {
+  #armTimer(transfer: Transfer): void {
     const { clock, electionTimeoutMs } = this.#options;
     this.#clearTimer(transfer);
     transfer.timer = clock.setTimer(() => {
       transfer.timer = null;
       transfer.retries += 1;
-      if (transfer.retries > PROBE_RETRIES_MAX) this.#end(to, transfer);
-      else this.#probe(to, transfer);
+      if (transfer.retries > PROBE_RETRIES_MAX) this.#end(transfer);
+      else this.#probe(transfer);
     }, electionTimeoutMs);
   }
 

@@ -177,10 +177,10 @@ describe("Prefetcher", () => {
     const gate = new RecordingGate();
     const ahead = new Prefetcher(gate);
     const last = entries.length;
-    const behind = ahead.prefetch(bytes, { offset: 0, index: 1, last });
+    const behind = ahead.prefetch(bytes, 0, 1, last);
     assert.equal(behind, COMMANDS_AHEAD_MAX + 1);
     assert.equal(
-      ahead.prefetch(bytes, { offset: offsets[behind - 1]!, index: behind, last }),
+      ahead.prefetch(bytes, offsets[behind - 1]!, behind, last),
       last + 1,
     );
     const payloads = entries.map(({ payload }) => payload);
@@ -191,7 +191,7 @@ describe("Prefetcher", () => {
   it("skips prepare if there are too few commands to benefit", () => {
     const { bytes } = recordsOf([1, 2, 3].map(() => ({ payload: putPayload() })));
     const gate = new RecordingGate();
-    assert.equal(new Prefetcher(gate).prefetch(bytes, { offset: 0, index: 1, last: 3 }), 4);
+    assert.equal(new Prefetcher(gate).prefetch(bytes, 0, 1, 3), 4);
     assert.deepEqual(gate.prepared, []);
   });
 
@@ -211,7 +211,7 @@ describe("Prefetcher", () => {
     payloads.forEach((payload, at) => {
       const index = at + 1;
       if (index === next) {
-        next = ahead.prefetch(bytes, { offset: offsets[at]!, index, last: payloads.length });
+        next = ahead.prefetch(bytes, offsets[at]!, index, payloads.length);
       }
       const context = { index, term: 1, logTimeMs: 1_000 };
       const start = offsets[at]! + RECORD_HEADER_BYTES;
