@@ -99,7 +99,7 @@ export function startEmpty(
   start: NewStart & { readonly how: readonly ["join" | "peers", string] },
 ): Words[] {
   const { id, data, clusterName, address, listen, how } = start;
-  const words = [
+  const args = [
     ...["--id", String(id), "--data", data, `--${how[0]}`, how[1], "--listen", listen],
     ...(address === listen ? [] : ["--advertise", address]),
     ...(clusterName === "" ? [] : ["--cluster", clusterName]),
@@ -120,7 +120,7 @@ export function startEmpty(
     `clusterName "${clusterName}" and formation ${formation}`;
   return [...(start.needsCertificate ? [certify] : []), {
     ...startWithOptions(then, options),
-    command: `${then}: raft start ${words.map(shellQuote).join(" ")}`,
+    command: `${then}: raft start ${args.map(shellQuote).join(" ")}`,
   }];
 }
 

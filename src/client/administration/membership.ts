@@ -24,7 +24,10 @@ import {
   type Term,
   WITNESS_FORMAT,
 } from "../../base/types.ts";
-import type { MemberChange } from "../../core/wire/messages/client_messages.ts";
+import type {
+  ChangeMembershipRequest,
+  MemberChange,
+} from "../../core/wire/messages/client_messages.ts";
 import type { WitnessStatus } from "../../core/wire/messages/node_status.ts";
 import {
   FindLeaderOperation,
@@ -161,13 +164,11 @@ export interface MembershipOutcome {
   readonly configurationIndex: Index;
 }
 
+type ChangeArguments = Pick<ChangeMembershipRequest, "changes" | "force" | "isDrain">;
+
 export async function changeMembership(
   call: CallContext,
-  { changes, force, isDrain }: {
-    readonly changes: readonly MemberChange[];
-    readonly force: boolean;
-    readonly isDrain: boolean;
-  },
+  { changes, force, isDrain }: Required<ChangeArguments>,
 ): Promise<MembershipOutcome> {
   const [needed] = changes.flatMap(needOf).sort((a, b) => b.format - a.format);
   if (needed !== undefined) call = await checkFormat(call, needed);

@@ -49,11 +49,7 @@ export async function findSide(
   const visit = async (address: Address): Promise<void> => {
     if (address === "" || visited.has(address)) return;
     visited.add(address);
-    const status = await withLink(
-      runtime,
-      { ...target, address },
-      (link) => statusOf(link, target),
-    );
+    const status = await withLink(runtime, target, address, statusOf);
     if (status instanceof RaftError) {
       failures.set(address, status);
       return;
@@ -80,7 +76,7 @@ export function retireSide(
   return Promise.all(target.members.map(async ({ id, address, status }) => {
     const result = status instanceof RaftError
       ? status
-      : await withLink(runtime, { ...target, address }, (link) => retire(link, target));
+      : await withLink(runtime, target, address, retire);
     return result instanceof RaftError
       ? { id, address, error: result, backupFailure: "" }
       : { id, address, error: null, backupFailure: result };
@@ -89,9 +85,7 @@ export function retireSide(
 
 async function statusOf(link: Link, { timeoutMs }: RetireTarget): Promise<StatusResponse> {
   const answer = await link.request({ type: "status", requestId: 0 }, { timeoutMs });
-  if (answer.type !== "statusAnswer") {
-    throw new ProtocolError(`Unexpected response of type "${answer.type}"`);
-  }
+  if (answer.type !== "statusAnswer") throw unexpected(answer);
   return answer;
 }
 
@@ -107,9 +101,7 @@ async function retire(link: Link, target: RetireTarget): Promise<string> {
   }
   const request = { type: "retire", requestId: 0, clusterId: target.clusterId } as const;
   const answer = await link.request(request, { timeoutMs: target.timeoutMs + RETIRE_BACKUPS_MS });
-  if (answer.type !== "retireAnswer") {
-    throw new ProtocolError(`Unexpected response of type "${answer.type}"`);
-  }
+  if (answer.type !== "retireAnswer") throw unexpected(answer);
   return answer.backupFailure;
 }
 
@@ -119,16 +111,22 @@ async function retire(link: Link, target: RetireTarget): Promise<string> {
  */
 async function withLink<Result>(
   runtime: DialingRuntime,
-  { address, clusterId, clusterName }: RetireTarget & { readonly address: Address },
-  use: (link: Link) => Promise<Result>,
+  target: RetireTarget,
+  address: Address,
+  use: (link: Link, target: RetireTarget) => Promise<Result>,
 ): Promise<Result | RaftError> {
+  const { clusterId, clusterName } = target;
   const link = new Link(runtime, { address, clusterId, clusterName });
   try {
-    return await use(link);
+    return await use(link, target);
   } catch (error) {
     if (error instanceof RaftError) return error;
     throw error;
   } finally {
     link.close();
   }
+}
+
+function unexpected({ type }: { readonly type: string }): ProtocolError {
+  return new ProtocolError(`Unexpected response of type "${type}"`);
 }

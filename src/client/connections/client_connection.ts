@@ -750,7 +750,7 @@ export class ClientConnection {
   #checkHost(): void {
     this.#hostCheck?.cancel();
     const { address } = this.#options;
-    this.#hostCheck = new HostCheck(this.#runtime, { address, timeoutMs: this.#probeAfterMs });
+    this.#hostCheck = new HostCheck(this.#runtime, address, this.#probeAfterMs);
   }
 
   /** Stops using a blocked node. Fails all requests except the queries that may be blocking it. */

@@ -13,10 +13,7 @@ export class HostCheck {
   isReachable = false;
   readonly #abort = new AbortController();
 
-  constructor(
-    { network }: DialingRuntime,
-    { address, timeoutMs }: { readonly address: Address; readonly timeoutMs: number },
-  ) {
+  constructor({ network }: DialingRuntime, address: Address, timeoutMs: number) {
     const target = splitAddress(address);
     if (target === null) return;
     const { signal } = this.#abort;

@@ -175,10 +175,10 @@ export function program(metadata: SettingMetadata): Setting<readonly string[] | 
 
 export function toggle(metadata: SettingMetadata): Setting<boolean> {
   const schema: MakeSchema<boolean> = () => {
-    const words = z.enum(["true", "false", "1", "0", ""]);
-    const isOn = (value: boolean | z.infer<typeof words>): boolean =>
+    const literals = z.enum(["true", "false", "1", "0", ""]);
+    const isOn = (value: boolean | z.infer<typeof literals>): boolean =>
       value === true || value === "true" || value === "1";
-    return z.pipe(z.union([z.boolean(), words]), z.transform(isOn));
+    return z.pipe(z.union([z.boolean(), literals]), z.transform(isOn));
   };
   return { schema, metadata: { ...metadata, isSwitch: true, isRequired: false } };
 }

@@ -75,7 +75,7 @@ function plainDuration(text: string): string {
   if (!/^(?:\d+(?:\.\d+)?\s*[a-z]+\s*)+$/.test(text)) return text;
   let [totalMs, lastUnitMs] = [0, Infinity];
   for (const [, number, word = ""] of text.matchAll(/([\d.]+)\s*([a-z]+)/g)) {
-    const unit = DURATION_ALIASES.find(([words]) => words.test(word))?.[1] ?? word;
+    const unit = DURATION_ALIASES.find(([pattern]) => pattern.test(word))?.[1] ?? word;
     const unitMs = DURATION_UNITS_MS.get(unit) ?? Infinity;
     if (unitMs >= lastUnitMs) return text;
     totalMs += Number(number) * unitMs;

@@ -21,6 +21,8 @@ import { accept } from "./replication.ts";
 import { becomeFollower } from "./role.ts";
 import type { ConsensusState } from "./state.ts";
 
+type SnapshotEnd = Pick<SnapshotSummary, "lastIncludedIndex" | "lastIncludedTerm">;
+
 export function receiveInstallSnapshotRequest(
   state: ConsensusState,
   from: NodeId,
@@ -114,10 +116,7 @@ export function stepCompacted(state: ConsensusState, index: Index): void {
  * "If existing log entry has same index and term as snapshot's last included entry, retain log
  * entries following it and reply" (Figure 13).
  */
-function logCovers(
-  state: ConsensusState,
-  snapshot: SnapshotSummary | InstallSnapshotRequest,
-): boolean {
+function logCovers(state: ConsensusState, snapshot: SnapshotEnd): boolean {
   const { lastIncludedIndex, lastIncludedTerm } = snapshot;
   // Committed entries always match, even if they are already compacted on this node.
   return lastIncludedIndex <= state.commitIndex ||

@@ -39,7 +39,7 @@ export function appendUpgrade(state: ConsensusState): Index | null {
   const version = nextVersion(state, format);
   if (format === present.format && version === null) return null;
   const declared = allServers(present).flatMap((member) => capabilitiesOf(state, member) ?? []);
-  const upgraded = version === null ? present : upgradedTo(present, { version, declared });
+  const upgraded = version === null ? present : upgradedTo(present, version, declared);
   const index = appendConfiguration(state, { ...upgraded, format });
   // An upgrade changes no member's role, so trace it as an ordinary entry.
   state.tracing?.replicate(1);
@@ -53,10 +53,8 @@ export function appendUpgrade(state: ConsensusState): Index | null {
  */
 export function upgradedTo(
   present: Configuration,
-  { version, declared }: {
-    readonly version: MachineVersion;
-    readonly declared: readonly Pick<Capabilities, "machineVersions">[];
-  },
+  version: MachineVersion,
+  declared: readonly Pick<Capabilities, "machineVersions">[],
 ): Configuration {
   const upgraded = withMachineVersion(present, version);
   const first = Math.min(

@@ -12,7 +12,7 @@ describe("HostCheck", () => {
     const { clock, random, network } = cluster.runtime;
     const credentials = { latest: () => assert.fail("TLS is not used") } as unknown as Credentials;
     const runtime = { clock, random, network: securedNetwork(network, credentials) };
-    const check = new HostCheck(runtime, { address: addressOf(1), timeoutMs: 1_000 });
+    const check = new HostCheck(runtime, addressOf(1), 1_000);
     await cluster.run(100);
     assert.equal(check.isReachable, true);
   });

@@ -85,11 +85,11 @@ function reason(error: unknown): string {
 export function networkError(what: string, error: unknown): NetworkError {
   if (error instanceof NetworkError) return error;
   const code = systemErrorCode(error);
-  const meaning = TLS_MEANINGS.find(([words]) => words.test(code));
+  const meaning = TLS_MEANINGS.find(([pattern]) => pattern.test(code));
   if (meaning !== undefined) {
-    const [, ownCode, words] = meaning;
+    const [, ownCode, reason] = meaning;
     const reasonCode = ownCode === "ETLSCERTIFICATE" ? undefined : "tls_unsupported";
-    return new NetworkError(ownCode, `${what}: ${words} (${code})`, { cause: error, reasonCode });
+    return new NetworkError(ownCode, `${what}: ${reason} (${code})`, { cause: error, reasonCode });
   }
   const { reasonCode } = (error ?? {}) as CodedReason;
   return new NetworkError(code, `${what}: ${reason(error)}`, { cause: error, reasonCode });

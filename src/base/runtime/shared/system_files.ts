@@ -88,7 +88,7 @@ export class SystemFileSystem implements FileSystem {
       return await openFile(path, OPEN_FLAGS[mode], FILE_MODE);
     };
     const descriptor = await explain({ verb: "open", path }, open);
-    return new SystemFile(this.#calls, { descriptor, path });
+    return new SystemFile(this.#calls, descriptor, path);
   }
 
   async readDirectory(path: string): Promise<string[]> {
@@ -235,13 +235,10 @@ export class SystemFile implements File {
   /** The cached identity of the open file. It is refreshed if the path shows different values. */
   #own: Pick<fs.BigIntStats, "dev" | "ino"> | null = null;
 
-  constructor(
-    calls: SystemFileCalls,
-    opened: { readonly descriptor: number; readonly path: string },
-  ) {
+  constructor(calls: SystemFileCalls, descriptor: number, path: string) {
     this.#calls = calls;
-    this.#descriptor = opened.descriptor;
-    this.path = opened.path;
+    this.#descriptor = descriptor;
+    this.path = path;
   }
 
   write(parts: readonly Uint8Array[], position: number): void {

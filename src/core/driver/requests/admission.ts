@@ -130,15 +130,15 @@ export class Admission {
   }
 
   #denialOf({ sink, commandId, command }: Proposal): RaftError | null {
-    const { judge: check = null } = sink;
-    if (check === null) return null;
+    const { judge: authorizer = null } = sink;
+    if (authorizer === null) return null;
     const { isLeader } = this.#driver;
-    if (check.isByRules && isLeader && !this.#hasAppliedAll) {
+    if (authorizer.isByRules && isLeader && !this.#hasAppliedAll) {
       return new OverloadedError(
         "Cannot check the command's permissions until the new leader has applied its log",
       );
     }
-    const denied = check.commandError(commandId, command);
+    const denied = authorizer.commandError(commandId, command);
     // A follower redirects instead of denying, because it may not have applied the permission yet.
     return denied === null || isLeader ? denied : this.#contact.notLeader();
   }

@@ -76,6 +76,8 @@ interface LongRead {
   readonly work: LongWork<Uint8Array>;
 }
 
+type QueryBatch = { readonly queries: Query[]; readonly atMs: number };
+
 interface ReadsParts {
   readonly tooEarly: () => RaftError;
   /** Pauses or resumes applying entries. */
@@ -96,13 +98,11 @@ export class Reads {
   /** The number of queries that shared the last ReadIndex confirmation. */
   #batchSize = 0;
   #waiting: Query[] = [];
-  #inFlight: { readonly readId: number; readonly queries: Query[]; readonly atMs: number } | null =
-    null;
+  #inFlight: (QueryBatch & { readonly readId: number }) | null = null;
   /** Stale reads that wait until the state is readable. */
   #stale: { readonly query: Query; readonly maxAgeMs: number }[] = [];
   /** Confirmed queries that wait for their read index to be applied, in index order. */
-  #confirmed: { readonly readIndex: Index; readonly queries: Query[]; readonly atMs: number }[] =
-    [];
+  #confirmed: (QueryBatch & { readonly readIndex: Index })[] = [];
   /** Queries that can be served but did not fit into the current time slice. */
   readonly #ready = new FairQueue<ReadyQuery>();
   /** The result bytes and the time used in the current time slice. */

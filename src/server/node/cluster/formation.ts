@@ -190,7 +190,7 @@ export class Formation {
     const format = program.holdsFormat ? least : program.formatMax;
     const first = configurationOf(voters, format);
     if (format < VERSIONED_FORMAT) return first;
-    return upgradedTo(first, { version: readyVersion(program), declared: [program] });
+    return upgradedTo(first, readyVersion(program), [program]);
   }
 
   #members(): Member[] {

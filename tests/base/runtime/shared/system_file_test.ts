@@ -20,10 +20,11 @@ async function withFile(
 ): Promise<void> {
   using directory = temporaryFolder();
   const path = join(directory.path, "file");
-  const file = new SystemFile({ writeParts, loadKernelLock: async () => null }, {
-    descriptor: fs.openSync(path, "w+"),
+  const file = new SystemFile(
+    { writeParts, loadKernelLock: async () => null },
+    fs.openSync(path, "w+"),
     path,
-  });
+  );
   try {
     await body(file);
   } finally {
