@@ -184,14 +184,12 @@ export function stepQuorumTimer(state: ConsensusState): void {
 }
 
 export function countVotes(state: ConsensusState): void {
-  assert(
-    state.role === "candidate" || state.role === "preCandidate",
-    () => `a ${state.role} counts no votes`,
-  );
+  const { role } = state;
+  assert(role === "candidate" || role === "preCandidate", "a {} counts no votes", role);
   const result = voteResult(state.membership.latest.configuration, state.candidate.votes);
   if (result === "pending") return;
   if (result === "lost") return withdraw(state);
-  if (state.role === "preCandidate") campaign(state, { leadershipTransfer: false });
+  if (role === "preCandidate") campaign(state, { leadershipTransfer: false });
   else becomeLeader(state);
 }
 

@@ -51,10 +51,8 @@ export function stepSnapshotReceived(
   input: InputOf<"snapshotReceived">,
 ): void {
   const { snapshot, source } = input;
-  assert(
-    snapshot.lastIncludedTerm <= state.currentTerm,
-    () => `a snapshot of term ${snapshot.lastIncludedTerm} in term ${state.currentTerm}`,
-  );
+  const term = snapshot.lastIncludedTerm;
+  assert(term <= state.currentTerm, "a snapshot of term {} in term {}", term, state.currentTerm);
   // A leader's log already has all entries that were committed before its term.
   if (state.role === "leader") return;
   if (logCovers(state, snapshot)) {

@@ -7,9 +7,11 @@
 import { assert } from "../../base/assert.ts";
 import type { ConsensusState } from "./state.ts";
 
-type Observed = Readonly<ReturnType<typeof observe>>;
+type Observed =
+  & Pick<ConsensusState, "currentTerm" | "votedFor" | "role" | "commitIndex">
+  & Pick<ConsensusState["log"], "baseIndex" | "lastIndex" | "lastTerm">;
 
-export function observe(state: ConsensusState) {
+export function observe(state: ConsensusState): Observed {
   return {
     currentTerm: state.currentTerm,
     votedFor: state.votedFor,

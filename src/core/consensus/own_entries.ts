@@ -86,10 +86,7 @@ export function appendConfiguration(state: ConsensusState, configuration: Config
   const { format } = configuration;
   assert(format >= latest.configuration.format, () => `the format falls to ${format}`);
   const version = machineVersionOf(configuration);
-  assert(
-    version >= machineVersionOf(latest.configuration),
-    () => `the version falls to ${version}`,
-  );
+  assert(version >= machineVersionOf(latest.configuration), "the version falls to {}", version);
   const kind = EntryKind.configuration;
   const index = appendOwn(state, { kind, count: 1, source: configuration });
   state.membership.append({ index, configuration });

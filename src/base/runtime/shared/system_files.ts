@@ -93,7 +93,7 @@ export class SystemFileSystem implements FileSystem {
 
   async readDirectory(path: string): Promise<string[]> {
     const names = await explain({ verb: "read the directory", path }, () => readdir(path));
-    return names.sort();
+    return names.sort((left, right) => left < right ? -1 : left > right ? 1 : 0);
   }
 
   async makeDirectory(path: string): Promise<void> {
