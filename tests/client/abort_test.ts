@@ -33,8 +33,7 @@ class CountedAbort extends AbortController {
 
 /** Starts a cluster that responds only to status requests, and a connected client. */
 async function startSilent(): Promise<{ cluster: ScriptedCluster; client: RaftClient }> {
-  const cluster = await ScriptedCluster.start();
-  const client = cluster.createClient();
+  const { cluster, client } = await ScriptedCluster.withClient();
   await cluster.settle(client.propose(COMMAND));
   for (const node of cluster.nodes) node.script = ({ request }) => request.type !== "status";
   return { cluster, client };
@@ -75,8 +74,7 @@ describe("an aborted signal", () => {
     });
 
     it(`stops ${name} from connecting or sending`, async () => {
-      const cluster = await ScriptedCluster.start();
-      using client = cluster.createClient();
+      const { cluster, client } = await ScriptedCluster.withClient();
       const error = await cluster.rejection(send(client, { signal: AbortSignal.abort() }), 0);
       assert.ok(error instanceof AbortedError);
       assert.equal(error.applied, "no");
@@ -86,9 +84,8 @@ describe("an aborted signal", () => {
   }
 
   it("reports a command that was waiting for a leader as not applied", async () => {
-    const cluster = await ScriptedCluster.start();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.leaderId = 0;
-    using client = cluster.createClient();
     const abort = new AbortController();
     const waiting = client.propose(COMMAND, { signal: abort.signal });
     waiting.catch(() => {});

@@ -19,9 +19,8 @@ function issuedMs(exchanges: readonly Exchange[]): number[] {
 
 describe("an idle client", () => {
   it("keeps advancing log time even if a follower reports an older time", async () => {
-    const cluster = await ScriptedCluster.start();
+    const { cluster, client } = await ScriptedCluster.withClient({ endpoints: [addressOf(1)] });
     cluster.node(1).status = { members: [] };
-    using client = cluster.createClient({ endpoints: [addressOf(1)] });
     await cluster.settle(client.propose(COMMAND));
     const knownMs = cluster.logTimeMs;
     await cluster.run(IDLE_MS / 6);

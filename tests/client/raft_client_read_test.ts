@@ -14,8 +14,7 @@ const QUERY = new Uint8Array([9]);
 
 describe("RaftClient.query", () => {
   it("uses a connected node, and prefers the leader if it is known", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient({ endpoints: [addressOf(2)] });
+    const { cluster, client } = await ScriptedCluster.withClient({ endpoints: [addressOf(2)] });
     const first = await cluster.settle(client.query(QUERY));
     assert.equal(first.servedBy, 2);
     assert.deepEqual(first.result, QUERY);
@@ -28,16 +27,14 @@ describe("RaftClient.query", () => {
   });
 
   it("spreads queries over all nodes if spread is set", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     const outcomes = Array.from({ length: 6 }, () => client.query(QUERY, { spread: true }));
     await cluster.settle(Promise.all(outcomes));
     assert.deepEqual(cluster.nodes.map((node) => node.received("query").length), [2, 2, 2]);
   });
 
   it("sends only to the given endpoint", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     const endpoint = addressOf(3);
     const options = { consistency: "stale", maxAgeMs: 50, endpoint } as const;
     const outcome = await cluster.settle(client.query(QUERY, options));
@@ -55,8 +52,7 @@ describe("RaftClient.query", () => {
   });
 
   it("tries another node if one has no quorum or disconnects", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(QUERY));
     await cluster.run(100);
     cluster.node(1).on("query", (exchange) => exchange.refuse("noQuorum"));
@@ -68,8 +64,7 @@ describe("RaftClient.query", () => {
   });
 
   it("fails at the deadline with its observations", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient({ timeoutMs: 1_500 });
+    const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 1_500 });
     cluster.on("query", (exchange) => exchange.refuse("noQuorum"));
     const startMs = cluster.nowMs;
     const error = await cluster.rejectionOf(client.query(QUERY), NoQuorumError);
@@ -80,8 +75,7 @@ describe("RaftClient.query", () => {
   });
 
   it("fails if no node satisfies maxAgeMs", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.on("query", (exchange) => exchange.refuse("tooStale"));
     const read = client.query(QUERY, { consistency: "stale", maxAgeMs: 10, timeoutMs: 300 });
     await cluster.rejectionOf(read, StaleReadError);
@@ -90,8 +84,7 @@ describe("RaftClient.query", () => {
 
 describe("RaftClient.status, statusOfAll and leader", () => {
   it("returns the status of the given endpoint", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     const status = await cluster.settle(client.status({ endpoint: addressOf(2) }));
     assert.equal(status.nodeId, 2);
     assert.ok((await cluster.settle(client.status())).nodeId > 0);
@@ -131,8 +124,7 @@ describe("RaftClient.status, statusOfAll and leader", () => {
   });
 
   it("reports a member's clock offset if the member sends its wall time", async () => {
-    const cluster = await ScriptedCluster.start(2);
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient({}, 2);
     cluster.node(2).status = { wallTimeMs: cluster.runtime.clock.wallMs() - 3_600_000 };
     const [older, newer] = await cluster.settle(client.statusOfAll());
     assert.equal(older?.clockAheadMs, null);
@@ -140,9 +132,8 @@ describe("RaftClient.status, statusOfAll and leader", () => {
   });
 
   it("waits for a hanging member until the deadline and no longer", async () => {
-    const cluster = await ScriptedCluster.start();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(3).script = () => true;
-    using client = cluster.createClient();
     const startMs = cluster.nowMs;
     const all = await cluster.settle(client.statusOfAll({ timeoutMs: 700 }));
     assert.equal(cluster.nowMs - startMs, 700);
@@ -150,9 +141,8 @@ describe("RaftClient.status, statusOfAll and leader", () => {
   });
 
   it("counts a node with two addresses once", async () => {
-    const cluster = await ScriptedCluster.start(1);
+    const { cluster, client } = await ScriptedCluster.withClient({}, 1);
     cluster.node(1).status = { members: [memberOf(1, "nowhere:1")] };
-    using client = cluster.createClient();
     const all = await cluster.settle(client.statusOfAll());
     assert.equal(all.length, 1);
     assert.equal(all[0]?.status?.nodeId, 1);
@@ -161,15 +151,13 @@ describe("RaftClient.status, statusOfAll and leader", () => {
   });
 
   it("uses the dialed address if the leader has not advertised one", async () => {
-    const cluster = await ScriptedCluster.start(1);
+    const { cluster, client } = await ScriptedCluster.withClient({ endpoints: [addressOf(1)] }, 1);
     cluster.node(1).status = { members: [memberOf(1, "")] };
-    using client = cluster.createClient({ endpoints: [addressOf(1)] });
     assert.equal((await cluster.settle(client.leader())).address, addressOf(1));
   });
 
   it("returns the leader as confirmed by the leader itself", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient({ endpoints: [addressOf(3)] });
+    const { cluster, client } = await ScriptedCluster.withClient({ endpoints: [addressOf(3)] });
     const first = await cluster.settle(client.leader());
     assert.deepEqual(first, { id: 1, address: addressOf(1), term: 1 });
     cluster.leaderId = 2;

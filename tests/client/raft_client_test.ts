@@ -27,8 +27,7 @@ function idsOf(exchanges: readonly Exchange[]): string[] {
 
 describe("RaftClient.propose", () => {
   it("finds the leader from any seed", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient({ endpoints: [addressOf(3)] });
+    const { cluster, client } = await ScriptedCluster.withClient({ endpoints: [addressOf(3)] });
     const outcome = await cluster.settle(client.propose(COMMAND));
     assert.deepEqual(outcome.result, COMMAND);
     assert.equal(outcome.index, 1);
@@ -39,8 +38,7 @@ describe("RaftClient.propose", () => {
   });
 
   it("sends nothing but the command once the leader is known", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     await cluster.run(100);
     const before = cluster.received("status").length;
@@ -50,8 +48,7 @@ describe("RaftClient.propose", () => {
   });
 
   it("immediately follows the hint from a leader that stepped down", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     cluster.leaderId = 2;
     const startMs = cluster.nowMs;
@@ -61,8 +58,7 @@ describe("RaftClient.propose", () => {
   });
 
   it("refreshes its member list and fails over to a new member", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient({ endpoints: [addressOf(1)] });
+    const { cluster, client } = await ScriptedCluster.withClient({ endpoints: [addressOf(1)] });
     cluster.node(1).status = { members: membersOf(1) };
     await cluster.settle(client.propose(COMMAND));
     cluster.node(1).status = { members: membersOf(1, 2), configurationIndex: 2 };
@@ -87,8 +83,7 @@ describe("RaftClient.propose", () => {
   });
 
   it("builds command ids from the cluster's log time", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     const first = await cluster.settle(client.propose(COMMAND));
     await cluster.run(7_000);
     const second = await cluster.settle(client.propose(COMMAND));
@@ -99,8 +94,7 @@ describe("RaftClient.propose", () => {
   });
 
   it("retries with the same id if the response is lost, so it is applied once", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     let isLost = false;
     cluster.node(1).script = ({ request, stream }) => {
       if (request.type !== "propose" || isLost) return false;
@@ -117,8 +111,7 @@ describe("RaftClient.propose", () => {
   });
 
   it("retries on the new leader with the same id after leadership is lost", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).script = (exchange) => {
       const { request } = exchange;
       if (request.type !== "propose") return false;
@@ -135,8 +128,7 @@ describe("RaftClient.propose", () => {
   });
 
   it("fails over from a hung leader long before the deadline", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     cluster.node(1).machine.runtime?.process.pause();
     cluster.leaderId = 2;
@@ -166,8 +158,7 @@ describe("RaftClient.propose", () => {
   });
 
   it("stays with a hung leader if there is no other, and rarely probes others", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     await cluster.run(1_000);
     const before = cluster.node(2).received("status").length;
@@ -183,8 +174,7 @@ describe("RaftClient.propose", () => {
   });
 
   it("waits for an election without flooding nodes with probes", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.leaderId = 0;
     const outcomes = Promise.all(Array.from({ length: 1000 }, () => client.propose(COMMAND)));
     await cluster.run(3_000);
@@ -198,8 +188,7 @@ describe("RaftClient.propose", () => {
   });
 
   it("does not follow hints to a dead node", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(3).kill();
     cluster.leaderId = 3;
     const outcome = client.propose(COMMAND);
@@ -212,8 +201,7 @@ describe("RaftClient.propose", () => {
   });
 
   it("limits retries if two nodes redirect to each other", async () => {
-    const cluster = await ScriptedCluster.start(2);
-    using client = cluster.createClient({ timeoutMs: 2_000 });
+    const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 2_000 }, 2);
     for (const node of cluster.nodes) {
       const other = 3 - node.id;
       node.status = { role: "leader", term: node.id };
@@ -271,9 +259,8 @@ describe("RaftClient.propose: not applied", () => {
   });
 
   it("fails immediately if every endpoint refuses the client", async () => {
-    const cluster = await ScriptedCluster.start(1);
+    const { cluster, client } = await ScriptedCluster.withClient({}, 1);
     cluster.node(1).helloReply = { refusal: "wrongCluster", reason: "this is cluster other" };
-    using client = cluster.createClient();
     const startMs = cluster.nowMs;
     const error = await cluster.rejectionOf(client.propose(COMMAND), DeniedError);
     assert.match(error.message, /this is cluster other/);
@@ -292,8 +279,7 @@ describe("RaftClient.propose: not applied", () => {
   });
 
   it("does not retry an invalid or oversized command", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).on("propose", (exchange) => exchange.refuse("invalidRequest"));
     await cluster.rejectionOf(client.propose(COMMAND), InvalidRequestError);
     assert.equal(cluster.received("propose").length, 1);
@@ -304,8 +290,7 @@ describe("RaftClient.propose: not applied", () => {
   });
 
   it("retries an overloaded leader with backoff", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient({ timeoutMs: 4_000 });
+    const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 4_000 });
     cluster.node(1).on("propose", (exchange) => exchange.refuse("overloaded"));
     const error = await cluster.rejectionOf(client.propose(COMMAND), OverloadedError);
     assert.equal(error.applied, "no");
@@ -329,8 +314,7 @@ describe("RaftClient.propose: not applied", () => {
 
 describe("RaftClient.propose: unknown (trap 53)", () => {
   it("fails exactly at the deadline and reports the command id for a retry", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient({ timeoutMs: 2_500 });
+    const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 2_500 });
     cluster.node(1).script = ({ request }) => request.type === "propose";
     const startMs = cluster.nowMs;
     const error = await cluster.rejectionOf(client.propose(COMMAND), UnknownOutcomeError);
@@ -342,8 +326,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
   });
 
   it("stays unknown if a retry is refused as not applied", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient({ timeoutMs: 2_000 });
+    const { cluster, client } = await ScriptedCluster.withClient({ timeoutMs: 2_000 });
     cluster.node(1).on("propose", (exchange, earlierCount) => {
       if (earlierCount === 0) exchange.stream.destroy();
       else exchange.refuse("noQuorum");
@@ -355,8 +338,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
   });
 
   it("stays unknown if a retry is rejected permanently", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).on("propose", (exchange, earlierCount) => {
       if (earlierCount === 0) exchange.refuse("leadershipLost", { applied: "unknown" });
       else exchange.refuse("tooLarge");
@@ -366,8 +348,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
   });
 
   it("stays unknown if the id expired before the retry", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).on("propose", (exchange, earlierCount) => {
       if (earlierCount === 0) exchange.stream.destroy();
       else exchange.refuse("requestExpired", { applied: "unknown" });
@@ -377,8 +358,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
   });
 
   it("generates a new id if its own id is expired on the first attempt", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     const logTimeMs = 99_000_000;
     cluster.node(1).on("propose", (exchange) => {
@@ -392,8 +372,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
   });
 
   it("never replaces an id that the caller gave", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     const commandId = new Uint8Array(16).fill(7);
     cluster.node(1).on("propose", (exchange) => {
       exchange.refuse("requestExpired", { applied: "unknown" });
@@ -403,8 +382,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
   });
 
   it("reports an id with a future timestamp as not applied", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     const commandId = new Uint8Array(16).fill(7);
     cluster.node(1).on("propose", (exchange) => {
       exchange.refuse("invalidRequest", { applied: "no", logTimeMs: 5 });
@@ -429,8 +407,7 @@ describe("RaftClient.propose: unknown (trap 53)", () => {
   });
 
   it("is unknown if the client is closed while the command is in flight", async () => {
-    const cluster = await ScriptedCluster.start();
-    const client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).script = ({ request }) => request.type === "propose";
     const outcome = client.propose(COMMAND);
     await cluster.run(100);

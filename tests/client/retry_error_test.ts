@@ -19,8 +19,7 @@ describe("a retry with a command id", () => {
   ] as const;
   for (const [refusal, fields, code] of refusals) {
     it(`has an unknown outcome after ${code}, unlike a first attempt`, async () => {
-      const cluster = await ScriptedCluster.start();
-      using client = cluster.createClient();
+      const { cluster, client } = await ScriptedCluster.withClient();
       cluster.node(1).on("propose", (exchange) => {
         exchange.refuse(refusal, { applied: "no", logTimeMs: cluster.logTimeMs, ...fields });
       });
@@ -36,8 +35,7 @@ describe("a retry with a command id", () => {
   }
 
   it("still fails with DeniedError if denied, so that a retry loop can end", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.node(1).on("propose", (exchange) => {
       exchange.refuse("refused", { applied: "no", logTimeMs: cluster.logTimeMs, isDenied: true });
     });

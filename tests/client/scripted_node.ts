@@ -271,6 +271,15 @@ export class ScriptedCluster {
     return cluster;
   }
 
+  /** Starts a cluster and a client. The client is simulated, so a test need not close it. */
+  static async withClient(
+    options: Partial<RaftClientOptions> = {},
+    count = 3,
+  ): Promise<{ cluster: ScriptedCluster; client: RaftClient }> {
+    const cluster = await ScriptedCluster.start(count);
+    return { cluster, client: cluster.createClient(options) };
+  }
+
   /** Creates a client. By default it knows the addresses of all nodes. */
   createClient(options: Partial<RaftClientOptions> = {}): RaftClient {
     return new RaftClient(this.runtime, { endpoints: this.endpoints, ...options });

@@ -19,8 +19,7 @@ async function start({ sendsNotice = true } = {}): Promise<{
   readonly blocking: Exchange[];
   readonly unblock: () => void;
 }> {
-  const cluster = await ScriptedCluster.start();
-  const client = cluster.createClient();
+  const { cluster, client } = await ScriptedCluster.withClient();
   await cluster.settle(client.propose(FAST));
   const blocking: Exchange[] = [];
   for (const node of cluster.nodes) {

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import type { KeyValueClient } from "../../mod.ts";
 import { eventually } from "./kit/eventually.ts";
-import { KeyWriter } from "./kit/key_writer.ts";
+import { awaitAcks, KeyWriter } from "./kit/key_writer.ts";
 import type { OwnProcess } from "./kit/own_process.ts";
 import { startRaft, timeoutVariables } from "./kit/run_raft.ts";
 import { describeCluster } from "./kit/test_cluster.ts";
@@ -14,14 +14,6 @@ import { assertStopped } from "./kit/test_node.ts";
 
 /** Enough load to keep some writes in flight at all times. */
 const WRITES = { count: 8, pauseMs: 20 };
-
-async function awaitAcks(writer: KeyWriter, count: number): Promise<void> {
-  const goal = writer.acknowledged.size + count;
-  await eventually({
-    what: `${count} more acknowledged writes`,
-    look: () => writer.acknowledged.size >= goal || null,
-  });
-}
 
 /** Returns the revision and key of each change that a watch printed, in order. */
 function changesOf({ output }: OwnProcess): string[] {

@@ -5,29 +5,20 @@
  */
 import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
-import { ByteBuilder } from "../../src/core/wire/format/byte_builder.ts";
 import { FrameDecoder } from "../../src/core/wire/format/frame.ts";
-import {
-  decodeClientMessage,
-  writeClientMessage,
-} from "../../src/core/wire/messages/client_codec.ts";
+import { decodeClientMessage } from "../../src/core/wire/messages/client_codec.ts";
 import type { ClientMessage } from "../../src/core/wire/messages/client_messages.ts";
 import { FORMAT_MAX } from "../../src/base/types.ts";
 import type { Hello, HelloReply } from "../../src/core/wire/messages/hello.ts";
 import { plainHello } from "../kit/plain_messages.ts";
+import { encodeClient } from "../core/wire/wire_samples.ts";
 
 /** The handshake of a client that knows nothing about the cluster. */
 export const clientHello: Hello = { ...plainHello, formatMax: FORMAT_MAX };
 
-function clientBytes(message: ClientMessage): Uint8Array {
-  const builder = new ByteBuilder();
-  writeClientMessage(builder, message);
-  return builder.take();
-}
-
 /** Encodes a handshake message. Peers and clients use the same encoding. */
 export function helloBytes(hello: Hello): Uint8Array {
-  return clientBytes({ type: "hello", hello });
+  return encodeClient({ type: "hello", hello });
 }
 
 export class HostileConnection {

@@ -5,26 +5,19 @@
  */
 import assert from "node:assert/strict";
 import { connect as connectTls } from "node:tls";
-import { putUint32 } from "../../src/base/bytes.ts";
 import { Fuzzer } from "../fuzz/fuzzer.ts";
 import { targets } from "../fuzz/targets.ts";
 import { clientHello, helloBytes, HostileConnection } from "./hostile_connection.ts";
 import { eventually } from "./kit/eventually.ts";
 import { describeCluster } from "./kit/test_cluster.ts";
 import { assertServes, residentBytes } from "./kit/node_checks.ts";
+import { frameHeader } from "../core/wire/wire_samples.ts";
 
 /** Limit on the node's memory growth over all attacks, including uncollected garbage. */
 const GROWTH_BYTES_MAX = 160 * 1024 * 1024;
 
 const FUZZED_CONNECTIONS = 100;
 const SILENT_CONNECTIONS = 300;
-
-function frameHeader(segments: number, words: number): Uint8Array {
-  const bytes = new Uint8Array(8);
-  putUint32(bytes, 0, segments - 1);
-  putUint32(bytes, 4, words);
-  return bytes;
-}
 
 const attacks: readonly (readonly [name: string, Uint8Array | string])[] = [
   ["garbage", new Uint8Array(5_000).fill(0x5a)],

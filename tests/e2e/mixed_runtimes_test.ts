@@ -12,7 +12,7 @@ import { detectRuntime, KeyValueClient, RaftClient } from "../../mod.ts";
 import { sliceOf } from "../kit/slice.ts";
 import { eventually, TEST_TIMEOUT_MS, WAIT_MAX_MS } from "./kit/eventually.ts";
 import { findFreePorts } from "./kit/free_ports.ts";
-import { KeyWriter } from "./kit/key_writer.ts";
+import { awaitAcks, KeyWriter } from "./kit/key_writer.ts";
 import { OwnProcess } from "./kit/own_process.ts";
 import { cleanEnvironment } from "./kit/run_raft.ts";
 import { tlsOption } from "./kit/tls_everywhere.ts";
@@ -170,14 +170,6 @@ describe("a cluster of nodes on Node, Deno and Bun", () => {
     const writer = new KeyWriter(new KeyValueClient(raft!), { prefix, count: 4 });
     writers.push(writer);
     return writer;
-  }
-
-  async function awaitAcks(writer: KeyWriter, count: number): Promise<void> {
-    const wanted = writer.acknowledged.size + count;
-    await eventually({
-      what: `${count} more writes to be acknowledged`,
-      look: () => writer.acknowledged.size >= wanted || null,
-    });
   }
 
   async function assertKept(): Promise<void> {

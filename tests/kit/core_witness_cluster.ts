@@ -1,15 +1,15 @@
 /** Starting states for tests of a cluster of cores with a witness. */
 import { votingServers } from "../../src/core/consensus/witness_quorum.ts";
-import { CoreCluster } from "../../src/tools/simulator/cores/cluster.ts";
+import type { CoreCluster } from "../../src/tools/simulator/cores/cluster.ts";
 import { configurationWithWitness } from "../../src/tools/simulator/cores/log.ts";
 import type { NodeId } from "../../src/base/types.ts";
+import { electedCluster } from "./core_elected_cluster.ts";
 
 /** Node 1 leads and the witness is idle. Ids go to the servers, the witness, then extra nodes. */
 export function idleWitness(servers = 2, spares = 0): CoreCluster {
   const ids = Array.from({ length: servers }, (_, position) => position + 1);
   const configuration = configurationWithWitness(ids, servers + 1);
-  const cluster = new CoreCluster({ nodes: servers + 1 + spares, configuration });
-  cluster.elect(1);
+  const cluster = electedCluster({ nodes: servers + 1 + spares, configuration });
   passTimeout(cluster);
   return cluster;
 }

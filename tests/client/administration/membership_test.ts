@@ -16,8 +16,7 @@ const REMOVE: MemberChange = { action: "remove", id: 3, address: "", instanceId:
 
 describe("RaftClient.members", () => {
   it("returns the members as the leader reports them", async () => {
-    const cluster = await ScriptedCluster.start();
-    const client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     const [first, ...others] = membersOf(1, 2, 3);
     const members = [first!, { ...others[0]!, voter: false, matchIndex: 8 }];
     cluster.node(1).status = {
@@ -52,8 +51,7 @@ describe("RaftClient.members", () => {
 
 describe("RaftClient.changeMembership", () => {
   it("follows a leader hint and sends the change to the leader once", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.members());
     cluster.leaderId = 2;
     cluster.on("changeMembership", (exchange) => {
@@ -71,8 +69,7 @@ describe("RaftClient.changeMembership", () => {
   });
 
   it("reports a refusal with its reasons and does not retry", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.on("changeMembership", (exchange, count) => {
       exchange.refuse(count === 0 ? "refused" : "notFound", { why: ["1 of 2"] });
     });
@@ -85,8 +82,7 @@ describe("RaftClient.changeMembership", () => {
   });
 
   it("does not send an action that needs a newer format than the leader's", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     const instanceId = "f".repeat(32);
     const newer: MemberChange[] = [
       { ...ADD, action: "addSpare" },
@@ -107,8 +103,7 @@ describe("RaftClient.changeMembership", () => {
   });
 
   it("retries until its deadline while another change is in progress", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.on("changeMembership", (exchange, count) => {
       if (count < 3) exchange.refuse("changeInProgress");
       else exchange.reply({ type: "membershipAnswer", configurationIndex: 9 });
@@ -125,8 +120,7 @@ describe("RaftClient.changeMembership", () => {
   });
 
   it("fails without sending if there is no leader", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.leaderId = 0;
     await cluster.rejectionOf(client.changeMembership([ADD], { timeoutMs: 500 }), NoQuorumError);
     assert.equal(cluster.received("changeMembership").length, 0);
@@ -134,8 +128,7 @@ describe("RaftClient.changeMembership", () => {
 
   it("polls for the outcome instead of resending if the response is lost", async () => {
     for (const loss of ["connection", "leadership", "silence"]) {
-      const cluster = await ScriptedCluster.start();
-      using client = cluster.createClient();
+      const { cluster, client } = await ScriptedCluster.withClient();
       cluster.on("changeMembership", (exchange) => {
         if (loss === "connection") exchange.stream.destroy();
         if (loss === "leadership") exchange.refuse("leadershipLost", { applied: "unknown" });
@@ -166,8 +159,7 @@ describe("RaftClient.changeMembership", () => {
   });
 
   it("reports an unknown outcome and the members if the change never appears", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.on("changeMembership", (exchange) => exchange.stream.destroy());
     const error = await cluster.rejectionOf(client.changeMembership([REMOVE]), UnknownOutcomeError);
     assert.match(error.message, /the members are 1 n1:7238, 2 n2:7238, 3 n3:7238$/);
@@ -190,8 +182,7 @@ describe("RaftClient.changeMembership", () => {
       ["remove", { id: 4 }, false],
     ];
     for (const [action, fields, isMade] of cases) {
-      const cluster = await ScriptedCluster.start();
-      using client = cluster.createClient();
+      const { cluster, client } = await ScriptedCluster.withClient();
       const [other] = membersOf(4);
       cluster.node(1).status = { members: [...membersOf(1), { ...other!, ...fields }] };
       cluster.node(1).status = { ...cluster.node(1).status, commitIndex: 1 };
@@ -208,8 +199,7 @@ describe("RaftClient.changeMembership", () => {
 
 describe("RaftClient.transferLeadership", () => {
   it("sends the request to the leader, unless the target is already the leader", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.on("transferLeadership", ({ request, reply }) => {
       assert.ok(request.type === "transferLeadership");
       reply({ type: "transferAnswer", leaderId: request.target || 3, term: 2 });
@@ -224,8 +214,7 @@ describe("RaftClient.transferLeadership", () => {
 
   it("checks which node is the leader if the response is lost", async () => {
     for (const target of [2, undefined]) {
-      const cluster = await ScriptedCluster.start();
-      using client = cluster.createClient();
+      const { cluster, client } = await ScriptedCluster.withClient();
       cluster.on("transferLeadership", ({ stream }) => {
         cluster.leaderId = 2;
         cluster.term = 2;
@@ -234,8 +223,7 @@ describe("RaftClient.transferLeadership", () => {
       const transfer = client.transferLeadership(target === undefined ? {} : { target });
       assert.deepEqual(await cluster.settle(transfer), { leaderId: 2, term: 2 });
     }
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.on("transferLeadership", ({ stream }) => stream.destroy());
     const error = await cluster.rejectionOf(
       client.transferLeadership({ target: 2 }),
@@ -247,8 +235,7 @@ describe("RaftClient.transferLeadership", () => {
 
 describe("RaftClient.triggerSnapshot", () => {
   it("sends to the given node and retries if the response is lost", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.on("triggerSnapshot", ({ stream, reply }, count) => {
       if (count === 0) stream.destroy();
       else reply({ type: "snapshotAnswer", index: 50 });
@@ -259,8 +246,7 @@ describe("RaftClient.triggerSnapshot", () => {
   });
 
   it("reports an unknown outcome if the response times out", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     cluster.on("triggerSnapshot", () => {});
     await cluster.rejectionOf(client.triggerSnapshot({ timeoutMs: 500 }), UnknownOutcomeError);
     cluster.on("triggerSnapshot", (exchange) => exchange.refuse("noQuorum"));
@@ -270,8 +256,7 @@ describe("RaftClient.triggerSnapshot", () => {
 
 describe("a response of the wrong type", () => {
   it("fails the request instead of leaving it pending", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     for (const node of cluster.nodes) {
       node.script = (exchange) => {
         if (exchange.request.type === "status") return false;

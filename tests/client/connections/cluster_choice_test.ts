@@ -96,8 +96,7 @@ describe("a client with endpoints in two clusters", () => {
   });
 
   it("keeps using a confirmed cluster and ignores the other one", async () => {
-    const cluster = await ScriptedCluster.start();
-    using client = cluster.createClient();
+    const { cluster, client } = await ScriptedCluster.withClient();
     await cluster.settle(client.propose(COMMAND));
     cluster.node(1).kill();
     splitOff(cluster);

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf, entriesOfTerms } from "../../../src/tools/simulator/cores/log.ts";
 import {
   loneLeader,
@@ -12,6 +11,7 @@ import {
 } from "../../kit/core_lone_node.ts";
 import { appendEntries } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 /** Delivers a request from node 2 and returns the only response. */
 function responseTo(node: CoreNode, fields: Parameters<typeof appendEntries>[0]) {
@@ -245,8 +245,7 @@ describe("append_entries", () => {
   });
 
   it("the leader resends unsynced entries that a follower lost in a crash", () => {
-    const cluster = new CoreCluster({ nodes: 3, syncsAtOnce: false });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3, syncsAtOnce: false });
     cluster.propose(1, "a", "b", "c");
     cluster.deliver();
     cluster.crash(2, { changesKept: 1 });

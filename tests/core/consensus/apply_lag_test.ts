@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { PROMOTION_WAIT_ELECTION_TIMEOUTS } from "../../../src/base/limits.ts";
-import { CoreCluster } from "../../../src/tools/simulator/cores/cluster.ts";
+import type { CoreCluster } from "../../../src/tools/simulator/cores/cluster.ts";
 import type { MemberAction, NodeId } from "../../../src/base/types.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 /** Creates three voters led by node 1, which knows that the given nodes are behind. */
 function clusterWith(behind: readonly NodeId[]): CoreCluster {
-  const cluster = new CoreCluster({ nodes: 3 });
-  cluster.elect(1);
+  const cluster = electedCluster({ nodes: 3 });
   for (const id of behind) report(cluster, id, true);
   heartbeat(cluster);
   return cluster;

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import {
   acknowledgeAll,
@@ -11,6 +10,7 @@ import {
 } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected, requestVote, vote } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 const PROMISE_MS = 1_000;
 
@@ -191,8 +191,7 @@ describe("promise", () => {
   });
 
   it("does not prevent transfers and later elections in a cluster", () => {
-    const cluster = new CoreCluster({ nodes: 3, promiseMs: PROMISE_MS });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3, promiseMs: PROMISE_MS });
     cluster.heartbeat(1);
     assert.equal(cluster.node(1).core.mayUseLease, true);
     cluster.node(1).run({ type: "transferLeadership", target: null, source: null });

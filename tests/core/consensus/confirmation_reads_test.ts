@@ -3,7 +3,6 @@ import { describe, it } from "node:test";
 import type { Message } from "../../../src/core/consensus/messages.ts";
 import { ReadQueue } from "../../../src/core/consensus/state_groups.ts";
 import { READS_WAITING_MAX } from "../../../src/base/limits.ts";
-import { CoreCluster } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import {
   acknowledgeAll,
@@ -14,6 +13,7 @@ import {
 } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected, vote } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 function read(node: CoreNode, readId: number): void {
   node.run({ type: "readIndex", readId });
@@ -72,8 +72,7 @@ describe("read_index", () => {
   });
 
   it("a new leader has all committed entries, but a stale commit index at first", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3 });
     const index = cluster.propose(1, "a");
     // Node 2 has the entry, but does not know that it is committed.
     cluster.stabilize();
@@ -171,8 +170,7 @@ describe("read_index", () => {
   });
 
   it("a round whose messages were lost is confirmed by the next heartbeat", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3 });
     const readId = cluster.read(1);
     cluster.drop();
     cluster.heartbeat(1);
@@ -180,8 +178,7 @@ describe("read_index", () => {
   });
 
   it("a read at any node includes every previously acknowledged write", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3 });
     for (const payload of ["a", "b", "c"]) {
       const index = cluster.propose(1, payload);
       cluster.stabilize();
@@ -195,8 +192,7 @@ describe("read_index", () => {
 
   it("a follower fails its pending reads if it loses the connection to the leader", () => {
     for (const isAsked of [false, true]) {
-      const cluster = new CoreCluster({ nodes: 3 });
-      cluster.elect(1);
+      const cluster = electedCluster({ nodes: 3 });
       const readId = cluster.read(2);
       if (isAsked) cluster.deliver();
       cluster.disconnect(1, 2);
@@ -207,8 +203,7 @@ describe("read_index", () => {
   });
 
   it("a follower keeps its reads if it loses the connection to another follower", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3 });
     const readId = cluster.read(2);
     cluster.disconnect(2, 3);
     cluster.stabilize();

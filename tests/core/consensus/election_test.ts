@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import {
   acknowledgeAll,
@@ -11,6 +10,7 @@ import {
 } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected, requestVote, vote } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 /** Creates node 2 of four. Its leader, node 4, has been unreachable for one election timeout. */
 function nodeOfSilentLeader(promiseMs = 0): CoreNode {
@@ -99,8 +99,7 @@ describe("election", () => {
   });
 
   it("trap 8: a node with a higher term raises the leader's term and rejoins", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3 });
     // Node 3 won an earlier pre-vote and raised its term, but its vote requests were lost.
     cluster.node(3).storage.currentTerm = 8;
     cluster.crash(3);

@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { Membership } from "../../../src/core/consensus/membership.ts";
 import type { NodeId } from "../../../src/base/types.ts";
-import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { type CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { acknowledgeAll, lead, loneLeader, loneNode, roleOf } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, vote } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 const OLD = [1, 2, 3];
 const NEW = [3, 4, 5];
@@ -23,8 +24,7 @@ function votersAt({ core: { configuration } }: CoreNode): NodeId[][] {
 /** Creates a cluster with voters 1 to 3 and learners 4 and 5, led by node 1. */
 function oldCluster(): CoreCluster {
   const configuration = configurationOf(OLD, { learners: [4, 5] });
-  const cluster = new CoreCluster({ nodes: 5, configuration });
-  cluster.elect(1);
+  const cluster = electedCluster({ nodes: 5, configuration });
   cluster.heartbeat(1);
   return cluster;
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import {
   acknowledgeAll,
@@ -13,6 +13,7 @@ import {
 } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, requestVote, vote } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 function transfer(node: CoreNode, target: number | null = 2, source: unknown = "asked"): void {
   node.run({ type: "transferLeadership", target, source });
@@ -26,8 +27,7 @@ function timeoutNowTo(node: CoreNode): number[] {
 
 describe("leadership_transfer", () => {
   it("makes the target the leader of the next term and reports success", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3 });
     transfer(cluster.node(1), 3);
     cluster.stabilize();
     assert.equal(cluster.node(3).core.isLeader, true);

@@ -37,6 +37,8 @@ function untilApplied({ cluster, clock }: Timed, leader: CoreNode): number {
   });
 }
 
+const NEW_LEADER = { ticksMax: 10 * ELECTION_TIMEOUT_TICKS, what: "another node is leader" };
+
 describe("liveness", () => {
   it("a new cluster of any size elects a leader and commits", () => {
     for (const nodes of [1, 2, 3, 4, 5, 7]) {
@@ -121,10 +123,10 @@ describe("liveness", () => {
     const all = timed({ nodes: 3 });
     const deaf = untilLeader(all);
     for (const node of all.cluster.nodesUp) all.cluster.cuts.add(`${node.id}>${deaf.id}`);
-    all.clock.runUntil(() => all.cluster.leader !== null && all.cluster.leader !== deaf, {
-      ticksMax: 10 * ELECTION_TIMEOUT_TICKS,
-      what: "another leads",
-    });
+    all.clock.runUntil(
+      () => all.cluster.leader !== null && all.cluster.leader !== deaf,
+      NEW_LEADER,
+    );
     all.cluster.heal();
     untilApplied(all, untilLeader(all));
   });
@@ -133,10 +135,7 @@ describe("liveness", () => {
     const all = timed({ nodes: 3 });
     const mute = untilLeader(all);
     for (const node of all.cluster.nodesUp) all.cluster.cuts.add(`${mute.id}>${node.id}`);
-    all.clock.runUntil(() => !mute.core.isLeader && all.cluster.leader !== null, {
-      ticksMax: 10 * ELECTION_TIMEOUT_TICKS,
-      what: "another leads",
-    });
+    all.clock.runUntil(() => !mute.core.isLeader && all.cluster.leader !== null, NEW_LEADER);
     all.cluster.heal();
     untilApplied(all, untilLeader(all));
   });

@@ -6,12 +6,12 @@ import type { Configuration, NodeId } from "../../../src/base/types.ts";
 import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { loneLeader } from "../../kit/core_lone_node.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 /** Voters 1 to `voters` of `nodes` nodes; node 1 leads and has committed its no-op. */
 function newCluster(voters: number, nodes: number): CoreCluster {
   const ids = Array.from({ length: voters }, (_, i) => i + 1);
-  const cluster = new CoreCluster({ nodes, configuration: configurationOf(ids) });
-  cluster.elect(1);
+  const cluster = electedCluster({ nodes, configuration: configurationOf(ids) });
   cluster.heartbeat(1);
   return cluster;
 }

@@ -1,10 +1,11 @@
 /** A notice is a heartbeat that needs no response. Caught-up followers respond in rotation. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
 import { acknowledgeAll, loneLeader, loneNode, sentTo } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 /** Creates the leader of five nodes, with all followers caught up. */
 function leader(): CoreNode {
@@ -115,8 +116,7 @@ describe("notices", () => {
   });
 
   it("check-quorum passes with rotating responses and fails without responses", () => {
-    const cluster = new CoreCluster({ nodes: 3, heartbeatsPerAnswer: 2 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3, heartbeatsPerAnswer: 2 });
     cluster.stabilize();
     const checkAfterHeartbeats = (): boolean => {
       for (let count = 0; count < 6; count += 1) {

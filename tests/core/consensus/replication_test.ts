@@ -6,6 +6,7 @@ import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/clus
 import { acknowledgeAll, loneLeader, sentTo } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, rejected } from "../../kit/core_messages.ts";
 import type { CoreNode } from "../../../src/tools/simulator/cores/node.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 function appendsTo2(node: CoreNode): AppendEntriesRequest[] {
   return sentTo(node, 2).map((message) => {
@@ -123,8 +124,7 @@ describe("replication", () => {
   });
 
   it("the next heartbeat recovers from a full window of lost messages", () => {
-    const cluster = new CoreCluster({ nodes: 2, entriesPerMessageMax: 1 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 2, entriesPerMessageMax: 1 });
     for (let count = 0; count < 2 * INFLIGHT_MESSAGES_MAX; count += 1) cluster.propose(1, "a");
     assert.equal(cluster.inFlight.length, INFLIGHT_MESSAGES_MAX);
     cluster.drop();
@@ -133,8 +133,7 @@ describe("replication", () => {
   });
 
   it("the next heartbeat recovers from lost acknowledgements", () => {
-    const cluster = new CoreCluster({ nodes: 2 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 2 });
     const index = cluster.propose(1, "a", "b");
     cluster.deliver();
     cluster.drop();
@@ -311,8 +310,7 @@ describe("replication", () => {
   it("trap 29: finds the match index in one round trip per conflicting term", () => {
     const terms1 = [1, 1, 1, ...Array(50).fill(4), ...Array(50).fill(5), ...Array(50).fill(6)];
     const terms2 = [1, 1, 1, ...Array(70).fill(2), ...Array(80).fill(3)];
-    const cluster = new CoreCluster({ nodes: 3, logs: { 1: terms1, 2: terms2, 3: terms1 } });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3, logs: { 1: terms1, 2: terms2, 3: terms1 } });
     assert.deepEqual(cluster.node(2).log, cluster.node(1).log);
     const rejections = cluster.trace().split("\n").filter((line) => {
       return line.startsWith("2 sends to 1: appendEntriesResponse accepted false");
@@ -350,8 +348,7 @@ describe("replication", () => {
   });
 
   it("after a burst, all nodes apply every entry without a heartbeat", () => {
-    const cluster = new CoreCluster({ nodes: 3, syncsAtOnce: false, fetchesAtOnce: false });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3, syncsAtOnce: false, fetchesAtOnce: false });
     for (let count = 0; count < 10; count += 1) {
       cluster.propose(1, "a");
       cluster.deliver();

@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { CoreCluster, proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
+import { proposalOf } from "../../../src/tools/simulator/cores/cluster.ts";
 import { configurationOf } from "../../../src/tools/simulator/cores/log.ts";
 import { loneLeader, loneNode, onlySent, roleOf } from "../../kit/core_lone_node.ts";
 import { accepted, appendEntries, requestVote, vote } from "../../kit/core_messages.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 const FULL = { type: "storageRoom", isFull: true } as const;
 const FREE = { type: "storageRoom", isFull: false } as const;
@@ -24,8 +25,7 @@ describe("a node whose disk is full", () => {
   });
 
   it("notifies the leader immediately, without waiting for a heartbeat", () => {
-    const cluster = new CoreCluster({ nodes: 3, heartbeatsPerAnswer: 2 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3, heartbeatsPerAnswer: 2 });
     cluster.heartbeat(1);
     for (const id of [2, 3]) cluster.node(id).run(FULL);
     cluster.stabilize();
@@ -36,8 +36,7 @@ describe("a node whose disk is full", () => {
   });
 
   it("transfers leadership to a voter with free space", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3 });
     cluster.node(2).run(FULL);
     cluster.heartbeat(1);
     cluster.node(1).run(FULL);
@@ -49,8 +48,7 @@ describe("a node whose disk is full", () => {
   });
 
   it("remains leader until another voter has free space", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3 });
     for (const id of [2, 3]) cluster.node(id).run(FULL);
     cluster.heartbeat(1);
     cluster.node(1).run(FULL);
@@ -123,8 +121,7 @@ describe("a node whose disk is full", () => {
 
 describe("a node whose storage stalls", () => {
   it("trap 50: transfers leadership without waiting for an election timeout", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3 });
     const node = cluster.node(1);
     node.syncsAtOnce = false;
     node.run(proposalOf(["a"]));
@@ -180,8 +177,7 @@ describe("a node whose storage stalls", () => {
 
 describe("a node whose state has diverged", () => {
   it("transfers leadership and still votes, but never campaigns again", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3 });
     const node = cluster.node(1);
     node.run({ type: "stateDeviates" });
     cluster.stabilize();

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { ChangeOutcome } from "../../../src/core/consensus/effects.ts";
 import {
-  CoreCluster,
+  type CoreCluster,
   type InFlight,
   memberChange,
 } from "../../../src/tools/simulator/cores/cluster.ts";
@@ -19,6 +19,7 @@ import {
   write,
 } from "../../kit/core_witness_cluster.ts";
 import { describeRefusal } from "../../../src/core/driver/requests/change_advice.ts";
+import { electedCluster } from "../../kit/core_elected_cluster.ts";
 
 function isActive(cluster: CoreCluster): boolean | undefined {
   return cluster.leader!.core.status().witness?.isCalled;
@@ -38,8 +39,7 @@ function textOf(outcome: ChangeOutcome | undefined): string | undefined {
 describe("steerWitness", () => {
   it("activates the witness at an election, and idles and empties it one timeout later", () => {
     const configuration = configurationWithWitness([1, 2], 3);
-    const cluster = new CoreCluster({ nodes: 3, configuration });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3, configuration });
     write(cluster, "a");
     assert.deepEqual(heldBy(cluster, 3), ["noop@1", "a"]);
     passTimeout(cluster);

@@ -32,8 +32,9 @@ class WriterWorld {
     },
   );
 
-  started(): void {
+  started(): this {
     this.writer.sync(1);
+    return this;
   }
 
   completed(error: Error | null = null): void {
@@ -55,8 +56,7 @@ class WriterWorld {
 
 describe("LogWriter", () => {
   it("trap 50: repeatedly reports a sync that does not complete", async () => {
-    const world = new WriterWorld();
-    world.started();
+    const world = new WriterWorld().started();
     await world.clock.pass(STALL_MS - 1);
     assert.equal(world.stalls, 0);
     await world.clock.pass(1);
@@ -88,8 +88,7 @@ describe("LogWriter", () => {
   });
 
   it("reports no stall while overlapping syncs keep completing", async () => {
-    const world = new WriterWorld();
-    world.started();
+    const world = new WriterWorld().started();
     for (let i = 0; i < 20; i += 1) {
       await world.clock.pass(STALL_MS - 100);
       world.started();
@@ -102,8 +101,7 @@ describe("LogWriter", () => {
   });
 
   it("times each sync from its own start, and has no timer when idle", async () => {
-    const world = new WriterWorld();
-    world.started();
+    const world = new WriterWorld().started();
     world.completed();
     await world.clock.pass(STALL_MS - 100);
     world.started();
@@ -115,8 +113,7 @@ describe("LogWriter", () => {
   });
 
   it("trap 13: does not report a process pause as a stall", async () => {
-    const world = new WriterWorld();
-    world.started();
+    const world = new WriterWorld().started();
     world.clock.atMs += 10 * STALL_MS;
     await world.clock.pass(0);
     assert.equal(world.stalls, 0, "the completion may still be queued");
@@ -135,16 +132,14 @@ describe("LogWriter", () => {
   });
 
   it("fails the node and reports nothing as durable if a sync fails", () => {
-    const world = new WriterWorld();
-    world.started();
+    const world = new WriterWorld().started();
     world.completed(new Error("The disk is gone"));
     assert.deepEqual(world.failures.map(({ message }) => message), ["The disk is gone"]);
     assert.deepEqual(world.inputs, []);
   });
 
   it("cancels its timer when closed", () => {
-    const world = new WriterWorld();
-    world.started();
+    const world = new WriterWorld().started();
     world.writer.close();
     assert.equal(world.clock.waiting, 0);
   });

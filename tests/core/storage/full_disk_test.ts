@@ -9,6 +9,9 @@ import { appendTestEntries } from "./log/append_durably.ts";
 
 const OPTIONS = { path: DATA_PATH, segmentBytes: 64 * 1024, create: true };
 
+const appendOne = (log: SegmentedLog, firstIndex: number, payloadBytes: number) =>
+  appendTestEntries(log, { firstIndex, count: 1, term: 1, payloadBytes });
+
 describe("SegmentedLog on a full disk", () => {
   it("trap 49: fails, and recovers all durable entries once space is free", async () => {
     const machine = await LogMachine.started(1, { capacityBytes: 150_000 });
@@ -17,12 +20,7 @@ describe("SegmentedLog on a full disk", () => {
       const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
       const fill = async () => {
         for (let index = 1; index < 100; index += 1) {
-          await appendTestEntries(log, {
-            firstIndex: index,
-            count: 1,
-            term: 1,
-            payloadBytes: 5_000,
-          });
+          await appendOne(log, index, 5_000);
           durable = index;
         }
       };
@@ -48,12 +46,7 @@ describe("SegmentedLog.firstIndexWithin", () => {
       const log = await SegmentedLog.open(machine.runtime!, OPTIONS);
       // Each segment holds six entries, so segments start at 1, 7, 13 and 19.
       for (let index = 1; index <= 20; index += 1) {
-        await appendTestEntries(log, {
-          firstIndex: index,
-          count: 1,
-          term: 1,
-          payloadBytes: 10_000,
-        });
+        await appendOne(log, index, 10_000);
       }
       const { segmentBytes } = OPTIONS;
       assert.equal(log.usage.segments, 4);

@@ -18,7 +18,6 @@ import {
   decodeClientMessage,
   writeClientMessage,
 } from "../../../src/core/wire/messages/client_codec.ts";
-import type { ClientMessage } from "../../../src/core/wire/messages/client_messages.ts";
 import * as kv from "../../../src/core/wire/messages/kv_codec.ts";
 import { decodePeerFrame, encodePeerMessage } from "../../../src/core/wire/messages/peer_codec.ts";
 import { encodeAppendEntries } from "../../../src/core/wire/messages/peer_hot_codec.ts";
@@ -29,6 +28,7 @@ import {
   bytesOf,
   clientMessages,
   configuration,
+  encodeClient,
   identity,
   kvCommands,
   kvQueries,
@@ -43,12 +43,6 @@ import {
 
 const twoRecords = records(42, [bytesOf("a"), bytesOf("b")]);
 const appendFrame = encodePeerMessage(appendEntries(2), [twoRecords]);
-
-function encodeClient(message: ClientMessage): Uint8Array {
-  const builder = new ByteBuilder();
-  writeClientMessage(builder, message);
-  return builder.take();
-}
 
 /** Splits `bytes` into 8-byte words of 16 hexadecimal digits each. */
 function words(bytes: Uint8Array): string[] {

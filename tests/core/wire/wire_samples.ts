@@ -28,6 +28,7 @@ import type {
 } from "../../../src/core/wire/messages/kv_messages.ts";
 import type { PeerPayload } from "../../../src/core/wire/messages/peer_codec.ts";
 import type { Identity } from "../../../src/core/wire/messages/storage_codec.ts";
+import { putUint32 } from "../../../src/base/bytes.ts";
 
 const encoder = new TextEncoder();
 
@@ -645,4 +646,12 @@ export function encodeClient(message: ClientMessage): Uint8Array {
   const builder = new ByteBuilder();
   writeClientMessage(builder, message);
   return builder.take();
+}
+
+/** The first bytes of a frame that announces `words` words in `segments` segments. */
+export function frameHeader(segments: number, words: number): Uint8Array {
+  const bytes = new Uint8Array(8);
+  putUint32(bytes, 0, segments - 1);
+  putUint32(bytes, 4, words);
+  return bytes;
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type KeyValueClient, RaftError } from "../../../mod.ts";
-import { elapse, WAIT_MAX_MS } from "./eventually.ts";
+import { elapse, eventually, WAIT_MAX_MS } from "./eventually.ts";
 
 interface Acknowledged {
   readonly value: string;
@@ -84,4 +84,13 @@ export class KeyWriter {
       if (this.#pauseMs > 0) await elapse(this.#pauseMs);
     }
   }
+}
+
+/** Waits until `count` more writes are acknowledged. */
+export async function awaitAcks(writer: KeyWriter, count: number): Promise<void> {
+  const goal = writer.acknowledged.size + count;
+  await eventually({
+    what: `${count} more acknowledged writes`,
+    look: () => writer.acknowledged.size >= goal || null,
+  });
 }

@@ -17,8 +17,7 @@ import { LineWorld } from "./line_world.ts";
 import { runLine } from "./run_line.ts";
 
 async function formed(): Promise<LineWorld> {
-  const world = new LineWorld(1, { nodeCount: 1 });
-  await world.formed();
+  const world = await LineWorld.withLeader(1, { nodeCount: 1 });
   return world;
 }
 

@@ -4,8 +4,7 @@
  *
  * @example
  * ```ts ignore
- * const world = new LineWorld(1);
- * await world.formed();
+ * const world = await LineWorld.withLeader(1);
  * for (const { machine } of world.cluster.nodes) machine.runtime!.process.pause();
  * const { exit, tookMs } = await world.run("get key --timeout 500ms");
  * ```
@@ -174,6 +173,13 @@ export class LineWorld extends ClusterWorld {
 
   constructor(seed: number, options: Partial<SimulatedClusterOptions> = {}) {
     super(seed, { nodeCount: 3, ...options });
+  }
+
+  /** Creates a world and waits until its cluster has a leader. */
+  static async withLeader(...args: ConstructorParameters<typeof LineWorld>): Promise<LineWorld> {
+    const world = new LineWorld(...args);
+    await world.formed();
+    return world;
   }
 
   /** Resolves when the cluster has formed and has a leader. */

@@ -7,8 +7,7 @@ import type { SimulatedNode } from "../../../src/tools/simulator/cluster/simulat
 import { LineWorld, type RanLine } from "./line_world.ts";
 
 async function serving(seed: number) {
-  const world = new LineWorld(seed);
-  await world.formed();
+  const world = await LineWorld.withLeader(seed);
   assert.equal((await world.run("put before value")).exit, 0);
   // A node needs a few heartbeats to learn how old its state is.
   await world.pass(1_000);

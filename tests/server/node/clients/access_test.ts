@@ -35,6 +35,12 @@ class AccessWorld extends ClusterWorld {
     }
   }
 
+  static async withLeader(seed: number, nodeCount: number): Promise<AccessWorld> {
+    const world = new AccessWorld(seed, nodeCount);
+    await world.until(() => world.cluster.leader !== null, "a leader");
+    return world;
+  }
+
   client(name: string, role: Role | null = null): RaftClient {
     this.world.network.certificates.set(name, certificate(name, role));
     return this.plainClient(name);
@@ -112,8 +118,7 @@ function randomRequest(random: Prng): AccessCase {
 
 describe("access rules", () => {
   it("allow recording log entries only to clients that may save a backup", async () => {
-    const world = new AccessWorld(1, 1);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    const world = await AccessWorld.withLeader(1, 1);
     const operator = new KeyValueClient(world.client("root", "operator"));
     await world.setRules(operator, { name: "ann", may: "read", prefix: "a" });
     const record = (name: string, role: Role | null) => {
@@ -126,8 +131,7 @@ describe("access rules", () => {
   });
 
   it("match a simple reference model, and denied requests never reach the log", async () => {
-    const world = new AccessWorld(1, 1);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    const world = await AccessWorld.withLeader(1, 1);
     const random = new Prng("access");
     const operator = new KeyValueClient(world.client("root", "operator"));
     const people = ([["ann", null], ["bob", "reader"], ["eve", "writer"]] as const).map(
@@ -166,8 +170,7 @@ describe("access rules", () => {
   });
 
   it("check a forwarded request against the original caller", async () => {
-    const world = new AccessWorld(2, 3);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    const world = await AccessWorld.withLeader(2, 3);
     const operator = new KeyValueClient(world.client("root", "operator"));
     await world.setRules(operator, { name: "ann", may: "write", prefix: "ann/" });
     const leader = world.cluster.leader!.machine.name;
@@ -183,8 +186,7 @@ describe("access rules", () => {
   });
 
   it("check forwarded requests if node certificates come from an external CA", async () => {
-    const world = new AccessWorld(5, 3);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    const world = await AccessWorld.withLeader(5, 3);
     for (const { machine: { name } } of world.cluster.nodes) {
       const foreign = { ...certificate(`db of ${name}`), isForServers: true, hosts: [name] };
       world.world.network.certificates.set(name, foreign);
@@ -202,8 +204,7 @@ describe("access rules", () => {
   });
 
   it("restrict a session to the client that opened it", async () => {
-    const world = new AccessWorld(6, 1);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    const world = await AccessWorld.withLeader(6, 1);
     const operator = new KeyValueClient(world.client("root", "operator"));
     const [ann, eve] = [world.client("ann"), world.client("eve")];
     const session = await world.result(ann.openSession());
@@ -226,8 +227,7 @@ describe("access rules", () => {
   });
 
   it("end a watch before it sends a key that the client may no longer read", async () => {
-    const world = new AccessWorld(3, 3);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    const world = await AccessWorld.withLeader(3, 3);
     const operator = new KeyValueClient(world.client("root", "operator"));
     const rule: AccessRule = { name: "ann", may: "read", prefix: "a" };
     await world.setRules(operator, rule);
@@ -245,8 +245,7 @@ describe("access rules", () => {
   });
 
   it("can be set only by an operator or the node's embedded client", async () => {
-    const world = new AccessWorld(4, 1);
-    await world.until(() => world.cluster.leader !== null, "a leader");
+    const world = await AccessWorld.withLeader(4, 1);
     const rules = [{ name: "ann", may: "write", prefix: "" }] as const;
     const plain = new KeyValueClient(world.plainClient("somebody"));
     const ann = new KeyValueClient(world.client("ann"));

@@ -56,12 +56,17 @@ class RejoinWorld extends ClusterWorld {
   }
 }
 
+/** Writes `count` keys, and then crashes node 3. */
+async function crashedAfter(count: number, kind: "kill" | "power_loss") {
+  const world = new RejoinWorld();
+  await world.write(count);
+  world.cluster.crash(world.node(3), kind);
+  return { world, node: world.node(3) };
+}
+
 describe("a node with a damaged directory", () => {
   it("rejoins as a new instance, without a vote until it has caught up", async () => {
-    const world = new RejoinWorld();
-    await world.write(10);
-    const node = world.node(3);
-    world.cluster.crash(node, "power_loss");
+    const { world, node } = await crashedAfter(10, "power_loss");
     world.damage(node);
     world.cluster.start(node);
     await world.until(() => node.lastError !== null, "node 3 refuses its data");
@@ -92,10 +97,7 @@ describe("a node with a damaged directory", () => {
   });
 
   it("cannot rejoin until the other nodes have a quorum", async () => {
-    const world = new RejoinWorld();
-    await world.write(3);
-    const node = world.node(3);
-    world.cluster.crash(node, "power_loss");
+    const { world, node } = await crashedAfter(3, "power_loss");
     world.cluster.crash(world.node(2), "kill");
     assert.ok(!(await world.rejoin(node) instanceof Error));
     world.startFresh(node);
@@ -106,10 +108,7 @@ describe("a node with a damaged directory", () => {
   });
 
   it("refuses to rejoin if the directory is intact", async () => {
-    const world = new RejoinWorld();
-    await world.write(3);
-    const node = world.node(3);
-    world.cluster.crash(node, "kill");
+    const { world, node } = await crashedAfter(3, "kill");
     const outcome = await world.rejoin(node, false);
     assert.ok(outcome instanceof RefusedError, String(outcome));
     node.machine.crash("kill");

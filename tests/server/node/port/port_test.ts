@@ -23,6 +23,7 @@ import {
   replyOf,
   TransportWorld,
 } from "../../../core/transport/transport_world.ts";
+import { frameHeader } from "../../../core/wire/wire_samples.ts";
 
 const HELLO = encodePeerMessage({ type: "hello", hello: helloFrom(2, 1) });
 
@@ -101,14 +102,6 @@ function resealed(change: (frame: Uint8Array) => void): Uint8Array {
 
 function textBytes(text: string): Uint8Array {
   return new TextEncoder().encode(text);
-}
-
-/** The first bytes of a frame that announces `words` words in `segments` segments. */
-function frameHeader(segments: number, words: number): Uint8Array {
-  const bytes = new Uint8Array(8);
-  putUint32(bytes, 0, segments - 1);
-  putUint32(bytes, 4, words);
-  return bytes;
 }
 
 /** Invalid handshakes, and the reason that the log must give for each. */

@@ -6,8 +6,7 @@ import { LineWorld } from "../line_world.ts";
 
 describe("raft recover retire", () => {
   it("needs the id and a confirmation, and reports a member that is down", async () => {
-    const world = new LineWorld(1);
-    await world.formed();
+    const world = await LineWorld.withLeader(1);
     const { clusterId } = world.cluster.leader!.running!.raft;
     const other = "0".repeat(32);
     assert.equal((await world.run("recover retire shop")).exit, 2);

@@ -14,8 +14,7 @@ async function follow(world: LineWorld, printed: string, command: string): Promi
 }
 
 async function formedWorld(seed: number): Promise<LineWorld> {
-  const world = new LineWorld(seed);
-  await world.formed();
+  const world = await LineWorld.withLeader(seed);
   return world;
 }
 

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { CoreCluster } from "../../../../src/tools/simulator/cores/cluster.ts";
 import { accepted, requestVote, vote } from "../../../kit/core_messages.ts";
+import { electedCluster } from "../../../kit/core_elected_cluster.ts";
 
 /** Node 1 leads term 1 and has committed three entries; node 3 lacks the last two. */
 function settled(): CoreCluster {
-  const cluster = new CoreCluster({ nodes: 3 });
-  cluster.elect(1);
+  const cluster = electedCluster({ nodes: 3 });
   cluster.isolate(3);
   cluster.propose(1, "a", "b");
   cluster.stabilize();
@@ -65,8 +65,7 @@ describe("cores/checker", () => {
   });
 
   it("detects a commit that no quorum has stored", () => {
-    const cluster = new CoreCluster({ nodes: 3 });
-    cluster.elect(1);
+    const cluster = electedCluster({ nodes: 3 });
     cluster.propose(1, "a");
     cluster.deliver();
     for (const id of [2, 3]) cluster.node(id).storage.entries.pop();

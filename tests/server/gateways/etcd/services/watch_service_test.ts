@@ -117,10 +117,15 @@ class WatchStreamWorld {
   }
 }
 
+async function worldWith(...writes: Parameters<WatchStreamWorld["write"]>) {
+  const world = new WatchStreamWorld();
+  await world.write(...writes);
+  return world;
+}
+
 describe("Watch", () => {
   it("reports the revision at creation, and then sends changes", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(put("a", "1"), put("x"));
+    const world = await worldWith(put("a", "1"), put("x"));
     assert.deepEqual(await world.create(A_TO_C), ["0 12 created"]);
     assert.deepEqual(await world.create({ key: bytes("x"), prevKv: true }), ["1 12 created"]);
     assert.deepEqual(
@@ -130,8 +135,7 @@ describe("Watch", () => {
   });
 
   it("starts at a past or future revision", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(put("a", "1"), put("a", "2"));
+    const world = await worldWith(put("a", "1"), put("a", "2"));
     assert.deepEqual(await world.create({ ...EVERYTHING, startRevision: 11 }), [
       "0 12 created",
       "0 12 +a=1@11 +a=2@12",
@@ -142,8 +146,7 @@ describe("Watch", () => {
   });
 
   it("cancels a watch whose revision is compacted, at creation or later", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(put("a"), put("a"), put("a"), { type: "compact", revision: 13 });
+    const world = await worldWith(put("a"), put("a"), put("a"), { type: "compact", revision: 13 });
     assert.deepEqual(await world.create({ ...EVERYTHING, startRevision: 12 }), [
       "0 13 created",
       "0 13 canceled compacted to 13",
@@ -157,8 +160,7 @@ describe("Watch", () => {
   });
 
   it("identifies watches by id, and accepts client-chosen ids", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(put("x"));
+    const world = await worldWith(put("x"));
     assert.deepEqual(await world.create({ ...A_TO_C, watchId: 1n }), ["1 11 created"]);
     assert.deepEqual(await world.create(A_TO_C), ["0 11 created"]);
     assert.deepEqual(await world.create(A_TO_C), ["2 11 created"]);
@@ -212,8 +214,9 @@ describe("Watch", () => {
   });
 
   it("sends past events in one message, or in fragments if requested", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(...Array.from({ length: 20 }, (_, i) => put(`a${i}`, "x".repeat(100_000))));
+    const world = await worldWith(
+      ...Array.from({ length: 20 }, (_, i) => put(`a${i}`, "x".repeat(100_000))),
+    );
     await world.write(put("x"));
     const past = { ...A_TO_C, startRevision: 11 };
     assert.deepEqual(countEvents(await world.create(past)), ["0 31:0", "0 30:20"]);
@@ -331,8 +334,7 @@ describe("Watch", () => {
   });
 
   it("resumes without gaps or duplicates after the internal watch fails", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(put("a", "1"));
+    const world = await worldWith(put("a", "1"));
     await world.create({ ...EVERYTHING, startRevision: 11 });
     await world.write(put("a", "2"));
     world.client.refusal = etcdError("noLeader");
@@ -357,8 +359,7 @@ describe("Watch", () => {
   });
 
   it("responds in request order while a watch cannot start", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(put("x"));
+    const world = await worldWith(put("x"));
     world.client.refusal = etcdError("noLeader");
     assert.deepEqual(await world.create(A_TO_C), []);
     assert.deepEqual(await world.create({ ...A_TO_C, watchId: 7n }), []);
@@ -375,8 +376,7 @@ describe("Watch", () => {
   });
 
   it("responds to a progress request after all watches have caught up", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(put("x"));
+    const world = await worldWith(put("x"));
     assert.deepEqual(await world.askProgress(), ["-1 11"]);
     await world.create(A_TO_C);
     await world.create({ key: bytes("x") });
@@ -393,8 +393,7 @@ describe("Watch", () => {
   });
 
   it("reports no progress below an event that was sent while the request waited", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(put("x"));
+    const world = await worldWith(put("x"));
     await world.create(A_TO_C);
     // The first watch stays at revision 11 until it retries.
     world.client.fail(etcdError("noLeader"));
@@ -419,8 +418,7 @@ describe("Watch", () => {
   });
 
   it("reports no progress to a watch below its start revision", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(put("x"));
+    const world = await worldWith(put("x"));
     await world.create(A_TO_C);
     // The client has seen revision 12 on a node that is ahead of this one.
     await world.create({ ...A_TO_C, startRevision: 13, progressNotify: true });
@@ -435,8 +433,7 @@ describe("Watch", () => {
   });
 
   it("sends no event below the start revision after the internal watch fails", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(put("a"));
+    const world = await worldWith(put("a"));
     await world.create({ ...A_TO_C, startRevision: 14 });
     await world.askProgress();
     world.client.fail(etcdError("noLeader"));
@@ -445,8 +442,7 @@ describe("Watch", () => {
   });
 
   it("rejects a negative start revision and keeps the stream open", async () => {
-    const world = new WatchStreamWorld();
-    await world.write(put("a"));
+    const world = await worldWith(put("a"));
     assert.deepEqual(await world.create({ ...A_TO_C, startRevision: -1 }), [
       "-1 11 created canceled etcdserver: mvcc: required revision has been compacted",
     ]);

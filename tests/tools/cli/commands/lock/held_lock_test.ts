@@ -94,8 +94,7 @@ describe("raft lock -- CMD", () => {
 
   it("starts CMD as soon as the quorum returns, however long the outage was", async () => {
     for (const outageMs of [TTL_MS * 0.6, TTL_MS * 0.8, TTL_MS * 2]) {
-      const world = new LineWorld(5);
-      await world.formed();
+      const world = await LineWorld.withLeader(5);
       const down = world.cluster.nodes.slice(1);
       for (const node of down) world.cluster.crash(node, "kill");
       const [put, lock] = ["put k v -t 1m", `lock a --ttl ${TTL_MS}ms --wait 1m -- work`]
@@ -111,8 +110,7 @@ describe("raft lock -- CMD", () => {
   });
 
   it("suggests --wait if no leader is elected in time", async () => {
-    const world = new LineWorld(6);
-    await world.formed();
+    const world = await LineWorld.withLeader(6);
     for (const node of world.cluster.nodes.slice(1)) world.cluster.crash(node, "kill");
     await world.pass(3_000);
     for (const line of ["lock a", "elect a", "once a --within 1m"]) {
@@ -165,8 +163,7 @@ describe("raft lock -- CMD", () => {
 
 describe("raft lock", () => {
   it("grants a released lock to the waiters in order and without delay", async () => {
-    const world = new LineWorld(5);
-    await world.formed();
+    const world = await LineWorld.withLeader(5);
     const holder = world.start("lock queue --ttl 1h");
     const waiting: RunningLine[] = [];
     for (let count = 0; count < 3; count += 1) {
@@ -185,8 +182,7 @@ describe("raft lock", () => {
   });
 
   it("reports the holder of a taken lock and fails with a distinct exit code", async () => {
-    const world = new LineWorld(6);
-    await world.formed();
+    const world = await LineWorld.withLeader(6);
     const holder = world.start("lock taken -o json");
     const { standardOutput } = holder.host;
     await world.until(() => standardOutput.text !== "", "the lock");
@@ -218,8 +214,7 @@ describe("raft lock", () => {
 
 describe("raft elect", () => {
   it("elects candidates in turn, and observe prints each leader", async () => {
-    const world = new LineWorld(7);
-    await world.formed();
+    const world = await LineWorld.withLeader(7);
     const observer = world.start("elect observe primary");
     const { standardOutput } = observer.host;
     for (const [i, value] of ["one", "two"].entries()) {
@@ -239,8 +234,7 @@ describe("raft elect", () => {
 
 describe("raft lease keep ID -- CMD", () => {
   it("renews an existing lease while CMD runs, then lets it expire", async () => {
-    const world = new LineWorld(8);
-    await world.formed();
+    const world = await LineWorld.withLeader(8);
     const id = (await world.run("lease grant 3s")).output.trim();
     const keeper = world.start(`lease keep ${id} -- work`);
     await world.pass(10_000);

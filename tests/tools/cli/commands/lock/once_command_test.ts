@@ -6,8 +6,7 @@ const LINE = "once job --within 1m --ttl 2s -- work";
 
 /** Starts the job on one machine, and on a second machine that waits for the first. */
 async function startJob(seed: number) {
-  const world = new LineWorld(seed);
-  await world.formed();
+  const world = await LineWorld.withLeader(seed);
   const first = world.start(LINE);
   await world.until(() => world.programs.length === 1, "somebody at work");
   const second = world.start(LINE);
@@ -60,8 +59,7 @@ describe("raft once", () => {
   }
 
   it("gives up after three interrupted runs and prints how to retry", async () => {
-    const world = new LineWorld(3);
-    await world.formed();
+    const world = await LineWorld.withLeader(3);
     for (const count of [1, 2, 3]) {
       const line = world.start(LINE);
       await world.until(() => world.programs.length === count, "somebody at work");
