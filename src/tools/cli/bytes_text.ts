@@ -88,20 +88,17 @@ export function keyBytes(text: string): Uint8Array {
       fix: ["a key must have at least one byte; in a script, check for an empty variable"],
     });
   }
-  const bytes = toBytes(text);
-  if (bytes.length > KEY_BYTES_MAX) {
-    throw new TooLargeError(
-      `Cannot use the key: it has ${bytes.length} bytes, but the maximum is ${KEY_BYTES_MAX} ` +
-        `(${formatSize(KEY_BYTES_MAX)})`,
-    );
-  }
-  return bytes;
+  return checkSize("key", toBytes(text), KEY_BYTES_MAX);
 }
 
 export function checkValue(value: Uint8Array): Uint8Array {
-  if (value.length <= VALUE_BYTES_MAX) return value;
+  return checkSize("value", value, VALUE_BYTES_MAX);
+}
+
+function checkSize(what: string, bytes: Uint8Array, max: number): Uint8Array {
+  if (bytes.length <= max) return bytes;
   throw new TooLargeError(
-    `Cannot use the value: it has ${value.length} bytes, but the maximum is ${VALUE_BYTES_MAX} ` +
-      `(${formatSize(VALUE_BYTES_MAX)})`,
+    `Cannot use the ${what}: it has ${bytes.length} bytes, but the maximum is ${max} ` +
+      `(${formatSize(max)})`,
   );
 }

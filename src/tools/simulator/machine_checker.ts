@@ -126,19 +126,19 @@ export class MachineChecker {
         this.#checkCall(inst, "answers a query", context);
         return machine.query(query, context);
       },
-      takeSnapshot: (...told) => {
-        this.#checkCall(inst, "takes a snapshot", told[0]);
+      takeSnapshot: (...args) => {
+        this.#checkCall(inst, "takes a snapshot", args[0]);
         // No other check detects a failed snapshot, because the node just keeps a longer log.
         const what = () => "taking a snapshot failed";
-        const chunks = this.#call(what, () => beginSnapshot(machine, ...told as []));
+        const chunks = this.#call(what, () => beginSnapshot(machine, ...args as []));
         return {
           next: () => this.#call(what, () => chunks.next()),
           return: () => chunks.return!(),
         };
       },
-      restoreSnapshot: async (chunks, ...told) => {
-        inst.version = told[0]?.version ?? MACHINE_VERSION_MIN;
-        this.#checkCall(inst, "restores a snapshot", told[0]);
+      restoreSnapshot: async (chunks, ...args) => {
+        inst.version = args[0]?.version ?? MACHINE_VERSION_MIN;
+        this.#checkCall(inst, "restores a snapshot", args[0]);
         await this.#restore(inst, chunks);
         inst.hasRestored = true;
         this.#checkRestored(inst);
@@ -183,8 +183,8 @@ export class MachineChecker {
   #checkVersion(inst: Instance, { command, context: { index } }: Entry): void {
     const version = this.#options.versionAt(inst.node, index) ?? inst.version;
     if (version !== inst.version) {
-      const told = `${this.#nameOf(inst)} applies entry ${index} as version ${inst.version}`;
-      this.#report(`${told}, but the active version is ${version}`);
+      const what = `${this.#nameOf(inst)} applies entry ${index} as version ${inst.version}`;
+      this.#report(`${what}, but the active version is ${version}`);
     }
     if (typeof command === "string" || this.#last.neededBy(command) <= version) return;
     this.#report(

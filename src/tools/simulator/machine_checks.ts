@@ -14,8 +14,7 @@ export const MACHINE_METHODS: readonly (keyof StateMachine)[] = [
 export function resultBytes(name: "apply" | "query", result: unknown): Uint8Array {
   if (isBytes(result)) return plainBytes(result);
   throw new TypeError(
-    `${name} returned ${describeValue(result)}, but must return a Uint8Array ` +
-      "synchronously",
+    `${name} returned ${describeValue(result)}, but must return a Uint8Array synchronously`,
   );
 }
 

@@ -71,26 +71,10 @@ export async function runSeed(seed: SeedOptions): Promise<SeedOutcome | null> {
     if (!(error instanceof SimulationFailure)) throw error;
     // Trace only the requested run, not the additional runs for shrinking.
     const quiet = { ...hooks, tracer: undefined };
-    const failure = await shrinkUnlessStopped(error, { hooks: quiet, runsMax: shrinkRunsMax });
+    const run = (smaller: SimulationOptions) => simulate(smaller, quiet);
+    const { failure } = await shrinkFailure(error, { run, runsMax: shrinkRunsMax });
     return { result: failureResult(options.seed, error, failure), report: null, failure };
   }
-}
-
-async function shrinkUnlessStopped(
-  found: SimulationFailure,
-  { hooks, runsMax }: { readonly hooks: SimulationHooks; readonly runsMax: number },
-): Promise<SimulationFailure> {
-  let isStopped = false;
-  const run = async (smaller: SimulationOptions): Promise<void> => {
-    try {
-      await simulate(smaller, hooks);
-    } catch (error) {
-      if (!(error instanceof SimulationStopped)) throw error;
-      isStopped = true;
-    }
-  };
-  const { failure } = await shrinkFailure(found, { run, runsMax, isOver: () => isStopped });
-  return failure;
 }
 
 function resultOf(seed: number, report: SimulationReport): SeedResult {
@@ -175,10 +159,12 @@ export function describeSummary(summary: SeriesSummary): string[] {
 }
 
 export interface ShrinkOptions {
-  /** Rejects with a `SimulationFailure` if the run violates a property. */
+  /**
+   * Rejects with a `SimulationFailure` if the run violates a property. A `SimulationStopped`
+   * ends the shrinking.
+   */
   readonly run: (options: SimulationOptions) => Promise<unknown>;
   readonly runsMax: number;
-  readonly isOver?: () => boolean;
 }
 
 export interface ShrinkResult {
@@ -206,6 +192,7 @@ export async function shrinkFailure(
 class Shrinker {
   best: SimulationFailure;
   runCount = 0;
+  #isStopped = false;
   readonly #options: ShrinkOptions;
 
   constructor(failure: SimulationFailure, options: ShrinkOptions) {
@@ -255,13 +242,15 @@ class Shrinker {
 
   /** If the changed run also fails, stores it as `best` and returns true. */
   async #try(change: Partial<SimulationOptions>): Promise<boolean> {
-    const { runsMax, run, isOver } = this.#options;
-    if (this.runCount >= runsMax || isOver?.() === true) return false;
+    const { runsMax, run } = this.#options;
+    if (this.runCount >= runsMax || this.#isStopped) return false;
     this.runCount += 1;
     try {
       await run({ ...this.best.fields.options, ...change });
       return false;
     } catch (error) {
+      this.#isStopped = error instanceof SimulationStopped;
+      if (this.#isStopped) return false;
       if (!(error instanceof SimulationFailure)) throw error;
       this.best = error;
       return true;

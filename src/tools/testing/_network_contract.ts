@@ -140,7 +140,7 @@ export const networkContract: readonly ContractTest[] = [
         host,
         port: 0,
         onConnection: (stream) => {
-          stream.start(new StreamRecorder(stream));
+          new StreamRecorder(stream);
           stream.write(patternBytes(5000));
           stream.close();
         },
@@ -150,7 +150,6 @@ export const networkContract: readonly ContractTest[] = [
         const stream = await runtime.network.connect({ host, port, timeoutMs: 10_000 });
         await roundTrips(barrier, 10);
         const client = new StreamRecorder(stream);
-        stream.start(client);
         assert.equal(client.receivedBytes, 0, "data was called from within start");
         await client.ended();
         assert.equal(client.receivedBytes, 5000);
@@ -190,7 +189,6 @@ export const networkContract: readonly ContractTest[] = [
       onConnection: (stream) => {
         const recorder = new StreamRecorder(stream);
         recorder.onData = (chunk) => stream.write(chunk);
-        stream.start(recorder);
       },
     });
     const clients = await Promise.all(Array.from({ length: 50 }, async (_, index) => {
@@ -200,7 +198,6 @@ export const networkContract: readonly ContractTest[] = [
         timeoutMs: 10_000,
       });
       const client = new StreamRecorder(stream);
-      stream.start(client);
       stream.write(new Uint8Array(200).fill(index));
       return client;
     }));

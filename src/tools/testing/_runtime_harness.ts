@@ -78,9 +78,10 @@ export class StreamRecorder implements ByteStreamHandler {
   #waiters: Waiter[] = [];
   #delivering = false;
 
-  /** The caller must pass the new recorder to `stream.start`. */
+  /** Starts the stream, with this recorder as its handler. */
   constructor(stream: ByteStream) {
     this.stream = stream;
+    stream.start(this);
   }
 
   data(chunk: Uint8Array): void {
@@ -146,16 +147,10 @@ export async function connectPair(harness: RuntimeHarness): Promise<StreamPair> 
   const listener = await runtime.network.listen({
     host,
     port: 0,
-    onConnection: (stream) => {
-      const recorder = new StreamRecorder(stream);
-      stream.start(recorder);
-      onAccepted(recorder);
-    },
+    onConnection: (stream) => onAccepted(new StreamRecorder(stream)),
   });
   const stream = await runtime.network.connect({ host, port: listener.port, timeoutMs: 10_000 });
-  const client = new StreamRecorder(stream);
-  stream.start(client);
-  return { listener, client, server: await accepted };
+  return { listener, client: new StreamRecorder(stream), server: await accepted };
 }
 
 /**

@@ -182,8 +182,7 @@ const appendTests: readonly LogTest[] = [
   }],
   ["a restart keeps a prefix of what was not synced, and all that was", async (world) => {
     let log = await world.open();
-    log.append(createBatch({ firstIndex: 1, count: 10, term: 2 }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex: 1, count: 10, term: 2 });
     log.append(createBatch({ firstIndex: 11, count: 10, term: 3 }));
     const all = await readRange(log, 1, 20);
     log = await world.restart(log);
@@ -198,8 +197,7 @@ const appendTests: readonly LogTest[] = [
     log.append(createBatch({ firstIndex: 1, count: 3, term: 1 }));
     log.append(createBatch({ firstIndex: 4, count: 1, term: 1, kind: EntryKind.configuration }));
     log.append(createBatch({ firstIndex: 5, count: 2, term: 4, kind: EntryKind.noop }));
-    log.append(createBatch({ firstIndex: 7, count: 1, term: 5, kind: EntryKind.configuration }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex: 7, count: 1, term: 5, kind: EntryKind.configuration });
     log = await world.restart(log);
     const { termRuns, lastTimestampMs, configurations, tornTailBytes } = log.recovery;
     assert.deepEqual(termRuns, [
@@ -220,8 +218,7 @@ const appendTests: readonly LogTest[] = [
     let log = await world.open();
     for (let round = 1; round <= 5; round += 1) {
       const before = log.lastIndex;
-      log.append(createBatch({ firstIndex: before + 1, count: 40, term: round }));
-      await syncLog(log);
+      await appendSynced(log, { firstIndex: before + 1, count: 40, term: round });
       log = await world.restart(log);
       assert.equal(log.lastIndex, before + 40);
     }
@@ -274,8 +271,7 @@ const RECORD_BYTES = recordBytes(100);
 const readTests: readonly LogTest[] = [
   ["read() gives at least one record and then what fits", async (world) => {
     const log = await world.open();
-    log.append(createBatch({ firstIndex: 1, count: 10, term: 1 }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex: 1, count: 10, term: 1 });
     log.append(createBatch({ firstIndex: 11, count: 10, term: 1 }));
     for (const [bytesMax, count] of [[0, 1], [1, 1], [RECORD_BYTES, 1], [2 * RECORD_BYTES, 2]]) {
       for (const firstIndex of [1, 5, 10, 11, 15]) {
@@ -293,8 +289,7 @@ const readTests: readonly LogTest[] = [
   }],
   ["read() gives none after lastIndex", async (world) => {
     const log = await world.open();
-    log.append(createBatch({ firstIndex: 1, count: 10, term: 1 }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex: 1, count: 10, term: 1 });
     log.append(createBatch({ firstIndex: 11, count: 10, term: 1 }));
     for (const [firstIndex, lastIndex] of [[1, 1], [1, 9], [2, 10], [9, 12], [12, 12], [12, 20]]) {
       assert.equal(
@@ -327,8 +322,7 @@ const readTests: readonly LogTest[] = [
   }],
   ["read() gives bytes that belong to the caller", async (world) => {
     const log = await world.open();
-    log.append(createBatch({ firstIndex: 1, count: 2, term: 1 }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex: 1, count: 2, term: 1 });
     log.append(createBatch({ firstIndex: 3, count: 2, term: 1 }));
     for (const [firstIndex, lastIndex] of [[1, 2], [3, 4], [1, 4]]) {
       const first = await readRange(log, firstIndex!, lastIndex!);
@@ -349,8 +343,7 @@ const readTests: readonly LogTest[] = [
   }],
   ["read() sees the log as it was when it was called", async (world) => {
     const log = await world.open();
-    log.append(createBatch({ firstIndex: 1, count: 200, term: 1, payloadBytes: 1000 }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex: 1, count: 200, term: 1, payloadBytes: 1000 });
     log.append(createBatch({ firstIndex: 201, count: 20, term: 1, payloadBytes: 1000 }));
     const before = (await readRange(log, 1, 220)).bytes;
     const reads = [readRange(log, 1, 220), readRange(log, 150, 220), readRange(log, 1, 90)];
@@ -380,8 +373,7 @@ async function openFilled(world: Pick<LogWorld, "open">, lastIndex: Index): Prom
   while (log.lastIndex < lastIndex) {
     const firstIndex = log.lastIndex + 1;
     const count = Math.min(10, lastIndex - log.lastIndex);
-    log.append(createBatch({ firstIndex, count, term: 1, payloadBytes: 1000 }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex, count, term: 1, payloadBytes: 1000 });
   }
   return log;
 }
@@ -438,8 +430,7 @@ const suffixTests: readonly LogTest[] = [
   ["truncateSuffix() lets others take the place of what it removed", async (world) => {
     let log = await openFilled(world, 150);
     await log.truncateSuffix(75);
-    log.append(createBatch({ firstIndex: 76, count: 10, term: 2 }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex: 76, count: 10, term: 2 });
     log = await world.restart(log);
     assert.equal(log.lastIndex, 85);
     assert.deepEqual(await readTerms(log), [...Array(75).fill(1), ...Array(10).fill(2)]);
@@ -523,8 +514,7 @@ const prefixTests: readonly LogTest[] = [
       const rest = await readRange(log, firstIndex, 200);
       assert.deepEqual(rest.bytes, bytes.subarray(bytes.length - rest.bytes.length));
     }
-    log.append(createBatch({ firstIndex: 201, count: 1, term: 3 }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex: 201, count: 1, term: 3 });
     assert.equal((await readTerms(log)).at(-1), 3);
     await log.close();
   }],
@@ -539,8 +529,7 @@ const prefixTests: readonly LogTest[] = [
       log = await world.restart(log);
     }
     assert.deepEqual(log.recovery.termRuns, []);
-    log.append(createBatch({ firstIndex: 5000, count: 3, term: 8 }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex: 5000, count: 3, term: 8 });
     log = await world.restart(log);
     assert.equal(log.firstIndex, 5000);
     assert.deepEqual(await readTerms(log), [8, 8, 8]);
@@ -553,11 +542,9 @@ const prefixTests: readonly LogTest[] = [
   }],
   ["a start behind the end may be asked for while cuts wait for their turn", async (world) => {
     let log = await world.open();
-    log.append(createBatch({ firstIndex: 1, count: 5, term: 7 }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex: 1, count: 5, term: 7 });
     await Promise.all([log.truncateSuffix(4), log.truncateSuffix(0), log.truncatePrefix(100)]);
-    log.append(createBatch({ firstIndex: 100, count: 2, term: 8 }));
-    await syncLog(log);
+    await appendSynced(log, { firstIndex: 100, count: 2, term: 8 });
     log = await world.restart(log);
     assert.equal(log.firstIndex, 100);
     assert.deepEqual(await readTerms(log), [8, 8]);
@@ -616,3 +603,8 @@ const truncationTests: readonly LogTest[] = [
     (world) => runRandomOperations(world, new Prng(seed)),
   ]),
 ];
+
+function appendSynced(log: Log, batch: Parameters<typeof createBatch>[0]): Promise<void> {
+  log.append(createBatch(batch));
+  return syncLog(log);
+}

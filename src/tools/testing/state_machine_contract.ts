@@ -441,8 +441,7 @@ const checks: readonly Check[] = [
       world.compare(
         replica,
         original,
-        "The restored state differs if the snapshot is split into " +
-          `${chunks} chunks`,
+        `The restored state differs if the snapshot is split into ${chunks} chunks`,
       );
       restored.push(replica);
     }
@@ -491,8 +490,7 @@ const checks: readonly Check[] = [
     same(
       snapshotOf(replica),
       want,
-      "The state changed after a snapshot was abandoned before its " +
-        "last chunk",
+      "The state changed after a snapshot was abandoned before its last chunk",
     );
   }],
   ["answers garbage, the same on every replica", async (world) => {
@@ -502,8 +500,7 @@ const checks: readonly Check[] = [
     for (const command of garbage(world)) {
       if (isRefused(one.machine, command)) continue;
       const why = () =>
-        `Replicas returned different results for ${describeBytes(command)}. ` +
-        `${DETERMINISM}`;
+        `Replicas returned different results for ${describeBytes(command)}. ${DETERMINISM}`;
       same(world.apply(other, command), world.apply(one, command), why);
       checkDeadline(one.machine, command);
     }
@@ -571,8 +568,7 @@ const checks: readonly Check[] = [
       const isGood = [version, value].every((part) => part >>> 0 === part);
       if (!isGood) {
         fail(
-          `stateHash returned version ${version} and value ${value}, expected ` +
-            "32-bit integers",
+          `stateHash returned version ${version} and value ${value}, expected 32-bit integers`,
         );
       }
       return `${value} of version ${version}`;

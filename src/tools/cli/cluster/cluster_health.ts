@@ -36,11 +36,11 @@ export interface HealthCheck {
 const PROBE = new Uint8Array();
 
 /** The fraction of the remaining time that the status requests may use. */
-const SURVEY_SHARE = 0.75;
+const PROBE_SHARE = 0.75;
 
 /** Keeps an unresponsive member from using up the time for the linearizable read. */
 export function reserveReadTime(times: StatusOfAllOptions): StatusOfAllOptions {
-  const shareMs = Math.ceil(times.timeoutMs! * SURVEY_SHARE);
+  const shareMs = Math.ceil(times.timeoutMs! * PROBE_SHARE);
   return { ...times, patienceMs: Math.min(times.patienceMs ?? Infinity, shareMs) };
 }
 
@@ -64,7 +64,7 @@ export async function checkHealth(
   return { verdict: await confirmVerdict(context, { view, probes, times }), view, failures: [] };
 }
 
-interface Survey {
+interface ProbeRound {
   readonly view: ClusterView;
   readonly probes: readonly MemberStatus[];
   readonly times: StatusOfAllOptions;
@@ -73,7 +73,7 @@ interface Survey {
 /** If the statuses show a quorum, a linearizable read confirms it. */
 export async function confirmVerdict(
   context: CommandContext,
-  { view: { state }, probes, times }: Survey,
+  { view: { state }, probes, times }: ProbeRound,
 ): Promise<HealthVerdict> {
   const verdict = assessCluster(state);
   if (verdict.status === "no_quorum") return verdict;

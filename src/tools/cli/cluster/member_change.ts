@@ -19,7 +19,7 @@ import { sleep } from "../../../base/runtime/next_turn.ts";
 import type { Address, Index, NodeId } from "../../../base/types.ts";
 import type { MemberAction, MemberChange } from "../../../core/wire/messages/client_messages.ts";
 import type { CommandContext } from "../command.ts";
-import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
+import { CommandFailure, type CommandFailureOptions, ExitCode } from "../errors/exit_codes.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { ownStatusOf } from "./own_status.ts";
 
@@ -27,6 +27,10 @@ import { ownStatusOf } from "./own_status.ts";
 const REDIAL_MS = 1_200;
 
 const POLL_MS = 100;
+
+function refused(message: string, options: Omit<CommandFailureOptions, "exit">): CommandFailure {
+  return new CommandFailure(message, { ...options, exit: ExitCode.refused });
+}
 
 export async function membersOf(context: CommandContext): Promise<Membership> {
   const cluster = await context.cluster();
@@ -65,10 +69,9 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
   }
   const holder = members.find((other) => other.id !== id && other.address === address);
   if (holder !== undefined) {
-    throw new CommandFailure(
+    throw refused(
       `Cannot use ${address} for node ${id}: node ${holder.id} already has that address`,
       {
-        exit: ExitCode.refused,
         why: [holderStatus({ ...holder, isUp: holder.reachable })],
         fix: [
           "use another address: each member needs its own",
@@ -83,8 +86,7 @@ export function checkAddress({ members }: Membership, id: NodeId, address: Addre
   if (isLoopback(address) && remote !== undefined) {
     const what =
       `Cannot use ${address} for node ${id}: other machines cannot reach a loopback address`;
-    throw new CommandFailure(what, {
-      exit: ExitCode.refused,
+    throw refused(what, {
       why: [`node ${remote.id} is at ${remote.address}`],
       fix: ["use the address at which the other nodes reach it"],
     });
@@ -113,10 +115,9 @@ export function checkNewMember(
     // mistyped both.
     const isDown = membership.members.some((other) => other.id === leaving && !other.reachable);
     const verb = isDown ? `replace ${leaving}` : "add";
-    throw new CommandFailure(
+    throw refused(
       `Cannot add node ${id} at ${address}: it is already a member at ${known.address}`,
       {
-        exit: ExitCode.refused,
         why: [holderStatus({ ...known, isUp: known.reachable })],
         fix: [
           "if this is a new node, use an unused id: " +
@@ -187,8 +188,7 @@ export function explainChange(error: unknown, request: ChangeRequest): unknown {
   // A witness joins without a vote, so adding it cannot endanger the quorum.
   const down = changes[0]?.action === "addWitness" ? [] : votersDown(request);
   if (down.length > 0) return quorumWouldBeLost(error, down, forceCommand);
-  return new CommandFailure(error.message, {
-    exit: ExitCode.refused,
+  return refused(error.message, {
     why: error.why,
     fix: ["list the members: raft member ls"],
     cause: error,
@@ -200,8 +200,7 @@ function addressRefused(
   { message, why, cause }: RefusedError,
   forceCommand: string,
 ): CommandFailure {
-  return new CommandFailure(message, {
-    exit: ExitCode.refused,
+  return refused(message, {
     why,
     fix: [
       "check the addresses and reachability of the members: raft status",
@@ -262,8 +261,7 @@ function quorumWithout(membership: Membership, id: NodeId): CommandFailure | nul
     [],
   );
   if (!down.some(({ id }) => id === unwritable)) return quorumWouldBeLost(error, down);
-  return new CommandFailure("the quorum would be lost: nothing was changed", {
-    exit: ExitCode.refused,
+  return refused("the quorum would be lost: nothing was changed", {
     why: [error.message, `the disk of witness ${unwritable} does not accept writes`],
     fix: ["repair that disk or replace the witness first; for details: raft health"],
     cause: error,
@@ -276,8 +274,7 @@ function quorumWouldBeLost(
   forceCommand?: string,
 ): CommandFailure {
   const ids = down.map(({ id }) => id).join(", ");
-  return new CommandFailure("the quorum would be lost: nothing was changed", {
-    exit: ExitCode.refused,
+  return refused("the quorum would be lost: nothing was changed", {
     why: [
       error.message,
       ...down.map(({ id, address, reachable }) =>
@@ -313,26 +310,21 @@ export async function moveLeadership(
 ): Promise<TransferOutcome> {
   const members = membership.members.filter(({ id }) => id !== membership.witness?.id);
   if (target !== undefined && target === membership.witness?.id) {
-    throw new CommandFailure(
+    throw refused(
       `node ${target} cannot become leader: it is the witness, which has no copy of the data`,
-      {
-        exit: ExitCode.refused,
-        fix: ["transfer leadership to another server: raft transfer"],
-      },
+      { fix: ["transfer leadership to another server: raft transfer"] },
     );
   }
   if (target !== undefined && !requireMember(membership, target).voter) {
-    throw new CommandFailure(`node ${target} cannot become leader: it is a learner`, {
-      exit: ExitCode.refused,
+    throw refused(`node ${target} cannot become leader: it is a learner`, {
       fix: [`promote it first: raft member promote ${target}`],
     });
   }
   const { leaderId } = membership;
   if (target === undefined && !members.some(({ id, voter }) => voter && id !== leaderId)) {
-    throw new CommandFailure(
+    throw refused(
       `no node can take over leadership from node ${leaderId}: it is the only voter`,
       {
-        exit: ExitCode.refused,
         fix: [
           ...members.filter(({ id }) => id !== leaderId).slice(0, 1).map(({ id }) =>
             `make another node a voter: raft undrain ${id} if raft status shows it as drained, ` +
@@ -361,8 +353,7 @@ function explainTransfer(error: unknown): unknown {
     ]);
   }
   if (!(error instanceof RefusedError)) return error;
-  return new CommandFailure(error.message, {
-    exit: ExitCode.refused,
+  return refused(error.message, {
     why: error.why,
     fix: ["check the lag of the other nodes: raft status"],
     isRetryable: true,

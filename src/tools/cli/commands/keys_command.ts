@@ -149,8 +149,7 @@ function lifetimeOf({ ttl, lease }: PutOptions): { readonly lifetime?: KvLifetim
   if (ttl !== undefined && lease !== undefined) {
     throw new UsageError("Cannot use --ttl and --lease together", {
       fix: [
-        "use --ttl to expire the key after a fixed time, or --lease to delete it when a " +
-        "lease ends",
+        "use --ttl to expire the key after a fixed time, or --lease to delete it when a lease ends",
       ],
     });
   }

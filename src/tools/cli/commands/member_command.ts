@@ -325,8 +325,7 @@ export const memberSet = declareCommand({
   options: settings({
     address: addressSetting({ summary: "The new address at which other nodes reach the member" }),
     force: toggle({
-      summary: "Change the address even if the member is unreachable or quorum may " +
-        "be lost",
+      summary: "Change the address even if the member is unreachable or quorum may be lost",
     }),
   }),
   async run(context, { arguments: { id }, options: { address, force } }) {

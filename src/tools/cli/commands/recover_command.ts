@@ -80,8 +80,7 @@ function mixedClusters(first: Survivor, { path, identity }: Survivor): UsageErro
       ],
       fix: [
         isSuccessor
-          ? "start the recovered node, then let the other nodes join it with empty data " +
-            "directories"
+          ? "start the recovered node, then let the other nodes join it with empty data directories"
           : "pass only directories that belong to the same cluster",
       ],
     },

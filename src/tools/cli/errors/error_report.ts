@@ -85,8 +85,8 @@ function notApplied({ requestId }: FailedCommand): string {
   return requestId === undefined ? "your write was not applied" : "this attempt was not applied";
 }
 
-function lines(report: RequestReport | null): readonly string[] {
-  return report?.why ?? [];
+function outcomeText(command: FailedCommand): string {
+  return command.isWrite ? notApplied(command) : "the request could not be served";
 }
 
 /** Formats ids as `2`, `2 or 3`, or `2, 3 or 4`. */
@@ -133,10 +133,9 @@ function leaderUnreachable(
   command: FailedCommand,
 ): Fields {
   const { isWrite } = command;
-  const outcome = isWrite ? notApplied(command) : "the request could not be served";
   return {
     exit: ExitCode.noQuorum,
-    message: `the leader is unreachable from this client: ${outcome}`,
+    message: `the leader is unreachable from this client: ${outcomeText(command)}`,
     why: report.why,
     fix: [
       `allow connections from this machine to node ${id} at ${address}, and to the other nodes, ` +
@@ -178,12 +177,11 @@ function noQuorum(error: Error, command: FailedCommand): Fields {
     : report === null
     ? "the cluster did not respond in time"
     : "no leader";
-  const outcome = isWrite ? notApplied(command) : "the request could not be served";
   const isOther = isLed || report === null;
   return {
     exit: ExitCode.noQuorum,
-    message: isOther && !isWrite ? what : `${what}: ${outcome}`,
-    why: report === null ? [error.message] : lines(report),
+    message: isOther && !isWrite ? what : `${what}: ${outcomeText(command)}`,
+    why: report?.why ?? [error.message],
     fix: notJoinedAdvice(report) ?? [
       ...(isOther ? [] : networkAdvice(report)),
       isOther
@@ -204,7 +202,7 @@ function overloaded(error: Error): Fields {
     exit: ExitCode.noQuorum,
     why: isSlow(report)
       ? [`the leader is reachable; ${sharedCode}`]
-      : [sharedCode, ...lines(report)],
+      : [sharedCode, ...report?.why ?? []],
     fix: ["try again later, with fewer concurrent requests"],
     retryable: true,
   };
@@ -228,7 +226,7 @@ function unknownOutcome(error: Error, { hasManyRequests }: FailedCommand): Field
     message: stuck === null
       ? "the response was lost: your write may have been applied"
       : "the nodes are stuck at a log entry: your write may be applied after they are repaired",
-    why: stuck === null ? [error.message, ...lines(report)] : [stuck.reason],
+    why: stuck === null ? [error.message, ...report?.why ?? []] : [stuck.reason],
     fix: [
       ...(stuck === null ? [] : [stuck.advice]),
       ...(requestId === undefined
@@ -247,9 +245,7 @@ function refused(error: Error, command: FailedCommand): Fields {
   if (stuck === null) return { exit: ExitCode.refused, fix: [seeStatus] };
   return {
     exit: ExitCode.noQuorum,
-    message: `the nodes are stuck at a log entry: ${
-      command.isWrite ? notApplied(command) : "the request could not be served"
-    }`,
+    message: `the nodes are stuck at a log entry: ${outcomeText(command)}`,
     why: [stuck.reason],
     fix: [stuck.advice, seeStatus],
     retryable: true,
@@ -258,7 +254,6 @@ function refused(error: Error, command: FailedCommand): Fields {
 
 function unreachable(error: Error & CodedReason, command: FailedCommand): Fields {
   const report = requestReportOf(error);
-  const why = report === null ? [error.message] : lines(report);
   const codes = report?.observations.map(({ failure }) => failure?.code);
   const { what, fix } = unanswered(codes ?? [probeFailureCodeOf(error.reasonCode)]);
   return {
@@ -266,7 +261,7 @@ function unreachable(error: Error & CodedReason, command: FailedCommand): Fields
     message: `${what}: ${
       command.requestId === undefined ? "nothing was applied" : notApplied(command)
     }`,
-    why,
+    why: report?.why ?? [error.message],
     fix,
     retryable: true,
   };
@@ -276,7 +271,7 @@ function resultExpired(error: Error): Fields {
   return {
     exit: ExitCode.failed,
     message: "your write was applied, but its result is no longer available",
-    why: [error.message, ...lines(requestReportOf(error))],
+    why: [error.message, ...requestReportOf(error)?.why ?? []],
     fix: ["read the key to see the result; do not repeat the write with a different request id"],
   };
 }
@@ -342,8 +337,7 @@ const mappers: readonly (readonly [abstract new (...args: never[]) => Error, Fie
   [SessionExpiredError, {
     exit: ExitCode.refused,
     fix: [
-      "open a new session; if the outcome of a write is unknown, read the key before you " +
-      "repeat it",
+      "open a new session; if the outcome of a write is unknown, read the key before you repeat it",
     ],
   }],
   [TooLargeError, {
@@ -407,7 +401,7 @@ function complete(
     applied: error instanceof RaftError ? error.applied : "no",
     message: cliText(message),
     // If a node gave a final response, the state of the other endpoints is irrelevant.
-    why: why ?? (fields.retryable === true ? lines(requestReportOf(error)) : []),
+    why: why ?? (fields.retryable === true ? requestReportOf(error)?.why ?? [] : []),
     retryable: false,
     ...fields,
     fix: fix.length > 0 ? fix.map(cliText) : fields.fix ?? [],
@@ -443,18 +437,8 @@ export function reportError(
 
 export function errorDocument(report: ErrorReport): { readonly error: JsonObject } {
   const { exit, code, applied, message, why, fix, retryable, requestId } = report;
-  return {
-    error: {
-      code,
-      exit,
-      applied,
-      message,
-      why,
-      fix,
-      retryable,
-      ...(requestId === undefined ? {} : { requestId }),
-    },
-  };
+  const error = { code, exit, applied, message, why, fix, retryable };
+  return { error: requestId === undefined ? error : { ...error, requestId } };
 }
 
 /** The column at which the `[code, exit N]` tag starts, if the message is short enough. */

@@ -160,19 +160,12 @@ function unknownFlag(
   const line = found === undefined || command !== undefined
     ? undefined
     : lineWithoutFlag(flag, found);
-  if (line !== undefined) {
-    return new UsageError(`Unknown flag "${flag}"${where}`, {
-      fix: [`pass the value as an argument, without the flag: ${line}`, seeHelp(name)],
-    });
-  }
   const near = command === undefined ? suggestFlag(flag, known) : `raft ${command}`;
-  return new UsageError(`Unknown flag "${flag}"${where}`, {
-    fix: [
-      ...(near === undefined ? [] : [`did you mean ${near}?`]),
-      ...(name === "" ? [] : [`if it is a value, put -- before it: raft ${name} … -- ${word}`]),
-      seeHelp(name),
-    ],
-  });
+  const fix = line !== undefined ? [`pass the value as an argument, without the flag: ${line}`] : [
+    ...(near === undefined ? [] : [`did you mean ${near}?`]),
+    ...(name === "" ? [] : [`if it is a value, put -- before it: raft ${name} … -- ${word}`]),
+  ];
+  return new UsageError(`Unknown flag "${flag}"${where}`, { fix: [...fix, seeHelp(name)] });
 }
 
 /**

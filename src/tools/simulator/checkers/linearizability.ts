@@ -80,17 +80,13 @@ export function checkLinearizability<State, Input, Output>(
 }
 
 class KeyCheck<State, Input, Output> {
-  readonly #model: SequentialModel<State, Input, Output>;
-  readonly #operations: readonly Operation<Input, Output>[];
-  readonly #stepsMax: number;
+  readonly #options: Required<LinearizabilityOptions<State, Input, Output>>;
   /** The `returnOrder` of each completed operation, in ascending order. */
   readonly #returns: readonly number[];
   steps = 0;
 
   constructor(options: Required<LinearizabilityOptions<State, Input, Output>>) {
-    this.#model = options.model;
-    this.#operations = options.operations;
-    this.#stepsMax = options.stepsMax;
+    this.#options = options;
     this.#returns = options.operations
       .filter((operation) => operation.output !== null)
       .map((operation) => operation.returnOrder)
@@ -114,8 +110,7 @@ class KeyCheck<State, Input, Output> {
   }
 
   #search(operations: readonly Operation<Input, Output>[]): SearchResult<State> {
-    const model = this.#model;
-    const result = new Search({ model, operations, stepsMax: this.#stepsMax }).run();
+    const result = new Search({ ...this.#options, operations }).run();
     this.steps += result.steps;
     return result;
   }
@@ -127,14 +122,14 @@ class KeyCheck<State, Input, Output> {
   #prefix(returnCount: number): Operation<Input, Output>[] {
     const end = returnCount === 0 ? -1 : this.#returns[returnCount - 1] as number;
     const operations: Operation<Input, Output>[] = [];
-    for (const operation of this.#operations) {
+    for (const operation of this.#options.operations) {
       if (operation.callOrder > end) continue;
       const returned = operation.output !== null && operation.returnOrder <= end;
       const seen = returned
         ? operation
         : { ...operation, output: null, returnOrder: Infinity, returnMs: Infinity };
       // Omit reads without a response, because they do not constrain the order.
-      if (returned || !this.#model.isReadOnly(seen)) operations.push(seen);
+      if (returned || !this.#options.model.isReadOnly(seen)) operations.push(seen);
     }
     return operations;
   }
@@ -153,20 +148,17 @@ class KeyCheck<State, Input, Output> {
     }
     let operations = this.#prefix(high);
     // Removing reads only makes the report easier to read, so stop after another `stepsMax` steps.
-    const enough = this.steps + this.#stepsMax;
+    const enough = this.steps + this.#options.stepsMax;
     for (const candidate of [...operations]) {
-      if (!this.#model.isReadOnly(candidate) || this.steps > enough) continue;
+      if (!this.#options.model.isReadOnly(candidate) || this.steps > enough) continue;
       const fewer = operations.filter((operation) => operation !== candidate);
       if (this.#search(fewer).linearizable === false) operations = fewer;
     }
     operations.sort((one, other) => one.callOrder - other.callOrder);
     const result = this.#search(operations);
     assert(result.linearizable === false, "what is left of a violation is one");
-    return describeCounterexample(
-      { model: this.#model, operations },
-      result,
-      this.#operations.length,
-    );
+    const { model, operations: all } = this.#options;
+    return describeCounterexample({ model, operations }, result, all.length);
   }
 }
 
@@ -363,11 +355,11 @@ class TriedSets {
    * already visited.
    */
   add(operation: number, fingerprint: string): boolean {
-    this.#toggle(operation);
+    this.toggle(operation);
     const key = `${this.#hash} ${fingerprint}`;
     const tried = this.#tried.get(key) ?? [];
     if (tried.some((bits) => this.#isCoveredBy(bits))) {
-      this.#toggle(operation);
+      this.toggle(operation);
       return false;
     }
     tried.push(this.#bits.slice());
@@ -375,11 +367,7 @@ class TriedSets {
     return true;
   }
 
-  remove(operation: number): void {
-    this.#toggle(operation);
-  }
-
-  #toggle(operation: number): void {
+  toggle(operation: number): void {
     const word = operation >> 5;
     this.#bits[word] = (this.#bits[word] as number) ^ (1 << (operation & 31));
     this.#hash = (this.#hash ^ (this.#codes[operation] as number)) >>> 0;
@@ -496,7 +484,7 @@ class Search<State, Input, Output> {
       const fingerprint = this.#model.fingerprint(next);
       const isForced = this.#model.isReadOnly(this.#call(operation)) &&
         fingerprint === this.#model.fingerprint(this.#state);
-      if (this.#tried.add(operation, fingerprint)) this.#take({ operation, next, isForced });
+      if (this.#tried.add(operation, fingerprint)) this.#take(operation, next, isForced);
       else if (isForced && !this.#backtrack()) return result(false, steps);
     }
   }
@@ -537,8 +525,7 @@ class Search<State, Input, Output> {
     return this.#model.fingerprint(without) === this.#model.fingerprint(next);
   }
 
-  #take(taken: { operation: number; next: State; isForced: boolean }): void {
-    const { operation, next, isForced } = taken;
+  #take(operation: number, next: State, isForced: boolean): void {
     assert(this.#isTaken[operation] === false, () => `operation ${operation} is taken once`);
     this.#stack.push({
       operation,
@@ -585,7 +572,7 @@ class Search<State, Input, Output> {
     this.#common = Math.min(this.#common, this.#stack.length);
     assert(this.#isTaken[operation] === true, () => `operation ${operation} was taken`);
     this.#isTaken[operation] = false;
-    this.#tried.remove(operation);
+    this.#tried.toggle(operation);
     this.#state = frame.state;
     this.#unknownAt = frame.unknownAt;
     this.#orderMax = frame.orderMax;

@@ -311,12 +311,9 @@ export class LeaderCompleteness {
 
 function elected(observation: LeaderObservation): ElectedLog {
   const { nodeId, term, log } = observation;
-  const runs: TermRun[] = [];
-  for (const entry of log.entries) {
-    if (runs[runs.length - 1]?.term !== entry.term) {
-      runs.push({ term: entry.term, firstIndex: entry.index });
-    }
-  }
+  const runs = log.entries
+    .filter(({ term }, at) => log.entries[at - 1]?.term !== term)
+    .map(({ term, index }) => ({ term, firstIndex: index }));
   const { lastIncludedIndex } = log;
   return { nodeId, term, lastIncludedIndex, lastIndex: lastIndexOf(log), runs };
 }

@@ -176,20 +176,20 @@ export class PromiseRule {
   readonly #transfers = new Set<string>();
 
   /** Throws if the message is a vote that breaks a promise. */
-  onSaid(said: SentMessage): void {
-    const { message, nodeId, to, nowMs } = said;
+  onSaid(sent: SentMessage): void {
+    const { message, nodeId, to, nowMs } = sent;
     switch (message.type) {
       case "appendEntriesRequest":
         return this.#round(message.term, message.readSequence, nowMs);
       case "appendEntriesResponse":
-        if (message.promiseMs > 0) this.#promise(said.instanceId, message);
+        if (message.promiseMs > 0) this.#promise(sent.instanceId, message);
         return;
       case "requestVoteRequest":
         if (message.preVote) return;
         if (message.leadershipTransfer) this.#transfers.add(`${message.term}/${nodeId}`);
-        return this.#check(said, nodeId);
+        return this.#check(sent, nodeId);
       case "requestVoteResponse":
-        if (message.voteGranted && !message.preVote) this.#check(said, to);
+        if (message.voteGranted && !message.preVote) this.#check(sent, to);
     }
   }
 

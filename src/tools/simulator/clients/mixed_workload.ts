@@ -123,25 +123,23 @@ class MixedClients implements Workload {
   ) {
     const options = { ...workload, ...plan, chronicle };
     const holders = new Map<string, HeldLock>();
-    const create = <Party>(name: string, count: number, make: (name: string) => Party): Party[] =>
-      Array.from({ length: count }, (_, at) => make(`${name}-${at + 1}`));
+    const names = (kind: string, length: number): string[] =>
+      Array.from({ length }, (_, at) => `${kind}-${at + 1}`);
     this.#chronicle = chronicle;
     this.#clients = new SimulatedClients(workload);
     this.#watchers = [
-      ...create("watcher", plan.watcherCount, (name) => new SimulatedWatcher(name, options)),
-      ...create(
-        "etcd-watcher",
-        plan.etcdWatcherCount,
-        (name) => new SimulatedEtcdWatcher(name, options),
+      ...names("watcher", plan.watcherCount).map((name) => new SimulatedWatcher(name, options)),
+      ...names("etcd-watcher", plan.etcdWatcherCount).map((name) =>
+        new SimulatedEtcdWatcher(name, options)
       ),
     ];
     this.#others = [
-      ...create(
-        "transactions",
-        plan.transactionCount,
-        (name) => new SimulatedTransactions(name, options),
+      ...names("transactions", plan.transactionCount).map((name) =>
+        new SimulatedTransactions(name, options)
       ),
-      ...create("holder", plan.holderCount, (name) => new SimulatedHolder(name, options, holders)),
+      ...names("holder", plan.holderCount).map((name) =>
+        new SimulatedHolder(name, options, holders)
+      ),
     ];
   }
 

@@ -36,6 +36,7 @@ import { isExpected } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
 import type { WorkloadFeature } from "../simulation_plan.ts";
 import { SimulatedTransfers } from "./simulated_transfers.ts";
+import type { SeenRevision } from "../checkers/read_rules.ts";
 import {
   pause,
   proposeUntilKnown,
@@ -280,10 +281,7 @@ const LARGE_BYTES_MAX = 60_000;
 const LARGE_CHANCE = 0.02;
 
 /** A key as shown in a client's last response. */
-export interface LastSeen {
-  readonly revision: number;
-  readonly value: string | null;
-}
+export type LastSeen = Omit<SeenRevision, "key">;
 
 /**
  * The history stores a large value as a short name, such as `B7:40000`. The bytes are derived from

@@ -19,7 +19,7 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { describeChange, WatchRule } from "../checkers/watch_rule.ts";
 import { ETCD_PORT } from "../cluster/simulated_cluster.ts";
 import { EtcdCall } from "./etcd_call.ts";
-import { type MixedOptions, pause, spawn, type Worker } from "./workload.ts";
+import { MixedClient, type MixedOptions, pause } from "./workload.ts";
 
 const encoder = new TextEncoder();
 /** All keys, a frequently written prefix, and a single key. */
@@ -44,12 +44,10 @@ interface Watched {
   next: Index;
 }
 
-export class SimulatedEtcdWatcher {
-  /** The number of streams opened. `answeredCount` is the number of events received. */
-  calledCount = 0;
-  answeredCount = 0;
-  readonly #options: MixedOptions;
-  readonly #worker: Worker;
+/**
+ * `calledCount` is the number of streams opened. `answeredCount` is the number of events received.
+ */
+export class SimulatedEtcdWatcher extends MixedClient {
   readonly #watched: readonly Watched[];
   readonly #isSlow: boolean;
   #call: EtcdCall<WatchRequest, WatchResponse> | null = null;
@@ -58,9 +56,8 @@ export class SimulatedEtcdWatcher {
   #seenRevision: Index = 0;
 
   constructor(name: string, options: MixedOptions) {
-    this.#options = options;
-    this.#worker = spawn(name, options);
-    const { prng } = this.#worker;
+    super(name, options);
+    const { prng } = this.worker;
     this.#watched = RANGES.map((keys) => ({ keys, prevKv: prng.chance(0.5), rule: null, next: 0 }));
     this.#isSlow = prng.chance(0.3);
     this.#work().catch(options.found);
@@ -68,7 +65,7 @@ export class SimulatedEtcdWatcher {
 
   /** True if every watch has received all its changes, or if the history is not enabled yet. */
   get idle(): boolean {
-    if (this.#options.chronicle.historyFrom === null) return true;
+    if (this.options.chronicle.historyFrom === null) return true;
     return this.#watched.every(({ rule }) => rule !== null && rule.next === null);
   }
 
@@ -77,25 +74,25 @@ export class SimulatedEtcdWatcher {
     const missing = this.#watched.map(({ rule }) => rule?.next ?? null);
     const next = missing.find((change) => change !== null) ?? null;
     const what = next === null ? "confirmation of its watches" : `"${describeChange(next)}"`;
-    return `${this.#worker.name} is waiting for ${what}; `;
+    return `${this.worker.name} is waiting for ${what}; `;
   }
 
   async #work(): Promise<void> {
-    const { prng, runtime } = this.#worker;
+    const { prng, runtime } = this.worker;
     for (;;) {
-      const host = hostOf(prng.pick(this.#options.endpoints));
+      const host = hostOf(prng.pick(this.options.endpoints));
       const address = { host, port: ETCD_PORT, timeoutMs: CONNECT_TIMEOUT_MS };
       try {
         await this.#watchOn(await runtime.network.connect(address));
       } catch (error) {
         if (!(error instanceof NetworkError)) throw error;
       }
-      await pause(this.#worker, RETRY_PAUSE_MS_MAX);
+      await pause(this.worker, RETRY_PAUSE_MS_MAX);
     }
   }
 
   async #watchOn(stream: ByteStream): Promise<void> {
-    const { prng, runtime: { clock } } = this.#worker;
+    const { prng, runtime: { clock } } = this.worker;
     this.calledCount += 1;
     this.#byId = new Map();
     this.#seenRevision = 0;
@@ -141,7 +138,7 @@ export class SimulatedEtcdWatcher {
   }
 
   #onCreated(watchId: bigint, revision: Index): void {
-    const { chronicle } = this.#options;
+    const { chronicle } = this.options;
     const watched = this.#watched[this.#byId.size]!;
     this.#byId.set(watchId, watched);
     const { keys, prevKv: withPrevious, next } = watched;
@@ -152,7 +149,7 @@ export class SimulatedEtcdWatcher {
     const last = Math.max(chronicle.lastIndex, 1) + 1;
     if (from > last) this.#fail(`began at ${from}, but should have begun at ${last} or earlier`);
     if (next === 0) watched.next = from;
-    const { name } = this.#worker;
+    const { name } = this.worker;
     const range = { name, keys, from: watched.next, initial: false, withPrevious };
     watched.rule ??= new WatchRule(chronicle, range);
     this.#createNext();
@@ -200,7 +197,7 @@ export class SimulatedEtcdWatcher {
   }
 
   #actRandomly(): void {
-    const { prng, runtime: { clock } } = this.#worker;
+    const { prng, runtime: { clock } } = this.worker;
     const call = this.#call!;
     if (prng.chance(0.2)) call.send({ progressRequest: {} });
     if (!this.#isSlow || !prng.chance(0.3)) return;
@@ -209,7 +206,7 @@ export class SimulatedEtcdWatcher {
   }
 
   #fail(what: string): never {
-    throw new PropertyViolation("Watch", `${this.#worker.name} ${what}`);
+    throw new PropertyViolation("Watch", `${this.worker.name} ${what}`);
   }
 }
 

@@ -11,7 +11,7 @@ import { KeyValueClient } from "../../../client/key_value/key_value_client.ts";
 import { acquireLock, type HeldLock, tryLock } from "../../../client/recipes/lock.ts";
 import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isExpected } from "../expected_error.ts";
-import { type MixedOptions, pause, spawn, type Worker } from "./workload.ts";
+import { MixedClient, type MixedOptions, pause } from "./workload.ts";
 
 /** Each client that holds or waits for a lock has a key under `NAME/`. */
 export const LOCKS = ["lock/1", "lock/2"] as const;
@@ -27,28 +27,26 @@ const WRITES_MAX = 8;
 const WORK_MS_MAX = 300;
 const CUT_CHANCE = 0.2;
 
-export class SimulatedHolder {
-  /** Counts attempts to acquire a lock. `answeredCount` counts successful writes under a lock. */
-  calledCount = 0;
-  answeredCount = 0;
+/**
+ * `calledCount` counts attempts to acquire a lock. `answeredCount` counts successful writes under a
+ * lock.
+ */
+export class SimulatedHolder extends MixedClient {
   idle = false;
   stopping = false;
-  readonly #options: MixedOptions;
-  readonly #worker: Worker;
   readonly #store: KeyValueClient;
   /** The handle of the presumed holder of each lock, by lock name. Shared by all clients. */
   readonly #holders: Map<string, HeldLock>;
 
   constructor(name: string, options: MixedOptions, holders: Map<string, HeldLock>) {
-    this.#options = options;
+    super(name, options);
     this.#holders = holders;
-    this.#worker = spawn(name, options);
-    this.#store = new KeyValueClient(this.#worker.client);
+    this.#store = new KeyValueClient(this.worker.client);
     this.#work().catch(options.found);
   }
 
   async #work(): Promise<void> {
-    const { prng, client } = this.#worker;
+    const { prng, client } = this.worker;
     while (!this.stopping) {
       try {
         const lock = await this.#acquire(prng.pick(LOCKS));
@@ -56,14 +54,14 @@ export class SimulatedHolder {
       } catch (error) {
         if (!isExpected(error)) throw error;
       }
-      await pause(this.#worker, WORK_MS_MAX);
+      await pause(this.worker, WORK_MS_MAX);
     }
     client.close();
     this.idle = true;
   }
 
   async #acquire(name: string): Promise<HeldLock | null> {
-    const { prng, runtime } = this.#worker;
+    const { prng, runtime } = this.worker;
     this.calledCount += 1;
     const timeout = new AbortController();
     const timer = runtime.clock.setTimer(() => timeout.abort(), TIMEOUT_MS);
@@ -76,12 +74,12 @@ export class SimulatedHolder {
   }
 
   async #hold(lock: HeldLock): Promise<void> {
-    const { prng } = this.#worker;
+    const { prng } = this.worker;
     const before = this.#holders.get(lock.name);
-    if (before?.lost.aborted === false && this.#options.clocksAgree) {
+    if (before?.lost.aborted === false && this.options.clocksAgree) {
       throw new PropertyViolation(
         "Lock",
-        `${this.#worker.name} holds ${lock.name} with token ${lock.token}, but the holder with ` +
+        `${this.worker.name} holds ${lock.name} with token ${lock.token}, but the holder with ` +
           `token ${before.token} was not notified that it lost the lock`,
       );
     }
@@ -91,7 +89,7 @@ export class SimulatedHolder {
       // Sometimes keep writing after the lock is lost, to check that fencing rejects those writes.
       if (lock.lost.aborted && prng.chance(0.5)) break;
       await this.#write(lock);
-      await pause(this.#worker, WORK_MS_MAX);
+      await pause(this.worker, WORK_MS_MAX);
     }
     if (this.#holders.get(lock.name) === lock) this.#holders.delete(lock.name);
     await lock.release();
@@ -101,7 +99,7 @@ export class SimulatedHolder {
     try {
       const { succeeded } = await this.#store.transaction({
         compare: [lock.isHeld],
-        then: [{ put: GUARDED + lock.name, value: `${lock.token} ${this.#worker.name}` }],
+        then: [{ put: GUARDED + lock.name, value: `${lock.token} ${this.worker.name}` }],
       });
       if (succeeded) this.answeredCount += 1;
     } catch (error) {
@@ -110,8 +108,8 @@ export class SimulatedHolder {
   }
 
   #cutOff(lastsMs: number): void {
-    const { world } = this.#options;
-    const { name } = this.#worker;
+    const { world } = this.options;
+    const { name } = this.worker;
     const to = world.machines.filter((machine) => machine.name !== name).map(({ name }) => name);
     const selection = { from: [name], to, bothWays: true };
     world.network.cut(selection);

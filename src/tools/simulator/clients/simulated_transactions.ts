@@ -24,7 +24,7 @@ import { PropertyViolation } from "../checkers/raft_properties.ts";
 import { isSameMessage, textOf } from "../checkers/watch_rule.ts";
 import { isExpected } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
-import { type MixedOptions, pause, proposeUntilKnown, spawn, type Worker } from "./workload.ts";
+import { MixedClient, type MixedOptions, pause, proposeUntilKnown } from "./workload.ts";
 
 const KEYS = ["t/1", "t/2", "t/3", "t/4"] as const;
 const PREFIXES = ["t/", "t/", "t/1", ""] as const;
@@ -41,23 +41,18 @@ const LARGE_CHANCE = 0.15;
 
 const encoder = new TextEncoder();
 
-export class SimulatedTransactions {
-  calledCount = 0;
-  answeredCount = 0;
+export class SimulatedTransactions extends MixedClient {
   stopping = false;
   idle = false;
-  readonly #options: MixedOptions;
-  readonly #worker: Worker;
 
   constructor(name: string, options: MixedOptions) {
-    this.#options = options;
-    this.#worker = spawn(name, options);
+    super(name, options);
     this.#work().catch(options.found);
   }
 
   async #work(): Promise<void> {
-    const worker = this.#worker;
-    const { historyMax, quotaBytes, pauseMs } = this.#options;
+    const worker = this.worker;
+    const { historyMax, quotaBytes, pauseMs } = this.options;
     let isBounded = historyMax === null;
     while (!this.stopping) {
       if (quotaBytes !== null && worker.prng.chance(QUOTA_CHANCE)) {
@@ -78,9 +73,9 @@ export class SimulatedTransactions {
   }
 
   async #transact(): Promise<void> {
-    const answer = await this.#propose(drawTransaction(this.#worker.prng, [...KEYS], 0));
+    const answer = await this.#propose(drawTransaction(this.worker.prng, [...KEYS], 0));
     if (answer === null) return;
-    const wanted = this.#options.chronicle.resultAt(answer.index);
+    const wanted = this.options.chronicle.resultAt(answer.index);
     if (isSameMessage(answer.result, wanted)) return;
     throw new PropertyViolation(
       "Transaction",
@@ -93,17 +88,17 @@ export class SimulatedTransactions {
    * Uses an etcd id close to the current log index, so that it may collide with another lease's id.
    */
   async #grantLease(): Promise<void> {
-    const { prng } = this.#worker;
-    const etcdId = BigInt(this.#options.chronicle.lastIndex + prng.range(-20, 20)) || -1n;
+    const { prng } = this.worker;
+    const etcdId = BigInt(this.options.chronicle.lastIndex + prng.range(-20, 20)) || -1n;
     await this.#propose({ type: "leaseGrantAs", ttlMs: prng.range(1, 20_000), etcdId });
   }
 
   async #propose(command: KvCommand): Promise<{ index: Index; result: object } | null> {
     this.calledCount += 1;
-    const outcome = await proposeUntilKnown(this.#worker, encodeKvCommand(command), {
-      retries: this.#worker.prng.range(0, RETRIES_MAX),
+    const outcome = await proposeUntilKnown(this.worker, encodeKvCommand(command), {
+      retries: this.worker.prng.range(0, RETRIES_MAX),
       label: command.type,
-      observations: this.#options.observations,
+      observations: this.options.observations,
     });
     if (typeof outcome === "string") return null;
     this.answeredCount += 1;
@@ -111,12 +106,12 @@ export class SimulatedTransactions {
   }
 
   async #read(): Promise<void> {
-    const { prng, client } = this.#worker;
-    const { observations, endpoints } = this.#options;
+    const { prng, client } = this.worker;
+    const { observations, endpoints } = this.options;
     const { committedIndex } = observations.quorumRule;
     const keys = prefixRange(encoder.encode(prng.pick(PREFIXES)));
-    const isPast = prng.chance(0.7) && this.#options.chronicle.lastIndex > 0;
-    const { lastIndex } = this.#options.chronicle;
+    const isPast = prng.chance(0.7) && this.options.chronicle.lastIndex > 0;
+    const { lastIndex } = this.options.chronicle;
     const revision = isPast ? Math.max(1, lastIndex - prng.range(0, PAST_MAX)) : 0;
     const endpoint = prng.pick(endpoints);
     this.calledCount += 1;
@@ -139,14 +134,14 @@ export class SimulatedTransactions {
     result: ReturnType<typeof decodeKvResult>,
   ): void {
     const { keys, revision, index, servedBy } = request;
-    const { historyFrom } = this.#options.chronicle;
+    const { historyFrom } = this.options.chronicle;
     // A cluster with an older data format has no history, so it rejects the read as invalid.
     if (result.type === "invalid" && (historyFrom === null || index < historyFrom)) return;
     if (result.type === "compacted") {
-      return this.#options.chronicle.checkCompacted(revision, result);
+      return this.options.chronicle.checkCompacted(revision, result);
     }
-    const entries = this.#options.chronicle.rangeAt(keys, revision === 0 ? index : revision);
-    const wanted = { entries, revision: this.#options.chronicle.lastRevisionAt(index) };
+    const entries = this.options.chronicle.rangeAt(keys, revision === 0 ? index : revision);
+    const wanted = { entries, revision: this.options.chronicle.lastRevisionAt(index) };
     const found = result.type === "range"
       ? { entries: result.entries, revision: result.revision }
       : result;

@@ -14,7 +14,7 @@ import { describeChange, WatchRule } from "../checkers/watch_rule.ts";
 import { isExpected } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
 import type { KvChange } from "../../../core/wire/messages/kv_messages.ts";
-import { type MixedOptions, pause, spawn, type Worker } from "./workload.ts";
+import { MixedClient, type MixedOptions, pause } from "./workload.ts";
 
 /** Covers all keys, and both frequently and rarely written prefixes. */
 const PREFIXES = ["", "", "key-", "t/", "t/1", "lock/"] as const;
@@ -32,13 +32,11 @@ const encoder = new TextEncoder();
 type StartMode = "now" | "initial" | "past" | "onward";
 const START_MODES: readonly StartMode[] = ["now", "initial", "past", "onward", "onward"];
 
-/** A client that runs one watch after another until the simulation ends. */
-export class SimulatedWatcher {
-  /** The number of watches started. `answeredCount` is the number of changes received. */
-  calledCount = 0;
-  answeredCount = 0;
-  readonly #options: MixedOptions;
-  readonly #worker: Worker;
+/**
+ * A client that runs one watch after another until the simulation ends. `calledCount` is the number
+ * of watches started. `answeredCount` is the number of changes received.
+ */
+export class SimulatedWatcher extends MixedClient {
   readonly #store: KeyValueClient;
   readonly #isSlow: boolean;
   #rule: WatchRule | null = null;
@@ -46,16 +44,15 @@ export class SimulatedWatcher {
   #last: { readonly prefix: string | null; readonly revision: Index } | null = null;
 
   constructor(name: string, options: MixedOptions) {
-    this.#options = options;
-    this.#worker = spawn(name, options);
-    this.#store = new KeyValueClient(this.#worker.client);
-    this.#isSlow = this.#worker.prng.chance(0.3);
+    super(name, options);
+    this.#store = new KeyValueClient(this.worker.client);
+    this.#isSlow = this.worker.prng.chance(0.3);
     this.#work().catch(options.found);
   }
 
   /** True if the watch has received all its changes, or if the history is not enabled yet. */
   get idle(): boolean {
-    if (this.#options.chronicle.historyFrom === null) return true;
+    if (this.options.chronicle.historyFrom === null) return true;
     return this.#rule !== null && this.#rule.next === null;
   }
 
@@ -63,12 +60,12 @@ export class SimulatedWatcher {
     if (this.idle) return "";
     const next = this.#rule?.next;
     const what = next ? `"${describeChange(next)}"` : "confirmation of its watch";
-    return `${this.#worker.name} is waiting for ${what}; `;
+    return `${this.worker.name} is waiting for ${what}; `;
   }
 
   async #work(): Promise<void> {
     for (;;) {
-      const { prng } = this.#worker;
+      const { prng } = this.worker;
       const mode = prng.pick(START_MODES);
       const isOnward = mode === "onward" && this.#last !== null;
       const prefix = isOnward ? this.#last!.prefix : prng.chance(0.2) ? null : prng.pick(PREFIXES);
@@ -89,12 +86,12 @@ export class SimulatedWatcher {
       }
       watch.close();
       this.#rule = null;
-      await pause(this.#worker, RETRY_PAUSE_MS_MAX);
+      await pause(this.worker, RETRY_PAUSE_MS_MAX);
     }
   }
 
   #drawFrom(mode: StartMode, prng: Prng): Index | null {
-    const { lastIndex, historyFrom } = this.#options.chronicle;
+    const { lastIndex, historyFrom } = this.options.chronicle;
     if (mode !== "past" || historyFrom === null) return null;
     return Math.max(historyFrom, lastIndex - prng.range(0, PAST_MAX));
   }
@@ -105,9 +102,9 @@ export class SimulatedWatcher {
     prefix: string | null,
     options: WatchOptions,
   ): Promise<void> {
-    const { chronicle, observations } = this.#options;
+    const { chronicle, observations } = this.options;
     const { committedIndex } = observations.quorumRule;
-    const { name, prng, runtime } = this.#worker;
+    const { name, prng, runtime } = this.worker;
     const { initial = false, withPrevious = false } = options;
     const keys = prefix === null
       ? keyRange(encoder.encode(KEY))
@@ -126,7 +123,7 @@ export class SimulatedWatcher {
       if (change === undefined) break;
       this.#rule.received(change);
       this.answeredCount += 1;
-      if (this.#isSlow && prng.chance(0.3)) await pause(this.#worker, SLOW_PAUSE_MS_MAX);
+      if (this.#isSlow && prng.chance(0.3)) await pause(this.worker, SLOW_PAUSE_MS_MAX);
     }
     watch.close();
     this.#last = { prefix, revision: watch.revision };
@@ -137,12 +134,12 @@ export class SimulatedWatcher {
    * skip any future change.
    */
   #checkStart(from: Index, committedIndex: Index): void {
-    const { changes, lastIndex } = this.#options.chronicle;
+    const { changes, lastIndex } = this.options.chronicle;
     const early = changes.findLast(({ revision }) => revision <= committedIndex);
     if (from <= lastIndex + 1 && from > (early?.revision ?? 0)) return;
     throw new PropertyViolation(
       "Watch",
-      `${this.#worker.name} began at ${from}, but should have begun after ${early?.revision} and ` +
+      `${this.worker.name} began at ${from}, but should have begun after ${early?.revision} and ` +
         `no later than ${lastIndex + 1}`,
     );
   }

@@ -74,7 +74,7 @@ export interface SubjectContext {
 export interface SimulationSubject
   extends Pick<SimulatedClusterOptions, "holdsVersion" | "explains" | "olderChance"> {
   /** Called before the first node starts. */
-  readonly begin?: (scene: SubjectContext) => void;
+  readonly begin?: (context: SubjectContext) => void;
   /** Describes work that must finish before the cluster may settle, or returns null. */
   readonly unfinished?: () => string | null;
   /** Called each time that a node starts. */
@@ -137,5 +137,18 @@ export async function proposeUntilKnown(
       if (id === null || left === 0) return "unknown";
       await pause(worker, RETRY_PAUSE_MS_MAX);
     }
+  }
+}
+
+/** The base class of the additional clients in the mixed workload. */
+export abstract class MixedClient {
+  calledCount = 0;
+  answeredCount = 0;
+  protected readonly options: MixedOptions;
+  protected readonly worker: Worker;
+
+  constructor(name: string, options: MixedOptions) {
+    this.options = options;
+    this.worker = spawn(name, options);
   }
 }

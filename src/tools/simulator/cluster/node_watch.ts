@@ -163,7 +163,11 @@ export class NodeWatch implements RaftObserver {
       this.#checkLogTime(index, timestampMs);
       this.witnessFacts?.logTimeRule.onAppended({ index, term, timestampMs });
       assert(index === this.lastIndex + 1, () => `entry ${index} follows ${this.lastIndex}`);
-      const entry = { index, term, payloadHash: hashAt(batch.bytes, offset, kind) };
+      const entry = {
+        index,
+        term,
+        payloadHash: payloadHash(kind, recordPayload(batch.bytes, offset)),
+      };
       if (kind === EntryKind.configuration) this.#configured(index, batch.bytes, offset);
       const previousTerm = this.termAt(index - 1);
       this.#log.push(entry);
@@ -285,8 +289,4 @@ export class NodeWatch implements RaftObserver {
     if (this.#before?.event === event) return;
     this.#before = { event, latest: this.#configurations.at(-1) ?? null };
   }
-}
-
-function hashAt(bytes: Uint8Array, offset: number, kind: number): string {
-  return payloadHash(kind, recordPayload(bytes, offset));
 }

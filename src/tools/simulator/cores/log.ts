@@ -103,14 +103,9 @@ export function entriesOfTerms(terms: readonly Term[], firstIndex: Index = 1): C
 }
 
 export function termRunsOf(entries: readonly CoreEntry[], firstIndex: Index = 1): TermRun[] {
-  const runs: TermRun[] = [];
-  entries.forEach((entry, position) => {
-    const last = runs[runs.length - 1];
-    if (last?.term !== entry.term) {
-      runs.push({ term: entry.term, firstIndex: firstIndex + position });
-    }
-  });
-  return runs;
+  return entries.flatMap(({ term }, position) =>
+    entries[position - 1]?.term === term ? [] : [{ term, firstIndex: firstIndex + position }]
+  );
 }
 
 export function configurationsOf(

@@ -134,8 +134,7 @@ export class DisasterRules {
     else if (formerId === undefined) {
       this.#fail(
         "Never empty",
-        `${history.name} starts empty although backups of another ` +
-          "cluster exist",
+        `${history.name} starts empty although backups of another cluster exist`,
       );
     } else {
       for (const [key, index] of expected.history.keys) {
@@ -149,8 +148,7 @@ export class DisasterRules {
     if (waitedMs > 0 && this.#heldMs(`two clusters ${machine.name}`) >= waitedMs) {
       this.#fail(
         "Two clusters",
-        `${machine.name} joins ${history.name} while another cluster ` +
-          "responds",
+        `${machine.name} joins ${history.name} while another cluster responds`,
       );
     }
     if (history.installation === machine.dns || this.#joinable.get(machine)?.has(history)) return;

@@ -167,12 +167,12 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
   await site.endFaults();
   const olds = site.machines;
   for (const { address } of olds) site.dns.set(address, false);
-  const news = site.provision();
+  const added = site.provision();
   const downMs = prng.chance(0.7) ? BOOTSTRAP_MS : prng.range(0, RESTORE_AFTER_MS);
   const isPowerOff = prng.chance(0.5);
   if (isPowerOff) site.powerOff(olds);
-  else faults.partition(news, downMs);
-  await site.start(news);
+  else faults.partition(added, downMs);
+  await site.start(added);
   await fleet.runFor(downMs);
   if (isPowerOff) await site.powerOn(olds);
   else for (const { address } of olds) site.dns.set(address, true);
@@ -186,7 +186,7 @@ async function cutSiteOff(site: Site, history: History): Promise<null> {
     await fleet.runFor(BOOTSTRAP_MS);
     return null;
   }
-  site.powerOff(news.filter((one) => fleet.historyOf(one) !== history));
+  site.powerOff(added.filter((one) => fleet.historyOf(one) !== history));
   await fleet.runFor(REACTION_MS + 1_000);
   return null;
 }

@@ -67,7 +67,7 @@ export class SimulatedFaults {
     this.#stopped = true;
     this.#options.timeline.add("faults end");
     const { world, cluster } = this.#options;
-    for (const mend of this.#undos) mend();
+    for (const undo of this.#undos) undo();
     this.#undos.clear();
     this.#frames.clear();
     world.network.mendAll();

@@ -196,11 +196,11 @@ class Deployment {
 
   async #roll(clients: SimulatedClients): Promise<void> {
     const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
-    const olds = prng.shuffle([...fleet.machines]);
-    const returning = prng.chance(0.5) ? prng.pick(olds) : null;
-    if (this.#plan.surge !== null) await this.#surge(olds);
+    const previous = prng.shuffle([...fleet.machines]);
+    const returning = prng.chance(0.5) ? prng.pick(previous) : null;
+    if (this.#plan.surge !== null) await this.#surge(previous);
     faults.mayCorrupt = true;
-    for (const old of olds) {
+    for (const old of previous) {
       if (prng.chance(0.3)) {
         faults.rot(prng.pick(fleet.machines));
         if (prng.chance(0.3)) faults.crash(prng.pick(fleet.machines), "kill");
@@ -250,28 +250,28 @@ class Deployment {
   }
 
   /** Starts all new hosts at the same time. At first they can reach or resolve only each other. */
-  async #surge(olds: readonly FleetMachine[]): Promise<void> {
+  async #surge(previous: readonly FleetMachine[]): Promise<void> {
     const [fleet, faults] = [this.#fleet, this.#faults];
     // Stop the faults first. A new node can detect the existing cluster only if it resolves a
     // member's address or a member connects to it.
     await this.#endFaults();
     await this.#settle("the old machines are running");
-    const news = olds.map(() => fleet.add());
-    if (this.#plan.surge === "partition") faults.partition(news, PARTITION_MS);
+    const added = previous.map(() => fleet.add());
+    if (this.#plan.surge === "partition") faults.partition(added, PARTITION_MS);
     else {
       faults.count("name_in_part");
-      for (const one of news) {
-        for (const old of olds) {
+      for (const one of added) {
+        for (const old of previous) {
           one.resolver.hidden.add(old.address);
           old.resolver.hidden.add(one.address);
         }
       }
       await fleet.runFor(NAME_LATE_MS_MAX);
     }
-    for (const machine of news) faults.supervise(machine);
+    for (const machine of added) faults.supervise(machine);
     // Let only one member resolve the new hosts, and as late as the DNS delay allows.
     await fleet.runFor(NAME_LATE_MS_MAX);
-    olds[0]!.resolver.hidden.clear();
+    previous[0]!.resolver.hidden.clear();
     // A node does not join a cluster that only connects to it, but the node must not bootstrap
     // another cluster either.
     if (this.#plan.surge === "name") await fleet.runFor(BOOTSTRAP_MS);
@@ -282,7 +282,7 @@ class Deployment {
 
   async #rollHastily(clients: SimulatedClients): Promise<void> {
     const [fleet, faults, prng] = [this.#fleet, this.#faults, this.#prng];
-    const olds = new Set(fleet.machines);
+    const previous = new Set(fleet.machines);
     const replace = (old: FleetMachine): void => {
       faults.count("replaced_hastily");
       fleet.retire(old);
@@ -309,7 +309,7 @@ class Deployment {
     await awaitHints();
     // Replace the remaining old hosts, so that only the new hosts have a record that the cluster
     // existed.
-    for (const old of fleet.machines) if (olds.has(old)) replace(old);
+    for (const old of fleet.machines) if (previous.has(old)) replace(old);
     await fleet.runFor(BOOTSTRAP_MS);
     await awaitHints();
   }

@@ -220,7 +220,7 @@ export class FleetMachine {
       ...(named && { named: { ...named, address: this.address } }),
       ...(backups && { backups: { ...backups, place: this.mount!.destinationFor(runtime) } }),
       waits: (reason) => void (runtime.process.alive && (this.waits = reason)),
-      run: (place, started) => this.#runNode(runtime, { place, started }),
+      run: (overrides, started) => this.#runNode(runtime, { overrides, started }),
     }).then(() => end("stopped"), end);
   }
 
@@ -256,8 +256,8 @@ export class FleetMachine {
 
   async #runNode(
     runtime: SimulatedRuntime,
-    { place, started }: {
-      readonly place: NodeOverrides;
+    { overrides, started }: {
+      readonly overrides: NodeOverrides;
       readonly started: (node: PilotedNode) => void;
     },
   ): Promise<void> {
@@ -273,7 +273,7 @@ export class FleetMachine {
       ...this.#commonOptions(runtime),
       insecure: true,
       ...this.command.node,
-      ...place,
+      ...overrides,
       observer,
     };
     const node = await Raft.start(runtime, options as RaftOptions);

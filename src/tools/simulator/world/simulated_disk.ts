@@ -221,10 +221,8 @@ export class SimulatedDisk {
   }
 
   #freeBytes(): number {
-    return Math.min(
-      Number.MAX_SAFE_INTEGER,
-      Math.max(0, this.faults.capacityBytes - this.usedBytes),
-    );
+    const freeBytes = Math.max(0, this.faults.capacityBytes - this.usedBytes);
+    return Math.min(Number.MAX_SAFE_INTEGER, freeBytes);
   }
 
   #shortEnd(position: number, end: number): number {
@@ -279,17 +277,14 @@ export class SimulatedDisk {
   }
 
   #syncDirectory(owner: SimulatedProcess, path: string): Promise<void> {
-    let complete: (() => void) | null = null;
-    let failure: unknown = null;
+    let effect: () => void;
     try {
-      complete = this.#names.beginSync(path);
+      effect = this.#names.beginSync(path);
     } catch (error) {
-      failure = error;
+      effect = () => {
+        throw error;
+      };
     }
-    const effect = () => {
-      if (complete === null) throw failure;
-      complete();
-    };
     const latency = this.faults.syncLatency;
     return this.#request({ owner, kind: "syncDirectory", path, latency, effect });
   }

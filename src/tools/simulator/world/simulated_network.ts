@@ -21,7 +21,7 @@ import { drawLatencyMs } from "./latency.ts";
 import { healthyNetwork, type NetworkFaults, SimulatedLink } from "./simulated_link.ts";
 import type { SimulatedProcess } from "./simulated_process.ts";
 import type { SimulatedScheduler } from "./simulated_scheduler.ts";
-import { pairStreams, SimulatedStream } from "./simulated_stream.ts";
+import { SimulatedStream } from "./simulated_stream.ts";
 
 const WILDCARDS: ReadonlySet<string> = new Set(["0.0.0.0", "::", "[::]"]);
 const LOOPBACKS: ReadonlySet<string> = new Set(["127.0.0.1", "localhost", "::1", "[::1]"]);
@@ -33,19 +33,14 @@ const PORT_MAX = 65535;
  */
 const ONE_WAY_MS_MAX = 1_000;
 
-export interface SimulatedHost {
-  readonly name: string;
-  /** False from a power loss until the next process starts on the host. */
-  readonly up: boolean;
-}
-
 interface OpenPort {
   readonly owner: SimulatedProcess;
   readonly options: ListenOptions;
 }
 
-class Host implements SimulatedHost {
+class Host {
   readonly name: string;
+  /** False from a power loss until the next process starts on the host. */
   up = true;
   readonly ports = new Map<number, OpenPort>();
   nextPort = EPHEMERAL_PORT_FIRST;
@@ -314,7 +309,8 @@ export class SimulatedNetwork {
     });
     dialed.certificate = this.certificates.get(target.name) ?? null;
     accepted.certificate = this.certificates.get(host.name) ?? null;
-    pairStreams(dialed, accepted);
+    dialed.join(accepted);
+    accepted.join(dialed);
     this.#connections.set(dialed, accepted);
     open.owner.deliver(() => open.options.onConnection(accepted));
     return dialed;

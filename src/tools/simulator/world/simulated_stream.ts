@@ -122,6 +122,7 @@ export class SimulatedStream implements ByteStream {
   }
 
   join(peer: SimulatedStream): void {
+    assert(peer !== this, "a connection has two sides");
     assert(this.#peer === null, "a stream is joined once");
     this.#peer = peer;
   }
@@ -489,10 +490,4 @@ export class SimulatedStream implements ByteStream {
     assert(handler !== null && end !== null, "an end is reported to a handler");
     this.#options.owner.schedule(() => handler.closed(end.error), 0);
   }
-}
-
-export function pairStreams(one: SimulatedStream, other: SimulatedStream): void {
-  assert(one !== other, "a connection has two sides");
-  one.join(other);
-  other.join(one);
 }

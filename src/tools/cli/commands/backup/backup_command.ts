@@ -316,8 +316,7 @@ export const backupRetire = declareCommand({
     ...destArgument.shape,
     clusterId: text({
       placeholder: "CLUSTER_ID",
-      summary: "The id of the cluster whose backups " +
-        "are excluded",
+      summary: "The id of the cluster whose backups are excluded",
     }),
   }),
   options: settings(storeSettings),

@@ -42,8 +42,7 @@ const demoSettings = settings({
     defaultText: "3",
   }),
   witness: toggle({
-    summary: "Make the last node a witness, which votes but has no copy of the " +
-      "data",
+    summary: "Make the last node a witness, which votes but has no copy of the data",
   }),
   port: optional(integer({
     placeholder: "P",

@@ -210,8 +210,7 @@ const declarations: readonly FaultDeclaration[] = [
       "isolate 4 5": "cut off nodes 4 and 5; in a five-node cluster, the rest still accept writes",
     },
     outcome: (ids) =>
-      `${subject(ids, ["is", "are"])} cut off from the others; undo this with ` +
-      `"heal"`,
+      `${subject(ids, ["is", "are"])} cut off from the others; undo this with "heal"`,
     state: "isolated",
     act: (ids, { nodes }) => nodes.isolate(ids),
   },

@@ -150,8 +150,7 @@ export class DemoTour {
     const { storedBytes } = await this.#eventually(() => this.#statusOf(witness));
     if (storedBytes === 0) {
       throw new DemoError(
-        "The witness stores nothing, but should have the " +
-          "last write",
+        "The witness stores nothing, but should have the last write",
       );
     }
     return `the witness is active and stores ${formatSize(storedBytes)} for node ${dead}`;
@@ -240,8 +239,7 @@ export class DemoTour {
     const { id, term } = this.#leader;
     if (id === dead.id) {
       throw new DemoError(
-        `Node ${id} was killed but is still reported as the ` +
-          "leader",
+        `Node ${id} was killed but is still reported as the leader`,
       );
     }
     return `node ${id} is the leader in term ${term}; a write succeeded ${millis}ms after the ` +
@@ -274,8 +272,7 @@ export class DemoTour {
       }
       if (own.appliedIndex < leader.commitIndex) {
         throw new DemoError(
-          `Node ${id} has applied only up to index ${own.appliedIndex} of ` +
-            `${leader.commitIndex}`,
+          `Node ${id} has applied only up to index ${own.appliedIndex} of ${leader.commitIndex}`,
         );
       }
       return own.appliedIndex;
@@ -290,8 +287,7 @@ export class DemoTour {
     );
     if (leaderId !== target) {
       throw new DemoError(
-        `Node ${leaderId} is the leader, expected node ` +
-          `${target}`,
+        `Node ${leaderId} is the leader, expected node ${target}`,
       );
     }
     await cluster.keyValue.put("handed", "over", { timeoutMs: STEP_TIMEOUT_MS });

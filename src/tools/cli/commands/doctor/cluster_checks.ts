@@ -280,8 +280,7 @@ function checkLogTime(probes: readonly Probe[]): Check {
   if (followerMs.length === 0 || differenceMs <= LOG_TIME_MS_HIGH) {
     return ok(
       "log time",
-      "nodes with the same last index agree on the cluster's clock (log " +
-        "time)",
+      "nodes with the same last index agree on the cluster's clock (log time)",
     );
   }
   const text = `nodes with the same last index disagree on the cluster's clock (log time) by ${

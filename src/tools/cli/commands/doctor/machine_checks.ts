@@ -111,8 +111,7 @@ function evaluateSync(times: readonly number[], isWitness: boolean): Check {
     maxMs.toFixed(1)
   }ms`;
   const fix = [
-    "use a faster or less busy disk: every write waits for a disk sync on a majority " +
-    "of the voters",
+    "use a faster or less busy disk: every write waits for a disk sync on a majority of the voters",
   ];
   if (medianMs > SYNC_MS_MAX) return problem("disk sync", { message: text, fix });
   if (isWitness && medianMs < SYNC_MS_LOW) {

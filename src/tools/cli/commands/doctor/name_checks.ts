@@ -120,8 +120,7 @@ async function checkOwnName(
   if (open.length === 0) {
     return [ok(
       name,
-      `${text}; this is harmless, because the node will ` +
-        `listen on ${where(sources)}`,
+      `${text}; this is harmless, because the node will listen on ${where(sources)}`,
     )];
   }
   return [problem(name, {

@@ -274,8 +274,7 @@ export const importKeys = declareCommand({
   summary: "Import a raft, Consul or etcd export, or a running etcd",
   description: "Reads FILE or standard input, and writes each key. Other keys are unchanged, and " +
     "this cluster assigns new revisions. The input can be the output of raft export, consul kv " +
-    "export or etcdctl get --prefix '' -w json, or one JSON object that maps keys to " +
-    "strings.\n\n" +
+    "export or etcdctl get --prefix '' -w json, or one JSON object that maps keys to strings.\n\n" +
     "In a raft export, a key's ttlMs counts from the time of the import. A lease whose id was " +
     "chosen by an etcd client is recreated, so that the client can keep it alive. Keys of " +
     "other leases get the remaining lease time as their TTL. Consul and etcd exports contain " +

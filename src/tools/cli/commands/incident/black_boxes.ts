@@ -89,8 +89,7 @@ export async function fetchBox(
     if (link.protocol < BLACK_BOX_PROTOCOL) {
       return {
         ...none,
-        reason: `it runs ${version || "an older raft"}, which has no flight ` +
-          "recorder",
+        reason: `it runs ${version || "an older raft"}, which has no flight recorder`,
       };
     }
     const reason = "it has recorded nothing: it is not a member yet, or runs with " +
@@ -114,8 +113,7 @@ async function download(link: Link, timeoutMs: number): Promise<Uint8Array> {
     const response = await link.request(request, { timeoutMs });
     if (response.type !== "blackBoxData") {
       throw new ProtocolError(
-        "Unexpected response " +
-          `"${response.type}"`,
+        `Unexpected response "${response.type}"`,
       );
     }
     parts.push(new Uint8Array(response.bytes));

@@ -76,8 +76,7 @@ async function serve(
   const missing = {
     status: 404,
     contentType: "text/plain",
-    body: "Not found. The incident " +
-      "report is at /\n",
+    body: "Not found. The incident report is at /\n",
   };
   const answer = (path: string) => Promise.resolve(path === "/" ? html(page) : missing);
   const server = await servePages({ host: HOST, port }, { network, clock, answer });
@@ -88,8 +87,7 @@ async function serve(
     const text = [
       ...result.text as readonly string[],
       "",
-      "To replay the incident in a browser, " +
-      `open ${url}`,
+      `To replay the incident in a browser, open ${url}`,
     ];
     await context.print({ document: { ...result.document, url }, text });
     context.info("Ctrl-C stops the server; to view the page on another machine, use --html PAGE");
@@ -134,8 +132,7 @@ export const incidentShow = declareCommand({
   async run(context, { arguments: { file }, options: { html, overwrite, port } }) {
     if (html !== undefined && port !== undefined) {
       throw new UsageError(
-        "Cannot use --port with --html: --html writes a file and does not " +
-          "start a server",
+        "Cannot use --port with --html: --html writes a file and does not start a server",
       );
     }
     const { host, isJson, globals } = context;

@@ -53,15 +53,11 @@ export interface Decoded {
   readonly text: string;
 }
 
-export interface DecodeOptions {
-  /** True to include complete values in the JSON form. The text form always truncates them. */
-  readonly isFull: boolean;
-}
-
 /**
  * Returns null for unknown commands, and for entries that are neither commands nor configurations.
+ * With `isFull`, the JSON form includes complete values. The text form always truncates them.
  */
-export function decodeEntry(entry: StoredEntry, options: DecodeOptions): Decoded | null {
+export function decodeEntry(entry: StoredEntry, { isFull }: { isFull: boolean }): Decoded | null {
   const { kind, payload } = entry;
   try {
     if (kind === EntryKind.configuration) {
@@ -73,9 +69,9 @@ export function decodeEntry(entry: StoredEntry, options: DecodeOptions): Decoded
     }
     if (kind !== EntryKind.command || payload.length < COMMAND_ID_BYTES) return null;
     const bytes = payload.subarray(COMMAND_ID_BYTES);
-    if (isSessionCommand(payload)) return sessionCommand(payload, bytes, options);
+    if (isSessionCommand(payload)) return sessionCommand(payload, bytes, isFull);
     const requestId = formatRequestId(payload.slice(0, COMMAND_ID_BYTES));
-    const { document, text } = keyValueCommand(bytes, options);
+    const { document, text } = keyValueCommand(bytes, isFull);
     return { document: { requestId, command: document }, text };
   } catch (error) {
     // The command belongs to a custom state machine, or was written by a newer release.
@@ -126,7 +122,7 @@ export function configurationText(configuration: Configuration): string {
 function sessionCommand(
   payload: Uint8Array,
   bytes: Uint8Array,
-  options: DecodeOptions,
+  isFull: boolean,
 ): Decoded | null {
   const id = readSessionCommandId(payload);
   if (id === null) return null;
@@ -145,11 +141,11 @@ function sessionCommand(
     const text = `${isClose ? "close" : "keep alive"} session ${session}`;
     return { document: { session, command: { type } }, text };
   }
-  const { document, text } = keyValueCommand(bytes, options);
+  const { document, text } = keyValueCommand(bytes, isFull);
   return { document: { session, sequence, command: document }, text };
 }
 
-function keyValueCommand(bytes: Uint8Array, { isFull }: DecodeOptions): Decoded {
+function keyValueCommand(bytes: Uint8Array, isFull: boolean): Decoded {
   const command = decodeKvCommand(bytes);
   const { type } = command;
   switch (command.type) {

@@ -154,8 +154,7 @@ export const logVerify = declareCommand({
     "node identity. Lists each problem with its file, offset and index, and exits with code 9 " +
     "if there are any. The command changes nothing.\n\n" +
     "The node can be running: a write in progress is not reported as damage. A torn tail is " +
-    "not damage either. It is an incomplete write, left by a crash, that was never " +
-    "acknowledged.",
+    "not damage either. It is an incomplete write, left by a crash, that was never acknowledged.",
   examples: {
     "raft log verify /var/lib/raft": "check the directory for damage",
     "raft log verify /var/lib/raft -o json": "print the problems as JSON",

@@ -66,70 +66,6 @@ export async function runBatch(context: CommandContext, options: BatchOptions): 
 /** Escape sequences inside double quotes. */
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", t: "\t", r: "\r", "0": "\0" };
 
-class WordSplitter {
-  readonly words: string[] = [];
-  readonly #line: string;
-  #position = 0;
-  #word: string | null = null;
-
-  constructor(line: string) {
-    this.#line = line;
-  }
-
-  split(): string[] {
-    while (this.#position < this.#line.length) {
-      const character = this.#line[this.#position]!;
-      this.#position += 1;
-      if (character === " " || character === "\t") this.#endWord();
-      else if (character === "#" && this.#word === null) break;
-      else if (character === "'") this.#append(this.#until("'", false));
-      else if (character === '"') this.#append(this.#until('"', true));
-      else if (character === "\\") this.#append(this.#next());
-      else this.#append(character);
-    }
-    this.#endWord();
-    return this.words;
-  }
-
-  #append(text: string): void {
-    this.#word = (this.#word ?? "") + text;
-  }
-
-  #endWord(): void {
-    if (this.#word !== null) this.words.push(this.#word);
-    this.#word = null;
-  }
-
-  #next(): string {
-    const character = this.#line[this.#position];
-    if (character === undefined) {
-      throw new UsageError("The line ends with a backslash", {
-        fix: ["write \\\\ for a literal backslash"],
-      });
-    }
-    this.#position += 1;
-    return character;
-  }
-
-  #until(quote: string, hasEscapes: boolean): string {
-    let text = "";
-    for (;;) {
-      const character = this.#line[this.#position];
-      if (character === undefined) {
-        throw new UsageError(`The closing ${quote} is missing`, {
-          fix: ["close the quote, or write \\' or \\\" for a literal quote"],
-        });
-      }
-      this.#position += 1;
-      if (character === quote) return text;
-      if (hasEscapes && character === "\\") {
-        const escaped = this.#next();
-        text += ESCAPES[escaped] ?? escaped;
-      } else text += character;
-    }
-  }
-}
-
 /**
  * Splits a line into arguments at spaces and tabs, much like a POSIX shell:
  *
@@ -141,5 +77,41 @@ class WordSplitter {
  * @throws {UsageError} If a quote is not closed, or the line ends with a backslash.
  */
 export function splitWords(line: string): string[] {
-  return new WordSplitter(line).split();
+  const words: string[] = [];
+  const characters = line[Symbol.iterator]();
+  let word: string | null = null;
+  for (const character of characters) {
+    if (character === "#" && word === null) break;
+    if (character === " " || character === "\t") {
+      if (word !== null) words.push(word);
+      word = null;
+      continue;
+    }
+    word ??= "";
+    if (character === "'" || character === '"') word += readQuoted(characters, character);
+    else word += character === "\\" ? readEscaped(characters) : character;
+  }
+  return word === null ? words : [...words, word];
+}
+
+function readEscaped(characters: Iterator<string>): string {
+  const { done, value } = characters.next();
+  if (!done) return value;
+  throw new UsageError("The line ends with a backslash", {
+    fix: ["write \\\\ for a literal backslash"],
+  });
+}
+
+function readQuoted(characters: IterableIterator<string>, quote: string): string {
+  let text = "";
+  for (const character of characters) {
+    if (character === quote) return text;
+    if (quote === '"' && character === "\\") {
+      const escaped = readEscaped(characters);
+      text += ESCAPES[escaped] ?? escaped;
+    } else text += character;
+  }
+  throw new UsageError(`The closing ${quote} is missing`, {
+    fix: ["close the quote, or write \\' or \\\" for a literal quote"],
+  });
 }

@@ -108,8 +108,7 @@ export const snapshotSave = declareCommand({
     "existing file is replaced only with --overwrite. If FILE is -, the snapshot goes to " +
     "standard output. If FILE is a directory, the command creates a file with a timestamped " +
     "name in it.\n\n" +
-    "--timeout limits only the time to find a node, not the time to write and send the " +
-    "snapshot.",
+    "--timeout limits only the time to find a node, not the time to write and send the snapshot.",
   examples: {
     "raft snapshot save backup.snapshot": "save a snapshot from the leader",
     "raft snapshot save /var/backups/ -q":

@@ -144,13 +144,8 @@ async function signing(
   keyAlgorithm: Algorithm,
 ): Promise<{ signingKey: CryptoKey; signingAlgorithm: Algorithm }> {
   const signingAlgorithm = { ...keyAlgorithm, hash: "SHA-256" };
-  const signingKey = await crypto.subtle.importKey(
-    "pkcs8",
-    asSource(pkcs8),
-    signingAlgorithm,
-    false,
-    ["sign"],
-  );
+  const key = asSource(pkcs8);
+  const signingKey = await crypto.subtle.importKey("pkcs8", key, signingAlgorithm, false, ["sign"]);
   return { signingKey, signingAlgorithm };
 }
 
