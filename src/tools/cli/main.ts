@@ -15,8 +15,8 @@ import { LineSession } from "./line_session.ts";
  */
 export async function main(host: HostProcess, program: ProgramVersion): Promise<void> {
   if (host.arguments[0] === SUPERVISOR_FLAG) {
-    const { runSupervisor: runGuardPartner } = await import("./child/supervisor.ts");
-    return await runGuardPartner(host);
+    const { runSupervisor } = await import("./child/supervisor.ts");
+    return await runSupervisor(host);
   }
   const session = new LineSession({
     host,

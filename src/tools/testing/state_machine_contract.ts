@@ -567,9 +567,7 @@ const checks: readonly Check[] = [
       const { version, value } = machine.stateHash!();
       const isGood = [version, value].every((part) => part >>> 0 === part);
       if (!isGood) {
-        fail(
-          `stateHash returned version ${version} and value ${value}, expected 32-bit integers`,
-        );
+        fail(`stateHash returned version ${version} and value ${value}, expected 32-bit integers`);
       }
       return `${value} of version ${version}`;
     };

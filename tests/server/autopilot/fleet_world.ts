@@ -169,7 +169,7 @@ export function oldDirsOf({ machine: { disk } }: FleetMachine): string[] {
 }
 
 /** The `reason` fields of the machine's log messages that start with `what`. */
-export function reasonsOf({ said }: FleetMachine, what: string): string {
-  return said.filter(({ message }) => message.startsWith(what))
+export function reasonsOf({ logged }: FleetMachine, what: string): string {
+  return logged.filter(({ message }) => message.startsWith(what))
     .map(({ fields }) => fields["reason"]).join("\n");
 }

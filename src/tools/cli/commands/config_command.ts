@@ -76,8 +76,8 @@ export const configShow = declareCommand({
     const entries = rows.map(({ name, value, source, variable }) =>
       [name, explain ? { value, source, variable } : value] as const
     );
-    const { startErrors: startRefusals } = await import("./start/node_plan.ts");
-    const refusals = await startRefusals(context, context.resolved);
+    const { startErrors } = await import("./start/node_plan.ts");
+    const refusals = await startErrors(context, context.resolved);
     return {
       notes: refusals.map((refusal) => `raft start would reject these settings: ${refusal}`),
       document: Object.fromEntries(entries),
@@ -121,10 +121,10 @@ export const configCheck = declareCommand({
       )
       : await readConfigurationFile(host.files, file);
     const keys = checkConfigurationFile(content);
-    const { startErrors: startRefusals } = await import("./start/node_plan.ts");
+    const { startErrors } = await import("./start/node_plan.ts");
     const sources = { flags: {}, environment: {}, file: content };
     const resolved = resolveFields(startSettings, sources);
-    const refusals = await startRefusals(context, resolved);
+    const refusals = await startErrors(context, resolved);
     const count = counted(keys.length, "setting");
     const verdict = refusals.length === 0 ? "all valid" : "each valid on its own";
     return {

@@ -180,12 +180,8 @@ export const memberPromote = declareCommand({
   async run(context, { arguments: { id } }) {
     const membership = await membersOf(context);
     const { wasVoter, document } = await changeVote(context, { action: "promote", id, membership });
-    return {
-      document,
-      text: wasVoter
-        ? `node ${id} is already a voter`
-        : `node ${id} becomes a voter once it has caught up`,
-    };
+    const promoted = `node ${id} becomes a voter once it has caught up`;
+    return { document, text: wasVoter ? `node ${id} is already a voter` : promoted };
   },
 });
 
@@ -464,11 +460,7 @@ export const undrain = declareCommand({
       return { document: { id, configurationIndex }, text };
     }
     const { wasVoter, document } = await changeVote(context, { action: "promote", id, membership });
-    return {
-      document,
-      text: wasVoter
-        ? `node ${id} is already a voter`
-        : `node ${id} becomes a voter again once it has caught up`,
-    };
+    const promoted = `node ${id} becomes a voter again once it has caught up`;
+    return { document, text: wasVoter ? `node ${id} is already a voter` : promoted };
   },
 });

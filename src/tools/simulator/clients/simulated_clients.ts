@@ -30,13 +30,12 @@ import {
   History,
   type PendingOperation,
 } from "../checkers/linearizability.ts";
-import { RevisionAgreement } from "../checkers/read_rules.ts";
+import { RevisionAgreement, type SeenRevision } from "../checkers/read_rules.ts";
 import { machineName } from "../cluster/simulated_cluster.ts";
 import { isExpected } from "../expected_error.ts";
 import type { Prng } from "../prng.ts";
 import type { WorkloadFeature } from "../simulation_plan.ts";
 import { SimulatedTransfers } from "./simulated_transfers.ts";
-import type { SeenRevision } from "../checkers/read_rules.ts";
 import {
   pause,
   proposeUntilKnown,

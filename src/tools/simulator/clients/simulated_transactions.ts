@@ -51,7 +51,7 @@ export class SimulatedTransactions extends MixedClient {
   }
 
   async #work(): Promise<void> {
-    const worker = this.worker;
+    const { worker } = this;
     const { historyMax, quotaBytes, pauseMs } = this.options;
     let isBounded = historyMax === null;
     while (!this.stopping) {

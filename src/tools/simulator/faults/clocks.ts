@@ -43,7 +43,5 @@ export function lateTimers(fault: FaultContext): void {
   const latenessMs = fault.prng.pick([5, 50, 400]);
   fault.note(`timers of node ${node.id} fire up to ${latenessMs} ms late`);
   node.machine.clock.latenessMs = latenessMs;
-  fault.onEnd(() => {
-    node.machine.clock.latenessMs = 0;
-  });
+  fault.onEnd(() => node.machine.clock.latenessMs = 0);
 }

@@ -19,9 +19,7 @@ export function slowDisk(fault: FaultContext): void {
   const typicalMs = fault.prng.pick([5, 30, 150]);
   fault.note(`slow disk of node ${node.id}, ${typicalMs} ms per sync`);
   faults.syncLatency = { minMs: typicalMs / 4, typicalMs, tailChance: 0.1, tailMs: 10 * typicalMs };
-  fault.onEnd(() => {
-    faults.syncLatency = healthyDisk().syncLatency;
-  });
+  fault.onEnd(() => faults.syncLatency = healthyDisk().syncLatency);
 }
 
 export function diskStall(fault: FaultContext): void {
@@ -44,9 +42,7 @@ export function diskErrors(fault: FaultContext): void {
   const kind = fault.prng.pick(["writeErrorChance", "readErrorChance"] as const);
   fault.note(`${kind === "writeErrorChance" ? "writes" : "reads"} of node ${node.id} fail`);
   faults[kind] = fault.prng.pick([0.01, 0.1]);
-  fault.onEnd(() => {
-    faults[kind] = 0;
-  });
+  fault.onEnd(() => faults[kind] = 0);
 }
 
 /**

@@ -177,9 +177,7 @@ export function readAt(fault: FaultContext, node: SimulatedNode): void {
     if (own.alive) own.schedule(read, 2 * pauseMs * fault.prng.fraction());
   };
   own.schedule(read, 0);
-  fault.onEnd(() => {
-    left = 0;
-  });
+  fault.onEnd(() => left = 0);
 }
 
 /** Sends stale reads while a resumed node is still processing its backlog. */

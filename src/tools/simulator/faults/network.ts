@@ -40,9 +40,7 @@ export function slowNetwork(fault: FaultContext): void {
   const typicalMs = fault.prng.range(5, 80);
   fault.note(`slow network, ${typicalMs} ms`);
   faults.latency = { minMs: typicalMs / 8, typicalMs, tailChance: 0.1, tailMs: 10 * typicalMs };
-  fault.onEnd(() => {
-    faults.latency = healthyNetwork().latency;
-  });
+  fault.onEnd(() => faults.latency = healthyNetwork().latency);
 }
 
 function isNode(host: string): boolean {

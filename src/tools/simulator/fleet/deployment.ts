@@ -302,8 +302,9 @@ class Deployment {
     clients.probe(() =>
       fleet.onError(new PropertyViolation("Lost majority", "a write succeeded without a majority"))
     );
-    const hasHint = ({ waits, said }: FleetMachine): boolean =>
-      RECOVERY.test(waits ?? "") || said.some(({ fields }) => RECOVERY.test(String(fields["fix"])));
+    const hasHint = ({ waits, logged }: FleetMachine): boolean =>
+      RECOVERY.test(waits ?? "") ||
+      logged.some(({ fields }) => RECOVERY.test(String(fields["fix"])));
     const awaitHints = () =>
       fleet.until(() => fleet.machines.every(hasHint), "all nodes report the recovery procedure");
     await awaitHints();

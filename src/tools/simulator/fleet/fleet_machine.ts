@@ -127,7 +127,7 @@ export class FleetMachine {
   /** "stopped" means a clean exit. Null while the autopilot runs, and after a crash. */
   outcome: Error | "stopped" | null = null;
   /** The messages logged since the process started. */
-  said: LogLine[] = [];
+  logged: LogLine[] = [];
   /** The file that was deliberately corrupted. Reset to null when a node starts successfully. */
   damage: "log" | "identity" | null = null;
   /** Sequence number of the disk call at which the host loses power, or 0 for none. */
@@ -196,7 +196,7 @@ export class FleetMachine {
     const { finding, repairs, node, named, backups } = this.command;
     const { signal } = this.#stopping = new AbortController();
     this.outcome = null;
-    this.said = [];
+    this.logged = [];
     this.#note(`starts at ${this.host}`);
     runtime.process.onCrash(() => {
       this.node = null;
@@ -359,7 +359,7 @@ export class FleetMachine {
 
   #onLog(line: LogLine): void {
     const { level, message, fields } = line;
-    this.said.push(line);
+    this.logged.push(line);
     const { reason, nodeId } = fields;
     const isAssigned = fields["code"] === "id_assigned";
     // Only messages about membership changes have a `nodes` field.

@@ -83,7 +83,7 @@ export async function openDestination(
     const home = environment["HOME"];
     return new FolderDestination(runtime, home ? named.replace(/^~(?=\/|$)/, () => home) : named);
   }
-  const { s3Destination: s3Place } = await import("../../../../server/backup/s3_destination.ts");
+  const { s3Destination } = await import("../../../../server/backup/s3_destination.ts");
   const { credentialsOf, parseCredentials } = await import(
     "../../../../server/backup/s3_credentials.ts"
   );
@@ -96,7 +96,7 @@ export async function openDestination(
   // Environment variables and pipes are read once.
   const fixed = path === undefined || await files.isStream(path) ? await read() : null;
   const credentials = async () => fixed ?? await read();
-  return s3Place({
+  return s3Destination({
     ...bucket,
     credentials,
     clock: runtime.clock,

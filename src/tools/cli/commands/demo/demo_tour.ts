@@ -149,9 +149,7 @@ export class DemoTour {
     }
     const { storedBytes } = await this.#eventually(() => this.#statusOf(witness));
     if (storedBytes === 0) {
-      throw new DemoError(
-        "The witness stores nothing, but should have the last write",
-      );
+      throw new DemoError("The witness stores nothing, but should have the last write");
     }
     return `the witness is active and stores ${formatSize(storedBytes)} for node ${dead}`;
   }
@@ -238,9 +236,7 @@ export class DemoTour {
     this.#leader = await cluster.leader({ timeoutMs: STEP_TIMEOUT_MS });
     const { id, term } = this.#leader;
     if (id === dead.id) {
-      throw new DemoError(
-        `Node ${id} was killed but is still reported as the leader`,
-      );
+      throw new DemoError(`Node ${id} was killed but is still reported as the leader`);
     }
     return `node ${id} is the leader in term ${term}; a write succeeded ${millis}ms after the ` +
       "crash";
@@ -286,9 +282,7 @@ export class DemoTour {
       cluster.transferLeadership({ target, timeoutMs: STEP_TIMEOUT_MS })
     );
     if (leaderId !== target) {
-      throw new DemoError(
-        `Node ${leaderId} is the leader, expected node ${target}`,
-      );
+      throw new DemoError(`Node ${leaderId} is the leader, expected node ${target}`);
     }
     await cluster.keyValue.put("handed", "over", { timeoutMs: STEP_TIMEOUT_MS });
     return `node ${leaderId} is the leader in term ${term} and has committed a write`;

@@ -278,10 +278,7 @@ function checkLogTime(probes: readonly Probe[]): Check {
   const newestMs = Math.max(...followerMs);
   const differenceMs = newestMs - Math.min(...followerMs, ...leaderMs);
   if (followerMs.length === 0 || differenceMs <= LOG_TIME_MS_HIGH) {
-    return ok(
-      "log time",
-      "nodes with the same last index agree on the cluster's clock (log time)",
-    );
+    return ok("log time", "nodes with the same last index agree on the cluster's clock (log time)");
   }
   const text = `nodes with the same last index disagree on the cluster's clock (log time) by ${
     formatDuration(differenceMs)

@@ -245,10 +245,7 @@ function checkComplete({ window, unit, badRecord }: Import): void {
     throw new CommandFailure(`${unit} ${failure.number} was not imported: ${report.message}`, {
       exit: report.exit,
       applied: applied > 0 ? "unknown" : report.applied,
-      why: [
-        ...report.why,
-        `${count}; some later ${unit}s may also have been written`,
-      ],
+      why: [...report.why, `${count}; some later ${unit}s may also have been written`],
       fix: [...(failure.error instanceof CommandFailure ? failure.error.fix : []), again],
       isRetryable: report.retryable,
       ...(failure.error instanceof Error ? { cause: failure.error } : {}),

@@ -112,9 +112,7 @@ async function download(link: Link, timeoutMs: number): Promise<Uint8Array> {
     const request = { type: "readBlackBox", requestId: 0, fromStretch } as const;
     const response = await link.request(request, { timeoutMs });
     if (response.type !== "blackBoxData") {
-      throw new ProtocolError(
-        `Unexpected response "${response.type}"`,
-      );
+      throw new ProtocolError(`Unexpected response "${response.type}"`);
     }
     parts.push(new Uint8Array(response.bytes));
     bytesCount += response.bytes.length;

@@ -140,8 +140,8 @@ export const incidentShow = declareCommand({
       await checkFree(await context.runtime(), { path: html, overwrite });
     }
     const { openIncident } = await import("../../../incident/incident_file.ts");
-    const { buildReport: tellStory } = await import("../../../incident/report/build_report.ts");
-    const report = await tellStory(await openIncident(await readIncidentFile(context, file)));
+    const { buildReport } = await import("../../../incident/report/build_report.ts");
+    const report = await buildReport(await openIncident(await readIncidentFile(context, file)));
     const result = resultOf(report);
     const isForProgram = isJson || globals.field !== undefined;
     if (isForProgram && html === undefined && port === undefined) return result;
