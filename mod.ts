@@ -351,3 +351,14 @@ export type {
   TermRun,
 } from "./src/base/types.ts";
 export { EntryKind } from "./src/base/types.ts";
+
+// Typed state machines.
+export {
+  defineStateMachine,
+  type DefinitionOptions,
+  type HandlerResult,
+  type OperationOptions,
+  type StateMachineDefinition,
+} from "./src/client/typed_machine/define_state_machine.ts";
+export { HandlerError } from "./src/client/typed_machine/messages.ts";
+export type { StandardSchema } from "./src/client/typed_machine/standard_schema.ts";

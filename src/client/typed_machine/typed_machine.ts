@@ -1,0 +1,172 @@
+/**
+ * Implements the byte interface of a state machine with the handlers of a definition.
+ *
+ * @module
+ */
+import {
+  MACHINE_VERSION_MIN,
+  type MachineVersion,
+  type MachineVersions,
+} from "../../base/types.ts";
+import { joinChunks } from "../../core/state_machine/machine_snapshot.ts";
+import type {
+  ApplyContext,
+  QueryContext,
+  StateMachine,
+  VersionContext,
+} from "../../core/state_machine/state_machine.ts";
+import { decodeRequest, encodeError, encodeResult } from "./messages.ts";
+import { type StandardSchema, validate } from "./standard_schema.ts";
+import { decodeState, encodeState } from "./state_snapshot.ts";
+import { runTransaction } from "./transaction.ts";
+import type { Container } from "./values.ts";
+
+/** One definition of a command or query. A name can have one for each version. */
+export interface Operation {
+  readonly kind: "command" | "query";
+  readonly name: string;
+  readonly since: MachineVersion;
+  readonly schema: StandardSchema | null;
+  readonly handler: (state: unknown, ...rest: unknown[]) => unknown;
+}
+
+export interface MachineParts {
+  /** The initial state as a snapshot, so that every instance gets its own copy. */
+  readonly initialState: Uint8Array;
+  /** Sorted by `since`, newest first. */
+  readonly operations: readonly Operation[];
+  readonly versions: MachineVersions | undefined;
+  readonly upgrade: ((state: never, context: ApplyContext & VersionContext) => void) | undefined;
+}
+
+/** An operation with its validated input. */
+interface Call {
+  readonly operation: Operation;
+  readonly value: unknown;
+}
+
+/** The messages of these errors come from the JavaScript engine, and differ between runtimes. */
+const ENGINE_ERRORS = ["TypeError", "RangeError", "ReferenceError", "SyntaxError", "URIError"];
+
+/** Returns the response for an error of a handler. It must be the same on every replica. */
+function encodeFailure({ kind, name }: Operation, thrown: unknown): Uint8Array {
+  const error: { name?: unknown; message?: unknown; code?: unknown } = Object(thrown);
+  if (ENGINE_ERRORS.includes(error.name as string)) {
+    const message = `The handler of the ${kind} "${name}" threw a ${error.name}`;
+    console.error(`${message}:`, thrown);
+    return encodeError(`${message}; the node's standard error has the details`, null);
+  }
+  const message = typeof thrown === "string" ? thrown : error.message;
+  return encodeError(
+    typeof message === "string" ? message : `The handler of the ${kind} "${name}" failed`,
+    typeof error.code === "string" ? error.code : null,
+  );
+}
+
+function versionIn(context: object | undefined): MachineVersion {
+  return (context as Partial<VersionContext> | undefined)?.version ?? MACHINE_VERSION_MIN;
+}
+
+export class TypedMachine implements StateMachine {
+  readonly machineVersions: MachineVersions | undefined;
+  readonly #parts: MachineParts;
+  #state: Container;
+
+  constructor(parts: MachineParts) {
+    this.machineVersions = parts.versions;
+    this.#parts = parts;
+    this.#state = decodeState(parts.initialState);
+  }
+
+  get state(): unknown {
+    return decodeState(encodeState(this.#state));
+  }
+
+  versionOf(command: Uint8Array): MachineVersion {
+    const { name } = decodeRequest(command);
+    const oldest = this.#parts.operations.findLast((operation) => operation.name === name);
+    return oldest?.since ?? MACHINE_VERSION_MIN;
+  }
+
+  refusal(command: Uint8Array, context?: VersionContext): string | null {
+    try {
+      this.#parse(command, { kind: "command", version: versionIn(context), triesOlder: false });
+      return null;
+    } catch (error) {
+      return (error as Error).message;
+    }
+  }
+
+  /**
+   * Throws if this code does not accept a command that the leader accepted. The node is then stuck
+   * until its code is corrected. Skipping the command would silently lose a write on this replica.
+   */
+  apply(command: Uint8Array, { index, term, logTimeMs, ...rest }: ApplyContext): Uint8Array {
+    const version = versionIn(rest);
+    // The version may have changed since the leader validated the command.
+    const call = this.#parse(command, { kind: "command", version, triesOlder: true });
+    return this.#run(call, { index, term, logTimeMs, version });
+  }
+
+  query(query: Uint8Array, context: QueryContext): Uint8Array {
+    const version = versionIn(context);
+    const call = this.#parse(query, { kind: "query", version, triesOlder: false });
+    return this.#run(call, { logTimeMs: context.logTimeMs, version });
+  }
+
+  upgrade(context: ApplyContext & VersionContext): void {
+    runTransaction(this.#state, { isReadOnly: false }, (state) => {
+      this.#parts.upgrade?.(state as never, context);
+    });
+  }
+
+  *takeSnapshot(): Generator<Uint8Array, void> {
+    yield encodeState(this.#state);
+  }
+
+  async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    this.#state = decodeState(await joinChunks(chunks));
+  }
+
+  #parse(
+    bytes: Uint8Array,
+    { kind, version, triesOlder }: { kind: string; version: MachineVersion; triesOlder: boolean },
+  ): Call {
+    const { name, input } = decodeRequest(bytes);
+    const active = this.#parts.operations.filter((operation) =>
+      operation.kind === kind && operation.since <= version
+    );
+    let problem: string | undefined;
+    for (const operation of active) {
+      if (operation.name !== name) continue;
+      const result = validate(operation.schema ?? NO_INPUT, input);
+      if ("value" in result) return { operation, value: result.value };
+      problem ??= result.problem;
+      if (!triesOlder) break;
+    }
+    if (problem !== undefined) throw new Error(`the ${kind} "${name}" is invalid: ${problem}`);
+    const names = [...new Set(active.map((operation) => operation.name))].reverse().join(", ");
+    throw new Error(`unknown ${kind} ${JSON.stringify(name)}, expected one of: ${names}`);
+  }
+
+  #run({ operation, value }: Call, context: object): Uint8Array {
+    const { kind, schema, handler } = operation;
+    try {
+      return runTransaction(this.#state, { isReadOnly: kind === "query" }, (state) => {
+        const result = schema === null ? handler(state, context) : handler(state, value, context);
+        if (!(result instanceof Promise)) return encodeResult(result);
+        result.catch(() => {});
+        throw new Error(`The handler of the ${kind} "${operation.name}" must not be async`);
+      });
+    } catch (thrown) {
+      return encodeFailure(operation, thrown);
+    }
+  }
+}
+
+/** The schema of an operation that takes no input. */
+const NO_INPUT: StandardSchema = {
+  "~standard": {
+    validate: (value) => value === null ? { value } : { issues: [{ message: "expected null" }] },
+  },
+};

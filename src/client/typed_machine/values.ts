@@ -1,0 +1,231 @@
+/**
+ * The values that a typed state machine accepts in its state, arguments and results, and their JSON
+ * encoding.
+ *
+ * A JSON value is encoded as itself, so that commands can be typed in a shell. Every other
+ * supported value is an object with one tag: `$undefined`, `$number` (NaN, ±Infinity and -0),
+ * `$bigint`, `$date`, `$map` or `$set`. An ordinary key that starts with `$` gets a second `$`.
+ * Logs and snapshots store this encoding, so it must not change.
+ *
+ * @module
+ */
+
+/** A value that contains other values. */
+export type Container = Record<string, unknown> | unknown[] | Map<unknown, unknown> | Set<unknown>;
+
+export type ContainerKind = "object" | "array" | "map" | "set";
+
+/** The keys that lead to a value. The first element names the root, such as `state`. */
+export type Path = readonly unknown[];
+
+/** The limit is fixed because the stack depth that overflows differs between runtimes. */
+const DEPTH_MAX = 200;
+
+/** Thrown for a value that would not survive encoding. */
+export class UnsupportedValueError extends Error {
+  override readonly name = "UnsupportedValueError";
+  readonly path: Path;
+  readonly problem: string;
+
+  constructor(path: Path, problem: string) {
+    super(`${formatPath(path)} ${problem}`);
+    this.path = path;
+    this.problem = problem;
+  }
+}
+
+/** Formats a path as an expression, such as `state.users["a b"].tags[0]`. */
+export function formatPath([root, ...keys]: Path): string {
+  const steps = keys.slice(0, 16).map((key) => {
+    if (typeof key !== "string") return `[${String(key)}]`;
+    return /^[A-Za-z_$][\w$]*$/.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
+  });
+  return `${root}${steps.join("")}${keys.length > steps.length ? "…" : ""}`;
+}
+
+/**
+ * Classifies a value. It uses no `instanceof`, because test runners create values in other realms.
+ * Returns null for an unsupported value.
+ */
+export function kindOf(value: unknown): ContainerKind | "date" | "primitive" | null {
+  if (typeof value === "function" || typeof value === "symbol") return null;
+  if (typeof value !== "object" || value === null) return "primitive";
+  if (Array.isArray(value)) return "array";
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return "object";
+  const tag = Object.prototype.toString.call(value);
+  if (tag === "[object Map]") return "map";
+  if (tag === "[object Set]") return "set";
+  return tag === "[object Date]" ? "date" : null;
+}
+
+/** Like `kindOf`, but throws an `UnsupportedValueError` in place of returning null. */
+export function checkedKindOf(value: unknown, path: Path): ContainerKind | "date" | "primitive" {
+  if (path.length > DEPTH_MAX) {
+    throw new UnsupportedValueError(path, `is circular, or more than ${DEPTH_MAX} levels deep`);
+  }
+  const kind = kindOf(value);
+  if (kind !== null) return kind;
+  // The message omits the class name, which a minifier may change between builds.
+  const found = typeof value === "object"
+    ? `an instance of ${(value as Map<0, 0>)[Symbol.toStringTag] ?? "a class"}`
+    : `a ${typeof value}`;
+  throw new UnsupportedValueError(
+    path,
+    `is ${found}, which cannot be stored: use JSON values, undefined, bigint, Date, Map or Set`,
+  );
+}
+
+/** Rejects an object as a Map key or Set member, because it could not be looked up by identity. */
+export function checkKey(key: unknown, path: Path): void {
+  if (kindOf(key) === "primitive") return;
+  throw new UnsupportedValueError(path, "has a key that is not a primitive value: use an id");
+}
+
+export function createContainer(kind: ContainerKind): Container {
+  if (kind === "map") return new Map();
+  if (kind === "set") return new Set();
+  return kind === "array" ? [] : {};
+}
+
+/** Returns the keys and values of a container. A hole in an array has the value undefined. */
+export function entriesOf(
+  container: Container,
+  kind: ContainerKind,
+): Iterable<readonly [unknown, unknown]> {
+  return kind === "object" ? Object.entries(container) : (container as unknown[]).entries();
+}
+
+/** Stores a value. The key `__proto__` becomes an ordinary property. */
+export function putEntry(
+  container: Container,
+  kind: ContainerKind,
+  [key, value]: readonly [unknown, unknown],
+): void {
+  if (kind === "map") (container as Map<unknown, unknown>).set(key, value);
+  else if (kind === "set") (container as Set<unknown>).add(key);
+  else if (key === "__proto__") {
+    const descriptor = { value, writable: true, enumerable: true, configurable: true };
+    Object.defineProperty(container, key, descriptor);
+  } else (container as Record<string, unknown>)[key as string] = value;
+}
+
+function encodePrimitive(value: unknown): unknown {
+  if (value === undefined) return { $undefined: true };
+  if (typeof value === "bigint") return { $bigint: String(value) };
+  if (Object.is(value, -0)) return { $number: "-0" };
+  return typeof value === "number" && !Number.isFinite(value) ? { $number: String(value) } : value;
+}
+
+/** The containers that a snapshot stores separately, with their numbers. */
+export type References = ReadonlyMap<unknown, number>;
+
+/** Returns the JSON value for a value. A container in `references` becomes `{ "$ref": N }`. */
+export function encodeValue(value: unknown, path: Path, references?: References): unknown {
+  const kind = checkedKindOf(value, path);
+  if (kind === "primitive") return encodePrimitive(value);
+  if (kind === "date") return { $date: (value as Date).toJSON() };
+  const reference = references?.get(value);
+  if (reference !== undefined) return { $ref: reference };
+  return encodeContainer(value as Container, path, references);
+}
+
+/** Like `encodeValue`, but encodes the contents of `container` even if it is in `references`. */
+export function encodeContainer(
+  container: Container,
+  path: Path,
+  references?: References,
+): unknown {
+  const kind = kindOf(container) as ContainerKind;
+  const entries = Array.from(entriesOf(container, kind), ([key, value]) => {
+    checkKey(key, path);
+    return [key, encodeValue(value, [...path, key], references)] as const;
+  });
+  if (kind === "array") return entries.map(([, value]) => value);
+  if (kind === "set") return { $set: entries.map(([, value]) => value) };
+  if (kind === "map") return { $map: entries.map(([key, value]) => [encodePrimitive(key), value]) };
+  return Object.fromEntries(
+    entries.map(([key, value]) => [(key as string).startsWith("$") ? `$${key}` : key, value]),
+  );
+}
+
+/** Returns the tag of an encoded object, or null for an ordinary object. */
+function tagOf(json: object): string | null {
+  const keys = Object.keys(json);
+  return keys.length === 1 && /^\$(?!\$)/.test(keys[0]!) ? keys[0]! : null;
+}
+
+/** Returns the kind of container that a JSON value encodes, or null if it encodes none. */
+export function encodedKindOf(json: unknown): ContainerKind | null {
+  if (typeof json !== "object" || json === null) return null;
+  if (Array.isArray(json)) return "array";
+  const tag = tagOf(json);
+  if (tag === "$map") return "map";
+  if (tag === "$set") return "set";
+  return tag === null ? "object" : null;
+}
+
+function malformed(path: Path): UnsupportedValueError {
+  return new UnsupportedValueError(path, 'has an invalid "$" tag: write "$$" for a literal "$"');
+}
+
+/** Reverses `encodeValue`. `shared` holds the containers that `$ref` refers to. */
+export function decodeValue(json: unknown, path: Path, shared: readonly Container[] = []): unknown {
+  if (checkedKindOf(json, path) === "primitive") return json;
+  const kind = encodedKindOf(json);
+  if (kind !== null) return decodeInto(createContainer(kind), json, { path, shared });
+  const [tag, content] = Object.entries(json as object)[0]!;
+  if (tag === "$undefined") return undefined;
+  if (tag === "$ref" && Number.isInteger(content) && content in shared) return shared[content];
+  if (tag === "$date" && content === null) return new Date(NaN);
+  if (typeof content !== "string") throw malformed(path);
+  if (tag === "$number") return Number(content);
+  if (tag === "$bigint" && /^-?\d+$/.test(content)) return BigInt(content);
+  // Only this format is parsed in the same way by every runtime and in every time zone.
+  if (tag === "$date" && new Date(content).toJSON() === content) return new Date(content);
+  throw malformed(path);
+}
+
+/** Decodes the contents of an encoded container into an empty container of the same kind. */
+export function decodeInto(
+  container: Container,
+  json: unknown,
+  { path, shared }: { readonly path: Path; readonly shared: readonly Container[] },
+): Container {
+  const kind = kindOf(container) as ContainerKind;
+  const decode = (value: unknown, key: unknown): unknown =>
+    decodeValue(value, [...path, key], shared);
+  if (kind === "object" || kind === "array") {
+    for (const [encodedKey, value] of entriesOf(json as Container, kind)) {
+      const key = typeof encodedKey === "string" ? encodedKey.replace(/^\$\$/, "$") : encodedKey;
+      putEntry(container, kind, [key, decode(value, key)]);
+    }
+    return container;
+  }
+  const [items] = Object.values(json as object);
+  if (!Array.isArray(items)) throw malformed(path);
+  for (const [position, item] of items.entries()) {
+    const pair = kind === "set" ? [item, null] : item;
+    if (!Array.isArray(pair) || pair.length !== 2) throw malformed(path);
+    const key = decode(pair[0], position);
+    checkKey(key, path);
+    putEntry(container, kind, [key, decode(pair[1], key)]);
+  }
+  return container;
+}
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { fatal: true });
+
+export function toJsonBytes(json: unknown): Uint8Array {
+  return encoder.encode(JSON.stringify(json));
+}
+
+/** Returns undefined if the bytes are not JSON. */
+export function fromJsonBytes(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(decoder.decode(bytes));
+  } catch {
+    return undefined;
+  }
+}
