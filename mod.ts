@@ -360,5 +360,6 @@ export {
   type OperationOptions,
   type StateMachineDefinition,
 } from "./src/client/typed_machine/define_state_machine.ts";
+export type { WithDefinition } from "./src/client/typed_machine/definition_option.ts";
 export { HandlerError } from "./src/client/typed_machine/messages.ts";
 export type { StandardSchema } from "./src/client/typed_machine/standard_schema.ts";

@@ -52,6 +52,7 @@ const errors: readonly (readonly [library.RaftError, string, library.Applied])[]
   [new library.ConditionFailedError(7, null), "condition_failed", "no"],
   [new library.DeniedError("x"), "denied", "no"],
   [new library.FileError("ENOSPC", "/data", "x"), "ENOSPC", "no"],
+  [new library.HandlerError("x", "sold_out"), "handler_failed", "no"],
   [new library.InternalError("x", "unknown"), "internal", "unknown"],
   [new library.InvalidRequestError("x"), "invalid_request", "no"],
   [new library.LeadershipLostError("x", options), "leadership_lost", "unknown"],

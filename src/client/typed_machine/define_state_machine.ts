@@ -17,6 +17,7 @@ import type {
 } from "../../core/state_machine/state_machine.ts";
 import { type Versioned, versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
 import { clusterOf, type ProposeOptions, type Proposer, type QueryOptions } from "../proposer.ts";
+import { isDefinition } from "./definition_option.ts";
 import { decodeResponse, encodeRequest } from "./messages.ts";
 import type { StandardSchema } from "./standard_schema.ts";
 import { encodeState } from "./state_snapshot.ts";
@@ -47,9 +48,15 @@ export type HandlerResult<Result> = Result extends PromiseLike<unknown> ? never 
 /**
  * The state, commands and queries of an application. See {@linkcode defineStateMachine}.
  *
+ * Pass it as `stateMachine` to `Raft.start`, as `createMachine` to the functions of `raft/testing`,
+ * or make it the default export of the file in `--state-machine`.
+ *
  * A definition is immutable: `command` and `query` return a new one.
  */
 export interface StateMachineDefinition<State, Client = unknown, Encoders = unknown> {
+  /** The same as `create`. It makes a definition usable wherever a factory function is expected. */
+  (): StateMachine & { readonly state: State };
+
   /**
    * Adds a command. The leader validates the input with `schema` before it appends the command to
    * the log. Every node then runs `handler`, which may modify `state` in place.
@@ -178,16 +185,18 @@ function createDefinition(parts: MachineParts): unknown {
     const operations = [toOperation(parts, kind, args), ...parts.operations];
     return createDefinition({ ...parts, operations: operations.sort((a, b) => b.since - a.since) });
   };
-  return {
+  const create = (): StateMachine => new TypedMachine(parts);
+  return Object.assign(() => create(), {
+    [isDefinition]: true,
     command: add("command"),
     query: add("query"),
-    create: () => new TypedMachine(parts),
+    create,
     client: (cluster: Proposer) => createClient(parts, cluster),
     encode: Object.fromEntries(parts.operations.map(({ name, schema }) => [
       name,
       (input: unknown) => encodeRequest(name, schema === null ? null : input),
     ])),
-  };
+  });
 }
 
 /**
@@ -212,7 +221,7 @@ function createDefinition(parts: MachineParts): unknown {
  *   dataPath: "data/1",
  *   listen: "127.0.0.1:0",
  *   formation: { kind: "bootstrap" },
- *   stateMachine: counter.create(),
+ *   stateMachine: counter,
  * });
  * console.log(await counter.client(raft).add(5));
  * ```

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { InvalidRequestError } from "../../base/errors.ts";
+import { InternalError, InvalidRequestError, RaftError } from "../../base/errors.ts";
 import {
   decodeValue,
   encodeValue,
@@ -19,21 +19,23 @@ import {
 } from "./values.ts";
 
 /**
- * The handler of a command or query threw an error. The state is unchanged, and the same request
- * fails again until the state changes.
+ * Thrown if the handler of a command or query of a typed state machine threw an error. The state is
+ * unchanged, and the message is that of the handler's error.
  */
-export class HandlerError extends Error {
-  /** The name of this class. */
+export class HandlerError extends RaftError {
+  /** The class name, stable under minification. */
   override readonly name = "HandlerError";
-  /** The `code` property of the error that the handler threw, if that is a string. */
-  readonly code: string | null;
-  /** Always "no", because the changes of the handler were discarded. */
-  readonly applied = "no";
+  /** The stable, machine-readable error code. */
+  override readonly code = "handler_failed";
+  /** The changes of the handler were discarded. */
+  override readonly applied = "no";
+  /** The `code` property of the error that the handler threw, or null if that is not a string. */
+  readonly handlerCode: string | null;
 
-  /** The client of a typed state machine creates this error from the response. */
-  constructor(message: string, code: string | null = null) {
+  /** Creates the error with the message and the code of the handler's error. */
+  constructor(message: string, handlerCode: string | null = null) {
     super(message);
-    this.code = code;
+    this.handlerCode = handlerCode;
   }
 }
 
@@ -67,10 +69,18 @@ export function encodeError(message: string, code: string | null): Uint8Array {
 /** @throws {HandlerError} If the response is an error. */
 export function decodeResponse(bytes: Uint8Array): unknown {
   const json = fromJsonBytes(bytes);
-  if (kindOf(json) !== "object") {
-    throw new Error("Cannot decode the response: the cluster runs a different state machine");
+  const isKnown = (key: string): boolean => key === "result" || key === "error";
+  if (kindOf(json) !== "object" || !Object.keys(json as object).every(isKnown)) {
+    throw new InternalError(
+      "Cannot decode the response: the cluster does not run a typed state machine",
+      "unknown",
+      { fix: ["check that the client is connected to the right cluster"] },
+    );
   }
-  const { result, error } = json as { result?: unknown; error?: HandlerError };
+  const { result, error } = json as {
+    result?: unknown;
+    error?: { message: string; code: string | null };
+  };
   if (error !== undefined) throw new HandlerError(error.message, error.code);
   return decodeValue(result, ["result"]);
 }

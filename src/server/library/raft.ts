@@ -20,6 +20,7 @@ import type {
   TransferOptions,
 } from "../../client/raft_client.ts";
 import { throwRetryError } from "../../client/retry_error.ts";
+import { type WithDefinition, withMachine } from "../../client/typed_machine/definition_option.ts";
 import type {
   LeaderHint,
   MembershipRequest,
@@ -126,6 +127,8 @@ export class Raft extends EventTarget implements Proposer {
    * Starts a node on a port that it shares with nodes of other clusters. See {@linkcode RaftPort}.
    */
   static start(options: GroupOptions): Promise<Raft>;
+  /** Starts a node whose `stateMachine` is the result of `defineStateMachine`. */
+  static start(options: WithDefinition<StartOptions | GroupOptions>): Promise<Raft>;
   /**
    * @deprecated Pass the runtime as the `runtime` option.
    *
@@ -133,10 +136,10 @@ export class Raft extends EventTarget implements Proposer {
    */
   static start(runtime: Runtime, options: RaftOptions): Promise<Raft>;
   static async start(
-    first: StartOptions | GroupOptions | Runtime,
+    first: StartOptions | GroupOptions | WithDefinition<StartOptions | GroupOptions> | Runtime,
     second?: NodeOptions,
   ): Promise<Raft> {
-    const input = second ?? first as StartOptions | GroupOptions;
+    const input = withMachine<StartOptions | GroupOptions>(second ?? first as StartOptions);
     checkStartNames(input);
     if ("port" in input && input.port !== undefined) return await Raft.#startGroup(input);
     const options = withListen(input as StartOptions);

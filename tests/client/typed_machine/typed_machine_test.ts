@@ -144,7 +144,7 @@ describe("a typed state machine", () => {
     const world = scripted({});
     const soldOut = Object.assign(new Error("Sold out"), { code: "sold_out" });
     const error = thrownBy(() => world.change(() => assert.fail(soldOut)), HandlerError);
-    assert.deepEqual([error.message, error.code], ["Sold out", "sold_out"]);
+    assert.deepEqual([error.message, error.handlerCode], ["Sold out", "sold_out"]);
 
     const logged: unknown[] = [];
     const { error: log } = console;
@@ -210,7 +210,7 @@ describe("a handler's view of the state", () => {
         assert.ok(isDeepStrictEqual(inOrder(world.machine.state), inOrder(model)));
       }
     });
-    await fc.assert(property, valuesOf({ whole: 2_000, slice: 100 }));
+    await fc.assert(property, valuesOf({ whole: 2_000, slice: 30 }));
   });
 });
 

@@ -26,7 +26,7 @@ export interface UserMachine {
 
 const METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"] as const;
 
-const EXPORT_FIX = "expected `export default class " +
+const EXPORT_FIX = "expected `export default defineStateMachine(…)`, `export default class " +
   "{ apply(command, context) … query(query) … *takeSnapshot() … async restoreSnapshot(chunks) … }`, " +
   "an object with these methods, or a function that returns one";
 
