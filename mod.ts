@@ -257,6 +257,7 @@ export type {
 export type {
   ApplyContext,
   CommandsAhead,
+  OpenContext,
   QueryContext,
   StateHash,
   StateMachine,

@@ -54,7 +54,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   simulator: below(nodeParts, ["autopilot", "backup", "gateways", "library"]),
   // Observes a cluster from outside, like a client.
   rehearsal: below(foundation, parts, ["client", "detection"]),
-  testing: below(foundation, parts, ["simulator", "rehearsal"], recorded),
+  testing: below(foundation, parts, ["simulator", "rehearsal", "detection"], recorded),
   adapters: ["base", "runtime"],
   // Detects the current runtime if the application passes none.
   detection: ["base", "runtime", "adapters"],

@@ -6,6 +6,7 @@
 import type { DialingRuntime, MicrotaskDrain, Network, ReadableFiles, Runtime } from "./runtime.ts";
 import { checkRuntimeVersion } from "./supported_versions.ts";
 import { SystemClock, SystemRandom } from "./system_clock.ts";
+import type { TemporaryFiles } from "./temporary_files.ts";
 
 /**
  * Returns the `Runtime` for the current process: Deno, Bun (including the compiled binary) or Node.
@@ -49,6 +50,10 @@ export function detectDialingRuntime(): DialingRuntime {
 
 export async function detectReadableFiles(): Promise<ReadableFiles> {
   return (await import("./shared/readable_files.ts")).readableFiles;
+}
+
+export async function detectTemporaryFiles(): Promise<TemporaryFiles> {
+  return (await import("./shared/system_temporary_files.ts")).systemTemporaryFiles;
 }
 
 async function loadNetwork(): Promise<Network> {

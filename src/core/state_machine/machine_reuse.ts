@@ -15,8 +15,8 @@ import { versionsOf } from "./versioned_state_machine.ts";
 
 interface Usage {
   isInUse: boolean;
-  /** Null if the state is too large or the snapshot failed. */
-  readonly initialState: readonly Uint8Array[] | null;
+  /** Null if the state is too large or the snapshot failed. Absent until the first open succeeds. */
+  initialState?: readonly Uint8Array[] | null;
 }
 
 const usages = new WeakMap<HookedStateMachine, Usage>();
@@ -24,9 +24,13 @@ const usages = new WeakMap<HookedStateMachine, Usage>();
 /**
  * Resets the state machine if it was used before. Returns a function that releases it.
  *
+ * @param open Opens the state machine. It is called only if no other node is using it.
  * @throws {InvalidRequestError} If another node is using the state machine, or the reset fails.
  */
-export async function acquireMachine(machine: HookedStateMachine): Promise<() => void> {
+export async function acquireMachine(
+  machine: HookedStateMachine,
+  open?: () => Promise<void>,
+): Promise<() => void> {
   const earlier = usages.get(machine);
   if (earlier?.isInUse === true) {
     throw new InvalidRequestError(
@@ -34,16 +38,24 @@ export async function acquireMachine(machine: HookedStateMachine): Promise<() =>
         "would be applied twice. Create one state machine per node",
     );
   }
-  const usage = earlier ?? { isInUse: true, initialState: stateOf(machine) };
+  const usage: Usage = earlier ?? { isInUse: true };
   usage.isInUse = true;
   usages.set(machine, usage);
   const end = (): void => {
     usage.isInUse = false;
   };
-  if (!earlier?.initialState) return end;
+  try {
+    if (open !== undefined) await open();
+  } catch (error) {
+    end();
+    throw error;
+  }
+  const { initialState } = usage;
+  if (initialState === undefined) usage.initialState = stateOf(machine);
+  if (!initialState) return end;
   try {
     machine.useFormat?.(FORMAT_MIN);
-    await machine.restoreSnapshot(each(earlier.initialState), ...firstVersion(machine));
+    await machine.restoreSnapshot(each(initialState), ...firstVersion(machine));
     return end;
   } catch (cause) {
     end();
@@ -55,10 +67,7 @@ export async function acquireMachine(machine: HookedStateMachine): Promise<() =>
   }
 }
 
-/**
- * Returns null if the state is too large. A state machine that persists its own state may start
- * large, but it tracks its applied entries and needs no reset.
- */
+/** Returns null if the state is too large to keep a copy. Such a state machine is not reset. */
 function stateOf(machine: HookedStateMachine): Uint8Array[] | null {
   const chunks: Uint8Array[] = [];
   let bytes = 0;

@@ -49,6 +49,7 @@ export interface ToldMachine extends StateMachine {
   restoreSnapshot(chunks: AsyncIterable<Uint8Array>, context?: VersionContext): Promise<void>;
   refusal?(command: Uint8Array, context?: VersionContext): string | null;
   stateHash?(context?: VersionContext): StateHash;
+  canonicalState?(context?: VersionContext): Iterable<Uint8Array>;
 }
 
 /**
@@ -90,6 +91,27 @@ export function beginSnapshot(
       return { done: true, value: undefined };
     },
   };
+}
+
+/**
+ * Yields the chunks of `canonicalState`, which the state machine must have. A chunk is valid only
+ * until the next one is read.
+ *
+ * @throws {TypeError} If a chunk is not a Uint8Array.
+ */
+export function* canonicalChunks(
+  machine: ToldMachine,
+  ...version: VersionArgs
+): Generator<Uint8Array, void> {
+  for (const chunk of machine.canonicalState!(...version)) {
+    if (!isBytes(chunk)) {
+      throw new TypeError(
+        `the state machine's canonicalState yielded ${describeValue(chunk)} as a chunk, expected ` +
+          "a Uint8Array",
+      );
+    }
+    yield plainBytes(chunk);
+  }
 }
 
 function nextChunk(chunks: Iterator<Uint8Array, void>): Uint8Array | null {

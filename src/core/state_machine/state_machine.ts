@@ -32,6 +32,15 @@ export interface VersionContext {
   readonly version: MachineVersion;
 }
 
+/** The argument of {@linkcode StateMachine.openState}. */
+export interface OpenContext {
+  /**
+   * An empty directory that only this state machine uses. It is deleted after `closeState`, or at
+   * the next start if the process crashes. On a node, it is `machine_state` in the data directory.
+   */
+  readonly dataPath: string;
+}
+
 /** A hash of a state machine's state. Both fields are integers from 0 to 2^32 − 1. */
 export interface StateHash {
   /**
@@ -64,6 +73,11 @@ export interface CommandsAhead {
  * own instance and applies the same commands in the same order, so your code must be deterministic.
  * Use no clock except the one in {@linkcode ApplyContext}, no randomness, and no input except the
  * arguments.
+ *
+ * A state machine always starts empty. At every start, the node restores its newest snapshot and
+ * applies the later commands again. State that survives a restart, such as a file of your own,
+ * would therefore receive these commands twice. Keep files only in the directory that
+ * {@linkcode StateMachine.openState} receives.
  *
  * Only four methods are required. Calls are never concurrent: each call ends before the next
  * begins. Commands and results are bytes in an encoding of your choice.
@@ -148,6 +162,33 @@ export interface StateMachine {
    * Without this method, nodes compare the command results in their deduplication caches.
    */
   stateHash?(...more: never[]): StateHash;
+
+  /**
+   * Acquires resources such as files, and sets the initial state. It is called before the first
+   * command, query or snapshot, and must be synchronous. Do not acquire resources in the
+   * constructor, because some instances are only inspected and never opened, as on a witness.
+   *
+   * If a node restarts within one process, the same object is opened again after `closeState`. If
+   * this method throws, `closeState` is called and the node does not start.
+   */
+  openState?(context: OpenContext): void;
+
+  /**
+   * Releases the resources from `openState`. It is called once for each `openState`, also after a
+   * failure, and must be synchronous. Unfinished snapshots and restores have ended before the call.
+   * You do not need to save anything, because the state is rebuilt at the next start.
+   */
+  closeState?(): void;
+
+  /**
+   * Defines when two states are equal: they are equal if this method yields the same bytes for
+   * both. Chunk boundaries do not matter. Implement it if equal states can have different
+   * snapshots, as with the pages of a database file. For example, yield all rows in sorted order.
+   *
+   * Only rehearsals and the contract tests call it, so it may scan the whole state. No command is
+   * applied until the last chunk has been read. Without this method, snapshots are compared.
+   */
+  canonicalState?(...more: never[]): Iterable<Uint8Array>;
 
   /**
    * @deprecated A hook of the built-in key-value store. If it is defined, the node calls it instead

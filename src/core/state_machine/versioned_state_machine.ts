@@ -107,6 +107,12 @@ export interface VersionedStateMachine extends StateMachine {
    * compute the same hash.
    */
   stateHash?(context: VersionContext): StateHash;
+
+  /**
+   * Like {@linkcode StateMachine.canonicalState}. Every release that supports `context.version`
+   * must yield the same bytes.
+   */
+  canonicalState?(context: VersionContext): Iterable<Uint8Array>;
 }
 
 /** Returns the declared versions, or null. Throws an InvalidRequestError if they are invalid. */

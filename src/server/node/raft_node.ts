@@ -77,6 +77,7 @@ import type { Port } from "./port/port.ts";
 import type { NodeEmitter } from "./status/node_events.ts";
 import type { Readiness } from "./status/readiness.ts";
 import { openKeptRecording } from "./storage/kept_recording.ts";
+import { NodeMachine } from "./storage/node_machine.ts";
 import { openBlackBox } from "./storage/open_black_box.ts";
 import { closeStorage, openStorage } from "./storage/open_storage.ts";
 import { type Running, ThisNode } from "./this_node.ts";
@@ -120,6 +121,8 @@ export class RaftNode implements ServedNode {
   #resolveStopped: (reason: StopReason) => void = () => {};
   /** Releases the state machine, so that another node can use it. */
   #endService: () => void = () => {};
+  /** Null if the state machine has no resources to open and close. */
+  readonly #machine: NodeMachine | null;
 
   private constructor(port: Port, options: NodeOptions, storage: RaftStorage) {
     this.stopped = new Promise((resolve) => this.#resolveStopped = resolve);
@@ -139,6 +142,7 @@ export class RaftNode implements ServedNode {
       },
     });
     this.#parts = new NodeParts(this.#node, this);
+    this.#machine = NodeMachine.of(this.#parts, storage.directory);
     this.limiter = new WaitLimiter(this.#node.clock);
     port.offer(this.#parts.peers);
   }
@@ -165,7 +169,8 @@ export class RaftNode implements ServedNode {
       node.etcdAddress = etcd.address;
     }
     try {
-      raft.#endService = await acquireMachine(parts.stateMachine);
+      const openMachine = raft.#machine?.open.bind(raft.#machine);
+      raft.#endService = await acquireMachine(parts.stateMachine, openMachine);
       const { logger } = node;
       parts.startPosition = await restoreState(runtime, storage, { gate: parts.gate, logger });
       await parts.peers.code.begin();
@@ -454,7 +459,8 @@ export class RaftNode implements ServedNode {
     await this.#parts.members.settled();
     transport.close();
     if (this.#parts.blackBox !== null) await this.#parts.blackBox.close(error);
-    const failure = await closeStorage(storage, port);
+    const machineFailure = this.#machine === null ? null : await this.#machine.close();
+    const failure = await closeStorage(storage, port) ?? machineFailure;
     this.#endService();
     const reason = error ?? failure;
     this.#resolveStopped({ error: reason });

@@ -10,6 +10,7 @@
  * replay the log from the start, the first node that applies an entry defines the result.
  */
 import { isSameBytes } from "../../base/bytes.ts";
+import type { TemporaryFiles } from "../../base/runtime/temporary_files.ts";
 import { beginSnapshot, type ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
 import type {
   ApplyContext,
@@ -30,11 +31,13 @@ import {
 import { PropertyViolation } from "./checkers/raft_properties.ts";
 import { describeBytes } from "./describe_bytes.ts";
 import { resultBytes } from "./machine_checks.ts";
+import { NodeMachines } from "./node_machines.ts";
 import type { Release } from "./releases.ts";
 
 export interface CheckerOptions {
   /** Oldest first. The last release is the one under test. */
   readonly releases: readonly Release[];
+  readonly files: TemporaryFiles;
   readonly createModel: (() => ModelMachine) | undefined;
   readonly queries: readonly Uint8Array[];
   readonly check: (machine: StateMachine) => void;
@@ -51,7 +54,10 @@ export interface CheckerOptions {
  * The methods of a reference model. A model never crashes, so it needs no snapshot methods. If it
  * declares `machineVersions`, it receives the active version, as a `VersionedStateMachine` does.
  */
-export type ModelMachine = Pick<StateMachine, "apply" | "query" | "tick">;
+export type ModelMachine = Pick<
+  StateMachine,
+  "apply" | "query" | "tick" | "openState" | "closeState"
+>;
 
 /**
  * The result of an entry, followed by the result of each query after that entry. Null means that
@@ -95,6 +101,7 @@ export class MachineChecker {
   version: MachineVersion;
   readonly #options: CheckerOptions;
   readonly #last: Release;
+  readonly #machines: NodeMachines;
   /** A model is dropped if it throws or does not support the active version. */
   readonly #models = new Set<Replica & { readonly active: ActiveVersion }>();
   /** Keyed by index and version, because one entry can upgrade through several versions. */
@@ -102,12 +109,19 @@ export class MachineChecker {
 
   constructor(options: CheckerOptions) {
     this.#options = options;
-    const { releases, createModel } = options;
-    this.#last = releases.at(-1)!;
-    const version = this.version = releases[0]!.oldest;
+    this.#machines = new NodeMachines(options.files);
+    this.#last = options.releases.at(-1)!;
+    this.version = options.releases[0]!.oldest;
+  }
+
+  /** Creates the models. Call `close` even if this method throws. */
+  begin(): void {
+    const { releases, createModel } = this.#options;
+    const { version } = this;
     const able = createModel ? [null] : releases.filter(({ oldest }) => oldest <= version);
     for (const release of able) {
       const machine = (release?.create ?? createModel!)() as StateMachine;
+      this.#machines.openModel(machine);
       this.#models.add({ machine, release, version, active: new ActiveVersion(machine) });
     }
     const [first] = this.#models;
@@ -115,8 +129,14 @@ export class MachineChecker {
     this.#expected.set("first", { answers: results, version, release: first!.release });
   }
 
+  close(): Promise<void> {
+    return this.#machines.closeAll();
+  }
+
+  /** The returned wrapper has no `openState`, because the node's own disk is simulated. */
   create(node: NodeId, release: Release): StateMachine {
     const machine: Replica["machine"] = release.create();
+    const calls = this.#machines.open(node, machine);
     const version = release.oldest;
     const inst: Instance = { machine, release, version, node, hasRestored: false, stuckIndex: 0 };
     const watched: ToldMachine = {
@@ -130,7 +150,8 @@ export class MachineChecker {
         this.#checkCall(inst, "takes a snapshot", args[0]);
         // No other check detects a failed snapshot, because the node just keeps a longer log.
         const what = () => "taking a snapshot failed";
-        const chunks = this.#call(what, () => beginSnapshot(machine, ...args as []));
+        const begin = () => beginSnapshot(machine, ...args as []);
+        const chunks = this.#call(what, () => calls?.snapshot(begin) ?? begin());
         return {
           next: () => this.#call(what, () => chunks.next()),
           return: () => chunks.return!(),
@@ -139,7 +160,8 @@ export class MachineChecker {
       restoreSnapshot: async (chunks, ...args) => {
         inst.version = args[0]?.version ?? MACHINE_VERSION_MIN;
         this.#checkCall(inst, "restores a snapshot", args[0]);
-        await this.#restore(inst, chunks);
+        const restore = (from: AsyncIterable<Uint8Array>) => this.#restore(inst, from);
+        await (calls?.restore(chunks, restore) ?? restore(chunks));
         inst.hasRestored = true;
         this.#checkRestored(inst);
         this.#check(inst, "after restoring a snapshot");

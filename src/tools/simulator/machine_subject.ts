@@ -68,7 +68,9 @@ export function machineSubject(
     begin: (ctx) => {
       const rollout = releases.length > 1 ? new Rollout(ctx, test) : null;
       run = { ...ctx, test, watch, rollout };
+      watch.begin();
     },
+    close: () => watch.close(),
     unfinished: () => run.rollout?.unfinished ?? null,
     createMachine: (id) => watch.create(id, run.rollout?.start(id).release ?? first),
     holdsVersion: (id) => run.rollout?.programAt(id)?.holdVersion ?? false,

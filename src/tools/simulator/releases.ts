@@ -15,7 +15,7 @@ export class Release implements MachineVersions {
   readonly oldest: MachineVersion;
   readonly newest: MachineVersion;
   /** Used only to inspect commands. It never applies an entry. */
-  readonly #machine: ToldMachine;
+  readonly inspector: ToldMachine;
   readonly #active: ActiveVersion;
 
   constructor(name: string, create: () => StateMachine) {
@@ -24,9 +24,9 @@ export class Release implements MachineVersions {
     }
     this.name = name;
     this.create = create;
-    this.#machine = create();
-    checkMethods(`what ${name} returned`, this.#machine, MACHINE_METHODS);
-    this.#active = new ActiveVersion(this.#machine);
+    this.inspector = create();
+    checkMethods(`what ${name} returned`, this.inspector, MACHINE_METHODS);
+    this.#active = new ActiveVersion(this.inspector);
     this.oldest = this.#active.versions.oldest;
     this.newest = this.#active.versions.newest;
   }
@@ -40,7 +40,7 @@ export class Release implements MachineVersions {
     if (this.neededBy(command) > this.newest) return true;
     const args = this.#active.isVersioned ? [{ version: this.newest }] : [];
     try {
-      return (this.#machine.refusal?.(command, ...args) ?? null) !== null;
+      return (this.inspector.refusal?.(command, ...args) ?? null) !== null;
     } catch {
       return true;
     }

@@ -3,8 +3,9 @@
  * disk failures.
  */
 import { checkNumber } from "../../base/checks.ts";
-import { detectMicrotaskDrain } from "../../base/runtime/detect.ts";
+import { detectMicrotaskDrain, detectTemporaryFiles } from "../../base/runtime/detect.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
+import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
 import type { FaultKind } from "./faults/fault_table.ts";
 import { checkMachineTest } from "./machine_checks.ts";
 import { LINES_SHOWN, machineSubject, type MachineTest } from "./machine_subject.ts";
@@ -12,7 +13,7 @@ import type { ModelMachine } from "./machine_checker.ts";
 import type { Prng } from "./prng.ts";
 import { releasesOf } from "./releases.ts";
 import type { SimulationFailure, SimulationOptions } from "./simulation_report.ts";
-import { runSeed, summarize } from "./simulation_series.ts";
+import { runSeed, type SeedResult, summarize } from "./simulation_series.ts";
 
 const SEEDS_DEFAULT = 10;
 const DURATION_MS_DEFAULT = 10_000;
@@ -133,11 +134,13 @@ export async function simulateStateMachine<Machine extends StateMachine>(
     value !== undefined
   );
   const drain = await detectMicrotaskDrain();
-  const results = [];
+  const files = await detectTemporaryFiles();
+  const results: SeedResult[] = [];
   const rollouts: Record<string, number> = {};
   const count = (what: string): void => void (rollouts[what] = (rollouts[what] ?? 0) + 1);
   const test: MachineTest = {
     releases,
+    files,
     count,
     queries: options.queries,
     mendsThrows: options.mendsThrows === true,
@@ -145,19 +148,23 @@ export async function simulateStateMachine<Machine extends StateMachine>(
     createModel: options.createModel,
     check: (machine) => options.check?.(machine as Machine),
   };
-  for (let seed = first; seed < first + seeds; seed += 1) {
-    const run = { seed, durationMs, clientCount, ...Object.fromEntries(given) };
-    const subject = (found: (error: unknown) => void) => machineSubject(test, found);
-    const outcome = await runSeed({
-      options: run,
-      hooks: { subject, drain },
-      shrinkRunsMax: faults === undefined ? SHRINK_RUNS_MAX : 0,
-    });
-    // The outcome is null only if a hook stops the run.
-    const { failure, result } = outcome!;
-    if (failure !== null) throw new StateMachineSimulationError(failure);
-    results.push(result);
-  }
+  const inspectors = new TemporaryMachines(files);
+  await inspectors.closeAfter(async () => {
+    for (const { inspector } of releases) inspectors.open(inspector);
+    for (let seed = first; seed < first + seeds; seed += 1) {
+      const run = { seed, durationMs, clientCount, ...Object.fromEntries(given) };
+      const subject = (found: (error: unknown) => void) => machineSubject(test, found);
+      const outcome = await runSeed({
+        options: run,
+        hooks: { subject, drain },
+        shrinkRunsMax: faults === undefined ? SHRINK_RUNS_MAX : 0,
+      });
+      // The outcome is null only if a hook stops the run.
+      const { failure, result } = outcome!;
+      if (failure !== null) throw new StateMachineSimulationError(failure);
+      results.push(result);
+    }
+  });
   const summary = summarize(results);
   const report = { seeds: summary.seeds, operations: summary.operations, faults: summary.faults };
   return releases.length === 1 ? report : { ...report, rollouts };

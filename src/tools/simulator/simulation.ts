@@ -11,7 +11,7 @@ import { preloadEtcdPort } from "../../server/library/gateways.ts";
 import { PropertyViolation } from "./checkers/raft_properties.ts";
 import { mixedWorkload } from "./clients/mixed_workload.ts";
 import { SimulatedClients } from "./clients/simulated_clients.ts";
-import type { SubjectContext, Workload } from "./clients/workload.ts";
+import type { SimulationSubject, SubjectContext, Workload } from "./clients/workload.ts";
 import { isRefusing, SimulatedCluster, type SimulatedNode } from "./cluster/simulated_cluster.ts";
 import { Timeline } from "./cluster/timeline.ts";
 import { allFaultKinds } from "./faults/fault_table.ts";
@@ -56,7 +56,16 @@ export async function simulate(
 ): Promise<SimulationReport> {
   checkSimulationOptions(options);
   await preloadEtcdPort();
-  return await new Simulation(options, hooks).run();
+  const subjects: SimulationSubject[] = [];
+  let report: SimulationReport;
+  try {
+    report = await new Simulation(options, hooks, subjects).run();
+  } catch (error) {
+    await subjects[0]?.close?.().catch(() => {});
+    throw error;
+  }
+  await subjects[0]?.close?.();
+  return report;
 }
 
 /** Rejects options that would make a run test less than requested, or never end. */
@@ -87,7 +96,8 @@ class Simulation {
   #servedAtMs: number | null = null;
   #destroyed: SimulatedNode | null = null;
 
-  constructor(options: SimulationOptions, hooks: SimulationHooks) {
+  /** Adds its subject to `subjects`, so that the caller can close it if the constructor throws. */
+  constructor(options: SimulationOptions, hooks: SimulationHooks, subjects: SimulationSubject[]) {
     this.#options = options;
     this.#hooks = hooks;
     const plan = drawPlan(options.seed, options);
@@ -104,6 +114,7 @@ class Simulation {
     const clocksAgree = plan.leaseReads || !plan.faults.kinds.includes("clock_drift");
     const subject = hooks.subject?.((error) => this.#onError(error)) ??
       (plan.parties === null ? undefined : mixedWorkload({ ...plan.parties, clocksAgree }));
+    if (subject !== undefined) subjects.push(subject);
     const own = subject === undefined ? {} : { ...subject, mustAgree: true };
     // Only the key-value store serves the etcd API.
     const answersEtcd = hooks.subject === undefined && (plan.parties?.etcdWatcherCount ?? 0) > 0;

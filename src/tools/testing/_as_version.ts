@@ -28,7 +28,7 @@ export function asVersion(machine: ToldMachine, given: MachineVersion | null): M
     active.raise(version, FIRST_ENTRY);
     return active;
   };
-  const { refusal, nextDeadlineMs, tick, stateHash } = machine;
+  const { refusal, nextDeadlineMs, tick, stateHash, canonicalState } = machine;
   return {
     isTooEarly: (command) => active.neededBy(command) > version,
     raise: (next, context) => current().raise(version = next, context),
@@ -49,5 +49,7 @@ export function asVersion(machine: ToldMachine, given: MachineVersion | null): M
     }),
     ...(tick && { tick: (context) => tick.call(machine, current().ofEntry(context)) }),
     ...(stateHash && { stateHash: () => stateHash.call(machine, ...current().args) }),
+    ...(canonicalState &&
+      { canonicalState: () => canonicalState.call(machine, ...current().args) }),
   };
 }

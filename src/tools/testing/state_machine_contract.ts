@@ -6,14 +6,16 @@ import { AssertionError } from "node:assert/strict";
 import { describe, it } from "node:test";
 import { isSameBytes, joinBytes } from "../../base/bytes.ts";
 import { checkBytes, describeValue } from "../../base/checks.ts";
+import { detectTemporaryFiles } from "../../base/runtime/detect.ts";
 import { COMMANDS_AHEAD_MAX } from "../../core/state_machine/hooked_state_machine.ts";
-import { beginSnapshot } from "../../core/state_machine/machine_snapshot.ts";
+import { beginSnapshot, canonicalChunks } from "../../core/state_machine/machine_snapshot.ts";
 import type {
   ApplyContext,
   CommandsAhead,
   QueryContext,
   StateMachine,
 } from "../../core/state_machine/state_machine.ts";
+import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
 import { versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
 import { describeBytes } from "../simulator/describe_bytes.ts";
 import { checkMachineTest, resultBytes } from "../simulator/machine_checks.ts";
@@ -83,12 +85,12 @@ export interface StateMachineCheck {
 /** Returns the contract tests as a list, for use with a test runner other than `node:test`. */
 export function stateMachineChecks(options: StateMachineContractOptions): StateMachineCheck[] {
   return versionsToTest(options).flatMap((version, at) => {
-    const world = new World(options, version);
     return [...checks, ...at === 0 ? [] : upgradeChecks].map(([name, body]) => ({
       name: version === null ? name : `as version ${version} ${name}`,
       run: async () => {
         checkMachineTest(options);
-        await body(world);
+        const machines = new TemporaryMachines(await detectTemporaryFiles());
+        await machines.closeAfter(() => body(new World(options, { version, machines })));
       },
     }));
   });
@@ -119,17 +121,23 @@ class World {
   /** Null means the newest version, or that the state machine declares no versions. */
   readonly version: MachineVersion | null;
 
-  constructor(options: StateMachineContractOptions, version: MachineVersion | null) {
+  readonly machines: TemporaryMachines;
+
+  constructor(
+    options: StateMachineContractOptions,
+    { version, machines }: Pick<World, "version" | "machines">,
+  ) {
     this.options = options;
+    this.machines = machines;
     this.version = version;
   }
 
   get before(): World {
-    return new World(this.options, this.version! - 1);
+    return new World(this.options, { version: this.version! - 1, machines: this.machines });
   }
 
-  create(): Replica {
-    return { machine: asVersion(this.options.createMachine(), this.version), index: 0 };
+  create(machine: StateMachine = this.options.createMachine()): Replica {
+    return { machine: asVersion(this.machines.open(machine), this.version), index: 0 };
   }
 
   /** Applies an upgrade entry to a replica that is at the previous version. */
@@ -195,7 +203,14 @@ class World {
       const query = this.options.queries[pos]!;
       same(results[pos]!, result, () => `${why}; the query ${describeBytes(query)} shows it`);
     }
-    same(snapshotOf(found), snapshotOf(wanted), `${why}; their snapshots show it: ${ORDER}`);
+    const shown = found.machine.canonicalState ? "canonicalState shows" : "their snapshots show";
+    same(stateOf(found), stateOf(wanted), `${why}; ${shown} it: ${ORDER}`);
+  }
+
+  /** Returns the value of `stateOf` for the state in a snapshot that `of` took. */
+  async stateIn(chunks: readonly Uint8Array[], of: Replica): Promise<Uint8Array> {
+    if (of.machine.canonicalState === undefined) return joinBytes(chunks);
+    return stateOf(await this.restore(chunks, 0));
   }
 }
 
@@ -203,7 +218,9 @@ const DETERMINISM = "A state machine must depend only on its arguments: use cont
   "for the time, and pass random values in the command";
 const UNCHECKED = "Check every field of a command before you change the state, or in " +
   "refusal(command)";
-const ORDER = "equal states must produce equal bytes, so sort unordered data before you write it";
+const ORDER =
+  "equal states must produce equal bytes, so sort unordered data before you write it, " +
+  "or define equality with canonicalState";
 
 function contextAt(index: number): ApplyContext {
   return { index, term: 1 + Math.floor(index / 50), logTimeMs: index * 7 };
@@ -281,6 +298,12 @@ function readAll(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
 
 function snapshotOf({ machine }: Replica): Uint8Array {
   return joinBytes(readAll(beginSnapshot(machine)));
+}
+
+/** Returns bytes that are the same for equal states. */
+function stateOf(replica: Replica): Uint8Array {
+  if (replica.machine.canonicalState === undefined) return snapshotOf(replica);
+  return joinBytes(readAll(canonicalChunks(replica.machine)));
 }
 
 async function* asyncChunks(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
@@ -370,15 +393,30 @@ const checks: readonly Check[] = [
   ["shows its state in the answers to the queries", (world) => {
     const replica = world.create();
     const first = world.results(replica).map(describeBytes).join();
+    const initial = replica.machine.canonicalState ? stateOf(replica) : null;
     for (const command of world.commands("shown")) {
       world.apply(replica, command);
-      if (world.results(replica).map(describeBytes).join() !== first) return;
+      if (world.results(replica).map(describeBytes).join() === first) continue;
+      if (initial === null || !isSameBytes(stateOf(replica), initial)) return;
+      fail("canonicalState is the same for different states: it must yield the whole state");
     }
     fail(
       `${COMMAND_COUNT} commands from createCommand did not change the query results (${first}), ` +
         "so the tests cannot detect anything; provide commands that change the state and " +
         "queries that read it",
     );
+  }],
+  ["starts empty", (world) => {
+    const commands = world.commands("empty");
+    const machine = world.options.createMachine();
+    const used = world.create(machine);
+    const initial = stateOf(used);
+    for (const command of commands) world.apply(used, command);
+    world.machines.close(machine);
+    const why = "A new state machine did not start in the initial state: a restarted node " +
+      "replays its log, so commands would be applied twice. Keep files only in the directory " +
+      "that openState receives";
+    same(stateOf(world.create()), initial, why);
   }],
   ["gives the same answers and the same snapshot on every replica", (world) => {
     const one = world.create();
@@ -457,13 +495,13 @@ const checks: readonly Check[] = [
       world.compare(other, source, why);
     }
   }],
-  ["hides later commands from a snapshot under way", (world) => {
+  ["hides later commands from a snapshot under way", async (world) => {
     const replica = world.create();
     const views: { chunks: Uint8Array[]; rest: Iterator<Uint8Array, void>; want: Uint8Array }[] =
       [];
     for (const [number, command] of world.commands("isolation").entries()) {
       if (number % 30 === 0) {
-        const want = snapshotOf(replica);
+        const want = stateOf(replica);
         views.push({ chunks: [], rest: beginSnapshot(replica.machine), want });
       }
       world.apply(replica, command);
@@ -477,18 +515,18 @@ const checks: readonly Check[] = [
       "they would be applied twice: create all chunks from a copy of the state, or return a " +
       "single chunk";
     for (const { chunks, rest, want } of views) {
-      same(joinBytes([...chunks, ...readAll(rest)]), want, why);
+      same(await world.stateIn([...chunks, ...readAll(rest)], replica), want, why);
     }
   }],
   ["allows a snapshot to be given up", (world) => {
     const replica = world.replay(world.commands("abandoned"));
-    const want = snapshotOf(replica);
+    const want = stateOf(replica);
     const started = beginSnapshot(replica.machine);
     started.next();
     started.return?.();
     beginSnapshot(replica.machine).return?.();
     same(
-      snapshotOf(replica),
+      stateOf(replica),
       want,
       "The state changed after a snapshot was abandoned before its last chunk",
     );
@@ -644,14 +682,14 @@ const upgradeChecks: readonly Check[] = [
     const lost = "The changes made by upgrade are missing from the snapshot";
     world.compare(await world.restore([snapshotOf(one)], one.index), one, lost);
   }],
-  ["hides an upgrade from a snapshot under way", (world) => {
+  ["hides an upgrade from a snapshot under way", async (world) => {
     const replica = world.before.replay(world.before.commands("before"));
-    const want = snapshotOf(replica);
+    const want = stateOf(replica);
     const chunks = beginSnapshot(replica.machine);
     world.upgrade(replica);
     const why = "upgrade changed a snapshot that was started before the upgrade: create all " +
       "chunks from a copy of the state";
-    same(joinBytes(readAll(chunks)), want, why);
+    same(await world.before.stateIn(readAll(chunks), replica), want, why);
   }],
   ["restores a snapshot over a state of the version before", async (world) => {
     const source = world.replay(world.commands("source"));

@@ -32,6 +32,7 @@ import { toByteString } from "../byte_string.ts";
 import { digestOfBytes, finishHash, hashInteger } from "../content_hash.ts";
 import type { HookedStateMachine } from "../hooked_state_machine.ts";
 import type { LongWork } from "../long_work.ts";
+import { hasLifecycle, UnfinishedCalls } from "../machine_lifecycle.ts";
 import { beginSnapshot } from "../machine_snapshot.ts";
 import type { MachineAccess } from "../machine_access.ts";
 import type { MachineWatches } from "../machine_watches.ts";
@@ -189,9 +190,12 @@ export class CommandGate {
   readonly #appliesInParts: boolean;
   /** True while a long command is partially applied (see `applyPart`). */
   #isPartial = false;
+  /** Null if the state machine is never closed. */
+  readonly #unfinished: UnfinishedCalls | null;
 
   constructor(machine: StateMachine, options: CommandGateOptions = {}) {
     this.#machine = machine;
+    this.#unfinished = hasLifecycle(machine) ? new UnfinishedCalls() : null;
     this.inForce = new ActiveVersion(machine);
     this.#appliesInParts = this.#machine.appliesInParts === true;
     this.#table = new Deduplication(options.limits);
@@ -486,7 +490,8 @@ export class CommandGate {
     const version = this.inForce.ofSnapshot();
     const memory = this.#frameMemory;
     const parts = this.#machine.takeSnapshotInParts?.(memory);
-    const machine = parts?.main ?? beginSnapshot(this.#machine, ...version);
+    const begin = () => parts?.main ?? beginSnapshot(this.#machine, ...version);
+    const machine = this.#unfinished?.snapshot(begin) ?? begin();
     const sessions = encodeSessions(this.#sessions.view());
     const table = encodeDeduplication(this.#table.view(), parts?.apart, memory);
     // A generator that was never started would not forward `return` to the inner iterators.
@@ -508,6 +513,11 @@ export class CommandGate {
       },
       giveBack: (chunk) => memory.giveBack(chunk),
     };
+  }
+
+  /** Ends the unfinished snapshots and restores, so that the state machine can be closed. */
+  async endCalls(): Promise<void> {
+    await this.#unfinished?.end();
   }
 
   /** The estimated size of a snapshot, or null if the state machine provides no estimate. */
@@ -564,7 +574,9 @@ export class CommandGate {
   async #restoreMachine(source: ByteSource, apart: Uint8Array[]): Promise<void> {
     try {
       const chunks = apart.length === 0 ? source : concatChunks(source, apart);
-      await this.#machine.restoreSnapshot(chunks, ...this.inForce.args);
+      const restore = (from: AsyncIterable<Uint8Array>) =>
+        this.#machine.restoreSnapshot(from, ...this.inForce.args);
+      await (this.#unfinished?.restore(chunks, restore) ?? restore(chunks));
       await source.finish();
     } catch (error) {
       await source.finish();

@@ -77,6 +77,7 @@ import { refuseEtcdDirectory } from "./etcd_directory.ts";
 import { HardStateFile } from "./hard_state_file.ts";
 import { readIdentity, writeIdentity } from "./identity_file.ts";
 import { NEWCOMER_FILE } from "./bootstrap_file.ts";
+import { MACHINE_DIRECTORY, removeTree } from "./machine_directory.ts";
 import { OwnDirectory } from "./own_directory.ts";
 import { type ProbeDepth, probeWrites } from "./write_probe.ts";
 
@@ -264,6 +265,28 @@ export class DataDirectory {
   openBlackBox(): Promise<File> {
     assert(!this.#isClosed, () => `"${this.path}" is closed`);
     return this.#runtime.files.open(`${this.path}/${BLACK_BOX_FILE}`, "write");
+  }
+
+  /**
+   * Creates an empty directory for the state machine's files, and returns its path.
+   *
+   * @ignore
+   */
+  async resetMachineDirectory(): Promise<string> {
+    const path = `${this.path}/${MACHINE_DIRECTORY}`;
+    await this.removeMachineDirectory();
+    await this.#runtime.files.makeDirectory(path);
+    return path;
+  }
+
+  /**
+   * Deletes the state machine's files.
+   *
+   * @ignore
+   */
+  removeMachineDirectory(): Promise<void> {
+    assert(!this.#isClosed, () => `"${this.path}" is closed`);
+    return removeTree(this.#runtime.files, `${this.path}/${MACHINE_DIRECTORY}`);
   }
 
   /**

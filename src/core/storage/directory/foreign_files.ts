@@ -18,7 +18,7 @@ import {
 
 const OWN_NAME = new RegExp(
   "^(?:(?:identity|hard_state|newcomer)(?:\\.new)?|log|spare|snapshots|cut|replaced-\\w+|" +
-    "lock\\..+|creating|restoring|rejoining|state-machine|black_box)$",
+    "lock\\..+|creating|restoring|rejoining|state-machine|black_box|machine_state)$",
 );
 /** The paths to which a node needs write access. */
 const WRITTEN = /^(?:\.|hard_state|\w+\.new|log|log\/.+|spare|snapshots)$/;

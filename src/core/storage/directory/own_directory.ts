@@ -119,6 +119,8 @@ export class OwnDirectory {
       makeDirectory: (path) => this.#within(path, () => files.makeDirectory(path)),
       rename: (from, to) => this.#within(to, () => files.rename(from, to)),
       remove: (path) => this.#within(path, () => files.remove(path)),
+      removeDirectory: (path) =>
+        this.#within(path, async () => await files.removeDirectory?.(path)),
       size: (path) => this.#within(path, () => files.size(path)),
       freeBytes: (path) => this.#within(path, () => files.freeBytes(path)),
       lacksInodes: async (path) => await files.lacksInodes?.(path) ?? false,

@@ -79,6 +79,8 @@ export interface SimulationSubject
   readonly unfinished?: () => string | null;
   /** Called each time that a node starts. */
   readonly createMachine: (id: NodeId) => StateMachine;
+  /** Releases the state machines after the run, even if the run failed. */
+  readonly close?: () => Promise<void>;
   /** Creates and starts the clients. */
   readonly hire: (options: WorkloadOptions) => Workload;
 }

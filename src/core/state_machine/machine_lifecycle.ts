@@ -1,0 +1,120 @@
+/**
+ * Opens and closes a state machine that has files or other resources.
+ *
+ * @module
+ */
+import { InvalidRequestError, ShutdownError, StorageError } from "../../base/errors.ts";
+import type { StateMachine } from "./state_machine.ts";
+
+type Lifecycle = Pick<StateMachine, "openState" | "closeState">;
+
+export function hasLifecycle(machine: Lifecycle): boolean {
+  return machine.openState !== undefined || machine.closeState !== undefined;
+}
+
+/**
+ * Calls `openState`. If that fails, calls `closeState` to release what was already acquired.
+ *
+ * @throws {StorageError} If `openState` throws.
+ * @throws {InvalidRequestError} If `openState` returns a promise.
+ */
+export function openMachine(machine: Lifecycle, dataPath: string): void {
+  try {
+    call("openState", () => machine.openState?.({ dataPath }));
+  } catch (error) {
+    try {
+      closeMachine(machine);
+    } catch {
+      // The first error is the cause.
+    }
+    throw error;
+  }
+}
+
+/** Calls `closeState`. Throws like {@linkcode openMachine}. */
+export function closeMachine(machine: Lifecycle): void {
+  call("closeState", () => machine.closeState?.());
+}
+
+function call(name: keyof Lifecycle, method: () => unknown): void {
+  let result: unknown;
+  try {
+    result = method();
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    throw new StorageError(`The state machine's ${name} method failed: ${reason}`, { cause });
+  }
+  if (!(result instanceof Promise)) return;
+  result.catch(() => {});
+  throw new InvalidRequestError(
+    `The state machine's ${name} method returned a promise, but it must be synchronous`,
+    { fix: ["do asynchronous work, such as imports, before you create the state machine"] },
+  );
+}
+
+/**
+ * Tracks the snapshots and the restore that a state machine has started but not finished. They must
+ * end before `closeState`, because they still use the state machine's resources.
+ */
+export class UnfinishedCalls {
+  readonly #snapshots = new Set<Iterator<Uint8Array, void>>();
+  #restore: Promise<unknown> | null = null;
+  /** Rejects the restore's pending read. */
+  #interrupt: (error: Error) => void = () => {};
+  #isEnded = false;
+
+  /** After `end`, the returned iterator throws, so that a partial snapshot never looks complete. */
+  snapshot(begin: () => Iterator<Uint8Array, void>): Iterator<Uint8Array, void> {
+    if (this.#isEnded) throw closedError();
+    const chunks = begin();
+    this.#snapshots.add(chunks);
+    return {
+      next: () => {
+        if (this.#isEnded) throw closedError();
+        const next = chunks.next();
+        if (next.done === true) this.#snapshots.delete(chunks);
+        return next;
+      },
+      return: () => {
+        if (this.#snapshots.delete(chunks)) chunks.return?.();
+        return { done: true, value: undefined };
+      },
+    };
+  }
+
+  /** After `end`, the chunks that `run` reads fail with an error. */
+  async restore(
+    chunks: AsyncIterable<Uint8Array>,
+    run: (chunks: AsyncIterable<Uint8Array>) => Promise<void>,
+  ): Promise<void> {
+    if (this.#isEnded) throw closedError();
+    const source = chunks[Symbol.asyncIterator]();
+    const next = () =>
+      new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
+        if (this.#isEnded) return reject(closedError());
+        this.#interrupt = reject;
+        source.next().then(resolve, reject);
+      });
+    const restore = this.#restore = run({ [Symbol.asyncIterator]: () => ({ next }) });
+    await restore;
+  }
+
+  /** Abandons the snapshots, fails the restore, and waits until the restore has returned. */
+  async end(): Promise<void> {
+    this.#isEnded = true;
+    this.#interrupt(closedError());
+    for (const chunks of this.#snapshots) {
+      try {
+        chunks.return?.();
+      } catch {
+        // The snapshot is discarded in any case.
+      }
+    }
+    this.#snapshots.clear();
+    await Promise.allSettled([this.#restore]);
+  }
+}
+
+function closedError(): ShutdownError {
+  return new ShutdownError("The state machine was closed");
+}
