@@ -132,6 +132,16 @@ export interface StateMachineDefinition<State, Client = unknown, Encoders = unkn
   readonly encode: Encoders;
 }
 
+/** Rejects a misspelled option, because ignoring it would change how the log is replayed. */
+function checkOptionNames(subject: string, options: unknown, names: readonly string[]): void {
+  checkObject(`the options of ${subject}`, options);
+  const unknown = Object.keys(options as object).find((name) => !names.includes(name));
+  if (unknown === undefined) return;
+  throw new InvalidRequestError(
+    `Unknown option "${unknown}" for ${subject}: expected one of ${names.join(", ")}`,
+  );
+}
+
 /** Validates the arguments of `command` or `query`. */
 function toOperation(parts: MachineParts, kind: Operation["kind"], args: unknown[]): Operation {
   const [name, ...rest] = args;
@@ -144,7 +154,7 @@ function toOperation(parts: MachineParts, kind: Operation["kind"], args: unknown
   if (typeof handler !== "function") {
     throw invalid(`the handler of "${name}"`, handler, "a function, after an optional schema");
   }
-  checkObject(`the options of "${name}"`, options, "an object such as { since: 2 }");
+  checkOptionNames(`"${name}"`, options, ["since"]);
   const { since = MACHINE_VERSION_MIN } = options as OperationOptions;
   const max = parts.versions?.newest ?? MACHINE_VERSION_MIN;
   checkNumber(`"since" of "${name}" (at most versions.newest)`, since, {
@@ -233,14 +243,18 @@ export function defineStateMachine<State extends object>(
   if (!["object", "array", "map", "set"].includes(kindOf(initialState) ?? "")) {
     throw invalid("the initial state", initialState, "a plain object, an array, a Map or a Set");
   }
-  checkObject("the options", options, "an object such as { versions: { oldest: 1, newest: 2 } }");
-  const machine = { machineVersions: options.versions } as unknown as StateMachine;
+  checkOptionNames("defineStateMachine", options, ["versions", "upgrade"]);
+  const { versions, upgrade } = options;
+  if (upgrade !== undefined && (typeof upgrade !== "function" || versions === undefined)) {
+    throw invalid("upgrade", upgrade, 'a function, together with the option "versions"');
+  }
+  const machine = { machineVersions: versions } as unknown as StateMachine;
   try {
     return createDefinition({
       initialState: encodeState(copyValue(initialState, ["state"], new Map()) as Container),
       operations: [],
       versions: versionsOf(machine) ?? undefined,
-      upgrade: options.upgrade,
+      upgrade,
     }) as StateMachineDefinition<State>;
   } catch (error) {
     if (!(error instanceof UnsupportedValueError)) throw error;

@@ -1,10 +1,21 @@
 /**
  * The uncommitted changes to one container of the state. Reads see the changes, but the container
- * itself is modified only on commit. The cost of a change does not depend on the container's size.
+ * itself is modified only on commit, so a rollback only has to drop the draft.
  *
  * @module
  */
 import { type Container, type ContainerKind, putEntry } from "./values.ts";
+
+type Entry = readonly [key: unknown, value: unknown];
+
+/** The part of a draft that its transaction needs. */
+export interface Draft {
+  readonly stored: Container;
+  /** The keys and values that the handler has written. */
+  readonly written: Entry[];
+  /** Modifies the container. `written` holds the validated form of `this.written`. */
+  commit(written: readonly Entry[]): void;
+}
 
 /** The part of a transaction that its drafts need. */
 export interface DraftOwner {
@@ -16,29 +27,27 @@ export interface DraftOwner {
   beforeChange(draft: Draft): void;
 }
 
-/** The keys of an array are its indexes as strings, which is how a Proxy receives them. */
-export class Draft {
+/** The draft of an object, Map or Set. The cost of a change does not depend on the size. */
+export class KeyedDraft implements Draft {
   readonly stored: Container;
-  readonly kind: ContainerKind;
+  readonly kind: Exclude<ContainerKind, "array">;
   readonly #owner: DraftOwner;
-  /** The length of an array including the changes. For other containers, the change in size. */
-  #count: number;
+  #sizeChange = 0;
   /** New values of stored keys. These keys keep their position in the iteration order. */
   #updated: Map<unknown, unknown> | undefined;
   #deleted: Set<unknown> | undefined;
   #appended: Map<unknown, unknown> | undefined;
 
-  constructor(stored: Container, kind: ContainerKind, owner: DraftOwner) {
+  constructor(stored: Container, kind: Exclude<ContainerKind, "array">, owner: DraftOwner) {
     this.stored = stored;
     this.kind = kind;
     this.#owner = owner;
-    this.#count = kind === "array" ? (stored as unknown[]).length : 0;
   }
 
-  /** The number of elements of an array, Map or Set. */
+  /** The number of elements of a Map or Set. */
   get size(): number {
     this.#owner.checkOpen();
-    return this.kind === "array" ? this.#count : (this.stored as Set<unknown>).size + this.#count;
+    return (this.stored as Set<unknown>).size + this.#sizeChange;
   }
 
   has(key: unknown): boolean {
@@ -60,17 +69,16 @@ export class Draft {
 
   *keys(): Generator<unknown, void> {
     this.#owner.checkOpen();
-    const stored = this.#isCollection
-      ? (this.stored as Set<unknown>).keys()
-      : Object.keys(this.stored);
+    const stored = this.kind === "object"
+      ? Object.keys(this.stored)
+      : (this.stored as Set<unknown>).keys();
     for (const key of stored) if (!this.#deleted?.has(key)) yield key;
     yield* this.#appended?.keys() ?? [];
   }
 
   set(key: unknown, value: unknown): void {
     this.#owner.beforeChange(this);
-    if (this.kind === "array") this.#count = Math.max(this.#count, Number(key) + 1);
-    else if (!this.has(key)) this.#count += 1;
+    if (!this.has(key)) this.#sizeChange += 1;
     if (this.#keepsStored(key)) (this.#updated ??= new Map()).set(key, value);
     else (this.#appended ??= new Map()).set(key, value);
   }
@@ -78,50 +86,30 @@ export class Draft {
   delete(key: unknown): boolean {
     this.#owner.beforeChange(this);
     if (!this.has(key)) return false;
-    if (this.kind !== "array") this.#count -= 1;
+    this.#sizeChange -= 1;
     if (this.#keepsStored(key)) (this.#deleted ??= new Set()).add(key);
     this.#updated?.delete(key);
     this.#appended?.delete(key);
     return true;
   }
 
-  /** Sets the length of an array. */
-  resize(length: number): void {
-    this.#owner.beforeChange(this);
-    for (let index = length; index < this.#count; index += 1) this.delete(String(index));
-    this.#count = length;
-  }
-
-  /** The keys and values that the handler has written. */
-  get written(): (readonly [unknown, unknown])[] {
+  get written(): Entry[] {
     return [...this.#updated ?? [], ...this.#appended ?? []];
   }
 
-  /** Modifies the container. `written` holds the validated form of `this.written`. */
-  commit(written: readonly (readonly [unknown, unknown])[]): void {
+  commit(written: readonly Entry[]): void {
     const { stored, kind } = this;
-    if (Array.isArray(stored)) {
-      // Holes become undefined, as they would in a snapshot.
-      for (const key of this.#deleted ?? []) stored[Number(key)] = undefined;
-      while (stored.length < this.#count) stored.push(undefined);
-      stored.length = this.#count;
-    } else {
-      for (const key of this.#deleted ?? []) {
-        if (this.#isCollection) (stored as Set<unknown>).delete(key);
-        else delete (stored as Record<string, unknown>)[key as string];
-      }
+    for (const key of this.#deleted ?? []) {
+      if (kind === "object") delete (stored as Record<string, unknown>)[key as string];
+      else (stored as Set<unknown>).delete(key);
     }
     for (const entry of written) putEntry(stored, kind, entry);
   }
 
-  get #isCollection(): boolean {
-    return this.kind === "map" || this.kind === "set";
-  }
-
   #keepsStored(key: unknown): boolean {
     if (this.#deleted?.has(key)) return false;
-    return this.#isCollection
-      ? (this.stored as Set<unknown>).has(key)
-      : Object.hasOwn(this.stored, key as PropertyKey);
+    return this.kind === "object"
+      ? Object.hasOwn(this.stored, key as PropertyKey)
+      : (this.stored as Set<unknown>).has(key);
   }
 }

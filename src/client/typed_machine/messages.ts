@@ -3,7 +3,9 @@
  *
  * ```
  * command or query   { "NAME": INPUT }       INPUT is null if the operation has no schema
- * response           { "result": VALUE }  or  { "error": { "message": TEXT, "code": TEXT or null } }
+ * result             { "result": VALUE }     {} if the value is undefined
+ * handler's error    { "error": { "message": TEXT, "code": TEXT or null } }
+ * invalid query      { "invalid": TEXT }
  * ```
  *
  * @module
@@ -66,10 +68,17 @@ export function encodeError(message: string, code: string | null): Uint8Array {
   return toJsonBytes({ error: { message, code } });
 }
 
-/** @throws {HandlerError} If the response is an error. */
+export function encodeInvalid(problem: string): Uint8Array {
+  return toJsonBytes({ invalid: problem });
+}
+
+/**
+ * @throws {HandlerError} If the handler threw an error.
+ * @throws {InvalidRequestError} If the query was invalid.
+ */
 export function decodeResponse(bytes: Uint8Array): unknown {
   const json = fromJsonBytes(bytes);
-  const isKnown = (key: string): boolean => key === "result" || key === "error";
+  const isKnown = (key: string): boolean => ["result", "error", "invalid"].includes(key);
   if (kindOf(json) !== "object" || !Object.keys(json as object).every(isKnown)) {
     throw new InternalError(
       "Cannot decode the response: the cluster does not run a typed state machine",
@@ -77,10 +86,12 @@ export function decodeResponse(bytes: Uint8Array): unknown {
       { fix: ["check that the client is connected to the right cluster"] },
     );
   }
-  const { result, error } = json as {
+  const { result, error, invalid } = json as {
+    invalid?: string;
     result?: unknown;
     error?: { message: string; code: string | null };
   };
+  if (invalid !== undefined) throw new InvalidRequestError(`Cannot run the query: ${invalid}`);
   if (error !== undefined) throw new HandlerError(error.message, error.code);
   return decodeValue(result, ["result"]);
 }

@@ -10,14 +10,12 @@
 import { BadDataError } from "../../base/errors.ts";
 import {
   type Container,
-  type ContainerKind,
   createContainer,
   decodeInto,
   decodeValue,
   encodeContainer,
   encodedKindOf,
   encodeValue,
-  entriesOf,
   fromJsonBytes,
   kindOf,
   type References,
@@ -28,16 +26,22 @@ const INLINE_DEPTH_MAX = 64;
 
 function findReferences(root: Container): References {
   const references = new Map<unknown, number>();
-  const depths = new Map<Container, number>([[root, 1]]);
-  // The loop also visits the containers that it adds.
-  for (const [container, depth] of depths) {
-    for (const [, value] of entriesOf(container, kindOf(container) as ContainerKind)) {
-      const kind = kindOf(value);
-      if (kind === "primitive" || kind === "date" || references.has(value)) continue;
-      const isKnown = depths.has(value as Container);
-      if (isKnown || depth % INLINE_DEPTH_MAX === 0) references.set(value, references.size);
-      if (!isKnown) depths.set(value as Container, depth + 1);
+  const seen = new Set<unknown>([root]);
+  for (let level = [root], depth = 1; level.length > 0; depth += 1) {
+    const next: Container[] = [];
+    for (const container of level) {
+      const isObject = kindOf(container) === "object";
+      for (const value of isObject ? Object.values(container) : (container as unknown[]).values()) {
+        if (typeof value !== "object" || value === null || kindOf(value) === "date") continue;
+        const isKnown = seen.has(value);
+        const needsReference = isKnown || depth % INLINE_DEPTH_MAX === 0;
+        if (needsReference && !references.has(value)) references.set(value, references.size);
+        if (isKnown) continue;
+        seen.add(value);
+        next.push(value as Container);
+      }
     }
+    level = next;
   }
   return references;
 }

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { Draft, type DraftOwner } from "./draft.ts";
+import type { Draft, DraftOwner } from "./draft.ts";
 import {
   checkedKindOf,
   checkKey,
@@ -73,7 +73,7 @@ class Transaction implements DraftOwner {
     if (kind === "primitive") return stored;
     if (kind === "date") return new DateView((stored as Date).getTime());
     const container = stored as Container;
-    const view = this.#views.get(container) ?? viewOf(new Draft(container, kind, this));
+    const view = this.#views.get(container) ?? viewOf(container, kind, this);
     this.#views.set(container, view);
     return view;
   }
@@ -97,8 +97,7 @@ class Transaction implements DraftOwner {
       try {
         const written = draft.written.map(([key, value]) => {
           checkKey(key, [""]);
-          const step = draft.kind === "array" ? Number(key) : key;
-          return [key, copyValue(value, ["", step], copies)] as const;
+          return [key, copyValue(value, ["", key], copies)] as const;
         });
         return { draft, written };
       } catch (error) {

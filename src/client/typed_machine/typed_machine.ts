@@ -15,7 +15,7 @@ import type {
   StateMachine,
   VersionContext,
 } from "../../core/state_machine/state_machine.ts";
-import { decodeRequest, encodeError, encodeResult } from "./messages.ts";
+import { decodeRequest, encodeError, encodeInvalid, encodeResult } from "./messages.ts";
 import { type StandardSchema, validate } from "./standard_schema.ts";
 import { decodeState, encodeState } from "./state_snapshot.ts";
 import { runTransaction } from "./transaction.ts";
@@ -46,7 +46,10 @@ interface Call {
 }
 
 /** The messages of these errors come from the JavaScript engine, and differ between runtimes. */
-const ENGINE_ERRORS = ["TypeError", "RangeError", "ReferenceError", "SyntaxError", "URIError"];
+const ENGINE_ERRORS = [
+  ...["TypeError", "RangeError", "ReferenceError", "SyntaxError", "URIError"],
+  ...["DataCloneError", "InvalidCharacterError"],
+];
 
 /** Returns the response for an error of a handler. It must be the same on every replica. */
 function encodeFailure({ kind, name }: Operation, thrown: unknown): Uint8Array {
@@ -61,6 +64,12 @@ function encodeFailure({ kind, name }: Operation, thrown: unknown): Uint8Array {
     typeof message === "string" ? message : `The handler of the ${kind} "${name}" failed`,
     typeof error.code === "string" ? error.code : null,
   );
+}
+
+function checkSynchronous(subject: string, result: unknown): void {
+  if (!(result instanceof Promise)) return;
+  result.catch(() => {});
+  throw new Error(`${subject} must not be async`);
 }
 
 function versionIn(context: object | undefined): MachineVersion {
@@ -110,13 +119,18 @@ export class TypedMachine implements StateMachine {
 
   query(query: Uint8Array, context: QueryContext): Uint8Array {
     const version = versionIn(context);
-    const call = this.#parse(query, { kind: "query", version, triesOlder: false });
+    let call: Call;
+    try {
+      call = this.#parse(query, { kind: "query", version, triesOlder: false });
+    } catch (error) {
+      return encodeInvalid((error as Error).message);
+    }
     return this.#run(call, { logTimeMs: context.logTimeMs, version });
   }
 
   upgrade(context: ApplyContext & VersionContext): void {
     runTransaction(this.#state, { isReadOnly: false }, (state) => {
-      this.#parts.upgrade?.(state as never, context);
+      checkSynchronous("The upgrade function", this.#parts.upgrade?.(state as never, context));
     });
   }
 
@@ -154,9 +168,8 @@ export class TypedMachine implements StateMachine {
     try {
       return runTransaction(this.#state, { isReadOnly: kind === "query" }, (state) => {
         const result = schema === null ? handler(state, context) : handler(state, value, context);
-        if (!(result instanceof Promise)) return encodeResult(result);
-        result.catch(() => {});
-        throw new Error(`The handler of the ${kind} "${operation.name}" must not be async`);
+        checkSynchronous(`The handler of the ${kind} "${operation.name}"`, result);
+        return encodeResult(result);
       });
     } catch (thrown) {
       return encodeFailure(operation, thrown);

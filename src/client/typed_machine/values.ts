@@ -15,8 +15,11 @@ export type Container = Record<string, unknown> | unknown[] | Map<unknown, unkno
 
 export type ContainerKind = "object" | "array" | "map" | "set";
 
-/** The keys that lead to a value. The first element names the root, such as `state`. */
-export type Path = readonly unknown[];
+/**
+ * The keys that lead to a value. The first element names the root, such as `state`. A traversal
+ * pushes and pops the keys, because a copy for each value would be slow.
+ */
+export type Path = unknown[];
 
 /** The limit is fixed because the stack depth that overflows differs between runtimes. */
 const DEPTH_MAX = 200;
@@ -136,17 +139,27 @@ export function encodeContainer(
   path: Path,
   references?: References,
 ): unknown {
+  const encode = (value: unknown, key: unknown): unknown => {
+    path.push(key);
+    const json = encodeValue(value, path, references);
+    path.pop();
+    return json;
+  };
   const kind = kindOf(container) as ContainerKind;
-  const entries = Array.from(entriesOf(container, kind), ([key, value]) => {
+  if (kind === "array") return Array.from(container as unknown[], encode);
+  if (kind === "object") {
+    const json = {};
+    for (const key of Object.keys(container)) {
+      const value = encode((container as Record<string, unknown>)[key], key);
+      putEntry(json, kind, [key.startsWith("$") ? `$${key}` : key, value]);
+    }
+    return json;
+  }
+  const items = Array.from(entriesOf(container, kind), ([key, value]) => {
     checkKey(key, path);
-    return [key, encodeValue(value, [...path, key], references)] as const;
+    return kind === "set" ? encodePrimitive(key) : [encodePrimitive(key), encode(value, key)];
   });
-  if (kind === "array") return entries.map(([, value]) => value);
-  if (kind === "set") return { $set: entries.map(([, value]) => value) };
-  if (kind === "map") return { $map: entries.map(([key, value]) => [encodePrimitive(key), value]) };
-  return Object.fromEntries(
-    entries.map(([key, value]) => [(key as string).startsWith("$") ? `$${key}` : key, value]),
-  );
+  return kind === "set" ? { $set: items } : { $map: items };
 }
 
 /** Returns the tag of an encoded object, or null for an ordinary object. */
@@ -193,11 +206,16 @@ export function decodeInto(
   { path, shared }: { readonly path: Path; readonly shared: readonly Container[] },
 ): Container {
   const kind = kindOf(container) as ContainerKind;
-  const decode = (value: unknown, key: unknown): unknown =>
-    decodeValue(value, [...path, key], shared);
+  const decode = (json: unknown, key: unknown): unknown => {
+    path.push(key);
+    const value = decodeValue(json, path, shared);
+    path.pop();
+    return value;
+  };
   if (kind === "object" || kind === "array") {
     for (const [encodedKey, value] of entriesOf(json as Container, kind)) {
-      const key = typeof encodedKey === "string" ? encodedKey.replace(/^\$\$/, "$") : encodedKey;
+      const isEscaped = typeof encodedKey === "string" && encodedKey.startsWith("$$");
+      const key = isEscaped ? encodedKey.slice(1) : encodedKey;
       putEntry(container, kind, [key, decode(value, key)]);
     }
     return container;

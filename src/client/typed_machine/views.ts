@@ -1,55 +1,23 @@
 /**
  * The objects that a handler sees in place of the state's containers. A view behaves like a plain
- * object, array, Map or Set, but reads from and writes to a `Draft`.
+ * object, array, Map or Set, but reads from and writes to a draft (draft.ts).
  *
  * @module
  */
-import type { Draft } from "./draft.ts";
+import { ArrayDraft } from "./array_draft.ts";
+import { type DraftOwner, KeyedDraft } from "./draft.ts";
+import type { Container, ContainerKind } from "./values.ts";
 
 function isIndex(key: string | symbol): boolean {
   return typeof key === "string" && /^(?:0|[1-9]\d{0,8})$/.test(key);
 }
 
-/**
- * An object view inherits no properties. A key that comes from a user, such as `constructor`, is
- * therefore an ordinary key.
- */
-class ObjectTraps implements ProxyHandler<object> {
-  protected readonly draft: Draft;
+function describeProperty(value: unknown): PropertyDescriptor {
+  return { value, writable: true, enumerable: true, configurable: true };
+}
 
-  constructor(draft: Draft) {
-    this.draft = draft;
-  }
-
-  get(_: object, key: string | symbol): unknown {
-    return this.draft.get(key);
-  }
-
-  has(_: object, key: string | symbol): boolean {
-    return this.draft.has(key);
-  }
-
-  set(_: object, key: string | symbol, value: unknown): boolean {
-    if (typeof key === "symbol") return false;
-    this.draft.set(key, value);
-    return true;
-  }
-
-  deleteProperty(_: object, key: string | symbol): boolean {
-    this.draft.delete(key);
-    return true;
-  }
-
-  ownKeys(): string[] {
-    // The temporary object sorts integer keys first, as every object does.
-    return Object.keys(Object.fromEntries(Array.from(this.draft.keys(), (key) => [key, null])));
-  }
-
-  getOwnPropertyDescriptor(_: object, key: string | symbol): PropertyDescriptor | undefined {
-    if (!this.draft.has(key)) return undefined;
-    return { value: this.draft.get(key), writable: true, enumerable: true, configurable: true };
-  }
-
+/** Rejects the operations that would modify the stored container directly, such as a freeze. */
+class Traps implements ProxyHandler<object> {
   defineProperty(): boolean {
     return false;
   }
@@ -63,33 +31,102 @@ class ObjectTraps implements ProxyHandler<object> {
   }
 }
 
-class ArrayTraps extends ObjectTraps {
-  override get(_: object, key: string | symbol): unknown {
-    if (key === "length") return this.draft.size;
-    return isIndex(key) ? this.draft.get(key) : Reflect.get(Array.prototype, key);
+/**
+ * An object view inherits no properties. A key that comes from a user, such as `constructor`, is
+ * therefore an ordinary key.
+ */
+class ObjectTraps extends Traps {
+  readonly #draft: KeyedDraft;
+
+  constructor(draft: KeyedDraft) {
+    super();
+    this.#draft = draft;
   }
 
-  override set(target: object, key: string | symbol, value: unknown): boolean {
-    if (key !== "length") return isIndex(key) && super.set(target, key, value);
-    if (typeof value !== "number" || !isIndex(String(value))) return false;
-    this.draft.resize(value);
+  get(_: object, key: string | symbol): unknown {
+    return this.#draft.get(key);
+  }
+
+  has(_: object, key: string | symbol): boolean {
+    return this.#draft.has(key);
+  }
+
+  set(_: object, key: string | symbol, value: unknown): boolean {
+    if (typeof key === "symbol") return false;
+    this.#draft.set(key, value);
     return true;
   }
 
-  override deleteProperty(target: object, key: string | symbol): boolean {
-    return key !== "length" && super.deleteProperty(target, key);
+  deleteProperty(_: object, key: string | symbol): boolean {
+    this.#draft.delete(key);
+    return true;
   }
 
-  override ownKeys(): string[] {
-    return [...super.ownKeys(), "length"];
+  ownKeys(): string[] {
+    // The temporary object sorts integer keys first, as every object does.
+    return Object.keys(Object.fromEntries(Array.from(this.#draft.keys(), (key) => [key, null])));
   }
 
-  override getOwnPropertyDescriptor(
-    target: object,
-    key: string | symbol,
-  ): PropertyDescriptor | undefined {
-    if (key !== "length") return super.getOwnPropertyDescriptor(target, key);
-    return { value: this.draft.size, writable: true, enumerable: false, configurable: false };
+  getOwnPropertyDescriptor(_: object, key: string | symbol): PropertyDescriptor | undefined {
+    return this.#draft.has(key) ? describeProperty(this.#draft.get(key)) : undefined;
+  }
+}
+
+class ArrayTraps extends Traps {
+  readonly #draft: ArrayDraft;
+
+  constructor(draft: ArrayDraft) {
+    super();
+    this.#draft = draft;
+  }
+
+  get(_: object, key: string | symbol): unknown {
+    const draft = this.#draft;
+    if (isIndex(key)) return draft.get(Number(key));
+    switch (key) {
+      case "length":
+        return draft.length;
+      case "splice":
+        return (...args: unknown[]) => draft.splice(args);
+      case "shift":
+        return () => draft.splice([0, 1])[0];
+      case "unshift":
+        return (...items: unknown[]) => {
+          draft.splice([0, 0, ...items]);
+          return draft.length;
+        };
+      default:
+        return Reflect.get(Array.prototype, key);
+    }
+  }
+
+  has(_: object, key: string | symbol): boolean {
+    return isIndex(key) ? Number(key) < this.#draft.length : key in Array.prototype;
+  }
+
+  set(_: object, key: string | symbol, value: unknown): boolean {
+    if (isIndex(key)) this.#draft.set(Number(key), value);
+    else if (key === "length" && typeof value === "number" && isIndex(String(value))) {
+      this.#draft.length = value;
+    } else return false;
+    return true;
+  }
+
+  deleteProperty(target: object, key: string | symbol): boolean {
+    if (isIndex(key) && this.has(target, key)) this.#draft.set(Number(key), undefined);
+    return key !== "length";
+  }
+
+  ownKeys(): string[] {
+    return [...Array.from({ length: this.#draft.length }, (_, index) => String(index)), "length"];
+  }
+
+  getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
+    if (key === "length") {
+      return { value: this.#draft.length, writable: true, enumerable: false, configurable: false };
+    }
+    const isElement = isIndex(key) && this.has(target, key);
+    return isElement ? describeProperty(this.#draft.get(Number(key))) : undefined;
   }
 }
 
@@ -98,9 +135,9 @@ class ArrayTraps extends ObjectTraps {
  * runtimes have, such as `union`, are missing on all of them, so that replicas behave the same.
  */
 class CollectionView {
-  readonly #draft: Draft;
+  readonly #draft: KeyedDraft;
 
-  constructor(draft: Draft) {
+  constructor(draft: KeyedDraft) {
     this.#draft = draft;
     // Writing `map[key] = value` by mistake must fail, because the value would not be stored.
     Object.preventExtensions(this);
@@ -172,8 +209,10 @@ for (const name of Object.getOwnPropertyNames(Date.prototype)) {
   });
 }
 
-export function viewOf(draft: Draft): object {
-  if (draft.kind === "object") return new Proxy(draft.stored, new ObjectTraps(draft));
-  if (draft.kind === "array") return new Proxy(draft.stored, new ArrayTraps(draft));
-  return new CollectionView(draft);
+export function viewOf(stored: Container, kind: ContainerKind, owner: DraftOwner): object {
+  if (kind === "array") {
+    return new Proxy(stored, new ArrayTraps(new ArrayDraft(stored as unknown[], owner)));
+  }
+  const draft = new KeyedDraft(stored, kind, owner);
+  return kind === "object" ? new Proxy(stored, new ObjectTraps(draft)) : new CollectionView(draft);
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
-import { BadDataError, InvalidRequestError } from "../../../src/base/errors.ts";
+import { BadDataError, InternalError, InvalidRequestError } from "../../../src/base/errors.ts";
 import { defineStateMachine } from "../../../src/client/typed_machine/define_state_machine.ts";
 import { decodeResponse, HandlerError } from "../../../src/client/typed_machine/messages.ts";
 import type { StateMachine } from "../../../src/core/state_machine/state_machine.ts";
@@ -150,11 +150,23 @@ describe("a typed state machine", () => {
     const { error: log } = console;
     console.error = (_, thrown) => logged.push(thrown);
     try {
-      const bug = thrownBy(() => world.change((state) => state.missing.field), HandlerError);
-      assert.ok(!bug.message.includes((logged[0] as Error).message));
+      for (const bug of [(state: Loose) => state.a.b, (state: Loose) => structuredClone(state)]) {
+        const { message } = thrownBy(() => world.change(bug), HandlerError);
+        assert.ok(!message.includes((logged.pop() as Error).message));
+      }
     } finally {
       console.error = log;
     }
+  });
+
+  it("writes the snapshot format that later releases must read", () => {
+    const item = { $id: 1n };
+    const { machine } = scripted({ all: new Map([[1, item]]), item, at: new Set([undefined]) });
+    assert.equal(
+      new TextDecoder().decode(snapshotOf(machine)),
+      '{"state":{"all":{"$map":[[1,{"$ref":0}]]},"item":{"$ref":0},' +
+        '"at":{"$set":[{"$undefined":true}]}},"shared":[{"$$id":{"$bigint":"1"}}]}',
+    );
   });
 
   it("rejects the snapshot of another state machine", async () => {
@@ -170,6 +182,9 @@ describe("a handler's view of the state", () => {
     (state, n) => state.list.unshift({ n }, { n: -n }),
     (state, n) => state.list.splice(n, 1, { n }, { n }).length,
     (state) => state.list.sort((a: Loose, b: Loose) => a.n - b.n).length,
+    (state, n) => state.list.splice(-n),
+    (state, n) => state.list[Math.min(n, state.list.length)] = { n },
+    (state) => [state.list.reverse(), Object.keys(state.list)],
     (state, n) => state.list.length = Math.min(n, state.list.length),
     (state, n) => (state.list = state.list.filter((item: Loose) => item.n !== n)).length,
     (state, n) => state.list[n] && (state.list[n].n += 1),
@@ -197,6 +212,22 @@ describe("a handler's view of the state", () => {
     Object.entries(record),
   ];
 
+  it("reads a missing array element as undefined, before and after a splice", () => {
+    const world = scripted({ list: [1, 2, 3] });
+    const regrow = ({ list }: Loose) => {
+      list.length = 1;
+      list[2] = 7;
+    };
+    world.change(regrow);
+    assert.deepEqual(world.machine.state, { list: [1, undefined, 7] });
+    world.change((state) => {
+      state.list.unshift(0);
+      regrow(state);
+      delete state.list[0];
+    });
+    assert.deepEqual(world.machine.state, { list: [undefined, undefined, 7] });
+  });
+
   it("behaves like plain objects, and discards all changes if the handler throws", async () => {
     const property = fc.asyncProperty(fc.array(command, { minLength: 10 }), async (commands) => {
       const model = { list: [], map: new Map(), set: new Set(), record: {} };
@@ -210,7 +241,7 @@ describe("a handler's view of the state", () => {
         assert.ok(isDeepStrictEqual(inOrder(world.machine.state), inOrder(model)));
       }
     });
-    await fc.assert(property, valuesOf({ whole: 2_000, slice: 30 }));
+    await fc.assert(property, valuesOf({ whole: 2_000, slice: 50 }));
   });
 });
 
@@ -259,10 +290,18 @@ describe("the commands of a typed state machine", () => {
     assert.deepEqual([machine.versionOf(large), machine.versionOf(stock.encode.reset())], [1, 2]);
   });
 
-  it("cannot be defined twice, for an undeclared version, or without a handler", () => {
+  it("are not migrated by an async function", () => {
+    const versions = { oldest: 1, newest: 2 };
+    const machine = defineStateMachine({}, { versions, async upgrade() {} })() as Loose;
+    assert.throws(() => machine.upgrade({ ...CONTEXT, version: 2 }));
+  });
+
+  it("cannot be defined twice, with an invalid option, or without a handler", () => {
     thrownBy(() => stock.command("count", () => 0, { since: 2 }), InvalidRequestError);
     thrownBy(() => stock.query("count", () => 0), InvalidRequestError);
     thrownBy(() => stock.command("take", () => 0, { since: 3 }), InvalidRequestError);
+    thrownBy(() => stock.command("take", () => 0, { sinc: 2 } as never), InvalidRequestError);
+    thrownBy(() => defineStateMachine({}, { upgrade() {} }), InvalidRequestError);
     thrownBy(() => stock.command("then", () => 0), InvalidRequestError);
     thrownBy(() => stock.command("take", z.int() as never), InvalidRequestError);
   });
@@ -294,6 +333,16 @@ describe("the client of a typed state machine", () => {
     await rejectionOf(client.sell({ seat: Symbol() as never }), InvalidRequestError);
   });
 
+  it("rejects an input that the schema of a query does not accept", async () => {
+    const other = defineStateMachine({}).query("sold", z.int(), () => 0);
+    const cluster = { propose: respond("apply"), query: respond("query") };
+    await rejectionOf(other.client(cluster).sold(1), InvalidRequestError);
+  });
+
+  it("rejects the response of a state machine that is not typed", () => {
+    thrownBy(() => decodeResponse(bytesOf('{"count":5}')), InternalError);
+  });
+
   // The type check verifies this function. It never runs.
   async function _compileErrors() {
     // @ts-expect-error There is no such command.
@@ -304,6 +353,14 @@ describe("the client of a typed state machine", () => {
     await client.sell();
     // @ts-expect-error The result is a number.
     const _text: string = await client.sell({ seat: "A1" });
+    // @ts-expect-error The query returns a Map.
+    const _seats: string[] = await client.sold();
+    // @ts-expect-error A command has no consistency level.
+    await client.sell({ seat: "A1" }, { consistency: "stale" });
+    // @ts-expect-error The encoders have the same input types as the client.
+    shop.encode.sell({ seat: 1 });
+    // @ts-expect-error The handler receives the output type of the schema.
+    shop.command("free", z.string(), (_, seat) => seat.toFixed());
     // @ts-expect-error The state has no such field.
     shop.query("free", (state) => state.free);
     // @ts-expect-error A handler cannot be async.

@@ -6,7 +6,7 @@ import {
   type UserMachine,
 } from "../../../../../src/tools/cli/commands/start/user_machine.ts";
 import type { StateMachine } from "../../../../../src/core/state_machine/state_machine.ts";
-import type { VersionedStateMachine } from "../../../../../mod.ts";
+import { defineStateMachine, type VersionedStateMachine } from "../../../../../mod.ts";
 import { FakeHost } from "../../fake_host.ts";
 import { encodePut } from "../../../../kit/plain_put.ts";
 
@@ -40,6 +40,13 @@ function loadBy(
 }
 
 describe("a user-defined state machine", () => {
+  it("can be a definition", async () => {
+    const counter = defineStateMachine({ total: 0 }).command("add", (state) => state.total += 1);
+    const { stateMachine } = await load(counter);
+    assert.equal(stateMachine.refusal!(counter.encode.add()), null);
+    assert.notEqual(stateMachine.refusal!(counter.encode.add().subarray(1)), null);
+  });
+
   it("can be a class, a factory function or an object", async () => {
     const made = new Echo();
     for (const exported of [Echo, () => new Echo(), () => Promise.resolve(new Echo()), made]) {

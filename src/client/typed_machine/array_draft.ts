@@ -1,0 +1,110 @@
+/**
+ * The draft of an array. See draft.ts.
+ *
+ * Writing an element, `push` and `pop` take constant time. `splice` moves elements, so the first
+ * call makes a shallow copy of the array, and all later changes go to that copy. Moving the elements
+ * one by one through a Proxy would be several hundred times slower.
+ *
+ * The array has no holes: a missing element is undefined, as it would be after a snapshot.
+ *
+ * @module
+ */
+import type { Draft, DraftOwner } from "./draft.ts";
+
+/** Distinguishes a value from the handler, which is not validated yet, from a stored value. */
+class Written {
+  readonly value: unknown;
+
+  constructor(value: unknown) {
+    this.value = value;
+  }
+}
+
+/** Sets the length of an array without creating holes. */
+function resize(array: unknown[], length: number): void {
+  while (array.length < length) array.push(undefined);
+  array.length = length;
+}
+
+export class ArrayDraft implements Draft {
+  readonly stored: unknown[];
+  readonly #owner: DraftOwner;
+  #length: number;
+  /** The stored elements from this index on were removed. Unused after `#copy` exists. */
+  #keptLength: number;
+  /** Unused after `#copy` exists. */
+  readonly #changes = new Map<number, Written>();
+  #copy: unknown[] | null = null;
+
+  constructor(stored: unknown[], owner: DraftOwner) {
+    this.stored = stored;
+    this.#owner = owner;
+    this.#length = this.#keptLength = stored.length;
+  }
+
+  get length(): number {
+    this.#owner.checkOpen();
+    return this.#length;
+  }
+
+  set length(length: number) {
+    this.#owner.beforeChange(this);
+    if (this.#copy !== null) resize(this.#copy, length);
+    else for (let index = length; index < this.#length; index += 1) this.#changes.delete(index);
+    this.#keptLength = Math.min(this.#keptLength, length);
+    this.#length = length;
+  }
+
+  get(index: number): unknown {
+    this.#owner.checkOpen();
+    if (this.#copy !== null) return this.#reveal(this.#copy[index]);
+    return this.#reveal(
+      this.#changes.get(index) ?? (index < this.#keptLength ? this.stored[index] : undefined),
+    );
+  }
+
+  set(index: number, value: unknown): void {
+    this.#owner.beforeChange(this);
+    if (index >= this.#length) this.length = index + 1;
+    if (this.#copy !== null) this.#copy[index] = new Written(value);
+    else this.#changes.set(index, new Written(value));
+  }
+
+  /** Takes the arguments of `Array.prototype.splice`. */
+  splice(args: readonly unknown[]): unknown[] {
+    this.#owner.beforeChange(this);
+    if (this.#copy === null) {
+      this.#copy = this.stored.slice(0, this.#keptLength);
+      resize(this.#copy, this.#length);
+      for (const [index, written] of this.#changes) this.#copy[index] = written;
+    }
+    const marked = args.map((value, at) => at < 2 ? value : new Written(value));
+    const removed = this.#copy.splice(...marked as [number, number]);
+    this.#length = this.#copy.length;
+    return removed.map((element) => this.#reveal(element));
+  }
+
+  get written(): [number, unknown][] {
+    const copy = this.#copy;
+    if (copy === null) return Array.from(this.#changes, ([index, { value }]) => [index, value]);
+    const written: [number, unknown][] = [];
+    for (let index = 0; index < copy.length; index += 1) {
+      const element = copy[index];
+      if (element instanceof Written) written.push([index, element.value]);
+    }
+    return written;
+  }
+
+  commit(written: readonly (readonly [unknown, unknown])[]): void {
+    const { stored } = this;
+    const copy = this.#copy;
+    if (copy === null) stored.length = this.#keptLength;
+    else for (let index = 0; index < copy.length; index += 1) stored[index] = copy[index];
+    resize(stored, this.#length);
+    for (const [index, value] of written) stored[index as number] = value;
+  }
+
+  #reveal(element: unknown): unknown {
+    return element instanceof Written ? element.value : this.#owner.reveal(element);
+  }
+}
