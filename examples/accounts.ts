@@ -1,54 +1,33 @@
 /**
  * A state machine for `raft start`: account balances that never go below zero, even if clients
- * transfer money concurrently through different nodes.
+ * transfer money concurrently through different nodes. It needs `npm install zod`.
  *
  * Usage: raft start --id 1 --bootstrap --state-machine accounts.ts
  *
  * Then, in another terminal:
  *
- *   raft propose "0 ann 10"    # deposits 10; the account "0" has unlimited funds
- *   raft propose "ann bob 3"   # transfers 3 from ann to bob
- *   raft query bob             # prints 3
+ *   raft propose '{"deposit": {"to": "ann", "amount": 10}}'
+ *   raft propose '{"transfer": {"from": "ann", "to": "bob", "amount": 3}}'
+ *   raft query '{"balance": "bob"}'    # prints {"result":3}
  */
-import { joinChunks, type StateMachine } from "raft";
+import { defineStateMachine } from "raft";
+import { z } from "zod";
 
-const encode = (text: string) => new TextEncoder().encode(text);
-const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
+const deposit = z.object({ to: z.string(), amount: z.int().min(0) });
+const transfer = deposit.extend({ from: z.string() });
 
-/** The account with unlimited funds. A deposit is a transfer from this account. */
-const NOTHING = "0";
-
-/** A command has the form `FROM TO AMOUNT`. A query is an account name, and returns the balance. */
-export default class Accounts implements StateMachine {
-  #balances = new Map<string, number>([[NOTHING, Infinity]]);
-
-  /** Rejects a malformed command before it is appended to the log. */
-  refusal(command: Uint8Array): string | null {
-    return /^\S+ \S+ \d+$/.test(decode(command)) ? null : "want: FROM TO AMOUNT";
-  }
-
-  apply(command: Uint8Array): Uint8Array {
-    const [from = "", to = "", amount = ""] = decode(command).split(" ");
-    if (this.#balanceOf(from) < Number(amount)) return encode("not enough");
-    this.#balances.set(from, this.#balanceOf(from) - Number(amount));
-    this.#balances.set(to, this.#balanceOf(to) + Number(amount));
-    return encode("moved");
-  }
-
-  query(name: Uint8Array): Uint8Array {
-    return encode(String(this.#balanceOf(decode(name))));
-  }
-
-  *takeSnapshot(): Generator<Uint8Array, void> {
-    yield encode(JSON.stringify([...this.#balances].filter(([name]) => name !== NOTHING)));
-  }
-
-  async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    const balances = JSON.parse(decode(await joinChunks(chunks)));
-    this.#balances = new Map([[NOTHING, Infinity], ...balances]);
-  }
-
-  #balanceOf(name: string) {
-    return this.#balances.get(name) ?? 0;
-  }
+/** Returns the new balance. An exception discards all changes of the current command. */
+function add(balances: Map<string, number>, name: string, amount: number): number {
+  const balance = (balances.get(name) ?? 0) + amount;
+  if (balance < 0) throw new Error(`${name} has insufficient funds`);
+  balances.set(name, balance);
+  return balance;
 }
+
+export default defineStateMachine(new Map<string, number>())
+  .command("deposit", deposit, (balances, { to, amount }) => add(balances, to, amount))
+  .command("transfer", transfer, (balances, { from, to, amount }) => {
+    add(balances, from, -amount);
+    add(balances, to, amount);
+  })
+  .query("balance", z.string(), (balances, name) => balances.get(name) ?? 0);

@@ -1,6 +1,6 @@
 /**
  * A counter that is replicated on three nodes. You can add to it on any node, and you can kill and
- * restart any one node without losing the total.
+ * restart any one node without losing the total. It needs `npm install zod`.
  *
  * Usage: npx tsx counter.ts 1 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103
  *
@@ -9,28 +9,11 @@
  */
 import process from "node:process";
 import { createInterface } from "node:readline";
-import { joinChunks, Raft, type StateMachine } from "raft";
+import { defineStateMachine, Raft } from "raft";
+import { z } from "zod";
 
-const encode = (value: number) => new TextEncoder().encode(String(value));
-const decode = (bytes: Uint8Array) => Number(new TextDecoder().decode(bytes));
-
-class Counter implements StateMachine {
-  #total = 0;
-  apply(command: Uint8Array) {
-    const amount = decode(command);
-    if (Number.isSafeInteger(amount)) this.#total += amount;
-    return this.query();
-  }
-  query() {
-    return encode(this.#total);
-  }
-  *takeSnapshot() {
-    yield this.query();
-  }
-  async restoreSnapshot(chunks: AsyncIterable<Uint8Array>) {
-    this.#total = JSON.parse(new TextDecoder().decode(await joinChunks(chunks)));
-  }
-}
+const counter = defineStateMachine({ total: 0 })
+  .command("add", z.int(), (state, amount) => state.total += amount);
 
 /** Timeout for each request to the cluster. */
 const timeoutMs = Number(process.env["TIMEOUT_MS"] ?? 5_000);
@@ -39,16 +22,17 @@ const raft = await Raft.start({
   nodeId: Number(id),
   dataPath: `counter-data/${id}`,
   formation: { kind: "peers", peers: nodes.map((address, i) => ({ id: i + 1, address })) },
-  stateMachine: new Counter(),
+  stateMachine: counter,
 });
 console.log("waiting for the other nodes");
 await raft.ready();
+const client = counter.client(raft);
 console.log("add:");
 const lines = createInterface({ input: process.stdin });
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => lines.close());
 for await (const line of lines) {
-  await raft.client.propose(encode(Number(line)), { timeoutMs }).then(
-    ({ result }) => console.log("total:", decode(result)),
+  await client.add(Number(line), { timeoutMs }).then(
+    (total) => console.log("total:", total),
     (error) => console.error(`${error.message} (applied: ${error.applied})`),
   );
 }

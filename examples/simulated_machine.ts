@@ -6,67 +6,39 @@
  *
  * Usage: npx tsx simulated_machine.ts
  */
-import { type ApplyContext, joinChunks, type StateMachine } from "raft";
+import { defineStateMachine } from "raft";
 import { type Prng, simulateStateMachine, StateMachineSimulationError } from "raft/testing";
 
-const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
-const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
+/** Sells theatre seats. The command `return` frees the seat that was sold first. */
+const theatre = defineStateMachine({ sold: new Set<number>(), next: 1 })
+  .command("return", ({ sold }) => {
+    const [first] = sold;
+    return first !== undefined && sold.delete(first);
+  })
+  .query("sold", ({ sold }) => sold);
 
-/**
- * Sells theatre seats. The command `buy` returns the number of a new seat. The command `return`
- * frees the seat that was sold first.
- */
-class Seats implements StateMachine {
-  sold = new Set<number>();
-  next = 1;
-
-  apply(command: Uint8Array, _context: ApplyContext): Uint8Array {
-    if (decode(command) === "return") {
-      const [first] = this.sold;
-      return encode(first !== undefined && this.sold.delete(first));
-    }
-    const seat = this.next;
-    this.next += 1;
-    this.sold.add(seat);
-    return encode(seat);
-  }
-
-  query(): Uint8Array {
-    return encode([...this.sold]);
-  }
-
-  *takeSnapshot(): Generator<Uint8Array, void> {
-    yield encode([...this.sold]);
-  }
-
-  async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    this.sold = new Set(JSON.parse(decode(await joinChunks(chunks))));
-    // The deliberate bug: this value is correct only if no seat has been returned.
-    this.next = this.sold.size + 1;
-  }
+function createFaultySeats() {
+  // The deliberate bug: this variable is not in the state, so a snapshot does not contain it.
+  let next = 1;
+  return theatre.command("buy", ({ sold }) => {
+    sold.add(next);
+    return next++;
+  }).create();
 }
 
-/** Fixes the bug in `Seats` by storing the next seat number in the snapshot. */
-class MendedSeats extends Seats {
-  override *takeSnapshot(): Generator<Uint8Array, void> {
-    yield encode({ sold: [...this.sold], next: this.next });
-  }
-
-  override async restoreSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    const { sold, next } = JSON.parse(decode(await joinChunks(chunks)));
-    this.sold = new Set(sold);
-    this.next = next;
-  }
-}
+const seats = theatre.command("buy", (state) => {
+  state.sold.add(state.next);
+  return state.next++;
+});
 
 const trial = {
-  createCommand: (prng: Prng) => new TextEncoder().encode(prng.chance(0.3) ? "return" : "buy"),
-  queries: [new Uint8Array(0)],
+  createCommand: (prng: Prng) => prng.chance(0.3) ? seats.encode.return() : seats.encode.buy(),
+  queries: [seats.encode.sold()],
   seeds: 3,
 };
 
 try {
-  await simulateStateMachine({ ...trial, createMachine: () => new Seats() });
+  await simulateStateMachine({ ...trial, createMachine: createFaultySeats });
 } catch (error) {
   if (!(error instanceof StateMachineSimulationError)) throw error;
   console.log(`${error.message}\n`);
@@ -74,8 +46,8 @@ try {
 
 const { operations, faults } = await simulateStateMachine({
   ...trial,
-  createMachine: () => new MendedSeats(),
-  check: ({ sold, next }) => {
+  createMachine: seats,
+  check: ({ state: { sold, next } }) => {
     if (Math.max(0, ...sold) >= next) throw new Error(`Seat ${next} would be sold twice`);
   },
 });

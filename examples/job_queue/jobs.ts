@@ -9,7 +9,7 @@
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { RaftClient, RaftError } from "raft";
-import { JobClient } from "./queue.ts";
+import { queue } from "./queue.ts";
 
 const { values: options, positionals: urls } = parseArgs({
   allowPositionals: true,
@@ -21,7 +21,7 @@ const { values: options, positionals: urls } = parseArgs({
 /** Timeout for each request to the cluster. */
 const timeoutMs = Number(process.env["TIMEOUT_MS"] ?? 5_000);
 const client = new RaftClient({ endpoints: options.nodes.split(","), timeoutMs });
-const jobs = new JobClient(client);
+const jobs = queue.client(client);
 try {
   for (const url of urls) console.log(`job ${await jobs.add(url)}: ${url}`);
   if (urls.length === 0) {

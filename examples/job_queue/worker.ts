@@ -6,11 +6,13 @@
  *
  * In two more terminals, run it with `--id 2` and `--id 3`. Then add jobs with jobs.ts.
  */
-import { once } from "node:events";
 import process from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { Raft } from "raft";
-import { JobClient, JobQueue } from "./queue.ts";
+import { queue } from "./queue.ts";
+
+const POLL_MS = 200;
 
 const { values: options } = parseArgs({
   options: {
@@ -27,7 +29,6 @@ if (!(jobMs > 0)) {
   throw new Error(`Invalid --job-ms ${options["job-ms"]}: expected a number above 0`);
 }
 const peers = options.nodes.split(",").map((address, i) => ({ id: i + 1, address }));
-const queue = new JobQueue();
 const raft = await Raft.start({
   nodeId: Number(options.id),
   dataPath: `${options.data}/${options.id}`,
@@ -37,7 +38,7 @@ const raft = await Raft.start({
 });
 await raft.ready();
 console.log("ready for jobs");
-const jobs = new JobClient(raft.client);
+const jobs = queue.client(raft);
 
 const stop = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => stop.abort());
@@ -50,16 +51,15 @@ async function work(): Promise<void> {
   console.log(`job ${job.id}, try ${job.tries}: ${job.url}`);
   const response = await fetch(job.url, { signal: AbortSignal.timeout(jobMs) });
   await response.body?.cancel();
-  await jobs.finish(job, `HTTP ${response.status}`);
+  await jobs.finish({ id: job.id, tries: job.tries, result: `HTTP ${response.status}` });
 }
 
+// A stale query reads this node's own copy of the queue, so an idle worker adds no log entries.
+const local = { consistency: "stale", endpoint: raft.address, signal: stop.signal } as const;
 while (!stop.signal.aborted) {
-  if (!queue.hasWaiting) {
-    // Wait until this node applies more log entries, which may add a job.
-    await once(raft, "applied", { signal: stop.signal }).catch(() => {});
-    continue;
-  }
-  await work().catch((error) => console.error(String(error)));
+  if (await jobs.hasWork(local).catch(() => false)) {
+    await work().catch((error) => console.error(String(error)));
+  } else await sleep(POLL_MS);
 }
 await raft.stop();
 const { error } = await raft.stopped;

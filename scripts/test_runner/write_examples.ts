@@ -2,7 +2,7 @@
  * Extracts the documentation examples so that one process can run them all. `deno test --doc` is
  * slow, because it loads the whole library again in a worker for each example.
  */
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { findFiles } from "./find_files.ts";
 
@@ -81,6 +81,8 @@ export function writeExamples(root: string, folder: string): void {
       examples.push({ name: `${path}:${line}`, file, usesWorld: usesWorld(code) });
     }
   }
+  mkdirSync(join(folder, "node_modules"));
+  symlinkSync(join(root, "node_modules/zod"), join(folder, "node_modules/zod"));
   writeFileSync(join(folder, "tsconfig.json"), JSON.stringify(compilerSettings(root)));
   writeFileSync(join(folder, "examples.json"), JSON.stringify(examples));
 }

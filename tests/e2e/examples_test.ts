@@ -122,7 +122,7 @@ describe("the examples", () => {
       const [one, two, three] = [start(1), start(2), start(3)];
       for (const program of [one, two, three]) await program.prints(/add:\n/);
       assert.equal(await one.sendLine("5"), "total: 5");
-      assert.equal(await two.sendLine("no number"), "total: 5");
+      assert.match(await two.sendLine("no number"), /\(applied: no\)$/);
       assert.equal(await three.sendLine("-2"), "total: 3");
       await one.kill();
       assert.equal(await two.sendLine("10"), "total: 13");

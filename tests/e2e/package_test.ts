@@ -9,13 +9,14 @@ import { dirname, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { TEST_TIMEOUT_MS } from "./kit/eventually.ts";
+import { findFreePorts } from "./kit/free_ports.ts";
 import { copyExamples, createProject, runners } from "./kit/installed_package.ts";
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const tools = join(root, "node_modules", ".bin");
 const { version, exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const readme = readFileSync(join(root, "README.md"), "utf8");
-const example = /```ts\n([^]*?)```/.exec(readme)?.[1] ?? "";
+const example = /```ts ignore\n([^]*?)```/.exec(readme)?.[1] ?? "";
 const reference = readFileSync(join(root, "docs/reference/library.md"), "utf8");
 const runnerTest = /```ts ignore\n(\/\/ store\.test[^]*?)```/.exec(reference)?.[1] ?? "";
 const entries = Object.keys(exports).filter((path) => !path.endsWith(".json"))
@@ -81,7 +82,7 @@ console.log(error instanceof RaftError, error.stack.includes(".cjs:") ? "CommonJ
 
 /** A program that only type-checks with the package's own declarations. */
 const typed = `
-import { detectRuntime, KeyValueClient, RaftClient } from "raft";
+import { defineStateMachine, detectRuntime, KeyValueClient, RaftClient } from "raft";
 import { simulate } from "raft/testing";
 import { logContract } from "raft/testing/log_contract";
 export async function read(endpoint: string) {
@@ -98,11 +99,15 @@ export async function serve(client: RaftClient) {
   return new Response(result);
 }
 export const got = (store: KeyValueClient) => store.get("greeting");
+export const counter = defineStateMachine({ total: 0 }).command("add", (state) => ++state.total);
+// @ts-expect-error: the result is a number.
+export const add = (client: RaftClient): Promise<string> => counter.client(client).add();
 export const others = [simulate, logContract];
 `;
 
 const project = await createProject();
 const folder = project.path;
+const ports = await findFreePorts(3);
 
 /** Runs a command that must succeed, and returns its output. */
 function run(cwd: string, [program = "", ...args]: readonly string[]): string {
@@ -150,7 +155,7 @@ function writeProject(
 describe("the npm package", () => {
   before(() => {
     writeFileSync(join(folder, "example.mjs"), keyValueProgram);
-    writeFileSync(join(folder, "counter.ts"), example);
+    writeFileSync(join(folder, "counter.ts"), example.replace("7100 + id", `[${ports}][id - 1]`));
     writeFileSync(join(folder, "globals.mjs"), globals);
     writeFileSync(join(folder, "typed.ts"), typed);
     writeFileSync(join(folder, "typed.cts"), typed);
@@ -261,6 +266,7 @@ describe("the npm package", () => {
 
   it("type-checks with the examples and each module resolution mode", () => {
     copyExamples(join(folder, "examples"));
+    writeFileSync(join(folder, "examples/readme.ts"), example);
     const projects = [
       // Only this project checks the package's own declaration files.
       writeTyped("nodenext", "nodenext", { skipDefaultLibCheck: true }),

@@ -1,6 +1,6 @@
 /** Tests user-written state machines that the binary imports. */
 import assert from "node:assert/strict";
-import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -13,9 +13,13 @@ const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
 /** Imports a type, a sibling file and a package. */
 const BANK = `import type { StateMachine } from "raft";
-import Accounts from "./accounts.ts";
+import accounts from "./accounts.ts";
 import { holiday } from "calendar";
-export default (): StateMachine => holiday ? null! : new Accounts();`;
+export default (): StateMachine => holiday ? null! : accounts.create();`;
+
+const DEPOSIT = '{"deposit":{"to":"ann","amount":10}}';
+const transferOf = (amount: number): string =>
+  `{"transfer":{"from":"ann","to":"bob","amount":${amount}}}`;
 
 describe("raft start --state-machine", () => {
   let bench: Workbench;
@@ -28,6 +32,7 @@ describe("raft start --state-machine", () => {
     writeFileSync(bench.path("bank.ts"), BANK);
     const calendar = bench.path("node_modules/calendar");
     mkdirSync(calendar, { recursive: true });
+    symlinkSync(join(root, "node_modules/zod"), bench.path("node_modules/zod"));
     writeFileSync(join(calendar, "package.json"), '{"main":"./days.js"}');
     writeFileSync(join(calendar, "days.js"), "exports.holiday = false;");
   });
@@ -46,8 +51,8 @@ describe("raft start --state-machine", () => {
 
   it("runs a TypeScript state machine with imports, and keeps its state", async () => {
     const first = await start("accounts.ts");
-    assert.equal((await raft("propose", "0 ann 10")).stdout, "moved");
-    assert.equal((await raft("propose", "ann bob 11")).stdout, "not enough");
+    assert.equal((await raft("propose", DEPOSIT)).stdout, '{"result":10}');
+    assert.match((await raft("propose", transferOf(11))).stdout, /^\{"error":/);
     assertExit(await raft("propose", "everything"), 2);
     assert.match((await raft("put", "a", "1")).stderr, /not the key-value store: use raft propose/);
     for (const args of [["get", "a"], ["quota", "set", "1GiB"]]) {
@@ -56,25 +61,25 @@ describe("raft start --state-machine", () => {
       assert.match(refused.stderr, /raft query/);
     }
     assertExit(await raft("snapshot", "trigger"), 0);
-    assert.equal((await raft("propose", "ann bob 3")).stdout, "moved");
+    assert.equal((await raft("propose", transferOf(3))).stdout, "{}");
     await first.kill();
     const args = ["start", "--id", "1", "--data", bench.path("data"), "--listen", address];
     const forgetful = await runRaft(args);
     assertExit(forgetful, 2);
     assert.match(forgetful.stderr, /start the node as before: --state-machine accounts\.ts/);
     await start("bank.ts");
-    assert.equal((await raft("query", "ann")).stdout, "7");
+    assert.equal((await raft("query", '{"balance":"ann"}')).stdout, '{"result":7}');
     assertExit(await raft("health"), 0);
     assert.match((await raft("status")).stdout, /\+bank\.[0-9a-f]{8}\n/);
   });
 
   it("reports where apply threw, and that the command will be replayed", async () => {
-    const text = 'import A from "./accounts.ts";\n' +
-      'export default class extends A { apply(): never { throw new Error("rust"); } }';
+    const text = 'import accounts from "./accounts.ts";\n' +
+      'export default Object.assign(accounts(), { apply(): never { throw new Error("rust"); } });';
     writeFileSync(bench.path("rusty.ts"), text);
     const node = await start("rusty.ts");
     // No node survives to report the outcome, so this command would keep retrying.
-    const proposal = startRaft(["propose", "0 ann 10", "-e", address]);
+    const proposal = startRaft(["propose", DEPOSIT, "-e", address]);
     assert.deepEqual(await node.ended, { code: 1, signal: null });
     await proposal.kill();
     const log = bench.log("node");

@@ -27,7 +27,8 @@ const INLINE_DEPTH_MAX = 64;
 function findReferences(root: Container): References {
   const references = new Map<unknown, number>();
   const seen = new Set<unknown>([root]);
-  for (let level = [root], depth = 1; level.length > 0; depth += 1) {
+  let level = [root];
+  for (let depth = 1; level.length > 0; depth += 1) {
     const next: Container[] = [];
     for (const container of level) {
       const isObject = kindOf(container) === "object";

@@ -6,7 +6,7 @@
  */
 import { buildSync } from "esbuild";
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import process from "node:process";
@@ -24,7 +24,7 @@ export const runners = {
   Bun: [join(modules, ".bin/bun")],
 } as const;
 
-/** A test's folder, in which `import "raft"` resolves to the installed package. */
+/** A test's folder, in which `import "raft"` resolves to the installed package. It has zod. */
 export interface Project {
   readonly path: string;
   /** The parent folder, whose `node_modules` contains the package. */
@@ -38,6 +38,8 @@ export async function createProject(): Promise<Project> {
   const shared = process.env["INSTALLED_PACKAGE"];
   const installedIn = shared ?? mkdtempSync(join(tmpdir(), "raft-package-"));
   const path = mkdtempSync(join(installedIn, "project-"));
+  mkdirSync(join(path, "node_modules"));
+  symlinkSync(join(modules, "zod"), join(path, "node_modules/zod"));
   const remove = (): void => {
     rmSync(shared === undefined ? installedIn : path, { recursive: true, force: true });
   };

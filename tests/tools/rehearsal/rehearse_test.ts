@@ -1,7 +1,7 @@
 /** Rehearsals of releases with and without planted bugs. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import Accounts from "../../../examples/accounts.ts";
+import Stock from "../../../examples/stock/first.ts";
 import { KeyValueClient } from "../../../src/client/key_value/key_value_client.ts";
 import { makeRequestId } from "../../../src/core/state_machine/exactly_once/command_id.ts";
 import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
@@ -153,11 +153,11 @@ describe("rehearse", () => {
   });
 
   it("applies a duplicate command only once", async () => {
-    const make = () => new Accounts();
+    const make = () => new Stock();
     const world = await ShopWorld.opened({}, make());
     const { client } = world.node(1).raft!;
     const commandId = makeRequestId(1, new Uint8Array(10));
-    for (const _ of [1, 2]) await world.result(client.propose(encode("0 ann 10"), { commandId }));
+    for (const _ of [1, 2]) await world.result(client.propose(encode("add 10"), { commandId }));
     const createOldMachine = () => {
       const machine = make();
       const apply = machine.apply.bind(machine);

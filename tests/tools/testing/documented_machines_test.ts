@@ -7,14 +7,13 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { stateMachineContract } from "../../../src/tools/testing/state_machine_contract.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
-const pages = ["mod.ts", "README.md", "examples/counter.ts"];
+const pages = ["mod.ts"];
 /** Matches an example up to the end of its first state machine class, including its imports. */
 const MACHINE = /^[^]*?^class (\w+) implements StateMachine \{\n[^]*?^\}$/m;
 
 /** The source of each example that defines a state machine. */
 const examples = pages.flatMap((page) => {
   const text = readFileSync(join(root, page), "utf8");
-  if (page.startsWith("examples/")) return [text];
   return [...text.replaceAll(/^ \* ?/gm, "").matchAll(/```ts\n([^]*?)```/g)].map(([, code]) =>
     code!
   );
