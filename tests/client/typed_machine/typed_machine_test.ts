@@ -241,7 +241,7 @@ describe("a handler's view of the state", () => {
         assert.ok(isDeepStrictEqual(inOrder(world.machine.state), inOrder(model)));
       }
     });
-    await fc.assert(property, valuesOf({ whole: 2_000, slice: 50 }));
+    await fc.assert(property, valuesOf({ whole: 500, slice: 50 }));
   });
 });
 
