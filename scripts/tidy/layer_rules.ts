@@ -52,8 +52,8 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   // Passes the gateways that an application requests to its node.
   library: below(nodeParts, ["gateways"]),
   simulator: below(nodeParts, ["autopilot", "backup", "gateways", "library"]),
-  // Observes a cluster from outside, like a client.
-  rehearsal: below(foundation, parts, ["client", "detection"]),
+  // Observes a cluster from outside, like a client. Its temporary files are always on the real disk.
+  rehearsal: below(foundation, parts, ["client", "detection", "adapters"]),
   testing: below(foundation, parts, ["simulator", "rehearsal", "detection"], recorded),
   adapters: ["base", "runtime"],
   // Detects the current runtime if the application passes none.

@@ -629,6 +629,8 @@ export const REHEARSAL_RESULT_BYTES_MAX: number = 64 * MIB;
 export const REHEARSAL_STOPS_MAX = 8;
 /** Approximate limit for the snapshots that one rehearsal run takes. */
 export const REHEARSAL_SNAPSHOT_BYTES_MAX: number = 128 * MIB;
+/** A rehearsal keeps a snapshot up to this size in memory, and a larger one in a temporary file. */
+export const REHEARSAL_MEMORY_BYTES_MAX: number = 1 * MIB;
 /** An attempt to read a node's log fails if the node compacts the log meanwhile. */
 export const REHEARSAL_READS_MAX = 5;
 /** Snapshots retained for rehearsals, in addition to the latest one. */

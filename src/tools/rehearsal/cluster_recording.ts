@@ -29,6 +29,7 @@ import type {
 } from "../../core/wire/messages/client_messages.ts";
 import { RECORDING_PROTOCOL } from "../../core/wire/messages/hello.ts";
 import { type RecordedSnapshot, Recording } from "./recording.ts";
+import type { Spool } from "./spool.ts";
 import { isFromWitness } from "../../core/wire/messages/node_status.ts";
 
 /** Options for connecting to the rehearsed cluster. They work like those of `RaftClient`. */
@@ -64,13 +65,14 @@ const FIND_MS_DEFAULT = 5_000;
 export async function recordCluster(
   runtime: Runtime,
   cluster: RehearsedCluster,
-  version: MachineVersion,
+  { version, spool }: { readonly version: MachineVersion; readonly spool: Spool },
 ): Promise<Recording> {
   for (let count = 1;; count += 1) {
     const sources = await openAll(runtime, cluster, version);
     const size = ({ firstIndex, lastIndex }: Source): number => lastIndex - firstIndex;
     try {
-      return await download(sources.reduce((best, one) => size(one) > size(best) ? one : best));
+      const source = sources.reduce((best, one) => size(one) > size(best) ? one : best);
+      return await download(source, spool);
     } catch (error) {
       // `NotFoundError` means that the node compacted the entries during the download.
       if (!(error instanceof NotFoundError) || count === REHEARSAL_READS_MAX) throw error;
@@ -140,7 +142,7 @@ async function open(
  * Downloads the entries before the snapshot, because the node may compact its log at any time but
  * keeps the snapshot file open.
  */
-async function download(source: Source): Promise<Recording> {
+async function download(source: Source, spool: Spool): Promise<Recording> {
   const { nodeId, address, firstIndex, lastIndex, snapshotBytes } = source;
   const recording = new Recording(`node ${nodeId} at ${address}`, firstIndex - 1);
   recording.epochWallMs = source.wallMs - source.logTimeMs;
@@ -151,20 +153,20 @@ async function download(source: Source): Promise<Recording> {
       if (!recording.add(recordHeader(bytes, offset), recordPayload(bytes, offset))) break;
     }
   }
-  if (snapshotBytes > 0) recording.snapshot = await downloadSnapshot(source);
+  if (snapshotBytes > 0) recording.snapshot = await downloadSnapshot(source, spool);
   return recording;
 }
 
-async function downloadSnapshot(source: Source): Promise<RecordedSnapshot> {
+async function downloadSnapshot(source: Source, spool: Spool): Promise<RecordedSnapshot> {
   const scanner = new SnapshotScanner();
-  const chunks: Uint8Array[] = [];
+  const writer = spool.begin();
   try {
     for (let offset = 0; offset < source.snapshotBytes;) {
       const bytes = await read(source, { type: "readSnapshot", requestId: 0, offset });
-      chunks.push(...scanner.push(bytes.slice()));
+      for (const chunk of scanner.push(bytes.slice())) writer.append(chunk);
       offset += bytes.length;
     }
-    if (scanner.isComplete) return { meta: scanner.meta!, chunks };
+    if (scanner.isComplete) return { meta: scanner.meta!, bytes: writer.finish() };
     throw new SnapshotFault(scanner.verifiedBytes, "the trailer is missing");
   } catch (cause) {
     if (!(cause instanceof SnapshotFault)) throw cause;

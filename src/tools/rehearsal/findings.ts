@@ -8,10 +8,10 @@ import { describeValue } from "../../base/checks.ts";
 import { topFrames } from "../../base/errors.ts";
 import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_gate.ts";
 import { MACHINE_VERSION_MIN, machineVersionOf } from "../../base/types.ts";
-import { MachineRun, type RunContext, type StepResult } from "./machine_run.ts";
+import { MachineRun, type RunContext } from "./machine_run.ts";
 import type { Step } from "./recording.ts";
 import type { RehearsalCheck, RehearsalFinding } from "./rehearsal_report.ts";
-import { escaped, shown } from "./format_bytes.ts";
+import { escaped, shown, shownPair } from "./format_bytes.ts";
 import { type StateDifference, stateDifference } from "./state_difference.ts";
 
 /** A reference run, and the run that is checked against it. */
@@ -38,8 +38,9 @@ const NARROWING_PARTS = 8;
 const FAILED_TO = {
   start: "cannot start from the cluster's existing state",
   step: "throws",
-  look: "throws in takeSnapshot, stateHash or nextDeadlineMs",
+  look: "throws in takeSnapshot, canonicalState, stateHash or nextDeadlineMs",
   restart: "cannot continue from the snapshot",
+  close: "throws in closeState",
 } as const;
 
 export class Findings {
@@ -115,7 +116,7 @@ export class Findings {
     let equal = 0;
     while (equal < end && expected.digests[equal] === found.digests[equal]) equal += 1;
     if (equal < end) {
-      const answers = formatPair(expected.resultAt(equal), found.resultAt(equal));
+      const answers = shownPair(expected.resultAt(equal), found.resultAt(equal));
       const message = `${who} returns a different result`;
       this.fail({ check, message, ...this.at(steps, equal), ...answers, fix });
     } else if (found.failure !== null && !this.#reported.has(found)) {
@@ -129,7 +130,7 @@ export class Findings {
       const { what, excuse, position, matchedAt } = diff;
       const isOfStep = position > 0 && matchedAt === position - 1 && !found.plan.restarts;
       const where = isOfStep ? this.at(steps, position - 1) : this.after(steps, position);
-      const finding = { check, ...where, ...formatPair(diff.expected, diff.found) };
+      const finding = { check, ...where, expected: diff.expected, found: diff.found };
       const message = `${who} has a different ${what}`;
       const { ofUnread } = subject;
       if (diff.unread !== undefined && ofUnread !== undefined) {
@@ -160,7 +161,9 @@ export class Findings {
     for (const [position, state] of found.states) {
       const wanted = expected.states.get(position);
       if (wanted === undefined || position > end) continue;
-      const difference = await stateDifference([wanted, state], options);
+      const difference = await this.#stage.spool.scoped(() =>
+        stateDifference([wanted, state], options)
+      );
       if (difference?.excuse === null) return { ...difference, position, matchedAt };
       excused ??= difference && { ...difference, position, matchedAt: -1 };
       matchedAt = position;
@@ -176,9 +179,11 @@ export class Findings {
     const { matchedAt, position } = diff;
     if (matchedAt < 0 || position - matchedAt <= 1 || runs[1].plan.restarts) return diff;
     const stops = spread({ from: matchedAt, to: position }, NARROWING_PARTS);
-    const expected = await MachineRun.of(this.#stage, { ...runs[0].plan, stops });
-    const found = await MachineRun.of(this.#stage, { ...runs[1].plan, stops });
-    const closer = await this.#divergence([expected, found], position);
+    const closer = await this.#stage.spool.scoped(async () => {
+      const expected = await MachineRun.of(this.#stage, { ...runs[0].plan, stops });
+      const found = await MachineRun.of(this.#stage, { ...runs[1].plan, stops });
+      return await this.#divergence([expected, found], position);
+    });
     const isCloser = closer?.excuse === null &&
       closer.position - closer.matchedAt < position - matchedAt;
     return isCloser && closer.matchedAt >= 0 ? await this.#narrowed(runs, closer) : diff;
@@ -189,10 +194,6 @@ export class Findings {
 export function spread({ from, to }: { from: number; to: number }, parts: number): number[] {
   const cut = (_: unknown, part: number): number => from + Math.round((to - from) * part / parts);
   return [...new Set(Array.from({ length: parts + 1 }, cut))];
-}
-
-function formatPair(expected: StepResult, found: StepResult): { expected: string; found: string } {
-  return { expected: shown(expected, found), found: shown(found, expected) };
 }
 
 function messageOf(error: unknown): string {

@@ -5,10 +5,17 @@
  */
 import { toText } from "../../base/runtime/escaped_text.ts";
 import type { StepResult } from "./machine_run.ts";
+import { equalPrefix, readable, type SpooledBytes } from "./spool.ts";
 
 /** `BEFORE_BYTES` of the shown bytes precede the first difference. */
 const SHOWN_BYTES = 160;
 const BEFORE_BYTES = 40;
+const CHARACTER_BYTES_MAX = 4;
+
+export interface ShownPair {
+  readonly expected: string;
+  readonly found: string;
+}
 
 /**
  * Formats bytes as text if possible, otherwise as hexadecimal. A long value is shortened to the
@@ -16,19 +23,36 @@ const BEFORE_BYTES = 40;
  */
 export function shown(value: StepResult, other: StepResult = ""): string {
   if (typeof value === "string") return `(${escaped(value)})`;
-  if (value.length === 0) return "(no bytes)";
-  let start = 0;
-  if (typeof other !== "string" && Math.max(value.length, other.length) > SHOWN_BYTES) {
-    while (start < value.length && value[start] === other[start]) start += 1;
-    start = Math.max(0, start - BEFORE_BYTES);
-  }
-  const end = characterAt(value, Math.min(value.length, start + SHOWN_BYTES));
-  const part = value.subarray(characterAt(value, start), end);
+  const prefix = typeof other === "string" ? 0 : equalPrefix(readable(value), readable(other));
+  return excerpt(readable(value), Math.max(value.length, other.length) > SHOWN_BYTES ? prefix : 0);
+}
+
+export function shownPair(expected: StepResult, found: StepResult): ShownPair {
+  return { expected: shown(expected, found), found: shown(found, expected) };
+}
+
+/** Like `shownPair`, but holds only the shown parts in memory. */
+export function shownStates(expected: SpooledBytes, found: SpooledBytes): ShownPair {
+  const isLong = Math.max(expected.length, found.length) > SHOWN_BYTES;
+  const prefix = isLong ? equalPrefix(expected, found) : 0;
+  return { expected: excerpt(expected, prefix), found: excerpt(found, prefix) };
+}
+
+function excerpt(value: SpooledBytes, difference: number): string {
+  const { length } = value;
+  if (length === 0) return "(no bytes)";
+  const start = Math.max(0, difference - BEFORE_BYTES);
+  // The window extends beyond the shown bytes, so that it includes whole UTF-8 characters.
+  const from = Math.max(0, start - CHARACTER_BYTES_MAX);
+  const window = new Uint8Array(Math.min(length, start + SHOWN_BYTES + 1) - from);
+  value.read(window, from);
+  const end = characterAt(window, Math.min(length, start + SHOWN_BYTES) - from);
+  const part = window.subarray(characterAt(window, start - from), end);
   const text = toText(part);
   const hex = Array.from(part, (byte) => byte.toString(16).padStart(2, "0")).join("");
   const line = text === null ? `hex:${hex}` : escaped(text);
-  if (part.length === value.length) return line;
-  return `${start > 0 ? "…" : ""}${line}${end < value.length ? "…" : ""} (${value.length} bytes)`;
+  if (part.length === length) return line;
+  return `${start > 0 ? "…" : ""}${line}${from + end < length ? "…" : ""} (${length} bytes)`;
 }
 
 /** Returns the offset at which the UTF-8 character containing `bytes[offset]` starts. */

@@ -2,18 +2,32 @@
  * Creates the state machine instances that a rehearsal needs from one release of the application's
  * code.
  *
- * Only one instance is in use at a time. A rehearsal therefore also works with code that keeps its
+ * Only one instance is open at a time. A rehearsal therefore also works with code that keeps its
  * state in module variables, or whose factory always returns the same object.
  *
  * @module
  */
-import { isSameBytes, joinBytes } from "../../base/bytes.ts";
 import { checkMethods } from "../../base/checks.ts";
+import { REHEARSAL_MEMORY_BYTES_MAX } from "../../base/limits.ts";
+import { orElse } from "../../base/or_else.ts";
+import { collectGarbage } from "../../base/runtime/shared/collect_garbage.ts";
 import { CommandGate } from "../../core/state_machine/exactly_once/command_gate.ts";
-import { beginSnapshot, type ToldMachine } from "../../core/state_machine/machine_snapshot.ts";
+import { hasLifecycle } from "../../core/state_machine/machine_lifecycle.ts";
+import {
+  beginSnapshot,
+  canonicalChunks,
+  type ToldMachine,
+} from "../../core/state_machine/machine_snapshot.ts";
 import type { StateMachine } from "../../core/state_machine/state_machine.ts";
-import type { Format, MachineVersion, MachineVersions } from "../../base/types.ts";
+import type { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
+import {
+  type Format,
+  FORMAT_MIN,
+  type MachineVersion,
+  type MachineVersions,
+} from "../../base/types.ts";
 import { FakeGlobals } from "./fake_globals.ts";
+import { chunksOf, type Spool, type SpooledBytes } from "./spool.ts";
 
 /** Creates a state machine in its initial state. */
 export type MachineMaker = () => StateMachine | Promise<StateMachine>;
@@ -28,7 +42,7 @@ export interface Replica {
 
 /** A snapshot of the state machine only, without the deduplication tables of its `CommandGate`. */
 export interface MachineSnapshot {
-  readonly bytes: Uint8Array;
+  readonly bytes: SpooledBytes;
   readonly format: Format;
   readonly version: MachineVersion;
 }
@@ -37,19 +51,25 @@ export interface MachineSnapshot {
 interface Factory {
   readonly make: MachineMaker;
   readonly isAlone: boolean;
+  readonly machines: TemporaryMachines;
+  readonly spool: Spool;
 }
 
 const METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"];
 
 export class MachineCode {
   readonly versions: MachineVersions;
-  readonly #make: (globals: FakeGlobals) => ReturnType<MachineMaker>;
+  readonly #factory: Factory;
   /** The initial snapshot. Null if it differs between new instances, or if taking it throws. */
-  #initial: Uint8Array | null = null;
+  #initial: SpooledBytes | null = null;
+  #current: Replica | null;
+  /** True after any instance has produced a large snapshot. */
+  #isLarge = false;
 
-  private constructor({ make, isAlone }: Factory, { gate }: Replica) {
-    this.#make = (globals) => isAlone ? globals.during(make) : globals.around(make);
-    this.versions = gate.inForce.versions;
+  private constructor(factory: Factory, first: Replica) {
+    this.#factory = factory;
+    this.#current = first;
+    this.versions = first.gate.inForce.versions;
   }
 
   /**
@@ -61,22 +81,27 @@ export class MachineCode {
   static async of(name: string, factory: Factory): Promise<MachineCode> {
     const machine = await factory.make();
     checkMethods(`what ${name} gives`, machine, METHODS);
-    const replica = { machine, gate: new CommandGate(machine) };
+    const replica = { machine: factory.machines.open(machine), gate: new CommandGate(machine) };
     const code = new MachineCode(factory, replica);
-    const other = await code.make(new FakeGlobals("later"));
-    try {
-      const first = snapshotOf(replica).bytes;
-      if (isSameBytes(first, snapshotOf(other).bytes)) code.#initial = first;
-    } catch {
-      // The first run will report the exception.
-    }
+    // The first run will report an exception from `takeSnapshot`.
+    const bytesOf = (one: Replica) => orElse(() => code.snapshotOf(one).bytes, null);
+    const first = bytesOf(replica);
+    if (first === bytesOf(await code.make(new FakeGlobals("later")))) code.#initial = first;
+    await code.release();
     return code;
   }
 
-  /** Does not reset the state. The caller must restore a snapshot into the instance. */
+  /**
+   * Releases the previous instance, and opens a new one. Does not reset the state, so the caller
+   * must restore a snapshot into the instance.
+   */
   async make(globals: FakeGlobals): Promise<Replica> {
-    const machine = await this.#make(globals);
-    return { machine, gate: new CommandGate(machine) };
+    await this.release();
+    this.reclaimMemory();
+    const { make, isAlone, machines } = this.#factory;
+    const machine = await (isAlone ? globals.during(make) : globals.around(make));
+    globals.around(() => machines.open(machine));
+    return this.#current = { machine, gate: new CommandGate(machine) };
   }
 
   /**
@@ -86,40 +111,67 @@ export class MachineCode {
   async makeInitial(globals: FakeGlobals): Promise<Replica> {
     const replica = await this.make(globals);
     const first = this.#initial;
-    if (first !== null && !isSameBytes(first, snapshotOf(replica).bytes)) {
-      await replica.machine.restoreSnapshot(copiesOf([first]), ...replica.gate.inForce.args);
+    if (first !== null && first !== this.snapshotOf(replica).bytes) {
+      await replica.machine.restoreSnapshot(chunksOf(first), ...replica.gate.inForce.args);
     }
     return replica;
   }
 
-  async makeFrom({ bytes, format, version }: MachineSnapshot): Promise<Replica> {
+  async makeFrom(snapshot: MachineSnapshot): Promise<Replica> {
     const replica = await this.make(new FakeGlobals("still"));
-    const { gate, machine } = replica;
-    gate.inForce.restore(version);
-    gate.useFormat(format);
-    await machine.restoreSnapshot(copiesOf([bytes]), ...gate.inForce.args);
+    await restoreMachine(replica, snapshot);
+    this.reclaimMemory();
     return replica;
   }
-}
 
-/** Fixes the clock, because a state machine may write the current time into its snapshots. */
-export function snapshotOf({ machine, gate: { format, inForce } }: Replica): MachineSnapshot {
-  const chunks = new FakeGlobals("still").around(() =>
-    readChunks(beginSnapshot(machine, ...inForce.args))
-  );
-  return { bytes: joinBytes(chunks), format, version: inForce.version };
-}
-
-/** Copies each chunk, because the state machine may reuse its buffer. */
-export function readChunks(chunks: Iterator<Uint8Array, void>): Uint8Array[] {
-  const all: Uint8Array[] = [];
-  for (let next = chunks.next(); next.done !== true; next = chunks.next()) {
-    all.push(next.value.slice());
+  /** Closes the current instance, if there is one. */
+  async release(): Promise<void> {
+    const replica = this.#current;
+    if (replica === null) return;
+    this.#current = null;
+    if (hasLifecycle(replica.machine)) {
+      await replica.gate.endCalls();
+      this.#factory.machines.close(replica.machine);
+    } else if (this.#isLarge && this.#initial !== null) {
+      // `raft rehearse` imports the module again for each instance, and modules are never unloaded.
+      // A state in module variables is freed only if it is replaced.
+      const initial = { bytes: this.#initial, format: FORMAT_MIN, version: this.versions.oldest };
+      await restoreMachine(replica, initial).catch(() => {});
+    }
   }
-  return all;
+
+  /**
+   * Each snapshot and restore can leave several copies of the state as garbage. Call this between
+   * them, so that the copies do not accumulate.
+   */
+  reclaimMemory(): void {
+    if (this.#isLarge) collectGarbage();
+  }
+
+  /** Fixes the clock, because a state machine may write the current time into its snapshots. */
+  snapshotOf({ machine, gate: { format, inForce } }: Replica): MachineSnapshot {
+    const bytes = this.#store(() => beginSnapshot(machine, ...inForce.args));
+    this.#isLarge ||= bytes.length > REHEARSAL_MEMORY_BYTES_MAX;
+    return { bytes, format, version: inForce.version };
+  }
+
+  /** Returns null if the state machine has no `canonicalState` method. */
+  canonicalStateOf({ machine, gate: { inForce } }: Replica): SpooledBytes | null {
+    if (machine.canonicalState === undefined) return null;
+    return this.#store(() => canonicalChunks(machine, ...inForce.args));
+  }
+
+  #store(begin: () => Iterator<Uint8Array, void>): SpooledBytes {
+    this.reclaimMemory();
+    return new FakeGlobals("still").around(() => this.#factory.spool.store(begin()));
+  }
 }
 
-/** Yields copies of the chunks, so that the state machine may retain or modify them. */
-export async function* copiesOf(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
-  for (const chunk of chunks) yield chunk.slice();
+async function restoreMachine(
+  { gate, machine }: Replica,
+  { bytes, format, version }: MachineSnapshot,
+): Promise<void> {
+  gate.inForce.restore(version);
+  gate.useFormat(format);
+  await machine.restoreSnapshot(chunksOf(bytes), ...gate.inForce.args);
 }

@@ -15,21 +15,16 @@ import { COMMAND_ID_BYTES } from "../../core/state_machine/exactly_once/command_
 import type { StateHash } from "../../core/state_machine/state_machine.ts";
 import type { Configuration, LogTimeMs, MachineVersion } from "../../base/types.ts";
 import { BytePages } from "./byte_pages.ts";
-import {
-  copiesOf,
-  type MachineCode,
-  type MachineSnapshot,
-  readChunks,
-  type Replica,
-  snapshotOf,
-} from "./machine_code.ts";
+import type { MachineCode, MachineSnapshot, Replica } from "./machine_code.ts";
 import type { RecordedSnapshot, Step } from "./recording.ts";
 import { type ClockMode, FakeGlobals } from "./fake_globals.ts";
+import { chunksOf, type Spool, type SpooledBytes } from "./spool.ts";
 
 /** The inputs and services shared by all runs of a rehearsal. */
 export interface RunContext {
   readonly snapshot: RecordedSnapshot | null;
   readonly queries: readonly Uint8Array[];
+  readonly spool: Spool;
   /** Used to yield to the event loop. */
   readonly turns: Pick<Clock, "defer">;
   /** Measures the duration of each step. */
@@ -63,7 +58,7 @@ export interface RunPlan {
 /** A full snapshot at a position, including the tables of the `CommandGate`. */
 export interface SavedState {
   readonly position: number;
-  readonly chunks: readonly Uint8Array[];
+  readonly bytes: SpooledBytes;
   readonly taken: Pick<Configuration, "format" | "machineVersion">;
 }
 
@@ -72,6 +67,8 @@ export type StepResult = Uint8Array | string;
 
 export interface ObservedState {
   readonly snapshot: MachineSnapshot;
+  /** Null if the state machine has no `canonicalState` method. */
+  readonly canonical: SpooledBytes | null;
   readonly hash: StateHash | null;
   readonly deadlineMs: LogTimeMs | null;
   readonly answers: readonly StepResult[];
@@ -79,7 +76,7 @@ export interface ObservedState {
 
 /** An exception from the state machine. `look` is the phase that captures the state. */
 export interface RunFailure {
-  readonly during: "start" | "step" | "look" | "restart";
+  readonly during: "start" | "step" | "look" | "restart" | "close";
   readonly error: unknown;
 }
 
@@ -132,6 +129,7 @@ export class MachineRun {
   static async of(context: RunContext, plan: RunPlan): Promise<MachineRun> {
     const run = new MachineRun(context, plan);
     await run.#run();
+    await run.#attempt("close", () => run.#release());
     return run;
   }
 
@@ -145,14 +143,14 @@ export class MachineRun {
     for (const stop of stops) {
       if (replica === null) return;
       const before: Replica = replica;
+      await this.#yield(0);
       while (this.position < stop && this.failure === null) {
         const from = this.position;
         await this.#attempt(
           "step",
           () => this.globals.around(() => this.#applyBatch(before, stop)),
         );
-        this.#context.advanced(this.position - from);
-        await nextTurn(this.#context.turns);
+        await this.#yield(this.position - from);
       }
       if (this.failure !== null) return;
       if (before.gate.inForce.isTooOld) continue;
@@ -163,6 +161,16 @@ export class MachineRun {
     }
   }
 
+  async #yield(appliedCount: number): Promise<void> {
+    await nextTurn(this.#context.turns);
+    this.#context.advanced(appliedCount);
+  }
+
+  async #release(): Promise<void> {
+    await this.plan.code.release();
+    await this.plan.restarts?.code.release();
+  }
+
   async #attempt<Result>(
     during: RunFailure["during"],
     work: () => Result | Promise<Result>,
@@ -170,7 +178,8 @@ export class MachineRun {
     try {
       return await work();
     } catch (error) {
-      this.failure = { during, error };
+      this.#context.spool.throwIfFailed();
+      this.failure ??= { during, error };
       return null;
     }
   }
@@ -184,10 +193,10 @@ export class MachineRun {
 
   async #restore(
     code: MachineCode,
-    { chunks, taken }: Omit<SavedState, "position">,
+    { bytes, taken }: Omit<SavedState, "position">,
   ): Promise<Replica> {
     const replica = await code.make(this.globals);
-    await replica.gate.restoreSnapshot(copiesOf(chunks), taken);
+    await replica.gate.restoreSnapshot(chunksOf(bytes), taken);
     return replica;
   }
 
@@ -260,7 +269,8 @@ export class MachineRun {
     const { gate } = replica;
     const taken = takenOf(replica);
     const upgraded = this.#upgraded;
-    const chunks = new FakeGlobals("now").around(() => {
+    this.plan.code.reclaimMemory();
+    const bytes = new FakeGlobals("now").around(() => {
       const begun = gate.takeSnapshot();
       try {
         const meanwhile = this.plan.steps.slice(this.position, this.position + CONCURRENT_STEPS);
@@ -268,21 +278,23 @@ export class MachineRun {
       } catch {
         // The run will apply the same step later and report the exception then.
       }
-      return readChunks(begun);
+      return this.#context.spool.store(begun);
     });
     this.#upgraded = upgraded;
+    await this.#release();
     const earlier = [...this.states.values()].at(-1);
-    if (earlier === undefined) return await this.#restore(code, { chunks, taken });
+    if (earlier === undefined) return await this.#restore(code, { bytes, taken });
     // Restore the snapshot over an older state, as a lagging follower does. This checks that
     // nothing of the older state remains.
     const lagging = await code.makeFrom(earlier.snapshot);
-    await lagging.gate.restoreSnapshot(copiesOf(chunks), taken);
+    await lagging.gate.restoreSnapshot(chunksOf(bytes), taken);
     return lagging;
   }
 
   #capture(replica: Replica): Replica {
     const { gate } = replica;
-    const { snapshot, queries } = this.#context;
+    const { snapshot, queries, spool } = this.#context;
+    const { code } = this.plan;
     const logTimeMs = this.plan.steps[this.position - 1]?.logTimeMs ?? snapshot?.meta.logTimeMs ??
       0;
     const ask = (query: Uint8Array): StepResult => {
@@ -296,13 +308,15 @@ export class MachineRun {
       const hash = gate.stateHash().machine;
       return { hash: hash && { ...hash }, deadlineMs: gate.nextDeadlineMs() };
     });
-    const taken = snapshotOf(replica);
+    const taken = code.snapshotOf(replica);
+    const canonical = code.canonicalStateOf(replica);
     const answers = new FakeGlobals("still").around(() => queries.map(ask));
-    this.states.set(this.position, { ...seen, snapshot: taken, answers });
+    this.states.set(this.position, { ...seen, snapshot: taken, canonical, answers });
     const { position } = this;
     if (this.plan.saves?.includes(position)) {
-      const chunks = readChunks(gate.takeSnapshot());
-      this.saved.set(position, { position, chunks, taken: takenOf(replica) });
+      code.reclaimMemory();
+      const bytes = spool.store(gate.takeSnapshot());
+      this.saved.set(position, { position, bytes, taken: takenOf(replica) });
     }
     return replica;
   }

@@ -1,6 +1,6 @@
 /**
- * The input of a rehearsal: a snapshot from a cluster and the log entries after it. They are copied
- * into memory, so every run gets the same input even if the source node keeps running.
+ * The input of a rehearsal: a snapshot from a cluster and the log entries after it. They are copied, so
+ * every run gets the same input even if the source node keeps running.
  *
  * @module
  */
@@ -18,6 +18,7 @@ import {
 } from "../../base/types.ts";
 import { decodeConfiguration } from "../../core/wire/messages/storage_codec.ts";
 import { BytePages } from "./byte_pages.ts";
+import type { SpooledBytes } from "./spool.ts";
 
 /**
  * One input to the state machine: a log entry, or a version upgrade (`raise`) that the rehearsal
@@ -34,7 +35,7 @@ export type Step =
 
 export interface RecordedSnapshot {
   readonly meta: SnapshotMeta;
-  readonly chunks: readonly Uint8Array[];
+  readonly bytes: SpooledBytes;
 }
 
 export class Recording {
@@ -61,7 +62,7 @@ export class Recording {
 
   /** A rough estimate of the size of a snapshot taken during the replay. */
   get stateBytes(): number {
-    return this.snapshot?.chunks.reduce((sum, { length }) => sum + length, 0) || this.#bytes;
+    return this.snapshot?.bytes.length || this.#bytes;
   }
 
   /** Copies the next entry. Returns false if the size limit is reached. */

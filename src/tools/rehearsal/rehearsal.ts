@@ -14,7 +14,6 @@
  *
  * @module
  */
-import { isSameBytes } from "../../base/bytes.ts";
 import { InvalidRequestError } from "../../base/errors.ts";
 import { REHEARSAL_SNAPSHOT_BYTES_MAX, REHEARSAL_STOPS_MAX } from "../../base/limits.ts";
 import { describeVersions } from "../../core/state_machine/versioned_state_machine.ts";
@@ -57,8 +56,8 @@ const ROUND_TRIP: Subject = {
   who: "After restoring its own snapshot, the new code",
   fix: "a snapshot must contain all state that later results depend on, including key order. It " +
     "must not include commands applied while it is being written. restoreSnapshot must replace " +
-    "the whole state. If equal states can produce different bytes, implement stateHash to " +
-    "compare them",
+    "the whole state. If equal states can produce different bytes, implement " +
+    "canonicalState or stateHash to compare them",
 };
 const OLD_THROWS_FIX =
   "this change is safe only if no node has applied this entry; the alarm of a stuck node reports " +
@@ -105,7 +104,8 @@ export class Rehearsal {
       findings.warn({ check: "throws", message, ...where, found: shown(reason) });
     }
     const isSame = old !== null && await this.#checkSameRules(old, run);
-    const { runs, passed } = await this.#checkRepeatable(run);
+    const { spool } = this.#context;
+    const { runs, passed } = await spool.scoped(() => this.#checkRepeatable(run));
     if (isSame && passed) await this.#checkInterop(old, run);
     const before = old && ((at: number): number => at < old.position ? old.timesMs[at]! : NaN);
     checkSpeed(findings, { runs, before, heartbeatMs });
@@ -140,7 +140,7 @@ export class Rehearsal {
       );
     }
     const run = await this.#run({ code, steps: recording.steps });
-    if (run.failure === null || run.failure.during === "step") return run;
+    if (run.failure === null || ["step", "close"].includes(run.failure.during)) return run;
     const { message, found } = this.findings.thrown(run, { ...THROWS, who: "it" });
     throw new InvalidRequestError(`${cannot}: ${message}: ${found}`, {
       fix,
@@ -241,7 +241,7 @@ export class Rehearsal {
     findings.checks.add("old_snapshot").add("way_back");
     // If both releases write identical snapshots, restoring the other's snapshot tests nothing new.
     const isEqual = [...run.states].every(([position, { snapshot }]) =>
-      isSameBytes(snapshot.bytes, old.states.get(position)?.snapshot.bytes ?? snapshot.bytes)
+      snapshot.bytes === (old.states.get(position)?.snapshot.bytes ?? snapshot.bytes)
     );
     if (isEqual) return;
     const ways = [[old, run, OLD_SNAPSHOT], [run, old, ROLLBACK]] as const;
@@ -250,8 +250,9 @@ export class Rehearsal {
       for (const stop of new Set([stops[stops.length >> 1]!, steps.length])) {
         const restarts = { at: [stop], code: to.plan.code };
         const remaining = stops.filter((one) => one >= stop);
-        const mixed = await this.#run({ code: from.plan.code, steps, stops: remaining, restarts });
-        if (!await findings.compare([to, mixed], subject)) break;
+        const plan = { code: from.plan.code, steps, stops: remaining, restarts };
+        const compare = async () => await findings.compare([to, await this.#run(plan)], subject);
+        if (!await this.#context.spool.scoped(compare)) break;
       }
     }
   }
@@ -277,10 +278,12 @@ export class Rehearsal {
         { index: lastIncludedIndex, term: lastIncludedTerm, logTimeMs: startMs };
       const raise: Step = { type: "raise", index, term, logTimeMs, version };
       const steps = recorded.toSpliced(position, 0, raise);
-      const run = await this.#run({ code, steps, from });
-      this.next ??= this.#changes(present, run);
-      this.#checkThrows(run);
-      const { runs } = await this.#checkRepeatable(run);
+      const { runs } = await this.#context.spool.scoped(async () => {
+        const run = await this.#run({ code, steps, from });
+        this.next ??= this.#changes(present, run);
+        this.#checkThrows(run);
+        return await this.#checkRepeatable(run);
+      });
       const before = (at: number): number => at === position ? NaN : present.timesMs[at - 1]!;
       checkSpeed(findings, { runs, before, heartbeatMs });
       if (findings.faults.length > count) return;

@@ -20,12 +20,15 @@ import {
 } from "../../base/limits.ts";
 import { detectRuntime } from "../../base/runtime/detect.ts";
 import type { Clock, Runtime } from "../../base/runtime/runtime.ts";
+import { systemTemporaryFiles } from "../../base/runtime/shared/system_temporary_files.ts";
 import type { MachineVersion } from "../../base/types.ts";
+import { TemporaryMachines } from "../../core/state_machine/temporary_machines.ts";
 import { recordCluster, type RehearsedCluster } from "./cluster_recording.ts";
 import { MachineCode, type MachineMaker } from "./machine_code.ts";
 import type { Recording } from "./recording.ts";
 import { Rehearsal, type RehearsalInput } from "./rehearsal.ts";
 import type { RehearsalReport } from "./rehearsal_report.ts";
+import { Spool } from "./spool.ts";
 import { recordBackup, recordDirectory } from "./stored_recording.ts";
 
 /**
@@ -90,8 +93,8 @@ const NAMES = [
  * Replays a cluster's commands through the old and the new release of a state machine. Reports
  * differences in results, exceptions, state, snapshots and speed.
  *
- * The rehearsal does not modify its data source. It has no side effects other than those of your
- * state machines. While a state machine runs, `Date` and `Math.random` are replaced in order to
+ * The rehearsal does not modify its data source. It opens one state machine at a time, and keeps
+ * large snapshots in temporary files in `TMPDIR`. While a state machine runs, `Date` and `Math.random` are replaced in order to
  * detect nondeterminism.
  *
  * @returns The report. Faults are returned in the report, not thrown.
@@ -114,15 +117,26 @@ const NAMES = [
  */
 export async function rehearse(options: RehearsalOptions): Promise<RehearsalReport> {
   checkRehearsal(options);
+  const machines = new TemporaryMachines(systemTemporaryFiles);
+  const spool = new Spool(systemTemporaryFiles);
+  return await spool.scoped(() =>
+    machines.closeAfter(() => rehearseWith(options, { machines, spool }))
+  );
+}
+
+async function rehearseWith(
+  options: RehearsalOptions,
+  { machines, spool }: { readonly machines: TemporaryMachines; readonly spool: Spool },
+): Promise<RehearsalReport> {
   const { createMachine, createOldMachine, queries = [], onProgress, signal } = options;
-  const { isAlone = false } = options;
+  const shared = { isAlone: options.isAlone ?? false, machines, spool };
   const runtime = options.runtime ?? await detectRuntime();
-  const code = await MachineCode.of("createMachine", { make: createMachine, isAlone });
+  const code = await MachineCode.of("createMachine", { make: createMachine, ...shared });
   const oldCode = createOldMachine === undefined
     ? null
-    : await MachineCode.of("createOldMachine", { make: createOldMachine, isAlone });
+    : await MachineCode.of("createOldMachine", { make: createOldMachine, ...shared });
   const oldest = Math.max(code.versions.oldest, oldCode?.versions.oldest ?? 0);
-  const recording = await record(runtime, options, oldest);
+  const recording = await record(runtime, options, { version: oldest, spool });
   const input = {
     recording,
     code,
@@ -134,15 +148,18 @@ export async function rehearse(options: RehearsalOptions): Promise<RehearsalRepo
   const rehearsal: Rehearsal = new Rehearsal({
     snapshot: recording.snapshot,
     queries,
+    spool,
     turns: runtime.clock,
     clock: options.clock ?? runtime.clock,
     advanced: (count) => {
       if (signal?.aborted === true) throw new AbortedError(signal, "no");
+      if (count === 0) return;
       done += count;
       onProgress?.(done, Math.max(done, Math.ceil(rehearsal.runCount * length)));
     },
   }, input);
   await rehearsal.run();
+  spool.throwIfFailed();
   return reportOf(rehearsal, input);
 }
 
@@ -181,11 +198,11 @@ function checkRehearsal(options: RehearsalOptions): void {
 function record(
   runtime: Runtime,
   { dataPath: path, backupPath, cluster }: RehearsalOptions,
-  version: MachineVersion,
+  { version, spool }: { readonly version: MachineVersion; readonly spool: Spool },
 ): Promise<Recording> {
-  if (path !== undefined) return recordDirectory(runtime, { path, version });
-  if (backupPath !== undefined) return recordBackup(runtime, backupPath);
-  return recordCluster(runtime, cluster!, version);
+  if (path !== undefined) return recordDirectory(runtime, { path, version, spool });
+  if (backupPath !== undefined) return recordBackup(runtime, { path: backupPath, spool });
+  return recordCluster(runtime, cluster!, { version, spool });
 }
 
 function reportOf(rehearsal: Rehearsal, { recording, oldCode }: RehearsalInput): RehearsalReport {

@@ -3,21 +3,21 @@
  *
  * State hashes, deadlines and query results must be equal. Snapshots may differ, for example
  * because a map lists its keys in insertion order. Two snapshots count as equivalent if they differ
- * only in order, or if the old code restores both to the same state.
+ * only in order, or if the old code restores both to the same state. If both state machines have
+ * `canonicalState`, its bytes must be equal, and the snapshots are not compared.
  *
  * @module
  */
 import { isSameBytes } from "../../base/bytes.ts";
-import { toText } from "../../base/runtime/escaped_text.ts";
-import { type MachineCode, snapshotOf } from "./machine_code.ts";
+import { isReordered } from "./content_order.ts";
+import type { MachineCode } from "./machine_code.ts";
 import type { ObservedState, StepResult } from "./machine_run.ts";
-import { shown } from "./format_bytes.ts";
+import { shown, type ShownPair, shownPair, shownStates } from "./format_bytes.ts";
+import type { SpooledBytes } from "./spool.ts";
 
-export interface StateDifference {
+export interface StateDifference extends ShownPair {
   /** The value that differs, such as "snapshot". It follows "has a different" in a message. */
   readonly what: string;
-  readonly expected: StepResult;
-  readonly found: StepResult;
   /** The reason why the difference may be harmless, or null if it is a fault. */
   readonly excuse: string | null;
   /** The exception that the reference code threw while restoring the `found` snapshot. */
@@ -44,7 +44,7 @@ export async function stateDifference(
   options: Comparison,
 ): Promise<StateDifference | null> {
   const differs = (what: string, [expected, found]: readonly [StepResult, StepResult]) =>
-    isSame(expected, found) ? null : { what, expected, found, excuse: null };
+    isSame(expected, found) ? null : { what, ...shownPair(expected, found), excuse: null };
   const hasHashes = one.hash !== null && one.hash.version === other.hash?.version;
   const seen = [
     ...options.queries.map((query, at) =>
@@ -54,7 +54,10 @@ export async function stateDifference(
     differs("nextDeadlineMs", [`${one.deadlineMs}`, `${other.deadlineMs}`]),
   ].find((difference) => difference !== null);
   if (seen !== undefined) return seen;
-  const snapshots = differs("snapshot", [one.snapshot.bytes, other.snapshot.bytes]);
+  if (one.canonical !== null && other.canonical !== null) {
+    return bytesDifference("canonicalState", [one.canonical, other.canonical]);
+  }
+  const snapshots = bytesDifference("snapshot", [one.snapshot.bytes, other.snapshot.bytes]);
   if (snapshots === null) return null;
   if (!options.isRepeated && isReordered(one.snapshot.bytes, other.snapshot.bytes)) {
     return { ...snapshots, excuse: "only the order of its content differs" };
@@ -63,7 +66,7 @@ export async function stateDifference(
   const { code, isSameCode } = options;
   const again = await resnapshot(code, one).catch(() => null);
   if (again === null) return snapshots;
-  if (!isSameBytes(...again)) {
+  if (again[0] !== again[1]) {
     return {
       ...snapshots,
       excuse: "the code writes different bytes even for two snapshots of the same state",
@@ -84,35 +87,23 @@ export async function stateDifference(
 async function resnapshot(
   code: MachineCode,
   state: ObservedState,
-): Promise<[Uint8Array, Uint8Array]> {
-  const replica = await code.makeFrom(state.snapshot);
-  return [snapshotOf(replica).bytes, snapshotOf(replica).bytes];
+): Promise<[SpooledBytes, SpooledBytes]> {
+  try {
+    const replica = await code.makeFrom(state.snapshot);
+    return [code.snapshotOf(replica).bytes, code.snapshotOf(replica).bytes];
+  } finally {
+    await code.release();
+  }
+}
+
+function bytesDifference(
+  what: string,
+  [expected, found]: readonly [SpooledBytes, SpooledBytes],
+): StateDifference | null {
+  return expected === found ? null : { what, ...shownStates(expected, found), excuse: null };
 }
 
 function isSame(one: StepResult, other: StepResult): boolean {
   if (typeof one === "string" || typeof other === "string") return one === other;
   return isSameBytes(one, other);
-}
-
-/**
- * JSON is compared structurally. For other formats, only the count of each byte value is compared.
- */
-function isReordered(one: Uint8Array, other: Uint8Array): boolean {
-  try {
-    return sorted(JSON.parse(toText(one) ?? "")) === sorted(JSON.parse(toText(other) ?? ""));
-  } catch {
-    const counts = new Int32Array(256);
-    for (const byte of one) counts[byte]! += 1;
-    for (const byte of other) counts[byte]! -= 1;
-    return counts.every((count) => count === 0);
-  }
-}
-
-/** Serializes JSON in a canonical form that ignores the order of elements and keys. */
-function sorted(value: unknown): string {
-  if (typeof value !== "object" || value === null) return JSON.stringify(value);
-  const parts = Array.isArray(value)
-    ? value.map(sorted)
-    : Object.entries(value).map(([key, part]) => `${sorted(key)}:${sorted(part)}`);
-  return `${Array.isArray(value) ? "[" : "{"}${parts.sort((a, b) => a < b ? -1 : 1)})`;
 }

@@ -27,17 +27,16 @@ import { gapOf } from "../../core/storage/stores.ts";
 import { openIfExists } from "../../core/storage/sync_file.ts";
 import type { MachineVersion } from "../../base/types.ts";
 import { type RecordedSnapshot, Recording } from "./recording.ts";
+import type { Spool } from "./spool.ts";
 
 export async function recordBackup(
   runtime: Runtime,
-  path: string,
+  { path, spool }: Omit<DirectorySource, "version">,
 ): Promise<Recording> {
   const { meta } = await readBackupEnds(runtime, path);
   refuseBase(path, meta);
   const recording = new Recording(`the backup ${path}`, meta.lastIncludedIndex);
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of readBackup(runtime, path)) chunks.push(chunk);
-  recording.snapshot = { meta, chunks };
+  recording.snapshot = { meta, bytes: await spool.storeAsync(readBackup(runtime, path)) };
   recording.isBackup = true;
   return recording;
 }
@@ -46,6 +45,7 @@ export async function recordBackup(
 interface DirectorySource {
   readonly path: string;
   readonly version: MachineVersion;
+  readonly spool: Spool;
 }
 
 /**
@@ -73,7 +73,7 @@ export async function recordDirectory(
 /** Returns null if the running node deleted the snapshot or entries during the read. */
 async function recordView(
   view: LogView,
-  { path, version }: DirectorySource,
+  { path, version, spool }: DirectorySource,
 ): Promise<Recording | null> {
   const found = await findSnapshots(view.runtime, path);
   const newest = found.findLast(({ name }) => name.state === "snapshot");
@@ -88,7 +88,7 @@ async function recordView(
   const from = start?.meta.lastIncludedIndex ?? 0;
   const recording = new Recording(`the data directory ${path}`, from);
   if (start !== null) {
-    recording.snapshot = await readSnapshot(view.runtime, path, start);
+    recording.snapshot = await readSnapshot(view.runtime, start, { path, spool });
     if (recording.snapshot === null) return null;
   }
   for await (const entry of readEntries(view, { from, to: Infinity })) {
@@ -103,15 +103,13 @@ async function recordView(
 
 async function readSnapshot(
   runtime: Runtime,
-  path: string,
   { meta, totalBytes }: StoredSnapshot,
+  { path, spool }: Omit<DirectorySource, "version">,
 ): Promise<RecordedSnapshot | null> {
   const file = await openIfExists(runtime, snapshotPath(path, meta, "snapshot"));
   if (file === null) return null;
   try {
-    const chunks: Uint8Array[] = [];
-    for await (const chunk of readSnapshotState(file, totalBytes)) chunks.push(chunk);
-    return { meta, chunks };
+    return { meta, bytes: await spool.storeAsync(readSnapshotState(file, totalBytes)) };
   } finally {
     await file.close();
   }

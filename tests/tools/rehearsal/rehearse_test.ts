@@ -7,6 +7,7 @@ import { makeRequestId } from "../../../src/core/state_machine/exactly_once/comm
 import { KeyValueStore } from "../../../src/core/state_machine/key_value/key_value_store.ts";
 import { rehearse } from "../../../src/tools/testing/mod.ts";
 import { ScriptedCluster } from "../../client/scripted_node.ts";
+import { FileMachines } from "../../core/state_machine/file_machine.ts";
 import { release } from "../../server/node/release_world.ts";
 import { encode, PLANTED, type Release, shop } from "./shop.ts";
 import { CLUSTER, ShopWorld } from "./shop_world.ts";
@@ -136,6 +137,24 @@ describe("rehearse", () => {
       [Date, Date.now, Math.random, performance.now, new Date().constructor],
       before,
     );
+  });
+
+  it("opens one machine at a time, and closes each, also after a fault or an abort", async () => {
+    const world = await ShopWorld.opened();
+    await world.trade(20);
+    const all = new FileMachines();
+    const code = { createMachine: all.create, createOldMachine: all.create };
+    const { faults, warnings } = await world.rehearse(code);
+    assert.deepEqual([faults, warnings], [[], []]);
+    const having = (methods: object) => () => Object.assign(all.create(), methods);
+    const checksOf = async (methods: object) =>
+      (await world.rehearse({ ...code, createMachine: having(methods) })).faults[0]?.check;
+    assert.equal(await checksOf({ apply: () => assert.fail() }), "throws");
+    assert.equal(await checksOf({ canonicalState: () => [encode("other")] }), "same_rules");
+    const aborted = { dataPath: "/data", runtime: world.runtime, signal: AbortSignal.abort() };
+    const ended = rehearse({ ...code, ...aborted }).then(() => "", ({ name }) => name);
+    assert.equal(await world.result(ended), "AbortError");
+    assert.deepEqual([all.leftovers, all.openCountMax], [[], 1]);
   });
 
   it("finds no fault in the key-value store when keys expire", async () => {

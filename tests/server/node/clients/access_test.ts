@@ -9,6 +9,8 @@ import type { KeyValueWatch } from "../../../../src/client/key_value/key_value_w
 import { DeniedError, SessionExpiredError } from "../../../../src/base/errors.ts";
 import { silentLogger } from "../../../../src/core/observability/logger.ts";
 import { recordCluster } from "../../../../src/tools/rehearsal/cluster_recording.ts";
+import { Spool } from "../../../../src/tools/rehearsal/spool.ts";
+import { systemTemporaryFiles } from "../../../../src/base/runtime/shared/system_temporary_files.ts";
 import type { Clock, PeerCertificate } from "../../../../src/base/runtime/runtime.ts";
 import { helloOfClient } from "../../../../src/core/transport/dial.ts";
 import { AccessControl } from "../../../../src/server/node/clients/access_control.ts";
@@ -124,7 +126,10 @@ describe("access rules", () => {
     const record = (name: string, role: Role | null) => {
       world.world.network.certificates.set(name, certificate(name, role));
       const runtime = world.world.addMachine(name).boot();
-      return recordCluster(runtime, { endpoints: world.cluster.addresses }, 1);
+      return recordCluster(runtime, { endpoints: world.cluster.addresses }, {
+        version: 1,
+        spool: new Spool(systemTemporaryFiles),
+      });
     };
     await world.denies(record("ann", null), /ann/);
     assert.equal((await world.result(record("ops", "operator"))).lastIndex, world.lastIndex);

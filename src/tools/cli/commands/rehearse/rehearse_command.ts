@@ -8,7 +8,7 @@ import { duration, optional, repeated, settings, text } from "../../../../core/c
 import { formatDuration } from "../../../../core/config/units.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
 import { HEARTBEAT_MS_DEFAULT } from "../../../../base/limits.ts";
-import { type RehearsalOptions, rehearse } from "../../../rehearsal/rehearse.ts";
+import type { RehearsalOptions } from "../../../rehearsal/rehearse.ts";
 import { toBytes } from "../../bytes_text.ts";
 import { declareCommand } from "../../command.ts";
 import { ExitCode } from "../../errors/exit_codes.ts";
@@ -18,6 +18,7 @@ import { requireDirectory } from "../log/data_directory.ts";
 import { readSnapshotFile } from "../snapshot/snapshot_contents.ts";
 import { machineMaker } from "../start/user_machine.ts";
 import { oldFile } from "./old_file.ts";
+import { rehearseUntilSignal } from "./rehearse_until_signal.ts";
 import { reportText } from "./report_text.ts";
 
 const KEEP_MORE = "To retain more commands for rehearsals, start the nodes with raft start " +
@@ -98,7 +99,7 @@ export const rehearseCommand = declareCommand({
     );
     const run = (source: Partial<RehearsalOptions>) =>
       withProgress(context, "entries replayed", (onProgress) =>
-        rehearse({
+        rehearseUntilSignal(context, {
           createMachine: machineMaker(context, file),
           createOldMachine: oldPath === null ? undefined : machineMaker(context, oldPath),
           queries: (query ?? []).map(toBytes),

@@ -1,0 +1,27 @@
+/**
+ * Runs a full garbage collection. By default, a JavaScript engine lets its heap grow to several
+ * times the live data before it collects.
+ *
+ * @module
+ */
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+
+let collect: (() => void) | undefined;
+
+/** Does nothing if the runtime does not expose its collector. */
+export function collectGarbage(): void {
+  (collect ??= findCollector())();
+}
+
+function findCollector(): () => void {
+  const { Bun } = globalThis as { Bun?: { gc(isSynchronous: boolean): void } };
+  if (Bun !== undefined) return () => Bun.gc(true);
+  try {
+    // The flag affects only contexts that are created later.
+    setFlagsFromString("--expose-gc");
+    return runInNewContext("gc");
+  } catch {
+    return () => {};
+  }
+}
