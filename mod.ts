@@ -128,6 +128,7 @@ export type {
   RaftEventName,
   RaftEvents,
   RaftListener,
+  RestartEvent,
 } from "./src/server/node/status/node_events.ts";
 export type { WaitOptions } from "./src/server/node/wait_limiter.ts";
 export type {
@@ -137,6 +138,41 @@ export type {
   RaftOptions,
   StartOptions,
 } from "./src/server/node/options/node_options.ts";
+export type {
+  BackupOptions,
+  DiscoveryOptions,
+  DiscoveryStartOptions,
+  FixedIdOptions,
+  LifecycleOptions,
+  StateMachineFactory,
+} from "./src/server/library/start_options.ts";
+export type { BackupLocation, S3Access } from "./src/server/backup/backup_location.ts";
+export type { S3Credentials } from "./src/server/backup/s3_credentials.ts";
+export {
+  planRecovery,
+  recoverDirectory,
+  restoreBackup,
+  verifyBackups,
+} from "./src/server/library/disaster_recovery.ts";
+export type {
+  BackupChoice,
+  RecoverDirectoryOptions,
+  RecoveredCluster,
+  RecoveryAdvice,
+  RestoreBackupOptions,
+  RestoredCluster,
+  VerifiedBackup,
+  VerifyBackupsOptions,
+} from "./src/server/library/recovery_types.ts";
+export type {
+  ActionCode,
+  FindingCode,
+  HealthAction,
+  HealthFinding,
+  HealthVerdict,
+} from "./src/core/wire/messages/health_verdict.ts";
+export { RaftMonitor } from "./src/server/library/raft_monitor.ts";
+export type { RaftMonitorOptions } from "./src/server/library/raft_monitor.ts";
 export { RaftPort } from "./src/server/library/raft_port.ts";
 export type { GroupOptions, RaftPortOptions } from "./src/server/library/raft_port.ts";
 export { startNode } from "./src/server/library/start_node.ts";
@@ -361,6 +397,5 @@ export {
   type OperationOptions,
   type StateMachineDefinition,
 } from "./src/client/typed_machine/define_state_machine.ts";
-export type { WithDefinition } from "./src/client/typed_machine/definition_option.ts";
 export { HandlerError } from "./src/client/typed_machine/messages.ts";
 export type { StandardSchema } from "./src/client/typed_machine/standard_schema.ts";

@@ -49,8 +49,8 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   backup: below(foundation, parts, ["node"]),
   gateways: nodeParts,
   pages: below(nodeParts, ["gateways"]),
-  // Passes the gateways that an application requests to its node.
-  library: below(nodeParts, ["gateways"]),
+  // Combines a node with the optional parts that an application requests.
+  library: below(nodeParts, ["autopilot", "backup", "gateways", "pages"]),
   simulator: below(nodeParts, ["autopilot", "backup", "gateways", "library"]),
   // Observes a cluster from outside, like a client. Its temporary files are always on the real disk.
   rehearsal: below(foundation, parts, ["client", "detection", "adapters"]),
@@ -67,7 +67,7 @@ const layers: Readonly<Record<string, readonly string[]>> = {
     "incident",
     "adapters",
   ]),
-  entry: below(nodeParts, ["library", "adapters", "cli"]),
+  entry: below(nodeParts, ["backup", "library", "adapters", "cli"]),
 };
 
 /** Each of these packages may be imported by only one file or folder. */

@@ -462,6 +462,9 @@ export const INBOUND_PEER_TTL_MS = 10_000;
 /** How long a voter must be unreachable before a spare replaces it. */
 export const REPLACE_AFTER_MS_DEFAULT = 5 * 60_000;
 
+/** With a shorter replacement timeout, a slow election could be mistaken for a failed node. */
+export const REPLACE_AFTER_ELECTIONS_MIN = 3;
+
 /** How long an empty node waits for an unreachable member before it restores from a backup. */
 export const RESTORE_AFTER_MS_DEFAULT = 5 * 60_000;
 

@@ -26,6 +26,9 @@ export type NodeId = number;
 /** The id of a cluster: 16 random or derived bytes, as 32 lowercase hexadecimal digits. */
 export type ClusterId = string;
 
+/** The name of a new cluster that uses discovery or is started with the CLI. */
+export const CLUSTER_DEFAULT = "raft";
+
 /** The id of a data directory: 16 random bytes, as 32 lowercase hexadecimal digits. */
 export type InstanceId = string;
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { ProcessUsage } from "./process.ts";
 import type { DialingRuntime, MicrotaskDrain, Network, ReadableFiles, Runtime } from "./runtime.ts";
 import { checkRuntimeVersion } from "./supported_versions.ts";
 import { SystemClock, SystemRandom } from "./system_clock.ts";
@@ -54,6 +55,10 @@ export async function detectReadableFiles(): Promise<ReadableFiles> {
 
 export async function detectTemporaryFiles(): Promise<TemporaryFiles> {
   return (await import("./shared/system_temporary_files.ts")).systemTemporaryFiles;
+}
+
+export async function detectProcessUsage(): Promise<() => ProcessUsage> {
+  return (await import("./shared/process_usage.ts")).processUsage;
 }
 
 async function loadNetwork(): Promise<Network> {

@@ -17,7 +17,6 @@ import type {
 } from "../../core/state_machine/state_machine.ts";
 import { type Versioned, versionsOf } from "../../core/state_machine/versioned_state_machine.ts";
 import { clusterOf, type ProposeOptions, type Proposer, type QueryOptions } from "../proposer.ts";
-import { isDefinition } from "./definition_option.ts";
 import { decodeResponse, encodeRequest } from "./messages.ts";
 import type { StandardSchema } from "./standard_schema.ts";
 import { encodeState } from "./state_snapshot.ts";
@@ -197,7 +196,6 @@ function createDefinition(parts: MachineParts): unknown {
   };
   const create = (): StateMachine => new TypedMachine(parts);
   return Object.assign(() => create(), {
-    [isDefinition]: true,
     command: add("command"),
     query: add("query"),
     create,

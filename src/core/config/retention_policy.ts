@@ -47,3 +47,8 @@ export function parseRetention(text: string): RetentionPolicy {
   }
   return periods;
 }
+
+export function formatRetention(policy: RetentionPolicy): string {
+  const unitOf = (ms: number): string => [...UNITS_MS].find(([, unitMs]) => unitMs === ms)![0];
+  return policy.map(({ count, unitMs }) => `${count}${unitOf(unitMs)}`).join(",");
+}

@@ -52,7 +52,7 @@ import {
 import { storeSettings } from "./store_settings.ts";
 import { formatDuration, formatSize } from "./units.ts";
 
-export const CLUSTER_DEFAULT = "raft";
+export { CLUSTER_DEFAULT } from "../../base/types.ts";
 
 /** A client is identified by the name in its certificate, or by its address. */
 function clientLimit(summary: string): Setting<number | undefined> {

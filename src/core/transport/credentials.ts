@@ -196,7 +196,7 @@ function isSame(one: TlsOptions, other: TlsOptions): boolean {
   return one.ca === other.ca && one.certificate === other.certificate && one.key === other.key;
 }
 
-function readableFiles(files: FileSystem): ReadableFiles {
+export function readableFiles(files: FileSystem): ReadableFiles {
   return {
     readDirectory: (path) => files.readDirectory(path),
     read: async (path) => {

@@ -71,6 +71,8 @@ export interface AutopilotOptions
   readonly backups?: BackupOptions | undefined;
   /** The process's command line without `--restore-after`, for advice to the operator. */
   readonly startCommand?: string;
+  /** True if advice must name the options of `Raft.start` instead of flags. */
+  readonly namesOptions?: boolean;
   /** True to repair a corrupt data directory automatically. */
   readonly repairs: boolean;
   /** Cancels all waits. The caller that aborts this signal must also stop the running node. */

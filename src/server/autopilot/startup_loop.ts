@@ -20,7 +20,12 @@ import { pause } from "../../base/runtime/pause.ts";
 import { randomHexId } from "../../base/runtime/runtime.ts";
 import { chooseOrigin } from "../startup/choose_origin.ts";
 import { decideStartup } from "../startup/decide_startup.ts";
-import { adviseOn, SKIP_WAIT_FLAG, type StartupAdvice } from "../startup/startup_advice.ts";
+import {
+  adviseOn,
+  SKIP_WAIT_FLAG,
+  type StartupAdvice,
+  withOptionNames,
+} from "../startup/startup_advice.ts";
 import type { StartupDecision, StartupReason } from "../startup/startup_decision.ts";
 import {
   blankState,
@@ -282,13 +287,14 @@ export class StartupLoop {
   }
 
   #advise(reason: StartupReason): StartupAdvice {
-    const { clusterName, find, backups } = this.#options;
-    return adviseOn(reason, {
+    const { clusterName, find, backups, namesOptions } = this.#options;
+    const advice = adviseOn(reason, {
       clusterName,
       discovery: find?.discovery.source ?? "",
       destination: backups?.place.name ?? "",
       restoreAfterMs: backups?.restoreAfterMs ?? 0,
     });
+    return namesOptions ? withOptionNames(advice) : advice;
   }
 
   async #store(own: BootstrapState): Promise<void> {

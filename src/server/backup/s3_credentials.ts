@@ -6,9 +6,13 @@
  */
 import { UsageError } from "../../core/config/usage_error.ts";
 
+/** The credentials for an S3-compatible service. */
 export interface S3Credentials {
+  /** The id of the access key. */
   readonly accessKeyId: string;
+  /** The secret of the access key. */
   readonly secretAccessKey: string;
+  /** The token of temporary credentials. */
   readonly sessionToken?: string;
 }
 

@@ -12,26 +12,26 @@ import {
   type ProposeOutcome,
   type Proposer,
   type QueryOptions,
+  type RequestOptions,
 } from "../../client/proposer.ts";
-import type {
-  ChangeMembershipOptions,
-  RaftClient,
-  StatusOptions,
-  TransferOptions,
+import {
+  type ChangeMembershipOptions,
+  CLIENT_TIMEOUT_MS,
+  type RaftClient,
+  type StatusOptions,
+  type TransferOptions,
 } from "../../client/raft_client.ts";
 import { throwRetryError } from "../../client/retry_error.ts";
-import { type WithDefinition, withMachine } from "../../client/typed_machine/definition_option.ts";
 import type {
   LeaderHint,
   MembershipRequest,
   ProposalSink,
   QuerySink,
 } from "../../core/driver/requests/requests.ts";
-import { NoQuorumError, UnknownOutcomeError } from "../../base/errors.ts";
-import type { Logger } from "../../core/observability/logger.ts";
+import { InvalidRequestError, NoQuorumError, UnknownOutcomeError } from "../../base/errors.ts";
 import type { NodeReadings } from "../../core/observability/node_readings.ts";
 import { detectRuntime } from "../../base/runtime/detect.ts";
-import type { Clock, PeerCertificate, Runtime } from "../../base/runtime/runtime.ts";
+import type { PeerCertificate, Runtime } from "../../base/runtime/runtime.ts";
 import type {
   SnapshotReader,
   StoredSnapshot,
@@ -43,15 +43,20 @@ import type {
   QueryOutcome,
 } from "../../core/wire/messages/client_messages.ts";
 import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
+import type { HealthVerdict } from "../../core/wire/messages/health_verdict.ts";
 import type { Hello, HelloReply } from "../../core/wire/messages/hello.ts";
 import { type NodeStatus, nodeStatusOf } from "../../core/wire/messages/node_status.ts";
 import { awaitProposal, awaitQuery } from "../node/awaited_requests.ts";
 import type { WaitOptions } from "../node/wait_limiter.ts";
 import { Port } from "../node/port/port.ts";
-import { RaftNode, type StopOptions, type StopReason } from "../node/raft_node.ts";
+import type { RaftNode, StopOptions, StopReason } from "../node/raft_node.ts";
 import { checkStartNames, withListen } from "../node/options/check_options.ts";
 import type { NodeOptions, RaftOptions, StartOptions } from "../node/options/node_options.ts";
-import { openEtcdPort } from "./gateways.ts";
+import { awaitCaughtUp } from "./caught_up.ts";
+import { checkLifecycle, createMachine, supervisedOption } from "./check_lifecycle.ts";
+import { Lifecycle } from "./lifecycle.ts";
+import { loadHealth, loadSupervisor } from "./optional_parts.ts";
+import type { DiscoveryStartOptions, FixedIdOptions, LifecycleOptions } from "./start_options.ts";
 import { type GroupOptions, sharedPortOf, withPort } from "./raft_port.ts";
 import {
   type ListenerOptions,
@@ -85,19 +90,33 @@ import type { Readiness } from "../node/status/readiness.ts";
  * ```
  */
 export class Raft extends EventTarget implements Proposer {
-  readonly #node: RaftNode;
+  readonly #lifecycle: Lifecycle;
   readonly #events: NodeEmitter;
 
-  private constructor(node: RaftNode, world: { readonly clock: Clock; readonly logger: Logger }) {
+  private constructor(lifecycle: Lifecycle) {
     super();
-    this.#node = node;
-    this.#events = new NodeEmitter(node, world, (event) => this.dispatchEvent(event));
-    node.emitter = this.#events;
+    this.#lifecycle = lifecycle;
+    const { node, logger } = lifecycle;
+    const world = { clock: node.runtime.clock, logger };
+    this.#events = node.emitter = new NodeEmitter(
+      node,
+      world,
+      (event) => this.dispatchEvent(event),
+    );
+    lifecycle.onStarted = (next) => (next.emitter = this.#events).restarted(next);
+  }
+
+  get #node(): RaftNode {
+    return this.#lifecycle.node;
   }
 
   /**
    * Starts a node: opens the data directory, listens, and serves clients. The cluster may not have
    * formed yet when this resolves. Use {@linkcode Raft.ready} to wait for it.
+   *
+   * With `discovery` or `backup`, an empty node first waits for the other nodes, to decide whether it
+   * joins, bootstraps or restores a cluster. Use `monitor` to serve probes during that wait, and
+   * `signal` to cancel it.
    *
    * @throws {InvalidRequestError} If an option is invalid.
    * @throws {BadDataError} If the data directory is damaged or in use.
@@ -122,46 +141,70 @@ export class Raft extends EventTarget implements Proposer {
    *   });
    * ```
    */
-  static start(options: StartOptions): Promise<Raft>;
+  static start(options: FixedIdOptions): Promise<Raft>;
+  /**
+   * Starts a node that finds its cluster by discovery. It resolves after the node has an id.
+   *
+   * If the cluster replaces the node, or `selfRepair` repairs it, the node restarts with an empty data
+   * directory. The `Raft` object, its client and its listeners stay usable.
+   *
+   * @example
+   * ```ts
+   * import { Raft } from "raft";
+   *
+   * // Every instance of the application runs the same code.
+   * const start = () =>
+   *   Raft.start({
+   *     clusterName: "shop",
+   *     dataPath: "/var/lib/shop",
+   *     listen: "0.0.0.0:7238",
+   *     discovery: { find: "shop.internal", voters: 3 },
+   *     selfRepair: true,
+   *     backup: { destination: "/mnt/backups", restore: "latest", allowNew: true },
+   *   });
+   * ```
+   */
+  static start(options: DiscoveryStartOptions): Promise<Raft>;
   /**
    * Starts a node on a port that it shares with nodes of other clusters. See {@linkcode RaftPort}.
    */
-  static start(options: GroupOptions): Promise<Raft>;
-  /** Starts a node whose `stateMachine` is the result of `defineStateMachine`. */
-  static start(options: WithDefinition<StartOptions | GroupOptions>): Promise<Raft>;
+  static start(options: Omit<GroupOptions, "stateMachine"> & LifecycleOptions): Promise<Raft>;
   /**
    * @deprecated Pass the runtime as the `runtime` option.
    *
    * @ignore
    */
   static start(runtime: Runtime, options: RaftOptions): Promise<Raft>;
-  static async start(
-    first: StartOptions | GroupOptions | WithDefinition<StartOptions | GroupOptions> | Runtime,
-    second?: NodeOptions,
-  ): Promise<Raft> {
-    const input = withMachine<StartOptions | GroupOptions>(second ?? first as StartOptions);
+  static async start(first: object, second?: NodeOptions): Promise<Raft> {
+    const input = (second ?? first) as FixedIdOptions & Partial<Pick<GroupOptions, "port">>;
     checkStartNames(input);
-    if ("port" in input && input.port !== undefined) return await Raft.#startGroup(input);
-    const options = withListen(input as StartOptions);
-    const given = second === undefined ? options.runtime : first as Runtime;
+    checkLifecycle(input);
+    const supervised = supervisedOption(input);
+    if (input.port !== undefined) {
+      if (supervised !== undefined) throw needsOwnPort(supervised);
+      const options = withPort(
+        { ...input, ...await createMachine(input.stateMachine) } as GroupOptions,
+      );
+      return await sharedPortOf(input.port).start(options, (port) => Raft.#startOn(port, options));
+    }
     // The caller may have passed `detectRuntime()` without `await`.
-    const runtime = await (given ?? detectRuntime());
+    const runtime =
+      await ((second === undefined ? input.runtime : first as Runtime) ?? detectRuntime());
+    if (supervised !== undefined) {
+      const { supervise } = await loadSupervisor();
+      return new Raft(await Lifecycle.open(input, (own) => supervise(own, { ...input, runtime })));
+    }
+    const options = withListen(
+      { ...input, ...await createMachine(input.stateMachine) } as StartOptions,
+    );
     return await Raft.#startOn(new Port(runtime, options), options);
   }
 
-  static async #startGroup(input: GroupOptions): Promise<Raft> {
-    const options = withPort(input);
-    const shared = sharedPortOf(input.port);
-    return await shared.start(options, (port) => Raft.#startOn(port, options));
-  }
-
   static async #startOn(port: Port, options: NodeOptions): Promise<Raft> {
-    const node = await RaftNode.start(port, options, { etcd: openEtcdPort });
-    if (options.logger === undefined) void node.stopped.then(reportFailure);
-    return new Raft(node, { clock: port.runtime.clock, logger: options.logger ?? console });
+    return new Raft(await Lifecycle.open(options, (own) => own.startOnce(port, options)));
   }
 
-  /** The id of this node. */
+  /** The id of this node. With `discovery`, it changes if the node rejoins after its replacement. */
   get nodeId(): NodeId {
     return this.#node.nodeId;
   }
@@ -217,9 +260,12 @@ export class Raft extends EventTarget implements Proposer {
     return this.#node.mayReadEverything(certificate);
   }
 
-  /** Resolves when the node has stopped, with the error that stopped it, if any. */
+  /**
+   * Resolves when the node has stopped, with the error that stopped it, if any. An automatic restart
+   * does not resolve it.
+   */
   get stopped(): Promise<StopReason> {
-    return this.#node.stopped;
+    return this.#lifecycle.stopped;
   }
 
   /**
@@ -229,7 +275,7 @@ export class Raft extends EventTarget implements Proposer {
    * All callers share this client, so do not close it. It is closed when the node stops.
    */
   get client(): RaftClient {
-    return this.#node.client;
+    return this.#lifecycle.client;
   }
 
   /** True if this node considers itself the leader. The value can be out of date. */
@@ -238,8 +284,8 @@ export class Raft extends EventTarget implements Proposer {
   }
 
   /**
-   * Subscribes to this node's events: leader changes, membership changes, applied entries and
-   * alarms.
+   * Subscribes to this node's events: leader changes, membership changes, applied entries,
+   * alarms and restarts.
    *
    * Alarms that are already active are also reported. For the other event types, only new events
    * are reported, so use {@linkcode Raft.status} for the current state. An exception in a listener
@@ -285,7 +331,46 @@ export class Raft extends EventTarget implements Proposer {
    */
   ready(readiness: Readiness = "leader", options: WaitOptions = {}): Promise<void> {
     if (typeof options === "object") warnOfOptions(options, OPTIONS.request);
-    return this.#node.ready(readiness, options);
+    return this.#lifecycle.acrossRestarts(options, (node, within) => node.ready(readiness, within));
+  }
+
+  /**
+   * Resolves after this node has applied every entry that the cluster committed before the call. If
+   * the cluster has no leader, it first waits for one.
+   *
+   * @returns The index of the last entry that this node has applied.
+   * @throws {NoQuorumError} If the node does not catch up within the timeout.
+   * @throws {RefusedError} If this node is a witness, which applies no entries.
+   * @example
+   * ```ts
+   * const { index } = await raft.caughtUp({ timeoutMs: 60_000 });
+   * ```
+   */
+  async caughtUp(options: WaitOptions = {}): Promise<{ readonly index: Index }> {
+    checkOptions(options, OPTIONS.request);
+    return await this.#lifecycle.acrossRestarts(options, awaitCaughtUp);
+  }
+
+  /**
+   * Checks the health of the cluster, as `raft health` does: it requests the status of every member,
+   * and confirms the quorum with a linearizable read. An unhealthy cluster is a result and not an
+   * error. The default timeout is 5 seconds.
+   *
+   * @throws {ShutdownError} If this node has stopped.
+   * @example
+   * ```ts
+   * const { status, findings } = await raft.health();
+   * if (status !== "healthy") console.warn(findings.map(({ message }) => message));
+   * ```
+   */
+  async health(options: RequestOptions = {}): Promise<HealthVerdict> {
+    checkOptions(options, OPTIONS.request);
+    const { checkClusterHealth } = await loadHealth();
+    return await checkClusterHealth(this.client, {
+      clock: this.#node.runtime.clock,
+      timeoutMs: options.timeoutMs ?? CLIENT_TIMEOUT_MS,
+      signal: options.signal,
+    });
   }
 
   /**
@@ -511,6 +596,9 @@ export class Raft extends EventTarget implements Proposer {
    * A leader first transfers leadership, to minimize disruption. The transfer normally takes
    * milliseconds, and is abandoned after `timeoutMs`. You can call `stop` again to speed up a
    * shutdown that is in progress.
+   *
+   * With the start option `leaveOnStop`, the node first leaves its cluster, unless `handOver` is
+   * false.
    * @example
    * ```ts
    * process.once("SIGTERM", () => raft.stop({ timeoutMs: 5_000 }));
@@ -518,7 +606,26 @@ export class Raft extends EventTarget implements Proposer {
    */
   stop(options: StopOptions = {}): Promise<void> {
     warnOfOptions(options, OPTIONS.stop);
-    return this.#node.stop(options);
+    return this.#lifecycle.stop(options);
+  }
+
+  /**
+   * Removes this node from its cluster, and then stops it. A leader first transfers leadership. If a
+   * spare has caught up, it takes over the vote in the same membership change.
+   *
+   * If the call rejects, the node keeps running. The default timeout is 5 seconds.
+   *
+   * @throws {RefusedError} If this node is the last voter, or the cluster would lose its quorum.
+   * @throws {RaftError} For other failures. Its `applied` field shows whether the removal may still
+   *   take effect.
+   * @example
+   * ```ts
+   * process.once("SIGUSR2", () => raft.leave().catch(console.error));
+   * ```
+   */
+  async leave(options: RequestOptions = {}): Promise<void> {
+    checkOptions(options, OPTIONS.request);
+    await this.#lifecycle.leave(options);
   }
 
   /**
@@ -617,9 +724,11 @@ export class Raft extends EventTarget implements Proposer {
   }
 }
 
-/** Prints a fatal error if the application has configured no logger. */
-function reportFailure({ error }: StopReason): void {
-  if (error !== null) console.error("The node has failed and stopped:", error);
+function needsOwnPort(option: string): InvalidRequestError {
+  return new InvalidRequestError(
+    `Cannot use ${option} on a shared port: the node must control its own port and id`,
+    { fix: ["give this node its own address with listen, and omit port"] },
+  );
 }
 
 function timeoutError(what: string, timeoutMs: number): UnknownOutcomeError {

@@ -14,7 +14,7 @@ import {
 } from "../../base/checks.ts";
 import { NoQuorumError, ShutdownError } from "../../base/errors.ts";
 import { STOP_TIMEOUT_MS } from "../../base/limits.ts";
-import type { PeerCertificate } from "../../base/runtime/runtime.ts";
+import type { PeerCertificate, Runtime } from "../../base/runtime/runtime.ts";
 import {
   type Address,
   ANY_ID,
@@ -61,6 +61,7 @@ import type { NodeActivity } from "../../core/wire/messages/node_activity.ts";
 import { awaitQuery } from "./awaited_requests.ts";
 import type { ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
+import type { VersionedNode } from "./clients/versioned_client.ts";
 import { checkJoiner } from "./cluster/machine_versions.ts";
 import { chooseAddress } from "./cluster/own_address.ts";
 import { RemovedError } from "./cluster/removed_error.ts";
@@ -97,7 +98,7 @@ export interface StopOptions {
   readonly handOver?: boolean;
   /**
    * The time limit for the graceful stop, in milliseconds. After that, the node stops regardless.
-   * Default: 3000.
+   * Default: 3000, or 4500 with the start option `leaveOnStop`.
    */
   readonly timeoutMs?: number;
 }
@@ -107,6 +108,8 @@ export class RaftNode implements ServedNode {
   readonly limiter: WaitLimiter;
   /** Null if the application's event listeners are not set up. */
   emitter: NodeEmitter | null = null;
+  /** Returns a client that outlives this node. A graceful stop waits for its requests. */
+  outerClient: () => RaftClient | null = () => null;
   readonly #node: ThisNode;
   readonly #parts: NodeParts;
   /** The graceful phase of a stop. Null until it begins. */
@@ -213,6 +216,16 @@ export class RaftNode implements ServedNode {
 
   get address(): Address {
     return this.#node.address;
+  }
+
+  /** Its network uses TLS if the node has a certificate. */
+  get runtime(): Runtime {
+    return this.#node.runtime;
+  }
+
+  /** True from the start of the shutdown, which follows the graceful phase of a stop. */
+  get isStopping(): boolean {
+    return this.#stopping.signal.aborted;
   }
 
   get etcdAddress(): Address | null {
@@ -331,6 +344,12 @@ export class RaftNode implements ServedNode {
     return await driver.faults.openNewest();
   }
 
+  /** Resolves after this node has applied every entry that was committed before the call. */
+  async awaitReadPoint(): Promise<void> {
+    this.#withState();
+    await awaitQuery(this, READ_POINT, LINEARIZABLE);
+  }
+
   /** Opens the snapshot and log entries that this node retains for `raft rehearse`. */
   async openRecording(version: number): Promise<RecordingReader> {
     const { commitIndex } = this.#withState().driver;
@@ -368,12 +387,17 @@ export class RaftNode implements ServedNode {
     return await this.#node.port.certificate?.renew() ?? false;
   }
 
+  /** Undefined if the state machine declares no versions. */
+  get versioned(): (() => VersionedNode) | undefined {
+    const { gate } = this.#parts;
+    const own = { gate, node: this.#node, patience: this.limiter };
+    return gate.inForce.isVersioned ? () => own : undefined;
+  }
+
   /** The embedded client, which is created lazily and closed with the node. */
   get client(): RaftClient {
     if (this.#client?.isClosed === false) return this.#client;
-    const { gate } = this.#parts;
-    const { limiter } = this;
-    const versioned = gate.inForce.isVersioned ? { gate, node: this.#node, limiter } : undefined;
+    const { versioned } = this;
     this.#client = createEmbeddedClient(this.#node.runtime, this, { versioned });
     // A client that is created after the shutdown would otherwise never be closed.
     if (this.#ending !== null) this.#client.close(this.#endNote);
@@ -417,7 +441,11 @@ export class RaftNode implements ServedNode {
     let expire: () => void = () => {};
     const expired = new Promise<void>((resolve) => expire = resolve);
     const timer = clock.setTimer(expire, timeoutMs);
-    this.#leaving ??= handOverAndDrain(this.#parts, this.#running, this.#client);
+    this.#leaving ??= handOverAndDrain(
+      this.#parts,
+      this.#running,
+      this.outerClient() ?? this.#client,
+    );
     await Promise.race([this.#leaving, expired, this.stopped]);
     clock.clearTimer(timer);
   }

@@ -1,7 +1,7 @@
 /** Error messages and advice about access to a node's HTTP pages. */
 
 export const NO_TOKEN = "This page requires a token or an operator certificate: start the node " +
-  "with --http-token FILE, or with --http-tls";
+  "with --http-token FILE, or with --http-tls (in a program: the options token and tls)";
 
 export function operatorWanted(reason: string): string {
   return `This page requires an operator certificate: ${reason}`;

@@ -63,12 +63,28 @@ export interface PageServerOptions {
 
 const TLS_WANTED = "This port requires TLS: use https://\n";
 
-const WRONG_METHOD: Page = {
+export const WRONG_METHOD: Page = {
   status: 405,
   contentType: TEXT_TYPE,
   body: "Method not allowed: use GET or HEAD\n",
   headers: { allow: "GET, HEAD" },
 };
+
+export function failurePage(error: unknown): Page {
+  const reason = error instanceof Error ? error.message : String(error);
+  return { status: 500, contentType: TEXT_TYPE, body: `Cannot handle the request: ${reason}\n` };
+}
+
+/** Returns the response headers that do not depend on the connection. */
+export function pageHeaders({ status, headers }: Page): Record<string, string> {
+  return {
+    ...headers,
+    "cache-control": "no-store",
+    "x-content-type-options": "nosniff",
+    // This header makes a browser prompt for a password.
+    ...status === 401 && { "www-authenticate": 'Basic realm="raft"' },
+  };
+}
 
 /**
  * Starts the server. Closing the returned listener also closes all its connections.
@@ -202,12 +218,7 @@ class PageConnection implements ByteStreamHandler {
         ...certificate && { certificate },
       });
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
-      return {
-        status: 500,
-        contentType: TEXT_TYPE,
-        body: `Cannot handle the request: ${reason}\n`,
-      };
+      return failurePage(error);
     }
   }
 
@@ -218,13 +229,9 @@ class PageConnection implements ByteStreamHandler {
     return this.#options.tls === undefined || page.isPolled === true;
   }
 
-  #headersOf({ status, headers }: Page): Record<string, string> {
+  #headersOf(page: Page): Record<string, string> {
     return {
-      ...headers,
-      "cache-control": "no-store",
-      "x-content-type-options": "nosniff",
-      // This header makes a browser prompt for a password.
-      ...status === 401 && { "www-authenticate": 'Basic realm="raft"' },
+      ...pageHeaders(page),
       date: new Date(this.#options.clock.wallMs()).toUTCString(),
       ...!this.#http!.isStopping && { "keep-alive": `timeout=${HTTP_REQUEST_MS_MAX / 1000}` },
     };

@@ -1,6 +1,6 @@
 /**
- * The message and advice for each reason why a node waits or refuses to start. Only the CLI uses
- * discovery and backups, so the text refers to CLI flags.
+ * The message and advice for each reason why a node waits or refuses to start. The text names the
+ * flags of `raft start`, and `withOptionNames` adapts it for the library.
  *
  * @module
  */
@@ -26,6 +26,30 @@ export interface AdviceContext {
 }
 
 export const SKIP_WAIT_FLAG = "--restore-after 0s";
+
+const OPTION_OF_FLAG: Readonly<Record<string, string>> = {
+  [SKIP_WAIT_FLAG]: "backup.restoreAfterMs: 0",
+  "--restore latest": 'backup.restore: "latest"',
+  "--restore": "backup.restore",
+  "--new": "backup.allowNew: true",
+  "--backup": "backup.destination",
+  "--find": "discovery.find",
+  "--expect": "discovery.expect",
+  "--voters": "discovery.voters",
+  "--cluster": "clusterName",
+  "--advertise": "advertise",
+  "--peers": "formation.peers",
+  "--bootstrap": 'formation "bootstrap" and',
+  "--join": 'formation "join"',
+  "flags": "options",
+};
+
+/** Replaces each flag with the equivalent option of `Raft.start`. */
+export function withOptionNames({ message, fix }: StartupAdvice): StartupAdvice {
+  const flags = new RegExp(`(?<= )(?:${Object.keys(OPTION_OF_FLAG).join("|")})(?![\\w/-])`, "g");
+  const adapt = (text: string): string => text.replace(flags, (flag) => OPTION_OF_FLAG[flag]!);
+  return { message: adapt(message), fix: fix.map(adapt) };
+}
 
 /** Exported because a node started through the library also reports this reason. */
 export function adviseOnTwoClusters(clusters: readonly SeenCluster[]): StartupAdvice {

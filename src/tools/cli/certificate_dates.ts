@@ -27,7 +27,7 @@ export interface CertificateWaitOptions {
   readonly logger: Logger;
   /** Resolves when the parent process releases the node, which ends the wait. */
   readonly released?: Promise<void> | undefined;
-  readonly http: Pick<HttpPages, "detach">;
+  readonly http: Pick<HttpPages, "detach"> | undefined;
 }
 
 interface Problem {
@@ -51,7 +51,7 @@ export async function awaitValidCertificate(
   let problem = await check().catch(() => null);
   if (problem === null) return true;
   const waits = (why: string | null): void => {
-    http.detach(why);
+    http?.detach(why);
     void context.host.notifyServiceManager(`STATUS=${why ?? "the node is starting"}`);
   };
   const stopping = new AbortController();

@@ -1,7 +1,7 @@
 /** Only an operator releases a hold on an upgrade, and a hold without effect is reported. */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { leaveOnStop } from "../../../src/server/library/leave_on_stop.ts";
+import { leaveOnStop } from "../../../src/server/library/leave.ts";
 import { mayBeLastHolder } from "../../../src/server/node/cluster/upgrade_holds.ts";
 import { silentLogger } from "../../../src/core/observability/logger.ts";
 import type {

@@ -5,9 +5,9 @@ import type { FileSystem } from "../../../src/base/runtime/runtime.ts";
 import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
 import type { RunningLine } from "../../tools/cli/line_world.ts";
 import { nodeAddress, NodeLines } from "../../tools/cli/node_lines.ts";
-import { loadAutopilot } from "../../../src/tools/cli/commands/start/optional_parts.ts";
+import { loadSupervisor } from "../../../src/server/library/optional_parts.ts";
 
-await loadAutopilot();
+await loadSupervisor();
 
 export const SHARE = "/backups";
 export const IDS: readonly number[] = [1, 2, 3];

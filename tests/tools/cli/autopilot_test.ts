@@ -6,7 +6,7 @@ import {
   DAMAGED_IDENTITY_FIX,
 } from "../../../src/core/storage/storage_advice.ts";
 import { withFindAdvice } from "../../../src/tools/cli/commands/start/find_advice.ts";
-import { loadAutopilot } from "../../../src/tools/cli/commands/start/optional_parts.ts";
+import { loadLeave, loadSupervisor } from "../../../src/server/library/optional_parts.ts";
 import { reportError } from "../../../src/tools/cli/errors/error_report.ts";
 import { RaftClient } from "../../../src/client/raft_client.ts";
 import { BadDataError } from "../../../src/base/errors.ts";
@@ -18,7 +18,7 @@ import { nodeAddress, NodeLines } from "./node_lines.ts";
 import { runLine } from "./run_line.ts";
 import { slicedIt } from "../../kit/sliced_it.ts";
 
-await loadAutopilot();
+await Promise.all([loadSupervisor(), loadLeave()]);
 
 const FIND = "--find m1,m2,m3 --voters 3 --replace-after 10s";
 

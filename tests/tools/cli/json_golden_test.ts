@@ -14,7 +14,7 @@ import { gunzipSync } from "node:zlib";
 import { systemMachine } from "../../../src/base/runtime/shared/system_machine.ts";
 import { SystemUserFiles } from "../../../src/base/runtime/shared/system_user_files.ts";
 import { catalogue } from "../../../src/tools/cli/catalogue.ts";
-import { loadAutopilot } from "../../../src/tools/cli/commands/start/optional_parts.ts";
+import { loadSupervisor } from "../../../src/server/library/optional_parts.ts";
 import { BackupWorld, SHARE } from "../../server/backup/backup_world.ts";
 import { shop } from "../rehearsal/shop.ts";
 import { FakeCluster } from "./fake_cluster.ts";
@@ -24,7 +24,7 @@ import type { RanLine, RunningLine } from "./line_world.ts";
 import { nodeAddress } from "./node_lines.ts";
 import { runLine } from "./run_line.ts";
 
-await loadAutopilot();
+await loadSupervisor();
 
 const TESTS = fileURLToPath(new URL("../..", import.meta.url));
 const FOLDER = join(TESTS, "testdata", "json");

@@ -32,6 +32,7 @@ import type {
   UserFiles,
   UserModuleOptions,
 } from "../process.ts";
+import { processUsage } from "./process_usage.ts";
 import { isCompiled } from "./engine_settings.ts";
 import { exactArguments, exactEnvironment } from "./exact_arguments.ts";
 import { isAtTerminal, signalGroup, startSystemGroup } from "./system_group.ts";
@@ -70,8 +71,7 @@ export class SystemProcess implements HostProcess {
   }
 
   usage(): ProcessUsage {
-    const { user, system } = process.cpuUsage();
-    return { residentBytes: process.memoryUsage().rss, cpuSeconds: (user + system) / 1e6 };
+    return processUsage();
   }
 
   async requestHttp(options: HttpRequestOptions): Promise<HttpReply> {

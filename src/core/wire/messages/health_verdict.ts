@@ -53,6 +53,7 @@ export type ActionCode =
   | "save_backup"
   | "recover_cluster";
 
+/** A recommended step to resolve a finding. */
 export type HealthAction = {
   readonly code: ActionCode;
   readonly text: string;
@@ -60,6 +61,7 @@ export type HealthAction = {
   readonly command: string | null;
 };
 
+/** One observation about the health of a cluster. */
 export type HealthFinding = {
   readonly code: FindingCode;
   /**
@@ -74,6 +76,7 @@ export type HealthFinding = {
   readonly actions: readonly HealthAction[];
 };
 
+/** The health of a cluster: whether it accepts writes, and what needs attention. */
 export type HealthVerdict = {
   readonly status: "healthy" | "degraded" | "no_quorum" | "unknown";
   /** Null if no node responded. */

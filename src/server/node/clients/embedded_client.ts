@@ -11,6 +11,7 @@ import type {
   ByteStream,
   ByteStreamHandler,
   Clock,
+  Network,
   Runtime,
 } from "../../../base/runtime/runtime.ts";
 import type { Address, ClusterId } from "../../../base/types.ts";
@@ -24,33 +25,44 @@ export interface EmbeddingNode extends ServedNode {
   readonly clusterId: ClusterId | "";
 }
 
+interface EmbeddingOptions {
+  /** Returns the current node, if its state machine declares versions. */
+  readonly versioned?: (() => VersionedNode) | undefined;
+  /** Default: {@linkcode localNetwork}. */
+  readonly network?: Network;
+}
+
 /** The caller must close the client. */
 export function createEmbeddedClient(
   runtime: Runtime,
   node: EmbeddingNode,
-  { versioned }: { readonly versioned?: VersionedNode | undefined } = {},
+  { versioned, network = localNetwork(runtime, node) }: EmbeddingOptions = {},
 ): RaftClient {
-  const service = new ClientService(runtime, { node, warn: () => {} });
-  const { network } = runtime;
-  const inside: Runtime = {
-    name: runtime.name,
-    version: runtime.version,
-    files: runtime.files,
-    clock: runtime.clock,
-    random: runtime.random,
-    network: {
-      listen: (options) => network.listen(options),
-      connect: (options) =>
-        joinAddress(options) === node.address
-          ? Promise.resolve(connectLocal(runtime.clock, service))
-          : network.connect(options),
-    },
-  };
+  const { name, version, files, clock, random } = runtime;
+  const inside: Runtime = { name, version, files, clock, random, network };
   const { address, clusterId } = node;
   const options = { runtime: inside, endpoints: [address], nearest: address, clusterId };
   return versioned === undefined
     ? new RaftClient(options)
     : new VersionedClient(options, versioned);
+}
+
+/** Returns a network that connects to `node` in memory, until `close` is called. */
+export function localNetwork(runtime: Runtime, node: EmbeddingNode): Network & { close(): void } {
+  const service = new ClientService(runtime, { node, warn: () => {} });
+  const { network, clock } = runtime;
+  let isClosed = false;
+  return {
+    listen: (options) => network.listen(options),
+    connect: (options) =>
+      joinAddress(options) === node.address && !isClosed
+        ? Promise.resolve(connectLocal(clock, service))
+        : network.connect(options),
+    close: () => {
+      isClosed = true;
+      service.close();
+    },
+  };
 }
 
 function connectLocal(clock: Clock, service: ClientService): ByteStream {

@@ -38,15 +38,16 @@ export interface VersionedNode {
 }
 
 export class VersionedClient extends RaftClient {
-  readonly #own: VersionedNode;
+  /** Returns another node after a restart. */
+  readonly #own: () => VersionedNode;
 
-  constructor(options: RaftClientOptions, own: VersionedNode) {
+  constructor(options: RaftClientOptions, own: () => VersionedNode) {
     super(options);
     this.#own = own;
   }
 
   override propose(command: Uint8Array, options: ProposeOptions = {}): Promise<ProposeOutcome> {
-    const { gate, limiter } = this.#own;
+    const { gate, limiter } = this.#own();
     // Let the base class report the error for an invalid command or a closed client.
     if (!isBytes(command) || this.isClosed) return super.propose(command, options);
     const commandId = options?.commandId;
@@ -81,8 +82,8 @@ export class VersionedClient extends RaftClient {
    * @throws {RefusedError} If a member prevents the upgrade.
    */
   async #reach(needed: MachineVersion, wait: { readonly isOver: boolean }): Promise<void> {
-    const { gate, node } = this.#own;
-    while (gate.inForce.version < needed && !this.isClosed && !wait.isOver) {
+    while (this.#own().gate.inForce.version < needed && !this.isClosed && !wait.isOver) {
+      const { node } = this.#own();
       // Just after startup, without a leader, this node does not know its peers' versions.
       const error = node.leader === null ? null : versionError(node.running!.consensus, needed);
       if (error !== null) throw error;

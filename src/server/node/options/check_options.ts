@@ -42,7 +42,7 @@ import type { ClusterFormation, EtcdOptions, NodeOptions, StartOptions } from ".
 const PORT_MAX = 65_535;
 const MACHINE_METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"];
 const LOGGER_METHODS = ["debug", "info", "warn", "error"];
-const OPENERS = ["openLog", "openHardState", "openSnapshots"] as const;
+export const OPENERS = ["openLog", "openHardState", "openSnapshots"] as const;
 
 type NumberOption = {
   [Name in keyof NodeOptions]-?: NonNullable<NodeOptions[Name]> extends number ? Name : never;
@@ -111,8 +111,14 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   observer: true,
 };
 
+/** The options that library/start_options.ts and a shared port add. */
+const LIFECYCLE_NAMES = [
+  ...["port", "monitor", "leaveOnStop", "signal"],
+  ...["discovery", "selfRepair", "backup", "onWait", "cli"],
+];
+
 const START = knownOptions("Raft.start", {
-  names: [...Object.keys(OTHERS), ...Object.keys(RANGES), "port"],
+  names: [...Object.keys(OTHERS), ...Object.keys(RANGES), ...LIFECYCLE_NAMES],
 });
 const ETCD = knownOptions("etcd", {
   names: [

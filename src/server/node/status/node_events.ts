@@ -89,6 +89,21 @@ export class AlarmEvent extends Event {
   }
 }
 
+/**
+ * Emitted after the node was restarted with an empty data directory, because it was repaired or the
+ * cluster had replaced it.
+ */
+export class RestartEvent extends Event {
+  /** The id of the node. After a replacement, it differs from the earlier id. */
+  readonly nodeId: NodeId;
+
+  /** Creates the event. */
+  constructor(nodeId: NodeId) {
+    super("restart");
+    this.nodeId = nodeId;
+  }
+}
+
 /** Maps each event name of a `Raft` node to its event type. */
 export interface RaftEvents {
   /** The leader has changed. */
@@ -99,10 +114,15 @@ export interface RaftEvents {
   readonly applied: AppliedEvent;
   /** An alarm was raised. A new listener also receives the alarms that are already active. */
   readonly alarm: AlarmEvent;
+  /** The node was restarted. This happens only with the options `discovery` and `selfRepair`. */
+  readonly restart: RestartEvent;
 }
 
 /** The name of an event that a `Raft` node emits. */
 export type RaftEventName = keyof RaftEvents;
+
+/** The events that report a change in the state of a running node. */
+type StateEventName = Exclude<RaftEventName, "restart">;
 
 export interface ObservedNode {
   readonly nodeId: NodeId;
@@ -114,7 +134,7 @@ export interface ObservedNode {
 
 /** An event is emitted only if its key has changed since the last event of that name. */
 const views: {
-  readonly [Name in Exclude<RaftEventName, "alarm">]: (
+  readonly [Name in Exclude<StateEventName, "alarm">]: (
     node: ObservedNode,
   ) => { readonly key: string | number; readonly event: () => RaftEvents[Name] };
 } = {
@@ -154,12 +174,12 @@ export type ListenerOptions = boolean | {
 };
 
 export class NodeEmitter {
-  readonly #node: ObservedNode;
+  #node: ObservedNode;
   readonly #env: { readonly clock: Clock; readonly logger: Logger };
   readonly #emit: (event: Event) => void;
   /** The last key (see `views`) of each event name that has ever had a listener. */
-  readonly #lastKeys = new Map<RaftEventName, string | number>();
-  readonly #due = new Set<RaftEventName>();
+  readonly #lastKeys = new Map<StateEventName, string | number>();
+  readonly #due = new Set<StateEventName>();
   readonly #guards = new WeakMap<object, (event: Event) => void>();
   /** The alarms that each listener has already received. */
   readonly #seenAlarms = new WeakMap<object, Set<string>>();
@@ -176,7 +196,8 @@ export class NodeEmitter {
 
   /** Starts tracking an event. Throws an InvalidRequestError if the name is unknown. */
   watch(name: RaftEventName): void {
-    checkEnum("the event", name, [...Object.keys(views), "alarm"]);
+    checkEnum("the event", name, [...Object.keys(views), "alarm", "restart"]);
+    if (name === "restart") return;
     if (name === "alarm") {
       // Emit the existing alarms too, because a node may get stuck before a listener is added.
       this.#lastKeys.set(name, "");
@@ -187,8 +208,16 @@ export class NodeEmitter {
     if (name === "applied") this.#node.afterApplied(() => this.changed(name));
   }
 
+  /** Observes the node that was started in place of the previous one. */
+  restarted(node: ObservedNode): void {
+    this.#node = node;
+    if (this.#lastKeys.has("applied")) node.afterApplied(() => this.changed("applied"));
+    for (const name of this.#lastKeys.keys()) this.changed(name);
+    this.#emit(new RestartEvent(node.nodeId));
+  }
+
   /** Schedules a check for this event at the end of the event loop iteration. */
-  changed(name: RaftEventName): void {
+  changed(name: StateEventName): void {
     if (!this.#lastKeys.has(name) || this.#due.has(name)) return;
     this.#due.add(name);
     if (this.#due.size === 1) this.#env.clock.defer(() => this.#emitDue());

@@ -5,9 +5,9 @@
  * @module
  */
 import type { MemberStatus } from "../../../client/administration/probe_members.ts";
-import { assessCluster, unknownVerdict } from "../../../client/health/verdict.ts";
+import { confirmQuorum, reserveReadTime } from "../../../client/health/check_health.ts";
+import { unknownVerdict } from "../../../client/health/verdict.ts";
 import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
-import { DeniedError, InvalidRequestError, RaftError } from "../../../base/errors.ts";
 import type { HealthVerdict } from "../../../core/wire/messages/health_verdict.ts";
 import type { CommandContext } from "../command.ts";
 import { CommandFailure, ExitCode } from "../errors/exit_codes.ts";
@@ -27,21 +27,6 @@ export interface HealthCheck {
   readonly view: ClusterView | null;
   /** The error for each address if no node responded. Otherwise empty. */
   readonly failures: readonly string[];
-}
-
-/**
- * Any response to this empty query proves that a quorum still confirms the leader, whatever the
- * state machine.
- */
-const PROBE = new Uint8Array();
-
-/** The fraction of the remaining time that the status requests may use. */
-const PROBE_SHARE = 0.75;
-
-/** Keeps an unresponsive member from using up the time for the linearizable read. */
-export function reserveReadTime(times: StatusOfAllOptions): StatusOfAllOptions {
-  const shareMs = Math.ceil(times.timeoutMs! * PROBE_SHARE);
-  return { ...times, patienceMs: Math.min(times.patienceMs ?? Infinity, shareMs) };
 }
 
 /**
@@ -75,19 +60,6 @@ export async function confirmVerdict(
   context: CommandContext,
   { view: { state }, probes, times }: ProbeRound,
 ): Promise<HealthVerdict> {
-  const verdict = assessCluster(state);
-  if (verdict.status === "no_quorum") return verdict;
-  const cluster = await context.cluster();
-  const slowestMs = Math.max(...probes.map(({ roundTripMs }) => roundTripMs ?? 0));
-  const wantedMs = Math.max(times.patienceMs ?? Infinity, 2 * slowestMs);
-  try {
-    const timeoutMs = Math.min(context.remainingMs(), wantedMs);
-    await cluster.query(PROBE, { timeoutMs, consistency: "linearizable" });
-  } catch (error) {
-    if (!(error instanceof RaftError)) throw error;
-    // A node rejects a query only after a quorum has confirmed the leader.
-    const isRejected = error instanceof InvalidRequestError || error instanceof DeniedError;
-    if (!isRejected) return assessCluster(state, error.message);
-  }
-  return verdict;
+  const remainingMs = context.remainingMs();
+  return await confirmQuorum(await context.cluster(), { state, probes, times, remainingMs });
 }

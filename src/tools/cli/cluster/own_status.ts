@@ -7,7 +7,7 @@ import type { ClusterMember } from "../../../client/administration/membership.ts
 import { RaftError } from "../../../base/errors.ts";
 import type { NodeStatus } from "../../../core/wire/messages/node_status.ts";
 import type { CommandContext } from "../command.ts";
-import { STATUS_WAIT_MS } from "./probe_timeouts.ts";
+import { STATUS_WAIT_MS } from "../../../client/health/check_health.ts";
 
 /** Returns null if the member is down or this client cannot reach it. */
 export async function ownStatusOf(

@@ -3,14 +3,9 @@
  *
  * @module
  */
+import { STATUS_WAIT_MS } from "../../../client/health/check_health.ts";
 import type { StatusOfAllOptions } from "../../../client/raft_client.ts";
 import type { CommandContext } from "../command.ts";
-
-/**
- * The default wait for an unresponsive member after other members have responded. A dead member
- * must not delay the output for the others.
- */
-export const STATUS_WAIT_MS = 1_500;
 
 /** For a single survey. An explicit `--timeout` gives every member the full time. */
 export function surveyTimes(context: CommandContext): StatusOfAllOptions {

@@ -18,12 +18,8 @@ import type { BackupStatus } from "../../../core/wire/messages/node_status.ts";
 import { NOTE_CODES } from "../../../core/wire/messages/note_codes.ts";
 import { notesOf } from "../../../core/wire/messages/status_notes.ts";
 import { checkClientDates } from "../certificate_dates.ts";
-import {
-  checkHealth,
-  confirmVerdict,
-  HEALTH_EXITS,
-  reserveReadTime,
-} from "../cluster/cluster_health.ts";
+import { checkHealth, confirmVerdict, HEALTH_EXITS } from "../cluster/cluster_health.ts";
+import { reserveReadTime } from "../../../client/health/check_health.ts";
 import {
   type ClusterView,
   isStuck,

@@ -19,7 +19,8 @@ import type { FindingCode, HealthVerdict } from "../../../../core/wire/messages/
 import { isFromWitness, type NodeStatus } from "../../../../core/wire/messages/node_status.ts";
 import type { NoteCode } from "../../../../core/wire/messages/note_codes.ts";
 import { noteDetail, notesOf } from "../../../../core/wire/messages/status_notes.ts";
-import { confirmVerdict, reserveReadTime } from "../../cluster/cluster_health.ts";
+import { reserveReadTime } from "../../../../client/health/check_health.ts";
+import { confirmVerdict } from "../../cluster/cluster_health.ts";
 import { type ClusterView, viewCluster } from "../../cluster/cluster_view.ts";
 import { needNotes, waitNotes } from "../../cluster/machine_view.ts";
 import { surveyTimes } from "../../cluster/probe_timeouts.ts";

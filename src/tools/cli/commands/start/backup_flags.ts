@@ -1,9 +1,10 @@
 /**
- * Validates the backup flags of `raft start`, and converts them to autopilot options.
+ * Validates the backup flags of `raft start`, and converts them to options of `Raft.start`.
  *
  * @module
  */
-import type { BackupOptions } from "../../../../server/autopilot/autopilot_options.ts";
+import type { BackupOptions } from "../../../../server/library/start_options.ts";
+import { formatRetention } from "../../../../core/config/retention_policy.ts";
 import type { SettingValues } from "../../../../core/config/settings.ts";
 import type { startSettings } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
@@ -11,13 +12,13 @@ import { BACKUP_EVERY_MS_DEFAULT } from "../../../../base/limits.ts";
 import { shellWord } from "../../bytes_text.ts";
 import type { CommandContext } from "../../command.ts";
 import type { ResolvedField } from "../../settings/resolve_settings.ts";
-import { bucketOf, openDestination } from "../backup/open_destination.ts";
+import { isBucket, locationOf } from "../backup/open_destination.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;
 
 export function checkBackupFlags(values: Values): void {
   const { backup, backupEveryMs, backupKeep, restore } = values;
-  if (backup !== undefined) return void bucketOf(backup, values);
+  if (backup !== undefined) return void isBucket(backup, values);
   const flag = restore !== undefined
     ? "--restore"
     : backupKeep !== undefined
@@ -29,21 +30,17 @@ export function checkBackupFlags(values: Values): void {
   });
 }
 
-/**
- * Does not access the destination, because a member must be able to start while the destination is
- * unavailable.
- */
 export async function backupOptionsOf(
   context: CommandContext,
   values: Values,
 ): Promise<BackupOptions | undefined> {
   if (values.backup === undefined) return undefined;
   return {
-    place: await openDestination(context, { named: values.backup, values }),
+    ...await locationOf(context, { named: values.backup, values }),
     everyMs: values.backupEveryMs,
-    keep: values.backupKeep ?? null,
-    wantsLatest: values.restore !== undefined,
-    mayBeNew: values.new,
+    keep: values.backupKeep && formatRetention(values.backupKeep),
+    restore: values.restore,
+    allowNew: values.new,
     restoreAfterMs: values.restoreAfterMs,
   };
 }

@@ -1,22 +1,14 @@
-/** Validates the discovery flags of `raft start`, and converts them to autopilot options. */
-import type { FindOptions } from "../../../../server/autopilot/autopilot_options.ts";
-import {
-  discoverBy,
-  type DiscoveryOptions,
-  isFile,
-  parseEntries,
-} from "../../../../server/autopilot/discovery.ts";
+/** Validates the discovery flags of `raft start`, and converts them to options of `Raft.start`. */
+import { isFile, parseEntries } from "../../../../server/autopilot/discovery.ts";
+import type { DiscoveryOptions } from "../../../../server/library/start_options.ts";
 import { parseAddress } from "../../../../core/config/address.ts";
 import type { SettingValues } from "../../../../core/config/settings.ts";
 import type { startSettings } from "../../../../core/config/start_settings.ts";
 import { formatDuration } from "../../../../core/config/units.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { REPLACE_AFTER_MS_DEFAULT } from "../../../../base/limits.ts";
+import { REPLACE_AFTER_ELECTIONS_MIN, REPLACE_AFTER_MS_DEFAULT } from "../../../../base/limits.ts";
 
 type Values = SettingValues<(typeof startSettings)["shape"]>;
-
-/** With a shorter `--replace-after`, a slow election could be mistaken for a failed node. */
-const REPLACE_AFTER_ELECTIONS_MIN = 3;
 
 export function checkFindFlags(values: Values): void {
   const { find, expect, voters, replaceAfterMs, electionTimeoutMs, learner, witness } = values;
@@ -85,18 +77,9 @@ export function checkFindFlags(values: Values): void {
 }
 
 /** The flags must have passed {@link checkFindFlags}. */
-export function findOptionsOf(
-  values: Values,
-  options: Omit<DiscoveryOptions, "advertise">,
-): FindOptions {
-  const { find, advertise, expect, voters, replaceAfterMs, learner, witness } = values;
-  return {
-    discovery: discoverBy(find!, { ...options, advertise }),
-    expect: expect ?? voters ?? 1,
-    voters: voters ?? expect ?? 1,
-    replaceAfterMs: voters === undefined ? null : replaceAfterMs,
-    joinsAs: witness ? "addWitness" : learner ? "addLearner" : "addSpare",
-  };
+export function discoveryOf(values: Values): DiscoveryOptions {
+  const { find, expect, voters, replaceAfterMs, learner } = values;
+  return { find: find!, expect, voters, learner, ...(voters !== undefined && { replaceAfterMs }) };
 }
 
 export function cannotUse(what: string, fix: string): UsageError {

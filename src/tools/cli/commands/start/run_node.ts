@@ -1,39 +1,23 @@
-/** Runs one node for `raft start` until it stops, handles signals and reports readiness. */
-import type { NodeOverrides } from "../../../../server/autopilot/autopilot_options.ts";
-import { parseAddress } from "../../../../core/config/address.ts";
-import { nodeSettings } from "../../../../core/config/start_settings.ts";
-import type { HttpPages } from "../../../../server/pages/http_pages.ts";
-import { leaveOnStop } from "../../../../server/library/leave_on_stop.ts";
+/** Runs the node of `raft start` until it stops, handles signals and reports readiness. */
+import { AbortedError } from "../../../../base/errors.ts";
 import { Raft } from "../../../../server/library/raft.ts";
-import { RemovedError } from "../../../../server/node/cluster/removed_error.ts";
-import type { NodeOptions } from "../../../../server/node/options/node_options.ts";
 import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
 import { TraceWriter } from "../../../../core/observability/trace_writer.ts";
 import { sleep } from "../../../../base/runtime/next_turn.ts";
-import type { Runtime } from "../../../../base/runtime/runtime.ts";
-import { readMembership } from "../../../../core/storage/directory/identity_file.ts";
 import type { NodeId } from "../../../../base/types.ts";
-import { awaitValidCertificate } from "../../certificate_dates.ts";
 import type { CommandContext, GlobalValues } from "../../command.ts";
-import {
-  commandLineOf,
-  dataPathOf,
-  hasFixedId,
-  listenOf,
-  type NodePlan,
-  planNode,
-  planWithFind,
-  type StartValues,
-} from "./node_plan.ts";
+import { withFindAdvice } from "./find_advice.ts";
+import { dataPathOf, type Formation, type StartValues } from "./node_plan.ts";
+import { isPiloted, type NodeRun, type PlannedStart, planStart } from "./plan_start.ts";
 import { onStopSignals } from "../../terminal.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
-import { BUILT_IN, explainMachineFailure, openMachine, saveMachinePath } from "./user_machine.ts";
+import { BUILT_IN, explainMachineFailure, saveMachinePath } from "./user_machine.ts";
 
 /** A graceful shutdown is abandoned this long before `--stop-timeout` expires. */
 const GIVE_UP_AHEAD_MS = 500;
 
 /** The process is forced to exit this long before `--stop-timeout` expires. */
-export const EXIT_AHEAD_MS = 300;
+const EXIT_AHEAD_MS = 300;
 
 /** A text log is read by a person, so suggested next commands are printed with it. */
 export function isTextLog(context: CommandContext, { logFormat }: StartValues): boolean {
@@ -42,7 +26,7 @@ export function isTextLog(context: CommandContext, { logFormat }: StartValues): 
 }
 
 function nextSteps(
-  { formation }: NodePlan,
+  formation: Formation,
   node: Raft,
   { stateMachine, ...globals }: Pick<StartValues, "stateMachine"> & GlobalValues,
 ): string[] {
@@ -77,7 +61,7 @@ function nextSteps(
 /** Reports readiness to the ready file, the service manager and (with JSON output) stdout. */
 async function reportReady(
   context: CommandContext,
-  { node, values, http }: { node: Raft; values: StartValues; http: HttpPages },
+  { node, values, monitor }: NodeRun & { readonly node: Raft },
 ): Promise<void> {
   const { nodeId, address, clusterId } = node;
   const document = {
@@ -86,7 +70,7 @@ async function reportReady(
     address,
     clusterId,
     pid: context.host.pid,
-    ...(http.address === null ? {} : { http: http.address }),
+    ...(monitor && { http: monitor.address }),
     ...(node.etcdAddress === null ? {} : { etcd: node.etcdAddress }),
   };
   if (values.readyFile !== undefined) {
@@ -110,14 +94,13 @@ function stopInTime(
   context: CommandContext,
   { node, logger, values }: { node: Raft; logger: LogtapeLogger; values: StartValues },
 ): void {
-  context.host.exitWithin(values.stopTimeoutMs - EXIT_AHEAD_MS);
   const timeoutMs = values.stopTimeoutMs - GIVE_UP_AHEAD_MS;
   context.runtime().then(({ clock }) => {
     const timer = clock.setTimer(() => {
       logger.error("The node did not stop within --stop-timeout", { timeoutMs });
       context.host.exitNow(1);
     }, timeoutMs);
-    const stop = values.leaveOnStop ? leaveOnStop(node, { clock, logger, timeoutMs }) : node.stop();
+    const stop = node.stop(values.leaveOnStop ? { timeoutMs } : {});
     return stop.finally(() => clock.clearTimer(timer));
   }).catch((error) => {
     const reason = error instanceof Error ? error.message : String(error);
@@ -125,156 +108,123 @@ function stopInTime(
   });
 }
 
-type NodeSettingName = keyof typeof nodeSettings;
-
-/** Returns the flags that are passed to the node unchanged. */
-export function nodeSettingsOf(values: StartValues): Pick<NodeOptions, NodeSettingName> {
-  const names = Object.keys(nodeSettings) as NodeSettingName[];
-  const chosen = Object.fromEntries(names.map((name) => [name, values[name]]));
-  return chosen as Pick<StartValues, NodeSettingName>;
-}
-
-function etcdOptionsOf(values: StartValues): NodeOptions["etcd"] {
-  return values.etcd === undefined ? undefined : {
-    ...parseAddress(values.etcd),
-    watchProgressMs: values.etcdWatchProgressMs,
-    maxRequestBytes: values.etcdMaxRequestBytes,
+/** Calls `stop` on SIGINT or SIGTERM. Returns a function that removes the handlers. */
+function handleStopSignals(
+  context: CommandContext,
+  { logger, values, released }: NodeRun,
+  stop: () => void,
+): () => void {
+  let isActive = true;
+  const onStop = (): void => {
+    if (!isActive) return;
+    context.host.exitWithin(values.stopTimeoutMs - EXIT_AHEAD_MS);
+    stop();
+  };
+  released?.then(onStop);
+  const release = onStopSignals(context, (signal) => {
+    logger.info("Stopping", { signal });
+    void context.host.notifyServiceManager("STOPPING=1");
+    onStop();
+  });
+  return () => {
+    isActive = false;
+    release();
   };
 }
 
-async function planStart(
-  runtime: Runtime,
-  { values, logger, place: overrides }: Pick<NodeRun, "values" | "logger" | "place">,
-): Promise<NodePlan> {
-  const known = await readMembership(runtime, dataPathOf(values));
-  if (!hasFixedId(values)) {
-    return { ...planWithFind(values, known), otherAddresses: [], ...overrides } as NodePlan;
-  }
-  const plan = planNode(values, known);
-  if (known !== null && (values.bootstrap || values.peers || values.join)) {
-    logger.info(
-      "The data directory already belongs to a cluster: --bootstrap, --peers and " +
-        "--join do not change its membership",
-    );
-  }
-  const listen = await listenOf(plan, { values, routes: runtime.network.routes });
-  return { ...plan, listen, ...overrides };
-}
-
-export interface NodeRun {
-  readonly values: StartValues;
-  readonly logger: LogtapeLogger;
-  readonly http: HttpPages;
-  readonly runtime: Runtime;
-  /** The node stops when this promise resolves. */
-  readonly released?: Promise<void> | undefined;
-  /** The node options that the autopilot determines, such as the id. */
-  readonly place?: NodeOverrides;
-  readonly started?: (node: Raft) => void;
-}
-
-/** Calls `stop` on the first SIGINT or SIGTERM. Returns a function that removes the handlers. */
-export function handleStopSignals(
-  context: CommandContext,
-  { logger, stop }: { readonly logger: LogtapeLogger; readonly stop: () => void },
-): () => void {
-  return onStopSignals(context, (signal) => {
-    logger.info("Stopping", { signal });
-    void context.host.notifyServiceManager("STOPPING=1");
-    stop();
-  });
-}
-
-/** Runs the node until a signal or a failure stops it. */
-export async function runNode(context: CommandContext, run: NodeRun): Promise<NodeId> {
-  const { host, program } = context;
-  const { values, logger, http, runtime, released } = run;
-  const plan = await planStart(runtime, run);
-  const { nodeId } = plan;
-  if (!await awaitValidCertificate(context, { nodeId, logger, http, released })) return nodeId;
+/** Runs the node until a signal or a failure stops it. Returns its last id, or null if it has none. */
+export async function runNode(context: CommandContext, run: NodeRun): Promise<NodeId | null> {
+  const { values, logger, runtime } = run;
+  const planned = await planStart(context, run);
+  if (planned.options === null) return planned.last?.nodeId ?? null;
   const trace = values.trace === undefined
     ? null
     : await TraceWriter.open(runtime, values.trace, logger);
-  const { stateMachine: path } = values;
-  const machine = await openMachine(context, { dataPath: plan.dataPath, path });
-  let [isStopped, isLeaving] = [false, false];
-  const node = await Raft.start({
-    runtime,
-    ...plan,
-    commandLine: commandLineOf(values, context.resolved),
-    listen: parseAddress(plan.listen),
-    etcd: etcdOptionsOf(values),
-    usage: () => context.host.usage(),
-    isLeaving: () => isLeaving,
-    ...nodeSettingsOf(values),
-    savesBlackBox: true,
-    tls: tlsFilesOf(context.globals),
-    tlsOptional: values.tlsOptional,
-    insecure: values.insecure,
-    logger,
-    version: program.version,
-    ...machine,
-    ...(trace === null ? {} : { tracer: trace.tracer }),
-  });
-  http.attach(node);
-  run.started?.(node);
-  await saveMachinePath(context, plan.dataPath, path);
-  const stop = (): void => {
-    isLeaving = values.leaveOnStop;
-    if (!isStopped) stopInTime(context, { node, logger, values });
-  };
-  // With the autopilot, run_autopilot.ts handles the stop signals, even between node restarts.
-  const releaseSignals = run.place === undefined
-    ? handleStopSignals(context, { logger, stop })
-    : null;
-  const releaseReload = host.onSignal("SIGHUP", () => void reloadCertificate(node, logger));
-  released?.then(stop);
+  const starting = new AbortController();
+  let node: Raft | null = null;
+  const stop = (): void =>
+    node === null ? starting.abort() : stopInTime(context, { node, logger, values });
+  // Only the autopilot can wait for long before the node starts, so only it needs the handlers early.
+  let releaseSignals = isPiloted(values) ? handleStopSignals(context, run, stop) : null;
   try {
-    // The node may stop before it becomes ready.
-    await Promise.race([reportWhenReady(context, { ...run, node, plan }), node.stopped]);
-    const { error } = await node.stopped;
+    const tracing = trace && { tracer: trace.tracer };
+    node = await Raft.start({ ...planned.options, ...tracing, signal: starting.signal });
+    releaseSignals ??= handleStopSignals(context, run, stop);
+    await serve(context, { ...run, node, planned });
+    return node.nodeId;
+  } catch (error) {
+    if (starting.signal.aborted && error instanceof AbortedError) {
+      return planned.last?.nodeId ?? null;
+    }
+    throw values.find === undefined ? error : withFindAdvice(error, dataPathOf(values));
+  } finally {
+    releaseSignals?.();
+    await trace?.close();
+  }
+}
+
+interface StartedRun extends NodeRun {
+  readonly node: Raft;
+  readonly planned: PlannedStart;
+}
+
+/** Reports readiness after the start and after each restart, until the node stops. */
+async function serve(context: CommandContext, run: StartedRun): Promise<void> {
+  const { node, values, logger } = run;
+  const releaseReload = context.host.onSignal("SIGHUP", () => void reloadCertificate(node, logger));
+  const reportFailed = new Promise<never>((_, reject) => {
+    let current = new AbortController();
+    const report = (): void => {
+      current.abort();
+      current = new AbortController();
+      reportWhenReady(context, run, current.signal).catch(reject);
+    };
+    node.addEventListener("restart", report);
+    report();
+  });
+  try {
+    const { error } = await Promise.race([node.stopped, reportFailed]);
     if (error !== null) throw error;
-    return nodeId;
   } catch (error) {
     await node.stop({ handOver: false });
-    if (isLeaving && error instanceof RemovedError) return nodeId;
-    throw explainMachineFailure(path, error);
+    throw explainMachineFailure(values.stateMachine, error);
   } finally {
-    isStopped = true;
-    releaseSignals?.();
     releaseReload();
-    await trace?.close();
   }
 }
 
 const REPLAY_CHECK_MS = 20;
 
 /** Resolves when the state machine has caught up, or is stuck. Rejects if the node stops. */
-async function waitForReplay(context: CommandContext, node: Raft): Promise<void> {
-  const { clock } = await context.runtime();
+async function waitForReplay({ node, runtime }: StartedRun, signal: AbortSignal): Promise<void> {
   for (;;) {
     const { nodeId, applyBehind = [], stuck = [] } = node.status();
     if (!applyBehind.includes(nodeId) || stuck.some((one) => one.nodeId === nodeId)) return;
-    await sleep(clock, REPLAY_CHECK_MS);
-    await node.ready("leader");
+    await sleep(runtime.clock, REPLAY_CHECK_MS);
+    await node.ready("leader", { signal });
   }
 }
 
-function reportWhenReady(
+async function reportWhenReady(
   context: CommandContext,
-  { node, plan, values, logger, http }: NodeRun & { readonly node: Raft; readonly plan: NodePlan },
+  run: StartedRun,
+  signal: AbortSignal,
 ): Promise<void> {
-  const ready = node.ready(values.ready).then(async () => {
-    if (values.ready === "leader") await waitForReplay(context, node);
-    logger.info("READY", { node: node.nodeId, address: node.address, kind: values.ready });
-    return reportReady(context, { node, values, http });
-  });
-  if (isTextLog(context, values)) {
-    // Wait for a leader, because the cluster may still reject a node that is listening.
-    ready.then(() => node.ready("leader"))
-      .then(() => nextSteps(plan, node, { ...values, ...context.globals }).forEach(context.info))
-      // The caller handles a failure of `ready`.
-      .catch(() => {});
+  const { node, planned, values, logger } = run;
+  await saveMachinePath(context, dataPathOf(values), values.stateMachine);
+  try {
+    await node.ready(values.ready, { signal });
+    if (values.ready === "leader") await waitForReplay(run, signal);
+  } catch {
+    // The node has stopped or restarted. The caller reports the reason.
+    return;
   }
-  return ready;
+  logger.info("READY", { node: node.nodeId, address: node.address, kind: values.ready });
+  await reportReady(context, run);
+  if (!isTextLog(context, values)) return;
+  // Wait for a leader, because the cluster may still reject a node that is listening.
+  await node.ready("leader", { signal }).then(() => {
+    const steps = nextSteps(planned.last!.formation, node, { ...values, ...context.globals });
+    steps.forEach(context.info);
+  }, () => {});
 }

@@ -1,11 +1,8 @@
-/**
- * `raft start`: sets up logging and the HTTP server, then runs the node directly (run_node.ts) or
- * under the autopilot (run_autopilot.ts).
- */
+/** `raft start`: sets up logging and the HTTP server, then runs the node (run_node.ts). */
 import { settings } from "../../../../core/config/settings.ts";
 import { startSettings } from "../../../../core/config/start_settings.ts";
 import { UsageError } from "../../../../core/config/usage_error.ts";
-import { openHttpPages } from "../../../../server/pages/http_pages.ts";
+import { RaftMonitor } from "../../../../server/library/raft_monitor.ts";
 import {
   createLogtapeLogger,
   LogOutput,
@@ -14,7 +11,6 @@ import {
 import type { Runtime } from "../../../../base/runtime/runtime.ts";
 import { checkUsable } from "../../../../core/storage/directory/foreign_files.ts";
 import { directoryHolder } from "../../../../core/storage/inspection/directory_contents.ts";
-import { Credentials } from "../../../../core/transport/credentials.ts";
 import { type CommandContext, declareCommand } from "../../command.ts";
 import {
   type ConfigurationFile,
@@ -26,7 +22,6 @@ import { dataPathOf, hasFixedId, type StartValues } from "./node_plan.ts";
 import { styleFor } from "../../format/style.ts";
 import { tlsFilesOf } from "../../tls_flags.ts";
 import { isTextLog, runNode } from "./run_node.ts";
-import { runPiloted } from "./run_autopilot.ts";
 
 /** The time allowed to flush responses and log lines after the node has stopped. */
 const FLUSH_TIMEOUT_MS = 2_000;
@@ -92,17 +87,32 @@ async function reloadLogLevel(context: CommandContext, logger: LogtapeLogger): P
   }
 }
 
-async function httpCredentials(
-  context: CommandContext,
-  { http, httpTls }: StartValues,
-): Promise<Credentials | undefined> {
-  if (!httpTls) return undefined;
-  if (http === undefined) throw new UsageError("Cannot use --http-tls without --http");
-  const source = tlsFilesOf(context.globals);
-  if (source === undefined) {
+/** Returns undefined without `--http`. */
+async function openMonitor(
+  { host, globals, runtime }: CommandContext,
+  { values, logger }: { readonly values: StartValues; readonly logger: LogtapeLogger },
+): Promise<RaftMonitor | undefined> {
+  const { http: listen, httpTls, httpToken: path, insecure } = values;
+  if (listen === undefined) {
+    if (httpTls) throw new UsageError("Cannot use --http-tls without --http");
+    return undefined;
+  }
+  const tls = httpTls ? tlsFilesOf(globals) : undefined;
+  if (httpTls && tls === undefined) {
     throw new UsageError("Cannot use --http-tls without a certificate: add --tls-dir DIR");
   }
-  return new Credentials(source, { ...await context.runtime(), holder: "node" });
+  return await RaftMonitor.open({
+    runtime: await runtime(),
+    listen,
+    tls,
+    insecure,
+    logger,
+    usage: () => host.usage(),
+    ...(path !== undefined && {
+      token: async () => new TextDecoder().decode(await host.files.read(path)),
+      tokenName: `"${path}"`,
+    }),
+  });
 }
 
 /**
@@ -176,29 +186,19 @@ export const start = declareCommand({
     await checkUsable((await context.runtime()).files, dataPathOf(values));
     await clearReadyFile(context, values);
     // Start the HTTP server first, so that it responds while the node is still starting.
-    const http = await openHttpPages(context.host, {
-      listen: values.http,
-      tokenPath: values.httpToken,
-      tls: await httpCredentials(context, values),
-      insecure: values.insecure,
-      network: (await context.runtime()).network,
-      clock: (await context.runtime()).clock,
-      logger,
-    });
+    const monitor = await openMonitor(context, { values, logger });
     // An operator may send SIGHUP after renewing a certificate that the node is waiting for. An
     // unhandled SIGHUP would kill the process.
     const release = context.host.onSignal("SIGHUP", () => void reloadLogLevel(context, logger));
     try {
-      const run = { values, logger, http, ...await runtimeOf(context, values) };
-      const isPiloted = values.selfRepair || values.find !== undefined ||
-        values.backup !== undefined;
-      const nodeId = await (isPiloted ? runPiloted : runNode)(context, run);
+      const run = { values, logger, monitor, ...await runtimeOf(context, values) };
+      const nodeId = await runNode(context, run);
       return { document: { nodeId, stopped: true }, isPrinted: true };
     } finally {
       // Force an exit even if the node stopped by itself, because a supervisor reacts only to an
       // exit.
       context.host.exitWithin(FLUSH_TIMEOUT_MS);
-      await http.close();
+      await monitor?.close();
       release();
     }
   },

@@ -1,12 +1,11 @@
 /**
- * Shutdown of a node that runs with --leave-on-stop. The node leaves its cluster before it stops.
- * If it cannot leave, it logs the reason and stops as a member. A node that postpones an upgrade
- * (--hold-format or --hold-version) gives up only its vote, because its removal would let the
- * upgrade proceed.
+ * The two ways in which a node leaves its cluster and stops: `Raft.leave` and `leaveOnStop`.
  *
  * @module
  */
 import { leaveBeforeStop } from "../../client/leave/leave_before_stop.ts";
+import { leaveCluster } from "../../client/leave/leave_cluster.ts";
+import { CLIENT_TIMEOUT_MS } from "../../client/raft_client.ts";
 import { STOP_TIMEOUT_MS } from "../../base/limits.ts";
 import { stoppedHolderAdvice } from "../node/cluster/hold_advice.ts";
 import { RemovedError } from "../node/cluster/removed_error.ts";
@@ -14,7 +13,8 @@ import type { Logger } from "../../core/observability/logger.ts";
 import type { Clock } from "../../base/runtime/runtime.ts";
 import { SPARE_FORMAT } from "../../base/types.ts";
 import { stayedMemberFix } from "./leave_advice.ts";
-import type { Raft } from "./raft.ts";
+import type { RaftNode } from "../node/raft_node.ts";
+import type { WaitOptions } from "../node/wait_limiter.ts";
 
 const STOP_RESERVE_MS_MIN = 1_000;
 
@@ -25,8 +25,35 @@ interface LeaveOnStopOptions {
   readonly timeoutMs: number;
 }
 
+type LeavingNode =
+  & Pick<
+    RaftNode,
+    "nodeId" | "client" | "stopped" | "holdsUpgrade" | "announceStop" | "stop"
+  >
+  & { status(): { readonly format: number } };
+
+/** Resolves after the removal is committed. If it rejects, the node keeps running. */
+export async function removeSelf(node: RaftNode, options: WaitOptions): Promise<void> {
+  const { client, nodeId: id, runtime: { clock } } = node;
+  const [timeoutMs, signal] = [options.timeoutMs ?? CLIENT_TIMEOUT_MS, options.signal];
+  const endMs = clock.nowMs() + timeoutMs;
+  try {
+    const membership = await client.members({ timeoutMs, signal });
+    const within = { timeoutMs: endMs - clock.nowMs(), ...(signal && { signal }) };
+    await leaveCluster(client, { id, membership, clock, ...within });
+  } catch (error) {
+    // The node stops as soon as it learns of its removal, which closes its client.
+    if (!node.isStopping || !((await node.stopped).error instanceof RemovedError)) throw error;
+  }
+}
+
+/**
+ * If the node cannot leave, it logs the reason and stops as a member. A node that postpones an
+ * upgrade (`holdFormat` or `holdVersion`) gives up only its vote, because its removal would let the
+ * upgrade proceed.
+ */
 export async function leaveOnStop(
-  node: Raft,
+  node: LeavingNode,
   { clock, logger, timeoutMs }: LeaveOnStopOptions,
 ): Promise<void> {
   // Other members that stop at the same time must not rely on this node.

@@ -1,0 +1,57 @@
+/**
+ * Validates the options that every kind of start accepts, and creates the state machine.
+ *
+ * @module
+ */
+import { checkMethods, checkOptions, invalid } from "../../base/checks.ts";
+import { InvalidRequestError } from "../../base/errors.ts";
+import type { StateMachine } from "../../core/state_machine/state_machine.ts";
+import { RaftMonitor } from "./raft_monitor.ts";
+import type { DiscoveryStartOptions, LifecycleOptions } from "./start_options.ts";
+
+type AnyOptions = Partial<Omit<DiscoveryStartOptions, "listen">>;
+
+/** The options that need the autopilot. */
+const SUPERVISED = ["discovery", "selfRepair", "backup", "cli"] as const;
+
+/** Returns the name of the first option that needs the autopilot. */
+export function supervisedOption(options: AnyOptions): string | undefined {
+  return SUPERVISED.find((name) => options[name] !== undefined && options[name] !== false);
+}
+
+export function checkFlag(name: string, value: unknown): void {
+  if (value !== undefined && typeof value !== "boolean") throw invalid(name, value, "a boolean");
+}
+
+export function checkLifecycle(options: AnyOptions): void {
+  const { monitor, leaveOnStop, selfRepair, signal, onWait, backups } = options;
+  if (monitor !== undefined && !(monitor instanceof RaftMonitor)) {
+    throw invalid("monitor", monitor, "the result of await RaftMonitor.open()");
+  }
+  checkFlag("leaveOnStop", leaveOnStop);
+  checkFlag("selfRepair", selfRepair);
+  checkOptions({ signal });
+  if (onWait !== undefined) checkMethods("the options", options, ["onWait"]);
+  // `backups` is an internal hook, so the check for unknown names does not report this typo.
+  if (backups !== undefined && typeof backups !== "function") {
+    throw new InvalidRequestError('Cannot use the option "backups": did you mean backup?');
+  }
+}
+
+/** Calls a factory, and returns any other value unchanged. */
+export async function createMachine(
+  source: LifecycleOptions["stateMachine"],
+): Promise<{ readonly stateMachine?: StateMachine }> {
+  if (typeof source !== "function") return source === undefined ? {} : { stateMachine: source };
+  if (/^class\b/.test(Function.prototype.toString.call(source))) {
+    throw new InvalidRequestError(
+      `Cannot use a class as stateMachine: expected a function, as in () => new ${source.name}()`,
+    );
+  }
+  const stateMachine = await source();
+  // Otherwise a function without a return statement would select the key-value store.
+  if (stateMachine === undefined) {
+    throw invalid("the result of stateMachine", stateMachine, "a state machine");
+  }
+  return { stateMachine };
+}

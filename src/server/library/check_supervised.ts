@@ -1,0 +1,191 @@
+/**
+ * Validates the options `discovery`, `selfRepair` and `backup`, before a node contacts its cluster
+ * or writes a file.
+ *
+ * @module
+ */
+import { joinAddress, splitAtPort } from "../../base/address.ts";
+import { checkNames, checkNumber, checkObject, checkText, invalid } from "../../base/checks.ts";
+import { InvalidRequestError } from "../../base/errors.ts";
+import {
+  BACKUP_EVERY_MS_MIN,
+  INITIAL_VOTERS_MAX,
+  REPLACE_AFTER_ELECTIONS_MIN,
+  REPLACE_AFTER_MS_DEFAULT,
+} from "../../base/limits.ts";
+import { knownOptions } from "../../client/known_options.ts";
+import { isWildcard } from "../../core/config/address.ts";
+import { parseRetention } from "../../core/config/retention_policy.ts";
+import { UsageError } from "../../core/config/usage_error.ts";
+import { isFile, parseEntries } from "../autopilot/discovery.ts";
+import { checkWitnessOptions } from "../node/cluster/witness_node.ts";
+import { OPENERS, withListen } from "../node/options/check_options.ts";
+import { timingOf } from "../node/options/derived_options.ts";
+import type { NodeOptions, StartOptions } from "../node/options/node_options.ts";
+import { checkFlag } from "./check_lifecycle.ts";
+import type {
+  BackupOptions,
+  DiscoveryOptions,
+  DiscoveryStartOptions,
+  FixedIdOptions,
+} from "./start_options.ts";
+
+export type SupervisedOptions = Partial<FixedIdOptions> & Partial<DiscoveryStartOptions>;
+
+const DISCOVERY = knownOptions("discovery", {
+  names: [
+    "find",
+    "voters",
+    "expect",
+    "replaceAfterMs",
+    "learner",
+  ] satisfies (keyof DiscoveryOptions)[],
+});
+const BACKUP = knownOptions("backup", {
+  names: [
+    "destination",
+    "s3",
+    "everyMs",
+    "keep",
+    "restore",
+    "allowNew",
+    "restoreAfterMs",
+  ] satisfies (keyof BackupOptions)[],
+});
+
+/**
+ * Returns the options of the node, without a state machine. With discovery, the id and the
+ * formation are placeholders.
+ */
+export function checkSupervised(options: SupervisedOptions): NodeOptions {
+  const { discovery, selfRepair, backup, stateMachine, ...rest } = options;
+  const node = discovery === undefined
+    ? withListen(rest as StartOptions)
+    : checkDiscovery(discovery, rest);
+  if (backup !== undefined) checkBackup(backup, node);
+  if (node.witness === true) checkWitnessOptions(node);
+  const restarts = discovery !== undefined ? "discovery" : selfRepair && "selfRepair";
+  if (restarts && stateMachine !== undefined && typeof stateMachine !== "function") {
+    throw cannotUse(
+      `a state machine object with ${restarts}: the node may restart with an empty data ` +
+        "directory, and then needs a new state machine",
+      "pass a function, as in stateMachine: () => new MyMachine(), or a definition from " +
+        "defineStateMachine",
+    );
+  }
+  const replacesFiles = restarts || (backup?.restore && "backup.restore");
+  const opener = OPENERS.find((name) => options[name] !== undefined);
+  if (replacesFiles && opener !== undefined) {
+    throw cannotUse(
+      `${opener} with ${replacesFiles}: only the default files can be quarantined or restored`,
+      `omit ${opener} or ${replacesFiles}`,
+    );
+  }
+  return node;
+}
+
+function checkDiscovery(
+  discovery: DiscoveryOptions,
+  options: Partial<Omit<StartOptions, "stateMachine">>,
+): NodeOptions {
+  checkObject("discovery", discovery, 'an object such as { find: "raft.example", voters: 3 }');
+  checkNames(discovery, DISCOVERY);
+  for (const name of ["nodeId", "formation"] as const) {
+    if (options[name] === undefined) continue;
+    throw cannotUse(
+      `${name} with discovery: the node finds its cluster, and the cluster assigns its id`,
+      `omit ${name}; an existing node keeps the id that its data directory records`,
+    );
+  }
+  const { listen, advertise } = options;
+  const at = typeof listen === "string" ? splitAtPort(listen) : listen;
+  if (!at?.port) throw invalid("listen", listen, "HOST:PORT with a fixed port, for discovery");
+  const placeholders = { nodeId: 1, formation: { kind: "existing" } } as const;
+  const node = withListen({ ...options, ...placeholders } as StartOptions);
+  if (typeof advertise === "string" && splitAtPort(advertise) && isWildcard(advertise)) {
+    throw invalid("advertise", advertise, "an address that other machines can connect to");
+  }
+  const source = sourceOf(discovery);
+  if (!isFile(source)) parseOption("discovery.find", () => parseEntries(source, at.port));
+  checkVoters(discovery, node);
+  return node;
+}
+
+/** Returns `find` in the syntax of `--find`. */
+export function sourceOf({ find }: DiscoveryOptions): string {
+  if (typeof find === "string") return find;
+  if (Array.isArray(find) && find.every((one) => typeof one === "string" && !isFile(one))) {
+    return find.join(",");
+  }
+  throw invalid("discovery.find", find, "a DNS name, an array of HOST[:PORT], or a file path");
+}
+
+function checkVoters(discovery: DiscoveryOptions, node: NodeOptions): void {
+  const { voters, expect, learner, replaceAfterMs = REPLACE_AFTER_MS_DEFAULT } = discovery;
+  const count = { min: 1, max: INITIAL_VOTERS_MAX, isInteger: true };
+  if (voters !== undefined) checkNumber("discovery.voters", voters, count);
+  if (expect !== undefined) checkNumber("discovery.expect", expect, count);
+  checkFlag("discovery.learner", learner);
+  if (learner && node.witness) {
+    throw cannotUse("discovery.learner with witness: a witness must vote", "omit one of them");
+  }
+  if (voters === undefined) {
+    if (discovery.replaceAfterMs !== undefined) {
+      throw cannotUse("discovery.replaceAfterMs without voters", "add voters: 3");
+    }
+    if (expect !== undefined || learner || node.witness) return;
+    throw cannotUse(
+      "discovery without voters or expect: the number of initial members is unknown",
+      "add voters: 3, or expect: 3 if failed voters should not be replaced automatically",
+    );
+  }
+  if (expect !== undefined && expect > voters) {
+    throw cannotUse(
+      `discovery.expect ${expect} with voters ${voters}: every initial member stays a voter`,
+      "omit expect",
+    );
+  }
+  const min = REPLACE_AFTER_ELECTIONS_MIN * timingOf(node).electionTimeoutMs;
+  checkNumber("discovery.replaceAfterMs", replaceAfterMs, { min });
+}
+
+function checkBackup(backup: BackupOptions, node: NodeOptions): void {
+  checkObject("backup", backup, 'an object such as { destination: "/mnt/backups" }');
+  checkNames(backup, BACKUP);
+  const { everyMs = BACKUP_EVERY_MS_MIN, keep, restore, allowNew, restoreAfterMs = 0 } = backup;
+  checkNumber("backup.everyMs", everyMs, { min: BACKUP_EVERY_MS_MIN, isInteger: true });
+  checkNumber("backup.restoreAfterMs", restoreAfterMs, { min: 0 });
+  checkFlag("backup.allowNew", allowNew);
+  if (restore !== undefined && restore !== "latest") {
+    throw invalid("backup.restore", restore, '"latest"; restoreBackup restores an older backup');
+  }
+  if (keep !== undefined) {
+    checkText("backup.keep", keep);
+    parseOption("backup.keep", () => parseRetention(keep));
+  }
+  if (node.clusterName !== undefined) return;
+  throw cannotUse(
+    "backup without clusterName: after the loss of all disks, only that name identifies the backups",
+    "set clusterName; for an existing cluster, use the name in raft.status().clusterName",
+  );
+}
+
+/** The address at which the other nodes reach a node that has a fixed id. */
+export function ownAddressOf({ nodeId, formation, advertise, listen }: NodeOptions): string {
+  const peers = formation.kind === "peers" ? formation.peers : [];
+  return advertise ?? peers.find(({ id }) => id === nodeId)?.address ?? joinAddress(listen);
+}
+
+/** Converts the error of a parser that the command line shares. */
+function parseOption(name: string, parse: () => unknown): void {
+  try {
+    parse();
+  } catch (cause) {
+    if (!(cause instanceof UsageError)) throw cause;
+    throw new InvalidRequestError(`Invalid ${name}: ${cause.message}`, { cause, fix: cause.fix });
+  }
+}
+
+function cannotUse(what: string, fix: string): InvalidRequestError {
+  return new InvalidRequestError(`Cannot use ${what}`, { fix: [fix] });
+}

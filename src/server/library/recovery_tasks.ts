@@ -1,0 +1,161 @@
+/**
+ * Implements the functions of disaster_recovery.ts: it validates their arguments, and calls the
+ * code that the command line also uses.
+ *
+ * @module
+ */
+import {
+  checkIndex,
+  checkList,
+  checkNames,
+  checkNumber,
+  checkOptions,
+  checkText,
+  invalid,
+} from "../../base/checks.ts";
+import { InvalidRequestError, NotFoundError } from "../../base/errors.ts";
+import { detectRuntime } from "../../base/runtime/detect.ts";
+import type { Runtime } from "../../base/runtime/runtime.ts";
+import { knownOptions } from "../../client/known_options.ts";
+import { checkUsable } from "../../core/storage/directory/foreign_files.ts";
+import { recoverDirectory } from "../../core/storage/repair/recover_directory.ts";
+import { planRecovery, readSurvivor, type Survivor } from "../../core/storage/repair/survivors.ts";
+import { openLocation } from "../backup/backup_location.ts";
+import { type BackupSelection, chooseBackup, selectBackups } from "../backup/choose_backup.ts";
+import type { Destination } from "../backup/destination.ts";
+import { issuedRevisions } from "../backup/issued_revisions.ts";
+import { restoreManually } from "../backup/manual_restore.ts";
+import { verifyStoredBackup } from "../backup/verify_stored_backup.ts";
+import { checkFlag } from "./check_lifecycle.ts";
+import type {
+  BackupChoice,
+  RecoverDirectoryOptions,
+  RecoveredCluster,
+  RecoveryAdvice,
+  RestoreBackupOptions,
+  RestoredCluster,
+  VerifiedBackup,
+  VerifyBackupsOptions,
+} from "./recovery_types.ts";
+
+const CHOICE = ["destination", "s3", "clusterName", "file", "signal", "runtime"];
+const DIRECTORY = ["dataPath", "nodeId", "above"];
+const VERIFY = knownOptions("verifyBackups", { names: [...CHOICE, "latest"] });
+const RESTORE = knownOptions("restoreBackup", { names: [...CHOICE, ...DIRECTORY] });
+const PLAN = knownOptions("planRecovery", { names: ["runtime"] });
+const RECOVER = knownOptions("recoverDirectory", { names: [...DIRECTORY, "confirm", "runtime"] });
+
+async function openChoice(
+  options: BackupChoice,
+): Promise<BackupSelection & { readonly runtime: Runtime; readonly place: Destination }> {
+  const { clusterName, file } = options;
+  if (clusterName !== undefined) checkText("clusterName", clusterName);
+  if (file !== undefined) checkText("file", file);
+  const runtime = await (options.runtime ?? detectRuntime());
+  const signal = options.signal ?? new AbortController().signal;
+  return { runtime, signal, clusterName, file, place: await openLocation(runtime, options) };
+}
+
+function checkDirectory(options: Omit<RecoverDirectoryOptions, "confirm">): void {
+  const { dataPath, nodeId, above = 0 } = options;
+  if (typeof dataPath !== "string" || dataPath === "") {
+    throw invalid("dataPath", dataPath, "the path of a directory");
+  }
+  checkNumber("nodeId", nodeId, { min: 1, isInteger: true });
+  checkIndex("above", above);
+}
+
+export async function verify(options: VerifyBackupsOptions): Promise<VerifiedBackup[]> {
+  checkOptions(options, VERIFY);
+  checkFlag("latest", options.latest);
+  if (options.latest && options.file !== undefined) {
+    throw new InvalidRequestError("Cannot use latest with file: omit one of them");
+  }
+  const choice = await openChoice(options);
+  const { place, signal, runtime } = choice;
+  const backups = options.latest
+    ? [await chooseBackup(place, choice)]
+    : await selectBackups(place, choice);
+  const results: VerifiedBackup[] = [];
+  for (const backup of backups) {
+    const verdict = await verifyStoredBackup(place.open(signal), backup, runtime.clock);
+    if (verdict === "removed") continue;
+    const { file, clusterName, timeMs, index } = backup;
+    const problem = verdict === "intact" ? null : verdict;
+    results.push({ file, clusterName, timeMs, index, problem });
+  }
+  if (results.length > 0) return results;
+  throw new NotFoundError(`The selected backups were deleted from ${place.name} during the check`, {
+    fix: ["retention may have replaced them with newer backups: verify again"],
+  });
+}
+
+export async function restore(options: RestoreBackupOptions): Promise<RestoredCluster> {
+  checkOptions(options, RESTORE);
+  checkDirectory(options);
+  const { dataPath, nodeId, above = 0 } = options;
+  const choice = await openChoice(options);
+  const backup = await chooseBackup(choice.place, choice);
+  const restored = await restoreManually({ ...choice, dataPath }, { backup, nodeId, above });
+  const { file, timeMs, clusterName } = backup;
+  const { clusterId, revision, oldAddresses, rivalIds } = restored;
+  return { file, timeMs, clusterName, clusterId, revision, oldAddresses, rivalIds };
+}
+
+export async function plan(
+  dataPaths: readonly string[],
+  options: { readonly runtime?: Runtime },
+): Promise<RecoveryAdvice> {
+  checkList("dataPaths", dataPaths);
+  checkNames(options, PLAN);
+  const runtime = await (options.runtime ?? detectRuntime());
+  const survivors: Survivor[] = [];
+  for (const path of dataPaths) {
+    checkText("a data path", path);
+    const survivor = await readSurvivor(runtime, path);
+    for (const other of survivors) checkComparable(other, survivor);
+    survivors.push(survivor);
+  }
+  const { keep, hasQuorum, mayLose, missing } = planRecovery(survivors);
+  return {
+    clusterId: survivors[0]!.identity.clusterId,
+    keep: keep && { dataPath: keep.path, nodeId: keep.identity.nodeId },
+    hasQuorum,
+    mayLose,
+    missing,
+    problems: survivors.flatMap(({ path: dataPath, problems, excluded, isInUse }) =>
+      [...problems, excluded, isInUse ? "the directory is in use" : null]
+        .flatMap((message) => message === null ? [] : [{ dataPath, message }])
+    ),
+  };
+}
+
+function checkComparable(one: Survivor, other: Survivor): void {
+  const reason = one.identity.clusterId !== other.identity.clusterId
+    ? "they belong to different clusters"
+    : one.identity.nodeId === other.identity.nodeId && `both belong to node ${one.identity.nodeId}`;
+  if (reason === false) return;
+  throw new InvalidRequestError(`Cannot compare "${one.path}" with "${other.path}": ${reason}`, {
+    fix: ["pass one directory for each surviving node of one cluster"],
+  });
+}
+
+export async function recover(options: RecoverDirectoryOptions): Promise<RecoveredCluster> {
+  checkNames(options, RECOVER);
+  checkDirectory(options);
+  const { dataPath: path, nodeId, confirm, above } = options;
+  // An empty string would match the name of an unnamed cluster.
+  if (typeof confirm !== "string" || confirm === "") {
+    throw invalid("confirm", confirm, "the id of the old cluster, which planRecovery returns");
+  }
+  const runtime = await (options.runtime ?? detectRuntime());
+  await checkUsable(runtime.files, path);
+  const { clusterId, lastIndex, lockedOut } = await recoverDirectory(runtime, {
+    path,
+    nodeId,
+    confirm,
+    ...(above !== undefined && { above }),
+    aboveOf: (kept) => issuedRevisions(runtime, kept),
+  });
+  return { clusterId, lastIndex, lockedOut };
+}

@@ -1,0 +1,152 @@
+/**
+ * Runs the node of a `Raft` object under the autopilot, which the options `discovery`, `selfRepair`
+ * and `backup` need.
+ *
+ * @module
+ */
+import { AbortedError, InvalidRequestError } from "../../base/errors.ts";
+import {
+  BACKUP_EVERY_MS_DEFAULT,
+  REPLACE_AFTER_MS_DEFAULT,
+  RESTORE_AFTER_MS_DEFAULT,
+} from "../../base/limits.ts";
+import type { Runtime } from "../../base/runtime/runtime.ts";
+import { CLUSTER_DEFAULT } from "../../base/types.ts";
+import { parseRetention } from "../../core/config/retention_policy.ts";
+import { readMembership } from "../../core/storage/directory/identity_file.ts";
+import { readableFiles } from "../../core/transport/credentials.ts";
+import { withAbsoluteNames } from "../autopilot/absolute_names.ts";
+import { runAutopilot } from "../autopilot/autopilot.ts";
+import type { AutopilotOptions, FindOptions } from "../autopilot/autopilot_options.ts";
+import { discoverBy } from "../autopilot/discovery.ts";
+import { openLocation } from "../backup/backup_location.ts";
+import { checkNodeOptions } from "../node/options/check_options.ts";
+import { declarationOf } from "../node/options/derived_options.ts";
+import type { NodeOptions } from "../node/options/node_options.ts";
+import { Port } from "../node/port/port.ts";
+import { createMachine } from "./check_lifecycle.ts";
+import {
+  checkSupervised,
+  ownAddressOf,
+  sourceOf,
+  type SupervisedOptions,
+} from "./check_supervised.ts";
+import { LastingClient } from "./lasting_client.ts";
+import type { Lifecycle } from "./lifecycle.ts";
+import type { BackupOptions } from "./start_options.ts";
+
+/** Resolves after the first node has started, or after the autopilot has ended without one. */
+export async function supervise(
+  lifecycle: Lifecycle,
+  options: SupervisedOptions & { readonly runtime: Runtime },
+): Promise<void> {
+  const { discovery, backup, cli, onWait } = options;
+  const { logger, stopping, pages } = lifecycle;
+  const base = checkSupervised(options);
+  // The autopilot needs the versions of the state machine before the first node uses it.
+  let unused: Awaited<ReturnType<typeof createMachine>> | null = await createMachine(
+    options.stateMachine,
+  );
+  checkNodeOptions({ ...base, ...unused });
+  const absoluteNames = new Set<string>();
+  const runtime = withNetwork(options.runtime, absoluteNames);
+  const known = await readMembership(runtime, base.dataPath).catch(() => null);
+  const clusterName = base.clusterName ?? known?.clusterName ?? (discovery ? CLUSTER_DEFAULT : "");
+  const isWitness = base.witness === true || known?.isWitness === true;
+  const client = lifecycle.lastingClient = new LastingClient();
+  const run: AutopilotOptions["run"] = async (overrides, started) => {
+    const fromFlags = cli === undefined ? {} : await cli.beforeNode(overrides);
+    if (fromFlags === null) return;
+    const machine = unused ?? await createMachine(options.stateMachine);
+    unused = null;
+    const named = discovery && { clusterName };
+    const all: NodeOptions = { ...base, ...named, ...machine, ...fromFlags, ...overrides };
+    try {
+      const port = new Port(runtime, all);
+      const node = await lifecycle.startNode(port, all, (node) => client.attach(node));
+      started(node);
+      const { error } = await node.stopped;
+      if (error !== null) throw error;
+    } finally {
+      // Keep reporting the process as alive while the autopilot inspects the data directory.
+      if (!stopping.aborted) pages?.detach("the node has stopped, and may restart automatically");
+    }
+  };
+  const end = (error: Error | null): void => {
+    client.close(error === null ? "its node was stopped" : `its node failed: ${error.message}`);
+    // A restore that was aborted by a stop is not a failure. It runs again at the next start.
+    lifecycle.end(stopping.aborted && error instanceof AbortedError ? null : error);
+  };
+  const { dataPath, listen, tls, tlsOptional = false, segmentBytes, nodeId, formation } = base;
+  runAutopilot({
+    runtime,
+    logger,
+    dataPath,
+    clusterName,
+    listen,
+    tls,
+    tlsOptional,
+    ...(segmentBytes !== undefined && { segmentBytes }),
+    signal: stopping,
+    repairs: options.selfRepair === true,
+    program: declarationOf({ ...base, ...unused }),
+    find: discovery ? findOptionsOf({ ...options, runtime }, { base, absoluteNames }) : null,
+    named: discovery ? undefined : { nodeId, formation, address: ownAddressOf(base) },
+    // A witness takes no backups, so it needs no access to the backup destination.
+    backups: backup === undefined || isWitness ? undefined : await scheduleOf(runtime, backup),
+    ...(cli === undefined ? { namesOptions: true } : { startCommand: cli.startCommand }),
+    waits: (reason, details) => {
+      pages?.detach(reason && `the node is waiting: ${reason}`, details);
+      onWait?.(reason);
+    },
+    run,
+  }).then(() => end(null), end);
+  await lifecycle.nextStart(null);
+}
+
+/** Copies each field, because a custom runtime may define them as getters. */
+function withNetwork(runtime: Runtime, absoluteNames: ReadonlySet<string>): Runtime {
+  const { name, version, files, clock, random } = runtime;
+  const network = withAbsoluteNames(runtime.network, absoluteNames);
+  return { ...runtime, name, version, files, clock, random, network };
+}
+
+function findOptionsOf(
+  { discovery, cli, runtime }: SupervisedOptions & { readonly runtime: Runtime },
+  { base, absoluteNames }: { readonly base: NodeOptions; readonly absoluteNames: Set<string> },
+): FindOptions {
+  const { expect, voters, learner, replaceAfterMs = REPLACE_AFTER_MS_DEFAULT } = discovery!;
+  const { listen, advertise, witness } = base;
+  const { routes } = runtime.network;
+  if (routes === undefined) {
+    throw new InvalidRequestError(
+      "Cannot use discovery with this runtime: it has no network.routes",
+    );
+  }
+  const readText = cli?.readText ??
+    (async (path: string) =>
+      new TextDecoder().decode(await readableFiles(runtime.files).read(path)));
+  const lookUp = { listen, advertise, routes, readText, absoluteNames };
+  return {
+    discovery: discoverBy(sourceOf(discovery!), lookUp),
+    expect: expect ?? voters ?? 1,
+    voters: voters ?? expect ?? 1,
+    replaceAfterMs: voters === undefined ? null : replaceAfterMs,
+    joinsAs: witness ? "addWitness" : learner ? "addLearner" : "addSpare",
+  };
+}
+
+/** Does not access the destination, because a member must start while it is unavailable. */
+async function scheduleOf(
+  runtime: Runtime,
+  backup: BackupOptions,
+): Promise<AutopilotOptions["backups"]> {
+  return {
+    place: await openLocation(runtime, backup),
+    everyMs: backup.everyMs ?? BACKUP_EVERY_MS_DEFAULT,
+    keep: backup.keep === undefined ? null : parseRetention(backup.keep),
+    wantsLatest: backup.restore !== undefined,
+    mayBeNew: backup.allowNew === true,
+    restoreAfterMs: backup.restoreAfterMs ?? RESTORE_AFTER_MS_DEFAULT,
+  };
+}

@@ -1,0 +1,152 @@
+/** Converts the flags of `raft start` to the options of `Raft.start`. */
+import type { Runtime } from "../../../../base/runtime/runtime.ts";
+import { ANY_ID, type NodeId } from "../../../../base/types.ts";
+import { parseAddress } from "../../../../core/config/address.ts";
+import { nodeSettings } from "../../../../core/config/start_settings.ts";
+import type { LogtapeLogger } from "../../../../core/observability/logtape_logger.ts";
+import { readMembership } from "../../../../core/storage/directory/identity_file.ts";
+import type { NodeOverrides } from "../../../../server/autopilot/autopilot_options.ts";
+import { pagesOf, type RaftMonitor } from "../../../../server/library/raft_monitor.ts";
+import type { FixedIdOptions } from "../../../../server/library/start_options.ts";
+import type { NodeOptions } from "../../../../server/node/options/node_options.ts";
+import { awaitValidCertificate } from "../../certificate_dates.ts";
+import type { CommandContext } from "../../command.ts";
+import { readTextFile } from "../../settings/resolve_settings.ts";
+import { tlsFilesOf } from "../../tls_flags.ts";
+import { backupOptionsOf, startCommandOf } from "./backup_flags.ts";
+import { discoveryOf } from "./find_flags.ts";
+import {
+  commandLineOf,
+  dataPathOf,
+  hasFixedId,
+  listenOf,
+  type NodePlan,
+  planNode,
+  planWithFind,
+  type StartValues,
+} from "./node_plan.ts";
+import { openMachine } from "./user_machine.ts";
+
+export interface NodeRun {
+  readonly values: StartValues;
+  readonly logger: LogtapeLogger;
+  readonly monitor: RaftMonitor | undefined;
+  readonly runtime: Runtime;
+  /** The node stops when this promise resolves. */
+  readonly released?: Promise<void> | undefined;
+}
+
+export interface PlannedStart {
+  /** Null if the process was stopped while it waited for a valid certificate. */
+  options: FixedIdOptions | null;
+  /** The plan of the most recent start of the node. */
+  last: NodePlan | null;
+}
+
+/** True if the flags need the autopilot, which may delay or repeat the start of the node. */
+export function isPiloted({ selfRepair, find, backup }: StartValues): boolean {
+  return selfRepair || find !== undefined || backup !== undefined;
+}
+
+export async function planStart(context: CommandContext, run: NodeRun): Promise<PlannedStart> {
+  const { values, logger, monitor, released, runtime } = run;
+  const dataPath = dataPathOf(values);
+  const planned: PlannedStart = { options: null, last: null };
+  const hasCertificate = (nodeId: NodeId): Promise<boolean> =>
+    awaitValidCertificate(context, { nodeId, logger, released, http: monitor && pagesOf(monitor) });
+  const beforeNode = async (overrides: NodeOverrides): Promise<NodeOptions | null> => {
+    const plan = planned.last = await planRun(run, overrides);
+    return await hasCertificate(plan.nodeId)
+      ? { ...plan, listen: parseAddress(plan.listen) }
+      : null;
+  };
+  const loadMachine = () => openMachine(context, { dataPath, path: values.stateMachine });
+  const common = commonOptions(context, run);
+  if (!isPiloted(values)) {
+    const plan = await beforeNode({});
+    planned.options = plan && { ...plan, ...common, ...await loadMachine() };
+    return planned;
+  }
+  // The autopilot may be able to repair a damaged identity file.
+  const known = await readMembership(runtime, dataPath).catch(() => null);
+  const plan = hasFixedId(values) ? planNode(values, known) : {
+    ...planWithFind(values, known),
+    discovery: discoveryOf(values),
+    ...(values.advertise !== undefined && { advertise: values.advertise }),
+  };
+  // A witness takes no backups, so it needs no credentials for the backup destination.
+  const isWitness = values.witness || known?.isWitness;
+  const backup = isWitness ? undefined : await backupOptionsOf(context, values);
+  const { stateMachine, ...code } = await loadMachine();
+  const unused = [stateMachine];
+  // Discovery presents the certificate before the node starts.
+  if (!await hasCertificate(ANY_ID)) return planned;
+  const { knownAs: _, ...lasting } = plan as NodePlan;
+  planned.options = {
+    ...lasting,
+    listen: parseAddress(plan.listen),
+    ...common,
+    ...code,
+    stateMachine: stateMachine && (async () => unused.pop() ?? (await loadMachine()).stateMachine!),
+    selfRepair: values.selfRepair,
+    backup,
+    onWait: (reason) =>
+      void context.host.notifyServiceManager(`STATUS=${reason ?? "the node is starting"}`),
+    cli: {
+      startCommand: startCommandOf(context.resolved),
+      readText: (path) => readTextFile(context.host.files, path),
+      beforeNode,
+    },
+  };
+  return planned;
+}
+
+type NodeSettingName = keyof typeof nodeSettings;
+
+/** Returns the options that do not depend on the content of the data directory. */
+function commonOptions(
+  context: CommandContext,
+  { values, logger, monitor, runtime }: NodeRun,
+): Partial<FixedIdOptions> {
+  const names = Object.keys(nodeSettings) as NodeSettingName[];
+  const unchanged = Object.fromEntries(names.map((name) => [name, values[name]]));
+  return {
+    ...unchanged as Pick<StartValues, NodeSettingName>,
+    runtime,
+    logger,
+    monitor,
+    leaveOnStop: values.leaveOnStop,
+    commandLine: commandLineOf(values, context.resolved),
+    etcd: values.etcd === undefined ? undefined : {
+      ...parseAddress(values.etcd),
+      watchProgressMs: values.etcdWatchProgressMs,
+      maxRequestBytes: values.etcdMaxRequestBytes,
+    },
+    usage: () => context.host.usage(),
+    savesBlackBox: true,
+    tls: tlsFilesOf(context.globals),
+    tlsOptional: values.tlsOptional,
+    insecure: values.insecure,
+    version: context.program.version,
+  };
+}
+
+/** Plans one start of the node. The stored membership may have changed since the previous start. */
+async function planRun(
+  { values, logger, runtime }: NodeRun,
+  overrides: NodeOverrides,
+): Promise<NodePlan> {
+  const known = await readMembership(runtime, dataPathOf(values));
+  if (!hasFixedId(values)) {
+    return { ...planWithFind(values, known), otherAddresses: [], ...overrides } as NodePlan;
+  }
+  const plan = planNode(values, known);
+  if (known !== null && (values.bootstrap || values.peers || values.join)) {
+    logger.info(
+      "The data directory already belongs to a cluster: --bootstrap, --peers and " +
+        "--join do not change its membership",
+    );
+  }
+  const listen = await listenOf(plan, { values, routes: runtime.network.routes });
+  return { ...plan, listen, ...overrides };
+}
