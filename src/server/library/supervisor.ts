@@ -10,9 +10,10 @@ import {
   REPLACE_AFTER_MS_DEFAULT,
   RESTORE_AFTER_MS_DEFAULT,
 } from "../../base/limits.ts";
-import type { Runtime } from "../../base/runtime/runtime.ts";
+import type { Routes, Runtime } from "../../base/runtime/runtime.ts";
 import { CLUSTER_DEFAULT } from "../../base/types.ts";
 import { parseRetention } from "../../core/config/retention_policy.ts";
+import type { Logger } from "../../core/observability/logger.ts";
 import { readMembership } from "../../core/storage/directory/identity_file.ts";
 import { readableFiles } from "../../core/transport/credentials.ts";
 import { withAbsoluteNames } from "../autopilot/absolute_names.ts";
@@ -24,6 +25,8 @@ import { checkNodeOptions } from "../node/options/check_options.ts";
 import { declarationOf } from "../node/options/derived_options.ts";
 import type { NodeOptions } from "../node/options/node_options.ts";
 import { Port } from "../node/port/port.ts";
+import type { RaftNode } from "../node/raft_node.ts";
+import type { HttpPages } from "../pages/http_pages.ts";
 import { createMachine } from "./check_lifecycle.ts";
 import {
   checkSupervised,
@@ -32,12 +35,29 @@ import {
   type SupervisedOptions,
 } from "./check_supervised.ts";
 import { LastingClient } from "./lasting_client.ts";
-import type { Lifecycle } from "./lifecycle.ts";
 import type { BackupOptions } from "./start_options.ts";
+
+/** See lifecycle.ts, which loads this module. */
+interface SupervisedLifecycle {
+  readonly logger: Logger;
+  readonly stopping: AbortSignal;
+  readonly pages: HttpPages | undefined;
+  lastingClient: Pick<LastingClient, "client"> | null;
+  startNode(port: Port, options: NodeOptions, prepare: (node: RaftNode) => void): Promise<RaftNode>;
+  nextStart(previous: null): Promise<void>;
+  end(error: Error | null): void;
+}
+
+/** A runtime without DNS can still use a list of addresses. */
+const NO_ROUTES: Routes = {
+  lookUp: () => Promise.reject(new InvalidRequestError("This runtime has no network.routes")),
+  lookUpOwn: () => Promise.resolve([]),
+  sourceFor: () => Promise.resolve(null),
+};
 
 /** Resolves after the first node has started, or after the autopilot has ended without one. */
 export async function supervise(
-  lifecycle: Lifecycle,
+  lifecycle: SupervisedLifecycle,
   options: SupervisedOptions & { readonly runtime: Runtime },
 ): Promise<void> {
   const { discovery, backup, cli, onWait } = options;
@@ -117,12 +137,7 @@ function findOptionsOf(
 ): FindOptions {
   const { expect, voters, learner, replaceAfterMs = REPLACE_AFTER_MS_DEFAULT } = discovery!;
   const { listen, advertise, witness } = base;
-  const { routes } = runtime.network;
-  if (routes === undefined) {
-    throw new InvalidRequestError(
-      "Cannot use discovery with this runtime: it has no network.routes",
-    );
-  }
+  const { routes = NO_ROUTES } = runtime.network;
   const readText = cli?.readText ??
     (async (path: string) =>
       new TextDecoder().decode(await readableFiles(runtime.files).read(path)));

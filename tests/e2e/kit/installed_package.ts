@@ -50,10 +50,12 @@ export async function createProject(): Promise<Project> {
   return { path, installedIn, remove };
 }
 
-/** Copies the examples and their dependency into a folder. */
+/** Copies the examples and their dependencies into a folder. */
 export function copyExamples(folder: string): void {
   cpSync(join(root, "examples"), folder, { recursive: true });
-  cpSync(join(modules, "node-cron"), join(folder, "node_modules/node-cron"), { recursive: true });
+  for (const name of ["node-cron", "zod"]) {
+    cpSync(join(modules, name), join(folder, "node_modules", name), { recursive: true });
+  }
 }
 
 /**

@@ -34,7 +34,8 @@ const files = readdirSync(join(root, "src/tools/cli/commands"), {
 /** The import graph of the program. esbuild reads it much faster than the TypeScript parser. */
 const { inputs } = buildSync({
   absWorkingDir: root,
-  entryPoints: ["cli.ts"],
+  entryPoints: ["cli.ts", "mod.ts"],
+  outdir: "unused",
   bundle: true,
   packages: "external",
   platform: "node",
@@ -97,5 +98,13 @@ describe("the modules that a command loads", () => {
     assert.deepEqual(matching(paths, nodeParts), []);
     assert.deepEqual(matching(paths, /^src\/core\/wire\//), ["src/core/wire/messages/hello.ts"]);
     assert.deepEqual(matching(paths, /^(?!src\/|node:|cli\.ts)/), ["commander", "zod/mini"]);
+  });
+});
+
+describe("the modules that the library loads", () => {
+  it("do not include the optional features until they are used", () => {
+    const optional =
+      /^src\/(?:server\/(?:autopilot|backup|gateways|pages)|client\/leave|core\/storage\/repair)\//;
+    assert.deepEqual(matching(closureOf(["mod.ts"]), optional), []);
   });
 });

@@ -1,0 +1,305 @@
+/** Tests the operational options and functions of the library through its public API. */
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import {
+  type DiscoveryStartOptions,
+  KeyValueClient,
+  MemoryLog,
+  planRecovery,
+  Raft,
+  type RaftError,
+  RaftMonitor,
+  RaftPort,
+  recoverDirectory,
+  restoreBackup,
+  type Runtime,
+  silentLogger,
+  verifyBackups,
+} from "../../../mod.ts";
+import {
+  loadHealth,
+  loadLeave,
+  loadSupervisor,
+} from "../../../src/server/library/optional_parts.ts";
+import type { SimulatedMachine } from "../../../src/tools/simulator/world/simulated_runtime.ts";
+import { CounterMachine, decodeSum } from "../../core/state_machine/counter_machine.ts";
+import { WaitingWorld } from "../node/waiting_world.ts";
+
+await Promise.all([loadSupervisor(), loadLeave(), loadHealth()]);
+
+const ONE = Uint8Array.of(1);
+const DISCOVERY = { find: ["n1", "n2", "n3"], voters: 3, replaceAfterMs: 5_000 };
+
+const FIXED = { find: DISCOVERY.find, expect: 3 };
+const COUNTER = { stateMachine: () => new CounterMachine() };
+
+type Options = Partial<DiscoveryStartOptions>;
+
+class AppWorld extends WaitingWorld {
+  readonly #machines = new Map<number, SimulatedMachine>();
+
+  machine(number: number): SimulatedMachine {
+    const machine = this.#machines.get(number) ?? this.world.addMachine(`n${number}`);
+    this.#machines.set(number, machine);
+    return machine;
+  }
+
+  runtime(number: number): Runtime {
+    return this.machine(number).runtime ?? this.machine(number).boot();
+  }
+
+  start(number: number, options: Options = {}): Promise<Raft> {
+    return Raft.start({
+      runtime: this.runtime(number),
+      dataPath: "data",
+      listen: `n${number}:7238`,
+      advertise: `n${number}:7238`,
+      discovery: DISCOVERY,
+      segmentBytes: 64 * 1024,
+      logger: silentLogger,
+      ...options,
+    });
+  }
+
+  async three(optionsOf: (number: number) => Options = () => ({})): Promise<[Raft, Raft, Raft]> {
+    const rafts = await this.result(Promise.all([1, 2, 3].map((n) => this.start(n, optionsOf(n)))));
+    await this.result(Promise.all(rafts.map((raft) => raft.caughtUp())));
+    return rafts as [Raft, Raft, Raft];
+  }
+
+  /** Runs `work`, which also waits for real events such as a dynamic import. */
+  async slowly<Result>(work: Promise<Result>): Promise<Result> {
+    let isDone = false;
+    work.finally(() => isDone = true).catch(() => {});
+    while (!isDone) {
+      await new Promise((resolve) => setTimeout(resolve));
+      await this.pass(50);
+    }
+    return await work;
+  }
+
+  async failure(promise: Promise<unknown>): Promise<RaftError> {
+    return await this.result(promise.then(() => assert.fail("it succeeded"), (error) => error));
+  }
+}
+
+async function probe(monitor: RaftMonitor, ...paths: string[]): Promise<number[]> {
+  const get = (path: string) => monitor.handle(new Request(`http://app${path}`));
+  return (await Promise.all(paths.map(get))).map(({ status }) => status);
+}
+
+/** Records what an application sees through the references that it took before a restart. */
+function observe(raft: Raft) {
+  const seen = {
+    raft,
+    client: raft.client,
+    restarts: [] as number[],
+    applied: 0,
+    hasStopped: false,
+  };
+  raft.addEventListener("restart", ({ nodeId }) => seen.restarts.push(nodeId));
+  raft.addEventListener("applied", ({ index }) => seen.applied = index);
+  void raft.stopped.then(() => seen.hasStopped = true);
+  return seen;
+}
+
+async function assertStillWorks(world: AppWorld, seen: ReturnType<typeof observe>, sum: number) {
+  const { raft, client } = seen;
+  const { index } = await world.result(client.propose(ONE));
+  await world.result(raft.caughtUp());
+  await world.until(() => seen.applied >= index);
+  const { result } = await world.result(raft.query(ONE, { consistency: "stale" }));
+  assert.deepEqual([decodeSum(result), raft.client === client, seen.hasStopped], [
+    sum,
+    true,
+    false,
+  ]);
+}
+
+describe("Raft.start with discovery", () => {
+  it("serves probes while it waits, and rejects if the signal aborts", async () => {
+    const world = new AppWorld("waiting");
+    const monitor = await RaftMonitor.open({ runtime: world.runtime(1), basePath: "/raft/" });
+    const stopping = new AbortController();
+    const reasons: (string | null)[] = [];
+    const onWait = (reason: string | null): void => void reasons.push(reason);
+    const failed = world.start(1, { monitor, onWait, signal: stopping.signal }).catch((e) => e);
+    await world.until(() => reasons.some((reason) => reason?.includes("discovery.find")));
+    const paths = ["/raft/livez", "/raft/readyz", "/raft/health", "/raft", "/livez"];
+    assert.deepEqual(await probe(monitor, ...paths), [200, 200, 503, 308, 404]);
+    assert.equal((await world.failure(world.start(2, { monitor }))).code, "invalid_request");
+    stopping.abort();
+    assert.equal((await world.result(failed)).code, "aborted");
+    assert.deepEqual(await probe(monitor, "/raft/livez"), [503]);
+    assert.equal(await world.result(world.runtime(1).files.size("data/identity")), null);
+  });
+
+  it("keeps its client, listeners and monitor if the cluster replaces the node", async () => {
+    const world = new AppWorld("replaced");
+    const monitor = await RaftMonitor.open({ runtime: world.runtime(3) });
+    const [first, , third] = await world.three((n) => ({ ...COUNTER, ...n === 3 && { monitor } }));
+    const spare = await world.result(world.start(4, COUNTER));
+    const watched = observe(third);
+    await world.result(watched.client.propose(ONE));
+    world.world.network.cut({ between: [["n3"], ["n1", "n2", "n4"]] });
+    await world.untilStable(() => !first.status().members.some(({ id }) => id === 3));
+    world.world.network.mendAll();
+    await world.until(() => watched.restarts.length > 0);
+    assert.deepEqual([watched.restarts, third.nodeId, spare.nodeId], [[5], 5, 4]);
+    await assertStillWorks(world, watched, 2);
+    assert.deepEqual(await probe(monitor, "/livez", "/health"), [200, 200]);
+  });
+
+  it("keeps its client, listeners and monitor across a self-repair", async () => {
+    const world = new AppWorld("repair");
+    const monitor = await RaftMonitor.open({ runtime: world.runtime(1) });
+    const options = { ...COUNTER, selfRepair: true, tailCacheBytesMax: 0 };
+    const [first, second] = await world.three((n) => ({ ...options, ...n === 1 && { monitor } }));
+    await world.result(first.client.transferLeadership({ target: 1 }));
+    const watched = observe(first);
+    await world.result(watched.client.propose(ONE));
+    // The leader finds the damage when it reads its log for a new member.
+    const { disk } = world.machine(1);
+    const path = `data/log/${disk.list("data/log")[0]}`;
+    const content = new TextDecoder("latin1").decode(disk.content(path)!);
+    disk.corrupt({ path, offset: content.indexOf("n2:7238"), mask: 1 });
+    void world.start(4, options);
+    await world.until(() => !first.isLeader);
+    const ready = first.ready("leader");
+    assert.deepEqual(await probe(monitor, "/livez"), [200]);
+    await world.result(ready);
+    assert.deepEqual(watched.restarts, [1]);
+    assert.ok(disk.list("data").some((name) => name.startsWith("replaced-")));
+    await assertStillWorks(world, watched, 2);
+    assert.equal(decodeSum((await world.result(second.query(ONE))).result), 2);
+    assert.deepEqual(await probe(monitor, "/health", "/metrics"), [200, 200]);
+  });
+
+  it("rejects invalid options before it writes a file", async () => {
+    const world = new AppWorld("invalid");
+    const backup = { destination: "backups" };
+    const named = { clusterName: "shop" };
+    const s3 = { endpoint: "http://n9", region: "x", credentials: { accessKeyId: "a" } };
+    const cases: [object, RegExp][] = [
+      [{ nodeId: 1 }, /nodeId/],
+      [{ listen: "n1:0" }, /listen/],
+      [{ discovery: { find: "n1" } }, /voters/],
+      [{ discovery: { find: [], voters: 3 } }, /discovery\.find/],
+      [{ discovery: { ...DISCOVERY, expect: 5 } }, /expect/],
+      [{ discovery: { ...DISCOVERY, replaceAfterMs: 100 } }, /replaceAfterMs/],
+      [{ stateMachine: new CounterMachine() }, /function/],
+      [{ stateMachine: CounterMachine }, /class/],
+      [{ stateMachine: () => {} }, /result of stateMachine/],
+      [{ openLog: () => new MemoryLog() }, /openLog/],
+      [{ selfRepair: "yes" }, /selfRepair/],
+      [{ heartbeatMs: -1 }, /heartbeatMs/],
+      [{ monitor: {} }, /monitor/],
+      [{ backups: backup }, /backups/],
+      [{ backup }, /clusterName/],
+      [{ ...named, backup: { ...backup, keep: "7" } }, /backup\.keep/],
+      [{ ...named, backup: { ...backup, restore: true } }, /backup\.restore/],
+      [{ ...named, backup: { destination: "s3://bucket" } }, /endpoint/],
+      [{ ...named, backup: { destination: "s3://bucket", s3 } }, /secretAccessKey/],
+    ];
+    for (const [options, name] of cases) {
+      const { code, message, fix } = await world.failure(world.start(1, options));
+      assert.equal(code, "invalid_request", message);
+      assert.match([message, ...fix].join(), name);
+    }
+    assert.equal(await world.result(world.runtime(1).files.size("data")), null);
+    const shared = { runtime: world.runtime(2), nodeId: 1, listen: "n2:7238" };
+    const port = await world.result(RaftPort.open(shared));
+    const group = { port, dataPath: "data", formation: { kind: "bootstrap" }, selfRepair: true };
+    assert.equal((await world.failure(Raft.start(group as never))).code, "invalid_request");
+  });
+});
+
+describe("Raft.leave", () => {
+  it("gives the vote to a spare and stops, but refuses to lose the quorum", async () => {
+    const world = new AppWorld("leave");
+    const [first, second, third] = await world.three();
+    const spare = await world.result(world.start(4));
+    await world.result(spare.caughtUp());
+    await world.result(first.leave());
+    assert.deepEqual(await first.stopped, { error: null });
+    const { members } = await world.result(second.client.members());
+    assert.deepEqual(members.map(({ id, voter }) => voter && id), [2, 3, 4]);
+    await world.result(third.stop());
+    await world.pass(3_000);
+    assert.equal((await world.failure(second.leave())).code, "refused");
+    await world.result(new KeyValueClient(second).put("still", "running"));
+  });
+
+  it("is also done by stop with leaveOnStop", async () => {
+    const world = new AppWorld("leave on stop");
+    const [first, second] = await world.three(() => ({ leaveOnStop: true }));
+    await world.result(Promise.all([first.stop(), first.stop()]));
+    assert.deepEqual(await first.stopped, { error: null });
+    assert.deepEqual((await world.result(second.client.members())).members.length, 2);
+  });
+});
+
+describe("Raft.health and Raft.caughtUp", () => {
+  it("follow the state of the cluster", async () => {
+    const world = new AppWorld("health");
+    const [first, second, third] = await world.three(() => ({ discovery: FIXED }));
+    const health = async () => (await world.result(first.health())).status;
+    assert.equal(await health(), "healthy");
+    await world.result(third.stop());
+    assert.equal(await health(), "degraded");
+    const { index } = await world.result(new KeyValueClient(first).put("a", "1"))
+      .then(() => world.result(first.caughtUp()));
+    await world.result(second.stop());
+    assert.equal(await health(), "no_quorum");
+    assert.equal((await world.failure(first.caughtUp({ timeoutMs: 9_000 }))).code, "no_quorum");
+    const again = await world.result(world.start(3, { discovery: FIXED }));
+    assert.ok(again.status().appliedIndex < index);
+    assert.ok((await world.result(again.caughtUp())).index >= index);
+    assert.equal((await world.failure(second.caughtUp())).code, "shutdown");
+  });
+});
+
+describe("the recovery functions", () => {
+  it("verify and restore a scheduled backup", async () => {
+    const world = new AppWorld("backup");
+    const runtime = world.runtime(1);
+    await world.result(runtime.files.makeDirectory("backups"));
+    const node = { runtime, nodeId: 1, listen: "n1:7238", clusterName: "shop" };
+    const location = { runtime, destination: "backups" };
+    const raft = await world.result(Raft.start({
+      ...node,
+      dataPath: "data",
+      formation: { kind: "bootstrap" },
+      backup: { destination: "backups", everyMs: 2_000 },
+    }));
+    await world.result(new KeyValueClient(raft).put("a", "1"));
+    await world.pass(5_000);
+    await world.result(raft.stop());
+    const [latest] = await world.slowly(verifyBackups({ ...location, latest: true }));
+    assert.equal(latest!.problem, null);
+    const restored = await world.slowly(restoreBackup({ ...location, nodeId: 1, dataPath: "new" }));
+    assert.equal(restored.file, latest!.file);
+    const formation = { kind: "existing" } as const;
+    const next = await world.result(Raft.start({ ...node, dataPath: "new", formation }));
+    assert.equal(await world.result(new KeyValueClient(next).getText("a")), "1");
+    world.machine(1).disk.corrupt({ path: `backups/${latest!.file}`, offset: 200, mask: 1 });
+    const all = await world.slowly(verifyBackups(location));
+    assert.deepEqual(all.flatMap(({ file, problem }) => problem ? [file] : []), [latest!.file]);
+  });
+
+  it("recover a cluster from its only surviving directory", async () => {
+    const world = new AppWorld("recover");
+    const rafts = await world.three();
+    await world.result(new KeyValueClient(rafts[0]).put("a", "1"));
+    await world.result(rafts[0].caughtUp());
+    await world.result(Promise.all(rafts.map((raft) => raft.stop({ handOver: false }))));
+    const runtime = world.runtime(1);
+    const { keep, clusterId, hasQuorum } = await world.slowly(planRecovery(["data"], { runtime }));
+    assert.deepEqual([keep, hasQuorum], [{ dataPath: "data", nodeId: 1 }, false]);
+    const recover = (confirm: string) => recoverDirectory({ ...keep!, runtime, confirm });
+    assert.equal((await world.slowly(recover("other").catch((error) => error))).code, "refused");
+    assert.deepEqual((await world.slowly(recover(clusterId))).lockedOut, [2, 3]);
+    const raft = await world.result(world.start(1));
+    assert.equal(await world.result(new KeyValueClient(raft).getText("a")), "1");
+  });
+});
