@@ -141,7 +141,7 @@ describe("Raft.start with discovery", () => {
     const spare = await world.result(world.start(4, COUNTER));
     const watched = observe(third);
     await world.result(watched.client.propose(ONE));
-    world.world.network.cut({ between: [["n3"], ["n1", "n2", "n4"]] });
+    world.world.network.cut({ from: ["n3"], to: ["n1", "n2", "n4"] });
     await world.untilStable(() => !first.status().members.some(({ id }) => id === 3));
     world.world.network.mendAll();
     await world.until(() => watched.restarts.length > 0);

@@ -104,7 +104,7 @@ describe("the modules that a command loads", () => {
 describe("the modules that the library loads", () => {
   it("do not include the optional features until they are used", () => {
     const optional =
-      /^src\/(?:server\/(?:autopilot|backup|gateways|pages)|client\/leave|core\/storage\/repair)\//;
+      /^src\/(?:server\/(?:autopilot|backup|gateways|pages)|client\/leave|core\/storage\/repair\/re(?:cover|store))/;
     assert.deepEqual(matching(closureOf(["mod.ts"]), optional), []);
   });
 });

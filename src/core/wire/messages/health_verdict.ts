@@ -7,7 +7,11 @@
 import type { NodeId } from "../../../base/types.ts";
 import type { NoteCode } from "./note_codes.ts";
 
-/** Finding codes that the health check computes itself. Nodes report the others (`NoteCode`). */
+/**
+ * Finding codes that the health check computes itself. Nodes report the others (`NoteCode`).
+ *
+ * @ignore
+ */
 export const DERIVED_CODES = [
   "no_response",
   "no_leader",
