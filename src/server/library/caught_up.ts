@@ -3,13 +3,21 @@
  *
  * @module
  */
-import { NoQuorumError, OverloadedError, ShutdownError } from "../../base/errors.ts";
+import {
+  NoQuorumError,
+  OverloadedError,
+  ShutdownError,
+  StaleReadError,
+} from "../../base/errors.ts";
 import { sleep } from "../../base/runtime/next_turn.ts";
 import type { Index } from "../../base/types.ts";
+import { LINEARIZABLE } from "../../core/driver/requests/reads.ts";
 import type { RaftNode } from "../node/raft_node.ts";
 import type { WaitOptions } from "../node/wait_limiter.ts";
 
 const RETRY_MS = 50;
+
+const TEMPORARY_ERRORS = [NoQuorumError, OverloadedError, StaleReadError] as const;
 
 /** Repeats a linearizable read until one succeeds, because the node may not have a leader yet. */
 export function awaitCaughtUp(
@@ -23,10 +31,12 @@ export function awaitCaughtUp(
         throw (await node.stopped).error ?? new ShutdownError("The node was stopped");
       }
       try {
-        await node.awaitReadPoint();
+        await node.awaitReadPoint(LINEARIZABLE);
+        // A follower serves stale reads only after a heartbeat has shown the age of its state.
+        await node.awaitReadPoint({ consistency: "stale", maxAgeMs: 0 });
         return { index: node.appliedIndex };
       } catch (error) {
-        const isTemporary = error instanceof NoQuorumError || error instanceof OverloadedError;
+        const isTemporary = TEMPORARY_ERRORS.some((kind) => error instanceof kind);
         // A node that is stuck or has diverged never catches up without an operator.
         const hasAlarm = node.status().alarms.some(({ nodeId }) => nodeId === node.nodeId);
         if (isOver || hasAlarm || !isTemporary) throw error;

@@ -344,10 +344,10 @@ export class RaftNode implements ServedNode {
     return await driver.faults.openNewest();
   }
 
-  /** Resolves after this node has applied every entry that was committed before the call. */
-  async awaitReadPoint(): Promise<void> {
+  /** Resolves when this node could serve a query with this freshness. */
+  async awaitReadPoint(freshness: QueryFreshness): Promise<void> {
     this.#withState();
-    await awaitQuery(this, READ_POINT, LINEARIZABLE);
+    await awaitQuery(this, READ_POINT, freshness);
   }
 
   /** Opens the snapshot and log entries that this node retains for `raft rehearse`. */

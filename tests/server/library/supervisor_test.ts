@@ -153,7 +153,7 @@ describe("Raft.start with discovery", () => {
   it("keeps its client, listeners and monitor across a self-repair", async () => {
     const world = new AppWorld("repair");
     const monitor = await RaftMonitor.open({ runtime: world.runtime(1) });
-    const options = { ...COUNTER, selfRepair: true, tailCacheBytesMax: 0 };
+    const options = { ...COUNTER, selfRepair: true, tailCacheBytesMax: 1 };
     const [first, second] = await world.three((n) => ({ ...options, ...n === 1 && { monitor } }));
     await world.result(first.client.transferLeadership({ target: 1 }));
     const watched = observe(first);
