@@ -26,11 +26,11 @@ export const STATUS_WAIT_MS = 1_500;
 const PROBE = new Uint8Array();
 
 /** The fraction of the remaining time that the status requests may use. */
-const SURVEY_SHARE = 0.75;
+const PROBE_SHARE = 0.75;
 
 /** Keeps an unresponsive member from using up the time for the linearizable read. */
 export function reserveReadTime(times: StatusOfAllOptions): StatusOfAllOptions {
-  const shareMs = Math.ceil(times.timeoutMs! * SURVEY_SHARE);
+  const shareMs = Math.ceil(times.timeoutMs! * PROBE_SHARE);
   return { ...times, patienceMs: Math.min(times.patienceMs ?? Infinity, shareMs) };
 }
 

@@ -390,7 +390,7 @@ export class RaftNode implements ServedNode {
   /** Undefined if the state machine declares no versions. */
   get versioned(): (() => VersionedNode) | undefined {
     const { gate } = this.#parts;
-    const own = { gate, node: this.#node, patience: this.limiter };
+    const own = { gate, node: this.#node, limiter: this.limiter };
     return gate.inForce.isVersioned ? () => own : undefined;
   }
 

@@ -120,6 +120,6 @@ describe("a definition", () => {
 async function _types(options: StartOptions) {
   // Programs from before typed state machines read this option as a state machine.
   const _machine: StateMachine | undefined = options.stateMachine;
-  // @ts-expect-error Only a definition can replace an instance.
-  await Raft.start({ ...options, stateMachine: first.create });
+  // @ts-expect-error A plain state is neither a state machine nor a definition.
+  await Raft.start({ ...options, stateMachine: { count: 0 } });
 }
