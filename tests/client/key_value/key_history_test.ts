@@ -1,0 +1,46 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { RevisionCompactedError } from "../../../src/base/errors.ts";
+import { type KeyHistory, keyHistory } from "../../../src/client/key_value/key_history.ts";
+import { RecipeWorld } from "../recipes/recipe_world.ts";
+
+function summarize({ revisions }: KeyHistory): string[] {
+  return revisions.map(({ op, value }) => op === "put" ? new TextDecoder().decode(value) : op);
+}
+
+describe("keyHistory", () => {
+  it("lists writes, deletions and expiries, newest first, also page by page", async () => {
+    const world = new RecipeWorld(1);
+    const { store } = world.client("reader");
+    await world.result(store.put("key", "one"));
+    await world.result(store.delete("key"));
+    await world.result(store.put("key", "two", { lifetime: { type: "ttl", ttlMs: 100 } }));
+    await world.pass(2_000);
+    // These writes put the earlier changes outside the first range of a search with a limit.
+    await world.result(Promise.all(Array.from({ length: 1_100 }, () => store.put("key2", ""))));
+    await world.result(store.put("key", "three"));
+    const all = await world.result(keyHistory(store, "key"));
+    assert.deepEqual(summarize(all), ["three", "expire", "two", "delete", "one"]);
+    const first = await world.result(keyHistory(store, "key", { limit: 3 }));
+    const revision = first.revisions.at(-1)!.revision - 1;
+    const second = await world.result(keyHistory(store, "key", { limit: 2, revision }));
+    assert.deepEqual([...first.revisions, ...second.revisions], all.revisions);
+    assert.deepEqual([all.more, first.more, second.more], [false, true, false]);
+    assert.deepEqual(summarize(await world.result(keyHistory(store, "ke"))), []);
+  });
+
+  it("ends with the value that the key had where the history is compacted", async () => {
+    const world = new RecipeWorld(2);
+    const { store } = world.client("reader");
+    await world.result(store.put("idle", "old"));
+    const oldest = await world.result(store.put("key", "one"));
+    await world.result(store.put("key", "two"));
+    const { revision } = await world.result(store.put("key", "three"));
+    await world.result(store.compactHistory(revision));
+    const history = await world.result(keyHistory(store, "key"));
+    assert.deepEqual([summarize(history), history.keptFrom], [["three", "two"], revision]);
+    assert.deepEqual(summarize(await world.result(keyHistory(store, "idle"))), ["old"]);
+    const refused = await world.settle(keyHistory(store, "key", { revision: oldest.revision }));
+    assert.ok(refused instanceof RevisionCompactedError);
+  });
+});
