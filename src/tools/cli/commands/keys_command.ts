@@ -44,6 +44,7 @@ import {
 } from "../key_value_requests.ts";
 import { commandHint } from "../line/suggested_command.ts";
 import { readValue } from "../value_argument.ts";
+import { getHistory } from "./get_history.ts";
 
 export const get = declareCommand({
   name: "get",
@@ -51,12 +52,15 @@ export const get = declareCommand({
   description: "Prints the value. If the output is piped, it is exactly the stored bytes. On a " +
     "terminal, a newline is added. Exits with code 3 if the key does not exist.\n\nReads are " +
     "linearizable by default: they see every write that was acknowledged before the read " +
-    "started. Use --consistency to change that.",
+    "started. Use --consistency to change that.\n\nWith --history, it lists the writes, " +
+    "deletions and expiries of the key, newest first, as far back as the cluster retains them " +
+    "(see raft history). It also works for a deleted key.",
   examples: {
     "raft get greeting": "print the value",
     "raft get photo > photo.jpg": "save the exact bytes",
     "raft get limit --default 10": "print 10 if the key does not exist",
     "raft get greeting --revision 17": "the value at revision 17",
+    "raft get greeting --history --limit 10": "the last 10 revisions of the key",
     "raft get greeting --consistency stale:1s":
       "read from any node whose data is at most 1s out of date",
   },
@@ -68,9 +72,29 @@ export const get = declareCommand({
       placeholder: "V",
       summary: "If the key does not exist, print this and exit 0",
     })),
+    history: toggle({ summary: "List the revisions of the key, newest first" }),
+    limit: optional(integer({
+      placeholder: "N",
+      summary: "With --history: list at most this many revisions",
+      min: 1,
+      defaultNote: "all",
+    })),
   }),
   async run(context, { arguments: { key }, options }) {
     const bytes = keyBytes(key);
+    if (options.history) {
+      if (options.default !== undefined || options.revisionInfo) {
+        throw new UsageError("Cannot use --history with --default or --revision-info", {
+          fix: ["omit --history to read one value, or omit the other flag"],
+        });
+      }
+      return await getHistory(context, bytes, options);
+    }
+    if (options.limit !== undefined) {
+      throw new UsageError("Cannot use --limit without --history", {
+        fix: ["add --history to list the revisions of the key, or use raft ls to list keys"],
+      });
+    }
     const { keyValue } = await context.cluster();
     const asOf = options.revision === undefined ? {} : { revision: options.revision };
     const read = await keyValue.get(bytes, { ...readOptions(context), ...asOf });

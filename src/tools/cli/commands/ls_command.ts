@@ -1,11 +1,18 @@
 /** `raft ls`: lists keys in byte order, page by page. */
+import type { KeyValueClient, ListOptions } from "../../../client/key_value/key_value_client.ts";
+import {
+  type LevelEntry,
+  type LevelPage,
+  listLevel,
+} from "../../../client/key_value/list_level.ts";
 import { data, integer, optional, settings, toggle } from "../../../core/config/settings.ts";
-import type { KvItem } from "../../../core/wire/messages/kv_messages.ts";
-import { keyFields, printable, toBytes, valueFields } from "../bytes_text.ts";
+import { UsageError } from "../../../core/config/usage_error.ts";
+import { keyFields, printable, startsWithBytes, toBytes, valueFields } from "../bytes_text.ts";
 import { type CommandContext, type CommandResult, declareCommand } from "../command.ts";
 import { pageOptions, revisionSetting } from "../key_value_requests.ts";
 import { commandHint, flagWithValue } from "../line/suggested_command.ts";
 import type { JsonObject } from "../format/json.ts";
+import { KeyPattern } from "./key_pattern.ts";
 
 interface ListFlags {
   readonly prefix: string;
@@ -13,32 +20,76 @@ interface ListFlags {
   readonly limit: number | undefined;
   readonly values: boolean;
   readonly revision: number | undefined;
+  readonly match: string | undefined;
+  readonly oneLevel: boolean;
+  readonly separator: string | undefined;
 }
 
-interface Page {
-  readonly items: readonly KvItem[];
-  readonly more: boolean;
-  readonly revision: number;
+interface Selection {
+  readonly prefix: Uint8Array;
+  /** Null lists the keys of all levels. */
+  readonly separator: string | null;
+  readonly pattern: KeyPattern | null;
 }
 
-async function* readPages(context: CommandContext, flags: ListFlags): AsyncGenerator<Page, void> {
-  const { keyValue } = await context.cluster();
+/** Throws if the flags cannot select any key, before a request is sent. */
+function selectKeys(flags: ListFlags): Selection {
+  if (flags.separator === "") {
+    throw new UsageError("Cannot use an empty --separator", {
+      fix: ["give the text that ends a level, such as / or :"],
+    });
+  }
   const prefix = toBytes(flags.prefix);
+  const separator = flags.separator ?? (flags.oneLevel ? "/" : null);
+  if (flags.match === undefined) return { prefix, separator, pattern: null };
+  const pattern = new KeyPattern(flags.match);
+  if (startsWithBytes(prefix, pattern.prefix)) return { prefix, separator, pattern };
+  if (startsWithBytes(pattern.prefix, prefix)) {
+    // The prefix of a level defines the level, so only a full listing can use a longer one.
+    return { prefix: separator === null ? pattern.prefix : prefix, separator, pattern };
+  }
+  throw new UsageError(`No key with the prefix "${printable(prefix)}" can match the pattern`, {
+    fix: ["--match applies to the whole key: start the pattern with the prefix, or with *"],
+  });
+}
+
+async function readPage(
+  context: CommandContext,
+  { prefix, separator }: Selection,
+  options: ListOptions,
+): Promise<LevelPage> {
+  const { keyValue } = await context.cluster();
+  const list: KeyValueClient["list"] = (keys, page) =>
+    keyValue.list(keys, { ...pageOptions(context), ...page });
+  if (separator !== null) {
+    return await listLevel({ list }, prefix, { ...options, separator: toBytes(separator) });
+  }
+  const { items, more, revision } = await list(prefix, options);
+  const entries = items.map((item) => ({ isPrefix: false as const, ...item }));
+  return { entries, more, revision, revisionEnd: revision };
+}
+
+async function* readPages(
+  context: CommandContext,
+  flags: ListFlags,
+): AsyncGenerator<LevelPage, void> {
+  const selection = selectKeys(flags);
+  const { pattern } = selection;
   let after = toBytes(flags.after ?? "");
-  let count = 0;
+  let left = flags.limit ?? Infinity;
   for (;;) {
-    const page = await keyValue.list(prefix, {
-      ...pageOptions(context),
+    const page = await readPage(context, selection, {
       after,
       // A limit of 0 lets the node use its maximum page size.
-      limit: flags.limit === undefined ? 0 : flags.limit - count,
+      limit: left === Infinity || pattern !== null ? 0 : left,
       withValues: flags.values,
       ...(flags.revision === undefined ? {} : { revision: flags.revision }),
     });
-    yield page;
-    count += page.items.length;
-    const last = page.items.at(-1);
-    if (!page.more || last === undefined || count === flags.limit) return;
+    const entries = page.entries.filter(({ key }) => pattern?.matches(key) ?? true);
+    yield { ...page, entries: entries.slice(0, left), more: page.more || entries.length > left };
+    left -= entries.length;
+    const last = page.entries.at(-1);
+    if (!page.more || last === undefined || left <= 0) return;
     after = last.key;
   }
 }
@@ -47,7 +98,7 @@ async function* readPages(context: CommandContext, flags: ListFlags): AsyncGener
 class Listing {
   readonly #flags: ListFlags;
   more = false;
-  last: KvItem | undefined;
+  last: LevelEntry | undefined;
   /** The lowest revision of any page. The listing includes every write up to this revision. */
   revision = Infinity;
   /** The highest revision of any page. Writes after `revision` may be missing from the listing. */
@@ -59,24 +110,26 @@ class Listing {
     this.#flags = flags;
   }
 
-  add({ items, more, revision }: Page): void {
+  add({ entries, more, revision, revisionEnd }: LevelPage): void {
     this.more = more;
-    this.last = items.at(-1) ?? this.last;
+    this.last = entries.at(-1) ?? this.last;
     this.revision = Math.min(this.revision, revision);
-    this.revisionEnd = Math.max(this.revisionEnd, revision);
+    this.revisionEnd = Math.max(this.revisionEnd, revisionEnd);
   }
 
-  lines(items: readonly KvItem[]): string[] {
-    const names = items.map(({ key }) => printable(key));
+  lines(entries: readonly LevelEntry[]): string[] {
+    const names = entries.map(({ key }) => printable(key));
     if (!this.#flags.values) return names;
     this.#width = names.reduce((width, name) => Math.max(width, name.length), this.#width);
-    return items.map(({ value }, position) =>
-      `${names[position]!.padEnd(this.#width)}  ${printable(value)}`
+    return entries.map((entry, position) =>
+      entry.isPrefix
+        ? names[position]!
+        : `${names[position]!.padEnd(this.#width)}  ${printable(entry.value)}`
     );
   }
 
   notes(context: CommandContext): string[] {
-    const { prefix, limit, values, revision } = this.#flags;
+    const { prefix, limit, values, revision, match, oneLevel, separator } = this.#flags;
     const notes: string[] = [];
     if (this.revision < this.revisionEnd) {
       notes.push(
@@ -91,16 +144,24 @@ class Listing {
         ...(values ? ["--values"] : []),
         ...(limit === undefined ? [] : [`--limit ${limit}`]),
         ...(revision === undefined ? [] : [`--revision ${revision}`]),
+        ...(match === undefined ? [] : [flagWithValue("--match", match)]),
+        ...(oneLevel ? ["--one-level"] : []),
+        ...(separator === undefined ? [] : [flagWithValue("--separator", separator)]),
         flagWithValue("--after", this.last.key),
         ...(prefix === "" ? [] : [toBytes(prefix)]),
       ]);
       notes.push(`next page: ${next}`);
     }
+    if (this.last === undefined && match === undefined && prefix.includes("*")) {
+      const command = commandHint(context, ["ls", flagWithValue("--match", prefix)]);
+      notes.push(`no key has this prefix; to use it as a pattern: ${command}`);
+    }
     return notes;
   }
 }
 
-function itemOf(item: KvItem, values: boolean): JsonObject {
+function itemOf(item: LevelEntry, values: boolean): JsonObject {
+  if (item.isPrefix) return keyFields(item.key);
   return {
     ...keyFields(item.key),
     ...(values ? valueFields(item.value) : {}),
@@ -114,8 +175,8 @@ async function printLines(context: CommandContext, flags: ListFlags): Promise<Co
   const sink = context.items();
   for await (const page of readPages(context, flags)) {
     listing.add(page);
-    listing.lines(page.items).forEach((line, position) =>
-      sink.add({ document: () => itemOf(page.items[position]!, flags.values), line: () => line })
+    listing.lines(page.entries).forEach((line, position) =>
+      sink.add({ document: () => itemOf(page.entries[position]!, flags.values), line: () => line })
     );
     await sink.flush();
     if (sink.isAbandoned) return { document: {}, isPrinted: true };
@@ -126,27 +187,31 @@ async function printLines(context: CommandContext, flags: ListFlags): Promise<Co
 
 async function collect(context: CommandContext, flags: ListFlags): Promise<CommandResult> {
   const listing = new Listing(flags);
-  const items: KvItem[] = [];
+  const entries: LevelEntry[] = [];
   for await (const page of readPages(context, flags)) {
     listing.add(page);
-    for (const item of page.items) items.push(item);
+    entries.push(...page.entries);
   }
   const { values } = flags;
-  const { more, revision, revisionEnd } = listing;
+  const { more, revision, revisionEnd, last } = listing;
+  const documents = (isPrefix: boolean): JsonObject[] =>
+    entries.filter((entry) => entry.isPrefix === isPrefix).map((entry) => itemOf(entry, values));
+  const isLevel = flags.oneLevel || flags.separator !== undefined;
   return {
     document: {
-      items: items.map((item) => itemOf(item, values)),
+      items: documents(false),
+      ...(isLevel ? { prefixes: documents(true), last: last ? keyFields(last.key) : null } : {}),
       more,
       revision,
       ...(revision < revisionEnd ? { revisionEnd } : {}),
     },
-    text: listing.lines(items).map((line) => `${line}\n`).join(""),
+    text: listing.lines(entries).map((line) => `${line}\n`).join(""),
     table: {
       columns: values ? ["key", "value", "revision"] : ["key", "revision"],
-      rows: items.map((item) => [
+      rows: entries.map((item) => [
         printable(item.key),
-        ...(values ? [printable(item.value)] : []),
-        String(item.revision),
+        ...(values ? [item.isPrefix ? "" : printable(item.value)] : []),
+        item.isPrefix ? "" : String(item.revision),
       ]),
     },
     notes: listing.notes(context),
@@ -157,7 +222,12 @@ export const ls = declareCommand({
   name: "ls",
   summary: "List keys",
   description: "Prints every key, sorted in byte order. With --limit, it stops after that many " +
-    "keys and prints the command for the next page on stderr.\n\nLong lists are read page by " +
+    "keys and prints the command for the next page on stderr.\n\n--match takes a pattern for " +
+    "the whole key: * matches any text including /, ? matches one character, and [a-z] or [!a-z] " +
+    "matches one character of a set. A backslash makes the next character literal.\n\n" +
+    "--one-level lists the keys like a directory: keys that have another / after PREFIX appear " +
+    "as one line that ends with that /. In JSON, these lines are in the field prefixes, and the " +
+    "field last has the key for --after.\n\nLong lists are read page by " +
     "page. A key that exists throughout the listing appears exactly once. A key written during " +
     "the listing may be missing; a note on stderr reports such writes. For a consistent view at " +
     "one revision, use --revision or raft export.\n\n--timeout applies to the whole listing. " +
@@ -165,6 +235,8 @@ export const ls = declareCommand({
   examples: {
     "raft ls": "every key",
     "raft ls users/ --values": "keys with a prefix, and their values",
+    "raft ls --match 'users/*/email'": "keys that match a pattern",
+    "raft ls users/ --one-level": "the keys and sub-prefixes directly below users/",
     "raft ls --limit 100 --after users/7": "list the next 100 keys after users/7",
     "raft ls users/ --revision 17": "the keys as of revision 17",
   },
@@ -173,6 +245,14 @@ export const ls = declareCommand({
   }),
   options: settings({
     values: toggle({ summary: "Show the values too" }),
+    match: optional(
+      data({ placeholder: "PATTERN", summary: "Only keys that match this glob pattern" }),
+    ),
+    oneLevel: toggle({ summary: "Show each sub-prefix as one line instead of its keys" }),
+    separator: optional(data({
+      placeholder: "TEXT",
+      summary: "The text that ends a level (default /); implies --one-level",
+    })),
     limit: optional(integer({
       placeholder: "N",
       summary: "List at most this many keys",

@@ -15,6 +15,52 @@ async function clusterOf(keys: readonly string[]): Promise<FakeCluster> {
   return cluster;
 }
 
+describe("raft ls --match and --one-level", () => {
+  const keys = ["a", "u/1/mail", "u/1/name", "u/2/mail", "u/3/mail", "u/x", "v:1", "v:2"];
+
+  it("filters across pages, and counts only matches for --limit", async () => {
+    const cluster = await clusterOf(keys);
+    const some = await runLine("ls --match *mail --limit 2", { cluster });
+    assert.equal(some.output, "u/1/mail\nu/2/mail\n");
+    assert.match(some.errors, /raft ls --limit 2 --match '\*mail' --after u\/2\/mail\n/);
+    assert.equal((await runLine("ls u/ --match ?/x", { cluster })).output, "u/x\n");
+    assert.match((await runLine("ls u/*", { cluster })).errors, /raft ls --match 'u\/\*'/);
+  });
+
+  it("reads only the keys that start like the pattern", async () => {
+    const cluster = await clusterOf(keys);
+    assert.equal((await runLine("ls --match v:*", { cluster })).output, "v:1\nv:2\n");
+    assert.equal(cluster.asked.length, 1);
+  });
+
+  it("shows sub-prefixes as lines, and apart from the items in JSON", async () => {
+    const cluster = await clusterOf(keys);
+    const output = async (line: string): Promise<string> =>
+      (await runLine(line, { cluster })).output;
+    assert.equal(await output("ls u/ --one-level --values"), "u/1/\nu/2/\nu/3/\nu/x   u/x\n");
+    assert.equal(await output("ls --one-level --match u/*"), "u/\n");
+    assert.equal(await output("ls v --separator :"), "v:\n");
+    const { items, prefixes, last, more } = JSON.parse(
+      await output("ls --one-level --limit 2 --json"),
+    );
+    assert.deepEqual([items.length, prefixes, last, more], [
+      1,
+      [{ key: "u/" }],
+      { key: "u/" },
+      true,
+    ]);
+    assert.equal(await output("ls --one-level --after u/"), "v:1\nv:2\n");
+  });
+
+  it("rejects flags that cannot select a key before it sends a request", async () => {
+    const cluster = await clusterOf([]);
+    for (const words of [["u/", "--match", "1*"], ["--match", "[a"], ["--separator", ""]]) {
+      assert.equal((await runLine(["ls", ...words], { cluster })).exit, 2, words.join(" "));
+    }
+    assert.equal(cluster.asked.length, 0);
+  });
+});
+
 describe("raft ls", () => {
   it("prints all keys as text or as JSON", async () => {
     const cluster = await clusterOf(KEYS);

@@ -9,7 +9,7 @@ import type { KvChange } from "../../../../core/wire/messages/kv_messages.ts";
 import { keyFields, printable, valueFields } from "../../bytes_text.ts";
 import { formatJson, type JsonObject } from "../../format/json.ts";
 
-const OP_NAMES = { put: "put", delete: "del", expire: "expire" } as const;
+export const OP_NAMES = { put: "put", delete: "del", expire: "expire" } as const;
 
 /** Linux limits each environment variable to 128 KiB, including its name. */
 const VARIABLE_BYTES_MAX = 127 * 1024;
