@@ -49,6 +49,12 @@ describe("access", () => {
     assertExit(await as("root", "access allow web write web/"), 0);
     assertExit(await as("web", "put web/1 two"), 0);
     for (const line of ["get other", "ls", "export"]) assertExit(await as("web", line), 8);
+    for (const line of ["get web/1 --history", "ls web/ --one-level", "ls --match web/*"]) {
+      match((await as("web", line)).stdout, /two|web\/1/, line);
+    }
+    for (const line of ["get other --history", "ls --one-level", "ls --match *1"]) {
+      assertExit(await as("web", line), 8);
+    }
     const denied = errorOf(await as("report", "get web/1 -o json"));
     match(denied.fix.join(), /raft access allow report read PREFIX/);
     assertExit(await as("root", "get other"), 3);

@@ -12,7 +12,7 @@ class CountingStore implements Pick<KeyValueClient, "list"> {
   keysRead = 0;
 
   constructor(keys: readonly string[]) {
-    this.#keys = [...keys].sort();
+    this.#keys = [...keys].sort((a, b) => a < b ? -1 : 1);
   }
 
   list: KeyValueClient["list"] = (prefix = "", { after = "", limit = 1_000 } = {}) => {
