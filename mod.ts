@@ -132,6 +132,7 @@ export type {
 } from "./src/server/node/status/node_events.ts";
 export type { WaitOptions } from "./src/server/node/wait_limiter.ts";
 export type {
+  ApiOptions,
   ClusterFormation,
   EtcdOptions,
   NodeOptions,

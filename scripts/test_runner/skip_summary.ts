@@ -22,6 +22,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
   mount: "mount",
   openssl: "openssl",
   promtool: "prometheus",
+  python3: "python3",
   script: "bsdutils",
   setpriv: "util-linux",
   shellcheck: "shellcheck",

@@ -70,8 +70,9 @@ const layers: Readonly<Record<string, readonly string[]>> = {
   entry: below(nodeParts, ["backup", "library", "adapters", "cli"]),
 };
 
-/** Each of these packages may be imported by only one file or folder. */
+/** Each of these packages may be imported by only the listed files or folders. */
 const packageHomes: readonly { name: string; home: string }[] = [
+  { name: "zod", home: "src/server/gateways/api/" },
   { name: "zod", home: "src/core/config/settings.ts" },
   { name: "commander", home: "src/tools/cli/line/parser.ts" },
   { name: "cliffy", home: "src/tools/cli/" },
@@ -130,9 +131,10 @@ function checkPackage(path: string, imported: Import): string | undefined {
     if (contractFiles.test(path) && testBuiltins.has(target)) return undefined;
     return `Do not import "${target}" here: put it behind an interface in src/base/runtime`;
   }
-  const owned = packageHomes.find(({ name }) => target === name || target.startsWith(`${name}/`));
-  if (!owned || path.startsWith(owned.home)) return undefined;
-  return `Do not import "${target}" here: only ${owned.home} may import it`;
+  const homes = packageHomes.filter(({ name }) => target === name || target.startsWith(`${name}/`))
+    .map(({ home }) => home);
+  if (homes.length === 0 || homes.some((home) => path.startsWith(home))) return undefined;
+  return `Do not import "${target}" here: only ${homes.join(" and ")} may import it`;
 }
 
 /**

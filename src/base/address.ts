@@ -35,6 +35,10 @@ export function hostOf(address: string): string {
   return splitAtPort(address)?.host ?? address;
 }
 
+export function isHostName(text: string): boolean {
+  return /^[\w.-]+$/.test(text);
+}
+
 export function withoutFinalDot(host: string): string {
   return host.replace(/\.$/, "");
 }

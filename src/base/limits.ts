@@ -617,6 +617,9 @@ export const MESSAGE_ITEMS_MAX = 256 * KIB;
 /** Per request, after decompression. */
 export const HTTP_HEADERS_BYTES_MAX = 32 * KIB;
 
+/** How long the HTTP API waits for a result, including its retries during an election. */
+export const API_REQUEST_MS_MAX = 5_000;
+
 /** Data that an HTTP/1.1 client may pipeline while its previous request is being handled. */
 export const HTTP_AHEAD_BYTES_MAX = 64 * KIB;
 

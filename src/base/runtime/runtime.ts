@@ -219,7 +219,12 @@ export interface ListenOptions {
  * Encodes, in the application protocol, the reason why a connection is rejected by the TLS checks.
  * The bytes are sent to the peer, which could not learn the reason otherwise.
  */
-export type RefusalWriter = (reason: string, reasonCode?: ReasonCode) => Uint8Array;
+export type RefusalWriter = (
+  reason: string,
+  reasonCode?: ReasonCode,
+  /** The first bytes that a plaintext peer sent, which show the protocol that it expects. */
+  first?: Uint8Array,
+) => Uint8Array;
 
 /** The options of {@linkcode Network.connect}. */
 export interface ConnectOptions {

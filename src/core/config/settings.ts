@@ -1,5 +1,5 @@
 /**
- * Builders and validation for settings. This is the only file that uses zod.
+ * Builders and validation for settings. No other settings file uses zod.
  *
  * The order of precedence is: flag, environment variable, configuration file, default.
  *

@@ -41,6 +41,7 @@ import {
   integer,
   optional,
   peerList,
+  repeated,
   retention,
   type Setting,
   settings,
@@ -281,6 +282,16 @@ const configurableSettings = configurable({
       "and /livez on this address",
     defaultNote: "disabled",
   })),
+  api: optional(address({
+    summary: "Serve the HTTP API on this address: /v1/kv/KEY, watches and transactions",
+    defaultNote: "disabled",
+  })),
+  apiAllowHost: repeated({
+    placeholder: "NAME",
+    summary: "With --api and without TLS: also accept this host name in URLs, such as the name " +
+      "of a load balancer. Repeat the flag for several names",
+    defaultNote: "IP addresses, localhost and the members' names",
+  }),
   etcd: optional(address({
     summary: "Serve the etcd v3 API on this address",
     defaultNote: "disabled",

@@ -44,6 +44,7 @@ export const startTopics: Readonly<Record<string, readonly SettingKey[]>> = {
     "blackBoxBytes",
     "trace",
   ],
+  "HTTP API": ["api", "apiAllowHost"],
   "etcd API": ["etcd", "etcdWatchProgressMs", "etcdMaxRequestBytes"],
   "State machine and upgrades": ["stateMachine", "holdFormat", "holdVersion", "rehearsalBytes"],
   "Readiness and shutdown": ["ready", "readyFile", "stopTimeoutMs"],

@@ -3,12 +3,14 @@
  *
  * @module
  */
+import type { ApiPort } from "../gateways/api/api_port.ts";
 import type { EtcdPort } from "../gateways/etcd/etcd_port.ts";
 import type { Gateway } from "../node/gateway.ts";
 import type { Port } from "../node/port/port.ts";
-import type { EtcdOptions } from "../node/options/node_options.ts";
+import type { ApiOptions, EtcdOptions } from "../node/options/node_options.ts";
 
 let etcdPort: typeof EtcdPort | null = null;
+let apiPort: typeof ApiPort | null = null;
 
 /**
  * Simulations import the gateway in advance, because a real import would never finish under a
@@ -16,6 +18,11 @@ let etcdPort: typeof EtcdPort | null = null;
  */
 export async function preloadEtcdPort(): Promise<void> {
   etcdPort ??= (await import("../gateways/etcd/etcd_port.ts")).EtcdPort;
+}
+
+export async function openApiPort(port: Port, api: ApiOptions): Promise<Gateway> {
+  apiPort ??= (await import("../gateways/api/api_port.ts")).ApiPort;
+  return await apiPort.open(port, api);
 }
 
 export async function openEtcdPort(port: Port, etcd: EtcdOptions): Promise<Gateway> {

@@ -14,7 +14,7 @@ import type { Port } from "../node/port/port.ts";
 import { RaftNode, type StopOptions, type StopReason } from "../node/raft_node.ts";
 import type { WaitOptions } from "../node/wait_limiter.ts";
 import type { HttpPages } from "../pages/http_pages.ts";
-import { openEtcdPort } from "./gateways.ts";
+import { openApiPort, openEtcdPort } from "./gateways.ts";
 import { loadLeave } from "./optional_parts.ts";
 import { claimMonitor } from "./raft_monitor.ts";
 import type { LifecycleOptions } from "./start_options.ts";
@@ -119,7 +119,7 @@ export class Lifecycle {
       ...(pages && { usage: pages.usage }),
       ...options,
       isLeaving: () => this.isLeaving || options.isLeaving?.() === true,
-    }, { etcd: openEtcdPort });
+    }, { etcd: openEtcdPort, api: openApiPort });
     this.#node = node;
     // The autopilot must not rejoin the cluster after a deliberate removal.
     void node.stopped.then(() => this.isLeaving && this.#stopping.abort());

@@ -214,6 +214,11 @@ export class Raft extends EventTarget implements Proposer {
     return this.#node.address;
   }
 
+  /** The address at which this node serves the HTTP API, or null if that API is disabled. */
+  get apiAddress(): Address | null {
+    return this.#node.apiAddress;
+  }
+
   /** The address at which this node serves the etcd v3 API, or null if that API is disabled. */
   get etcdAddress(): Address | null {
     return this.#node.etcdAddress;

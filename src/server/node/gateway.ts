@@ -1,6 +1,6 @@
 /**
- * The interface between a node and a gateway, which is an extra port for clients that use the
- * protocol of another system, such as etcd. The code that starts the node passes the gateway in, so
+ * The interface between a node and a gateway, which is an extra port for clients that use
+ * another protocol: the HTTP API or etcd's API. The code that starts the node passes the gateway in, so
  * the node does not depend on any implementation.
  *
  * @module
@@ -12,7 +12,7 @@ import type { Address, NodeId } from "../../base/types.ts";
 import type { AccessControl } from "./clients/access_control.ts";
 import type { NodeAddresses } from "./port/named_listener.ts";
 import type { Port, Service } from "./port/port.ts";
-import type { EtcdOptions } from "./options/node_options.ts";
+import type { ApiOptions, EtcdOptions } from "./options/node_options.ts";
 import type { ThisNode } from "./this_node.ts";
 
 export interface AdministeredNode {
@@ -23,7 +23,8 @@ export interface AdministeredNode {
 export interface ServingNode {
   readonly node: ThisNode;
   readonly requests: Requests & AdministeredNode;
-  readonly store: KeyValueStore;
+  /** Null if the node runs a custom state machine. */
+  readonly store: KeyValueStore | null;
   readonly access: AccessControl;
 }
 
@@ -41,4 +42,7 @@ export interface Gateway extends Service {
   stop(): void;
 }
 
-export type OpenGateway = (port: Port, listen: EtcdOptions) => Promise<Gateway>;
+export interface GatewayOpeners {
+  readonly etcd?: (port: Port, options: EtcdOptions) => Promise<Gateway>;
+  readonly api?: (port: Port, options: ApiOptions) => Promise<Gateway>;
+}

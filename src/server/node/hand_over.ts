@@ -39,19 +39,19 @@ export function handOverAndDrain(
 }
 
 /**
- * The driver keeps serving until the etcd clients have disconnected, because they do not retry a
- * rejected request. Other clients are disconnected after the leadership transfer, so that they can
- * find the new leader.
+ * The driver keeps serving until the clients of the gateways have disconnected, because they do not
+ * retry a rejected request. Other clients are disconnected after the leadership transfer, so that
+ * they can find the new leader.
  */
 async function drain(
-  { node, clients, etcd }: NodeParts,
+  { node, clients, etcd, api }: NodeParts,
   { consensus, driver }: Running,
   client: RaftClient | null,
 ): Promise<void> {
-  const etcdLeft = etcd?.leave();
+  const gatewaysLeft = Promise.all([etcd?.leave(), api?.leave()]);
   await client?.settled();
   if (consensus.isLeader) await driver.transferLeadership(null).catch(() => {});
   const clientsLeft = clients.leave().then((streams) => node.port.linger(streams));
-  await etcdLeft;
+  await gatewaysLeft;
   await Promise.all([driver.drain(), clientsLeft]);
 }

@@ -66,6 +66,8 @@ export class NodeParts {
   blackBox: BlackBox | null = null;
   /** Null unless the node serves etcd's API. */
   etcd: Gateway | null = null;
+  /** Null unless the node serves the HTTP API. */
+  api: Gateway | null = null;
   readonly #owner: PartsOwner;
   readonly #membershipEvents: MembershipEvents;
 

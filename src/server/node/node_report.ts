@@ -20,14 +20,15 @@ export function nodeStatus({ node, init, peers, services, witnessWatch }: NodePa
 }
 
 export function nodeReadings(parts: NodeParts): NodeReadings {
-  const { node: { port, running, storage }, store, etcd, backups: { schedule } } = parts;
+  const { node: { port, running, storage }, store, etcd, api, backups: { schedule } } = parts;
   return {
     status: nodeStatus(parts),
     raft: running && readRaft(running),
     ...(parts.catchUp.lacksData && { lacksData: true }),
     log: storage.log.usage ?? null,
     snapshotBytes: storage.snapshots.latest?.totalBytes ?? 0,
-    clientConnections: parts.clients.connectionCount + (etcd?.connectionCount ?? 0),
+    clientConnections: parts.clients.connectionCount + (etcd?.connectionCount ?? 0) +
+      (api?.connectionCount ?? 0),
     limitRefusals: port.limitReports.counts,
     quota: store && store.quota,
     deniedRequests: parts.access.deniedCount,

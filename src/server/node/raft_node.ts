@@ -67,7 +67,7 @@ import { chooseAddress } from "./cluster/own_address.ts";
 import { RemovedError } from "./cluster/removed_error.ts";
 import { isHoldingUpgrade } from "./cluster/upgrade_holds.ts";
 import { optionsFor, witnessHasNoState } from "./cluster/witness_node.ts";
-import type { Gateway, OpenGateway } from "./gateway.ts";
+import type { Gateway, GatewayOpeners } from "./gateway.ts";
 import { handOverAndDrain } from "./hand_over.ts";
 import { NodeParts } from "./node_parts.ts";
 import { nodeReadings, nodeStatus } from "./node_report.ts";
@@ -153,23 +153,33 @@ export class RaftNode implements ServedNode {
   static async start(
     port: Port,
     options: NodeOptions,
-    gateways: { readonly etcd?: OpenGateway } = {},
+    gateways: GatewayOpeners = {},
   ): Promise<RaftNode> {
     checkNodeOptions(options);
     const { runtime } = port;
     // Check the certificate first, so that a wrong certificate leaves the data directory untouched.
     await port.certificate?.open();
     const etcd = options.etcd && gateways.etcd ? await gateways.etcd(port, options.etcd) : null;
-    const storage = await openStorage(runtime, options).catch((error) => {
+    let api: Gateway | null = null;
+    let storage: RaftStorage;
+    try {
+      if (options.api && gateways.api) api = await gateways.api(port, options.api);
+      storage = await openStorage(runtime, options);
+    } catch (error) {
       etcd?.stop();
+      api?.stop();
       throw error;
-    });
+    }
     const raft = new RaftNode(port, optionsFor(storage.directory, options), storage);
     const node = raft.#node;
     const parts = raft.#parts;
     if (etcd !== null) {
       port.offer(etcd);
       node.etcdAddress = etcd.address;
+    }
+    if (api !== null) {
+      port.offer(api);
+      node.apiAddress = api.address;
     }
     try {
       const openMachine = raft.#machine?.open.bind(raft.#machine);
@@ -183,8 +193,8 @@ export class RaftNode implements ServedNode {
       await chooseAddress(node);
       await parts.peers.ownProcess.checkRecordedAddress();
       const neighbours = { own: node.address, all: () => parts.nodeAddresses() };
-      await Promise.all([port.follow(neighbours), etcd?.follow(neighbours)]);
-      raft.#serve(etcd);
+      await Promise.all([port, etcd, api].map((one) => one?.follow(neighbours)));
+      raft.#serve(etcd, api);
     } catch (error) {
       await raft.#end(null);
       throw error;
@@ -193,7 +203,7 @@ export class RaftNode implements ServedNode {
   }
 
   /** Accepts clients, and then bootstraps, joins or resumes the cluster. */
-  #serve(etcd: Gateway | null): void {
+  #serve(etcd: Gateway | null, api: Gateway | null): void {
     const { address, logger, options, port } = this.#node;
     const { access, init, services, store } = this.#parts;
     port.certificate?.reachedAt(address);
@@ -202,6 +212,11 @@ export class RaftNode implements ServedNode {
       this.#parts.etcd = etcd;
       etcd.serve({ node: this.#node, requests: this, store, access });
       logger.info("etcd v3 API listening", { etcd: etcd.address });
+    }
+    if (api !== null) {
+      this.#parts.api = api;
+      api.serve({ node: this.#node, requests: this, store, access });
+      logger.info("HTTP API listening", { api: api.address });
     }
     const { version = "", earlierEvents = [] } = options;
     logger.note("started", "Started", { version, address });
@@ -230,6 +245,10 @@ export class RaftNode implements ServedNode {
 
   get etcdAddress(): Address | null {
     return this.#node.etcdAddress;
+  }
+
+  get apiAddress(): Address | null {
+    return this.#node.apiAddress;
   }
 
   get clusterId(): string {

@@ -53,6 +53,7 @@ export class ThisNode {
   /** The registered address, if it differs from the configured one and still reaches this node. */
   keptAddress: Address | null = null;
   etcdAddress: Address | null = null;
+  apiAddress: Address | null = null;
   /** Null until the node has bootstrapped, joined or resumed a cluster. */
   running: Running | null = null;
 

@@ -89,7 +89,7 @@ class PendingSocket implements BunSocketEvents {
     if (beginsWithTls(first)) return this.#prepare(first);
     const stream = new BunStream(this.#socket);
     if (this.#options.isTlsOptional === true) this.opening.attach(stream);
-    else this.opening.refuse(stream, TLS_REQUIRED);
+    else this.opening.refuse(stream, TLS_REQUIRED, first);
     stream.received(first);
   }
 

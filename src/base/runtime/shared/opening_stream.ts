@@ -104,7 +104,7 @@ export class OpeningStream implements ByteStream {
    * Sends the reason to the peer, closes `stream`, and reports the error to the handler. With
    * `hearsRefused`, it only records the reason.
    */
-  refuse(stream: ByteStream, { code, reason, reasonCode }: TlsFailure): void {
+  refuse(stream: ByteStream, { code, reason, reasonCode }: TlsFailure, first?: Uint8Array): void {
     if (this.#options.hearsRefused === true) {
       this.refusal = reason;
       this.refusalCode = reasonCode;
@@ -113,7 +113,7 @@ export class OpeningStream implements ByteStream {
     const error = new NetworkError(code, reason, { reasonCode });
     this.#settle(stream, { data: () => {}, closed: () => this.#end(error) });
     const { refusal } = this.#options;
-    if (refusal !== undefined) stream.write(refusal(reason, reasonCode));
+    if (refusal !== undefined) stream.write(refusal(reason, reasonCode, first));
     stream.close();
   }
 

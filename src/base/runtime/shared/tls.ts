@@ -156,7 +156,7 @@ export class TlsAcceptor {
       }
       watchAccepted(socket);
       if (this.#options.isTlsOptional === true) opening.attach(new SocketStream(socket));
-      else opening.refuse(new SocketStream(socket), TLS_REQUIRED);
+      else opening.refuse(new SocketStream(socket), TLS_REQUIRED, first);
     });
     this.#options.onConnection(opening);
   }

@@ -22,8 +22,10 @@ import { ServedCalls } from "./etcd_calls.ts";
 import { etcdCalls } from "./services/catalogue.ts";
 import { Stopping } from "./stopping.ts";
 
+type StoreNode = ServingNode & { readonly store: NonNullable<ServingNode["store"]> };
+
 export class EtcdGateway {
-  readonly #host: ServingNode;
+  readonly #host: StoreNode;
   readonly #node: EtcdNode;
   readonly #forwarders: Forwarders;
   readonly #metrics: MetricsPage;
@@ -31,7 +33,7 @@ export class EtcdGateway {
   readonly stopping: Stopping = new Stopping();
   readonly calls: ServedCalls;
 
-  constructor(host: ServingNode) {
+  constructor(host: StoreNode) {
     this.#host = host;
     this.calls = new ServedCalls(etcdCalls, host.node.clock);
     this.#forwarders = new Forwarders(host.node.runtime, host.requests);
@@ -97,10 +99,10 @@ class NodeAdapter implements EtcdNode {
   readonly missedBytesMax: number | undefined;
   readonly watchProgressMs: number;
   readonly maxRequestBytes: number;
-  readonly #host: ServingNode;
+  readonly #host: StoreNode;
   #clusterId = 0n;
 
-  constructor(host: ServingNode) {
+  constructor(host: StoreNode) {
     const { nodeId, etcd } = host.node.options;
     this.clock = host.node.clock;
     this.nodeId = nodeId;

@@ -86,7 +86,9 @@ export class EtcdPort implements Gateway {
 
   serve(node: ServingNode): void {
     this.#listener?.onExposed((address) => this.#port.warnOfNoTls(address));
-    this.#gateway = new EtcdGateway(node);
+    const { store } = node;
+    assert(store !== null, "the options allow the etcd API only with the key-value store");
+    this.#gateway = new EtcdGateway({ ...node, store });
     this.#checkStorage(node.node);
   }
 

@@ -123,6 +123,8 @@ export interface HttpOptions {
    * clients retry on another node. Default: true.
    */
   readonly takesCalls?: () => boolean;
+  /** Formats the errors that HTTP/1.1 reports without the handler. Default: plain text. */
+  readonly errorPage?: (status: number, reason: string) => Omit<HttpResponse, "status">;
   /** Called when the socket has closed, which can be some time after `closed`. */
   readonly gone?: () => void;
 }

@@ -12,7 +12,13 @@ import type { NodeId } from "../../../base/types.ts";
 import type { NodeOptions } from "../options/node_options.ts";
 
 /** Call this before the data directory is created. */
-export function checkWitnessOptions({ formation, etcd }: NodeOptions): void {
+export function checkWitnessOptions({ formation, etcd, api }: NodeOptions): void {
+  if (api !== undefined) {
+    throw new InvalidRequestError(
+      "Cannot serve the HTTP API on a witness: a witness stores no state",
+      { fix: ["point HTTP clients at the servers"] },
+    );
+  }
   if (etcd !== undefined) {
     throw new InvalidRequestError(
       "Cannot serve etcd's API on a witness: a witness stores no keys",

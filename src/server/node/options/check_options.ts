@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { splitAtPort } from "../../../base/address.ts";
+import { isHostName, splitAtPort } from "../../../base/address.ts";
 import {
   checkAddress,
   checkEnum,
@@ -37,7 +37,13 @@ import { KeyValueStore } from "../../../core/state_machine/key_value/key_value_s
 import { versionsOf } from "../../../core/state_machine/versioned_state_machine.ts";
 import { checkTlsSource } from "../../../core/transport/credentials.ts";
 import { timingOf } from "./derived_options.ts";
-import type { ClusterFormation, EtcdOptions, NodeOptions, StartOptions } from "./node_options.ts";
+import type {
+  ApiOptions,
+  ClusterFormation,
+  EtcdOptions,
+  NodeOptions,
+  StartOptions,
+} from "./node_options.ts";
 
 const PORT_MAX = 65_535;
 const MACHINE_METHODS = ["apply", "query", "takeSnapshot", "restoreSnapshot"];
@@ -85,6 +91,7 @@ const OTHERS: Readonly<Record<Exclude<keyof NodeOptions, NumberOption>, true>> =
   tls: true,
   tlsOptional: true,
   insecure: true,
+  api: true,
   etcd: true,
   clusterName: true,
   formation: true,
@@ -130,6 +137,9 @@ const ETCD = knownOptions("etcd", {
     "usage",
   ] satisfies (keyof EtcdOptions)[],
 });
+const API = knownOptions("api", {
+  names: ["host", "port", "allowedHosts"] satisfies (keyof ApiOptions)[],
+});
 const LISTEN = knownOptions("listen", { names: ["host", "port"] });
 const PEER = knownOptions("a peer", { names: ["id", "address"] });
 const FORMATIONS: Readonly<Record<ClusterFormation["kind"], KnownOptions>> = {
@@ -154,9 +164,10 @@ export function withListen(options: StartOptions): NodeOptions {
 }
 
 /** Warns about unknown option names in a call to `Raft.start`. */
-export function checkStartNames(options: Pick<NodeOptions, "etcd">): void {
+export function checkStartNames(options: Pick<NodeOptions, "etcd" | "api">): void {
   checkNames(options, START);
   if (typeof options.etcd === "object") checkNames(options.etcd ?? {}, ETCD);
+  if (typeof options.api === "object") checkNames(options.api ?? {}, API);
 }
 
 export function checkNodeOptions(options: NodeOptions): void {
@@ -177,6 +188,7 @@ export function checkNodeOptions(options: NodeOptions): void {
     warnOfTls(options.tls);
   }
   if (options.etcd !== undefined) checkEtcd(options);
+  if (options.api !== undefined) checkApi(options.api);
   checkFormation(options.formation);
   checkNumbers(options);
   for (const other of options.otherAddresses ?? []) {
@@ -192,6 +204,18 @@ export function checkNodeOptions(options: NodeOptions): void {
   if (logger !== undefined) checkMethods("logger", logger, LOGGER_METHODS);
   const given = OPENERS.filter((name) => options[name] !== undefined);
   checkMethods("the options", options, given);
+}
+
+function checkApi(api: ApiOptions): void {
+  checkObject("api", api, 'an object such as { host: "127.0.0.1", port: 8080 }');
+  checkText("api.host", api.host);
+  checkNumber("api.port", api.port, { min: 0, max: PORT_MAX, isInteger: true });
+  const { allowedHosts = [] } = api;
+  if (!Array.isArray(allowedHosts)) throw invalid("api.allowedHosts", allowedHosts, "an array");
+  for (const host of allowedHosts) {
+    if (typeof host === "string" && isHostName(host)) continue;
+    throw invalid("a host of api.allowedHosts", host, "a host name without a scheme or a port");
+  }
 }
 
 function checkEtcd({ etcd, stateMachine }: NodeOptions): void {

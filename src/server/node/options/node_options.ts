@@ -49,6 +49,20 @@ export type ClusterFormation =
   /** Requires a data directory that already belongs to a cluster. */
   | { readonly kind: "existing" };
 
+/** The options for serving the HTTP API. */
+export interface ApiOptions {
+  /** The host name or IP address to listen on. Use `0.0.0.0` or `::` for all interfaces. */
+  readonly host: string;
+  /** The port, from 1 to 65535. With 0, the operating system chooses a free port. */
+  readonly port: number;
+  /**
+   * Additional host names that clients without TLS may use in a URL, such as the name of a load
+   * balancer. IP addresses, `localhost`, `host` and the host names of the members are always
+   * allowed. Other names are rejected, to prevent DNS rebinding.
+   */
+  readonly allowedHosts?: readonly string[] | undefined;
+}
+
 /** The options for serving the etcd v3 API. */
 export interface EtcdOptions {
   /** The host name or IP address to listen on. Use `0.0.0.0` or `::` for all interfaces. */
@@ -130,6 +144,11 @@ export interface NodeOptions extends NodeSettings, ConnectionBounds, NodeWiring 
    * accepts connections from other hosts.
    */
   readonly insecure?: boolean;
+  /**
+   * Serves the HTTP API on a separate port. The same certificates, access rules and limits apply as
+   * on the node's main port. Default: disabled.
+   */
+  readonly api?: ApiOptions | undefined;
   /**
    * Serves the etcd v3 API, over HTTP/2 and JSON, on a separate port. Requires the built-in
    * key-value store. The same certificates and access rules apply as on the node's main port.

@@ -32,6 +32,7 @@ import {
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import { type ConnectionBounds, ConnectionLimits, ServedClients } from "./connection_limits.ts";
 import { MemoryLimit } from "./memory_limit.ts";
+import { httpNoticeFor } from "./http_notice.ts";
 import { Ipv6Listener } from "./ipv6_listener.ts";
 import { NamedListener, type NodeAddresses } from "./named_listener.ts";
 import { NodeCertificate } from "./node_certificate.ts";
@@ -127,7 +128,8 @@ export class Port {
   async listen(replyTo: (hello: Hello) => HelloReply): Promise<void> {
     this.replyTo = replyTo;
     const options: Omit<ListenOptions, keyof HostAndPort> = {
-      refusal: writeTlsRefusal,
+      refusal: (reason, reasonCode, first) =>
+        (first && httpNoticeFor(first)) ?? writeTlsRefusal(reason, reasonCode),
       onConnection: (stream) => this.#accept(stream),
     };
     this.#listener = await this.openListener(this.#options.listen, options);
@@ -246,6 +248,16 @@ export class Port {
         const replay = new FrameDecoder();
         for (const part of chunks) replay.push(part);
         if (this.take({ stream, hello: null, decoder: replay, handOver })) return;
+        const notice = httpNoticeFor(chunks[0]!);
+        if (notice !== null) {
+          handOver({ data: () => {}, closed: () => {} });
+          this.logOnce(
+            stream,
+            "an HTTP request arrived on the main port, which does not serve HTTP",
+          );
+          stream.write(notice);
+          return stream.close();
+        }
         const isTls = beginsWithTls(chunks[0]!);
         // Log TLS problems only once per host, because the remote side keeps retrying.
         if (isTls || hello instanceof RefusedByDialerError) this.logOnce(stream, hello.message);

@@ -36,7 +36,7 @@ const UNREADABLE: RequestHead = {
   expectsContinue: false,
 };
 
-export interface Http1Options extends Pick<HttpOptions, "clock" | "closed"> {
+export interface Http1Options extends Pick<HttpOptions, "clock" | "closed" | "errorPage"> {
   readonly handler: { http(exchange: Http1Exchange): void };
   /** Limits the request line and headers. Default: `HTTP_HEADERS_BYTES_MAX`. */
   readonly headBytesMax?: number;
@@ -70,6 +70,10 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
 
   get isStopping(): boolean {
     return this.#isStopping;
+  }
+
+  get errorPage(): HttpOptions["errorPage"] {
+    return this.#options.errorPage;
   }
 
   get takesMore(): boolean {
@@ -118,7 +122,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
       // A client whose request races with the close reads this 408, and may safely retry (RFC 9110,
       // 15.5.9).
       if (exchange === null) {
-        new Http1Exchange(this, UNREADABLE).respond(408, "text/plain", `${reason}\n`);
+        new Http1Exchange(this, UNREADABLE).respondError(408, reason);
       } else if (exchange.state === "is over") this.#close();
       else if (exchange.isEndless) exchange.refuse(reason);
     }, STOP_GRACE_MS);
@@ -217,7 +221,7 @@ export class Http1Connection implements HttpProtocol, ExchangeOwner {
     const hasResponse = exchange !== null && exchange.state !== "waits";
     exchange?.cancelled(message);
     if (hasResponse) this.#close();
-    else new Http1Exchange(this, UNREADABLE).respond(status, "text/plain", `${message}\n`);
+    else new Http1Exchange(this, UNREADABLE).respondError(status, message);
   }
 
   #checkDrained(): void {

@@ -5,7 +5,13 @@
  */
 import { toBytes } from "../../../../base/checks.ts";
 import type { ByteBuilder } from "../../../../core/wire/format/byte_builder.ts";
-import type { ExchangeListener, HttpClient, HttpExchange, ResponseBody } from "../calls.ts";
+import type {
+  ExchangeListener,
+  HttpClient,
+  HttpExchange,
+  HttpOptions,
+  ResponseBody,
+} from "../calls.ts";
 import { bodyChunks, lengthOf, NO_LISTENER, RequestBody } from "../exchange.ts";
 import type { RequestHead } from "./request_reader.ts";
 
@@ -15,19 +21,25 @@ const LAST_CHUNK = encoder.encode("0\r\n\r\n");
 
 const REASONS: Readonly<Record<number, string>> = {
   200: "OK",
+  201: "Created",
+  304: "Not Modified",
   400: "Bad Request",
   401: "Unauthorized",
   403: "Forbidden",
   404: "Not Found",
   405: "Method Not Allowed",
   408: "Request Timeout",
+  409: "Conflict",
+  410: "Gone",
   412: "Precondition Failed",
   413: "Content Too Large",
+  422: "Unprocessable Content",
   429: "Too Many Requests",
   431: "Request Header Fields Too Large",
   500: "Internal Server Error",
   501: "Not Implemented",
   503: "Service Unavailable",
+  507: "Insufficient Storage",
 };
 
 /** A response is also over if the client has disconnected. */
@@ -39,6 +51,7 @@ export interface ExchangeOwner {
   /** True if the connection closes after the current response. */
   readonly isStopping: boolean;
   readonly builder: ByteBuilder;
+  readonly errorPage: HttpOptions["errorPage"];
   flush(): void;
   responded(exchange: Http1Exchange): void;
 }
@@ -121,6 +134,11 @@ export class Http1Exchange implements HttpExchange {
     this.#finish();
   }
 
+  respondError(status: number, reason: string): void {
+    const page = this.#owner.errorPage?.(status, reason);
+    this.respond(status, page?.contentType ?? "text/plain", page?.body ?? `${reason}\n`);
+  }
+
   begin(status: number, contentType: string): void {
     if (this.#state !== "waits") return;
     this.#state = "goes on";
@@ -168,7 +186,7 @@ export class Http1Exchange implements HttpExchange {
 
   /** Responds with 503, or ends a streaming response. Also cancels the handler. */
   refuse(reason: string): void {
-    this.respond(503, "text/plain", `${reason}\n`);
+    this.respondError(503, reason);
     this.end();
     this.#body.fail(reason);
     this.#listener.cancelled();
@@ -194,7 +212,8 @@ export class Http1Exchange implements HttpExchange {
     ];
     // HTTP/1.0 has no chunked encoding, so a streaming response ends by closing the connection.
     const endsByClosing = isHttp10 && this.#state === "goes on";
-    if (!endsByClosing) lines.push(length);
+    // The length in a 304 response would describe the omitted body.
+    if (!endsByClosing && status !== 304) lines.push(length);
     for (const [name, value] of Object.entries(this.#moreHeaders)) lines.push(`${name}: ${value}`);
     this.#endsConnection = endsByClosing || !isKeptAlive || this.#owner.isStopping;
     if (this.#endsConnection) lines.push("connection: close");

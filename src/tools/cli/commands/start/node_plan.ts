@@ -113,6 +113,12 @@ function checkWitness(values: StartValues, known: OwnMembership | null): void {
       "omit --witness-store, or add --witness to start a new witness",
     );
   }
+  if (values.api !== undefined) {
+    throw cannotUse(
+      "--api on a witness: a witness stores no state",
+      "use --api only on the servers",
+    );
+  }
   if (etcd !== undefined) {
     throw cannotUse(
       "--etcd on a witness: a witness stores no keys",
@@ -233,9 +239,9 @@ function checkJoin(endpoints: readonly Address[], advertise: Address): void {
 }
 
 /** Without this check, the "address in use" error would wrongly blame another process. */
-function checkPorts(listen: Address, { http, etcd }: StartValues): void {
+function checkPorts(listen: Address, { http, etcd, api }: StartValues): void {
   const taken = [{ flag: "--listen", address: listen }];
-  for (const [flag, address] of [["--etcd", etcd], ["--http", http]] as const) {
+  for (const [flag, address] of [["--api", api], ["--etcd", etcd], ["--http", http]] as const) {
     if (address === undefined) continue;
     const other = taken.find((one) => conflicts(one.address, address));
     if (other !== undefined) {

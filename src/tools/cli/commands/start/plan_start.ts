@@ -117,6 +117,10 @@ function commonOptions(
     monitor,
     leaveOnStop: values.leaveOnStop,
     commandLine: commandLineOf(values, context.resolved),
+    api: values.api === undefined ? undefined : {
+      ...parseAddress(values.api),
+      allowedHosts: values.apiAllowHost?.flatMap((names) => names.split(",")),
+    },
     etcd: values.etcd === undefined ? undefined : {
       ...parseAddress(values.etcd),
       watchProgressMs: values.etcdWatchProgressMs,

@@ -71,6 +71,7 @@ async function reportReady(
     clusterId,
     pid: context.host.pid,
     ...(monitor && { http: monitor.address }),
+    ...(node.apiAddress === null ? {} : { api: node.apiAddress }),
     ...(node.etcdAddress === null ? {} : { etcd: node.etcdAddress }),
   };
   if (values.readyFile !== undefined) {

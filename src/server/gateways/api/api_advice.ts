@@ -1,0 +1,12 @@
+/** Advice for HTTP clients, which do not know whether the node is the binary or the library. */
+
+export const TLS_FIX = "use https:// and a client certificate, as in curl --cacert ca.crt --cert " +
+  "client.crt --key client.key; see raft help tls client";
+
+export const HOST_FIX =
+  "use the node's IP address, or allow the name with --api-allow-host (option api.allowedHosts)";
+
+export const REFUSED_FIX = "check the cluster: raft status";
+
+export const NO_CUSTOM_MACHINE_FIX =
+  "use /v1/kv/KEY, or start the nodes with --state-machine (option stateMachine)";

@@ -1,0 +1,115 @@
+/**
+ * The port that serves the HTTP API (`raft start --api`). Without that flag, this code is not
+ * loaded. Its clients share the certificates, roles, access rules and limits of the main port.
+ *
+ * The port is opened before the data directory, so that "address in use" is reported before any
+ * work is done. Until the node has started, requests get the status 503.
+ *
+ * @module
+ */
+import { hostOf } from "../../../base/address.ts";
+import { assert } from "../../../base/assert.ts";
+import type { ByteStream, Listener } from "../../../base/runtime/runtime.ts";
+import type { Address } from "../../../base/types.ts";
+import { RequestIds } from "../../../core/state_machine/exactly_once/command_id.ts";
+import { Forwarders } from "../../node/clients/forwarder.ts";
+import type { Gateway, ServingNode } from "../../node/gateway.ts";
+import type { ApiOptions } from "../../node/options/node_options.ts";
+import type { NamedListener, NodeAddresses } from "../../node/port/named_listener.ts";
+import type { Port } from "../../node/port/port.ts";
+import { ApiConnection, type ServedApi } from "./api_connection.ts";
+
+export class ApiPort implements Gateway {
+  readonly calls: Gateway["calls"] = [];
+  readonly #port: Port;
+  readonly #options: ApiOptions;
+  readonly #connections = new Set<ApiConnection>();
+  #listener: NamedListener<Listener> | null = null;
+  #nodes: NodeAddresses | null = null;
+  /** Null until the node has started. */
+  #served: ServedApi | null = null;
+
+  private constructor(port: Port, options: ApiOptions) {
+    this.#port = port;
+    this.#options = options;
+  }
+
+  /** @throws {NetworkError} If listening on the address fails. */
+  static async open(port: Port, options: ApiOptions): Promise<ApiPort> {
+    const opened = new ApiPort(port, options);
+    opened.#listener = await port.openListener({ host: options.host, port: options.port }, {
+      protocols: () => ["http/1.1"],
+      hearsRefused: true,
+      onConnection: (stream) => opened.#accept(stream),
+    });
+    return opened;
+  }
+
+  get address(): Address {
+    assert(this.#listener !== null, "a port that was opened listens");
+    return this.#listener.address;
+  }
+
+  get connectionCount(): number {
+    return this.#connections.size;
+  }
+
+  serve(host: ServingNode): void {
+    const { node, requests, store } = host;
+    this.#listener?.onExposed((address) => this.#port.warnOfNoTls(address));
+    this.#served = {
+      host,
+      machine: store === null ? "custom" : "keyValue",
+      forwarders: new Forwarders(node.runtime, requests),
+      commandIds: new RequestIds(node.runtime.random),
+      knownHosts: () => [
+        this.#options.host,
+        ...this.#options.allowedHosts ?? [],
+        ...[node.address, ...this.#nodes?.all() ?? []].map(hostOf),
+      ],
+    };
+  }
+
+  async follow(nodes: NodeAddresses): Promise<void> {
+    this.#nodes = nodes;
+    await this.#listener?.follow(nodes);
+  }
+
+  /** The API does not handle connections on the node's main port. */
+  take(): boolean {
+    return false;
+  }
+
+  async leave(): Promise<void> {
+    void this.#listener?.close();
+    await Promise.all([...this.#connections].map((connection) => connection.leave()));
+    await this.#port.linger([...this.#connections].map(({ stream }) => stream));
+  }
+
+  stop(): void {
+    void this.#listener?.close();
+    this.#served?.forwarders.close();
+    for (const connection of this.#connections) connection.stop();
+  }
+
+  #accept(stream: ByteStream): void {
+    const port = this.#port;
+    const { clients, connections, memory } = port;
+    if (!connections.began(stream)) {
+      stream.start({ data: () => {}, closed: () => connections.ended(stream) });
+      return stream.destroy();
+    }
+    const connection = new ApiConnection(stream, {
+      port,
+      served: this.#served,
+      overLimit: connections.refusalOfClient(stream, clients),
+      gone: () => {
+        this.#connections.delete(connection);
+        memory.delete(connection);
+        connections.ended(stream);
+      },
+    });
+    this.#connections.add(connection);
+    memory.add(connection);
+  }
+}

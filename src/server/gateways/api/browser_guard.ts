@@ -1,0 +1,52 @@
+/**
+ * Prevents web pages from using the API through a visitor's browser.
+ *
+ * A browser marks most requests from a page with `Origin` or `Sec-Fetch-Site`. After DNS rebinding,
+ * a page has the same origin as the API, and its GET requests over plain HTTP have neither header.
+ * Their `Host` header still names the page's domain, so the node accepts only host names that it
+ * knows. With TLS, the browser already rejects a domain that is not in the node's certificate.
+ *
+ * @module
+ */
+import { withoutFinalDot } from "../../../base/address.ts";
+import type { HttpExchange } from "../http/calls.ts";
+import { HOST_FIX } from "./api_advice.ts";
+import { Problem } from "./problems.ts";
+
+/** A browser never runs, embeds or caches a response with these headers. */
+export const PASSIVE_HEADERS: Readonly<Record<string, string>> = {
+  "cache-control": "no-store",
+  "x-content-type-options": "nosniff",
+  "content-security-policy": "default-src 'none'; frame-ancestors 'none'; sandbox",
+  "cross-origin-resource-policy": "same-origin",
+};
+
+const IP_ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+(?:%[\w.-]+)?\])$/;
+
+/** `knownHosts` is called only if the request uses a host name. */
+export function checkNotFromPage(
+  exchange: Pick<HttpExchange, "header" | "client">,
+  knownHosts: () => readonly string[],
+): void {
+  // `none` means that the user typed the address.
+  const site = exchange.header("sec-fetch-site") ?? "none";
+  if (exchange.header("origin") !== null || site !== "none") {
+    throw new Problem("denied", "Requests from web pages are not allowed", {
+      fix: ["send the request from a server, without the headers Origin and Sec-Fetch-Site"],
+    });
+  }
+  const header = exchange.header("host");
+  // Browsers always send the header, but HTTP/1.0 health checks may omit it.
+  if (header === null || exchange.client.certificate !== null) return;
+  const host = normalized(header.replace(/:\d*$/, ""));
+  if (IP_ADDRESS.test(host) || host === "localhost") return;
+  if (knownHosts().some((known) => normalized(known) === host)) return;
+  throw new Problem("denied", `The host name "${host}" is not allowed`, {
+    why: ["the node accepts only its known host names, to prevent DNS rebinding"],
+    fix: [HOST_FIX],
+  });
+}
+
+function normalized(host: string): string {
+  return withoutFinalDot(host.toLowerCase());
+}

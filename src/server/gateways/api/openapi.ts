@@ -1,0 +1,100 @@
+/**
+ * Generates the OpenAPI 3.1 document from the declarations of the routes and their zod schemas.
+ *
+ * @module
+ */
+import * as z from "zod/mini";
+import { PROBLEM_TYPE, type ProblemCode, PROBLEMS } from "./problems.ts";
+import { type Content, RESPONSE_HEADERS, type Route } from "./route.ts";
+import { metadata, results } from "./schemas.ts";
+import type { Fields } from "./validation.ts";
+
+type JsonObject = Record<string, unknown>;
+
+const COMMON_PROBLEMS: readonly ProblemCode[] = ["invalid_request", "denied", "shutdown"];
+
+const KEY_PARAMETER = {
+  name: "key",
+  in: "path",
+  required: true,
+  description: "The percent-encoded bytes of the key. Slashes need no encoding.",
+  schema: { type: "string", minLength: 1 },
+};
+
+export function openApiDocument(routes: readonly Route[]): JsonObject {
+  const paths: Record<string, JsonObject> = {};
+  for (const route of routes) {
+    (paths[route.path] ??= {})[route.method.toLowerCase()] = operationOf(route);
+  }
+  const { schemas } = z.toJSONSchema(metadata, { metadata, uri: referenceTo, io: "input" });
+  const components = Object.entries(schemas).map(([name, { $schema: _, $id: __, ...schema }]) => {
+    return [name, schema];
+  });
+  return {
+    openapi: "3.1.0",
+    info: {
+      title: "raft HTTP API",
+      version: "1",
+      description: "Any node serves any request. If the node uses TLS, the client needs a " +
+        "certificate, and the cluster's access rules apply.",
+    },
+    servers: [{ url: "/" }],
+    security: [{}, { certificate: [] }],
+    paths,
+    components: {
+      schemas: Object.fromEntries(components),
+      securitySchemes: { certificate: { type: "mutualTLS" } },
+    },
+  };
+}
+
+function referenceTo(id: string): string {
+  return `#/components/schemas/${id}`;
+}
+
+function operationOf(route: Route): JsonObject {
+  const { operationId, summary, body } = route;
+  const responses: JsonObject = {};
+  for (const [status, content] of Object.entries(route.responses)) {
+    responses[status] = contentOf(content);
+  }
+  const problem = { media: PROBLEM_TYPE, schema: results.problem };
+  const codes = [...COMMON_PROBLEMS, ...route.problems];
+  for (const status of new Set(codes.map((code) => PROBLEMS[code].status))) {
+    const description = codes.filter((code) => PROBLEMS[code].status === status)
+      .map((code) => `\`${code}\`: ${PROBLEMS[code].title}.`).join(" ");
+    responses[status] = contentOf({ description, ...problem });
+  }
+  responses.default = contentOf({ description: "Any other error.", ...problem });
+  return {
+    operationId,
+    summary,
+    parameters: [
+      ...route.path.endsWith("{key}") ? [KEY_PARAMETER] : [],
+      ...parametersOf(route.parameters, "query"),
+      ...parametersOf(route.headers, "header"),
+    ],
+    ...(body && { requestBody: { ...contentOf(body), required: body.schema !== undefined } }),
+    responses,
+  };
+}
+
+function parametersOf(fields: Fields, place: "query" | "header"): JsonObject[] {
+  const { properties = {} } = z.toJSONSchema(fields, { metadata, io: "input" });
+  return Object.entries(properties).map(([name, property]) => {
+    const { description, ...schema } = property as JsonObject;
+    return { name, in: place, description, schema };
+  });
+}
+
+function contentOf({ description, media, schema, headers }: Content): JsonObject {
+  const type = schema && { schema: { $ref: referenceTo(metadata.get(schema)!.id!) } };
+  const described = headers?.map((name) => {
+    return [name, { description: RESPONSE_HEADERS[name], schema: { type: "string" } }];
+  });
+  return {
+    description,
+    ...(described && { headers: Object.fromEntries(described) }),
+    ...(media !== undefined && { content: { [media]: type ?? {} } }),
+  };
+}

@@ -1,0 +1,83 @@
+/**
+ * Parses the text parts of a request: percent-encoded keys, the query string, entity tags and
+ * `Idempotency-Key`.
+ *
+ * Decoded text is a byte string, with one character per byte, because keys need not be UTF-8. Paths
+ * are never normalized, so `a//b` and `a/../b` are keys like any other.
+ *
+ * @module
+ */
+import { Sha256 } from "../../../base/runtime/sha256.ts";
+import type { Index } from "../../../base/types.ts";
+import {
+  formatRequestId,
+  parseRequestId,
+} from "../../../core/state_machine/exactly_once/command_id.ts";
+import { invalidRequest } from "./problems.ts";
+
+const UNRESERVED = /[\w.~/-]/;
+/** The part of a user-chosen request id that precedes the digest. See command_id.ts. */
+const USER_ID_PREFIX = formatRequestId(new Uint8Array(16)).slice(0, -20);
+
+export function percentDecode(text: string): string {
+  if (!text.includes("%")) return text;
+  return text.replace(/%([\da-f]{2})?/gi, (_, digits?: string) => {
+    if (digits !== undefined) return String.fromCharCode(parseInt(digits, 16));
+    throw invalidRequest(
+      'The URL has a "%" that is not followed by two hexadecimal digits',
+      "write a percent sign as %25",
+    );
+  });
+}
+
+export function percentEncode(bytes: Uint8Array): string {
+  let text = "";
+  for (const byte of bytes) {
+    const character = String.fromCharCode(byte);
+    text += UNRESERVED.test(character)
+      ? character
+      : `%${byte.toString(16).padStart(2, "0").toUpperCase()}`;
+  }
+  return text;
+}
+
+/** A plus sign is a space, as in HTML forms and in the URL libraries of most languages. */
+export function parseQueryString(query: string): Map<string, string> {
+  const parameters = new Map<string, string>();
+  for (const pair of query.replaceAll("+", " ").split("&")) {
+    if (pair === "") continue;
+    const equals = pair.includes("=") ? pair.indexOf("=") : pair.length;
+    const name = percentDecode(pair.slice(0, equals));
+    if (parameters.has(name)) throw invalidRequest(`The parameter "${name}" appears twice`);
+    parameters.set(name, percentDecode(pair.slice(equals + 1)));
+  }
+  return parameters;
+}
+
+export function entityTag(revision: Index): string {
+  return `"${revision}"`;
+}
+
+/** Also accepts a tag without quotes, because shells often remove them. */
+export function revisionOfTag(tag: string): Index {
+  return Number(tag.replaceAll('"', ""));
+}
+
+/** Implements the comparison of `If-Match` and `If-None-Match` for a key that exists. */
+export function matchesRevision(tags: string, revision: Index): boolean {
+  return tags === "*" ||
+    tags.split(",").some((tag) => revisionOfTag(tag.trim().replace(/^W\//, "")) === revision);
+}
+
+/**
+ * Returns the same id as `requestIdFromText`, which is asynchronous. The header may be quoted,
+ * because the IETF draft defines it as a structured string.
+ */
+export function commandIdOf(idempotencyKey: string): Uint8Array {
+  const text = /^"(.+)"$/.exec(idempotencyKey)?.[1] ?? idempotencyKey;
+  const printed = parseRequestId(text);
+  if (printed !== null) return printed;
+  const sum = new Sha256();
+  sum.update(new TextEncoder().encode(text));
+  return parseRequestId(USER_ID_PREFIX + sum.digest().slice(0, 20))!;
+}

@@ -1,0 +1,157 @@
+/**
+ * The declaration of a route. The same declaration dispatches requests, validates them, and
+ * generates the route's part of the OpenAPI document.
+ *
+ * @module
+ */
+import type * as z from "zod/mini";
+import { parseDuration, type QuantityRange } from "../../../core/config/units.ts";
+import type {
+  Consistency,
+  ProposalOutcome,
+  QueryFreshness,
+  QueryOutcome,
+} from "../../../core/wire/messages/client_messages.ts";
+import type { ResponseBody } from "../http/calls.ts";
+import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
+import type { ClusterCalls } from "./cluster_calls.ts";
+import { invalidRequest, type ProblemCode } from "./problems.ts";
+import { commandIdOf } from "./request_text.ts";
+import type { Fields } from "./validation.ts";
+
+export const JSON_MEDIA = "application/json";
+export const BYTES_MEDIA = "application/octet-stream";
+
+export const RESPONSE_HEADERS = {
+  "ETag": "The revision of the key, in quotes.",
+  "Raft-Create-Revision": "The revision at which the key was created.",
+  "Raft-Version": "The number of writes to the key since it was created.",
+  "Raft-Index": "The log index of the command, or the applied index at which the query ran.",
+  "Raft-Age-Ms": "For a stale read: the age of the node's state in milliseconds.",
+  "Idempotent-Replayed": "true if an earlier attempt with this Idempotency-Key was applied.",
+} as const;
+
+export interface Call<Parameters = unknown, Headers = unknown> {
+  /** Empty if the path has no key. */
+  readonly key: Uint8Array;
+  readonly parameters: Parameters;
+  readonly headers: Headers;
+  readonly body: Uint8Array;
+  readonly cluster: ClusterCalls;
+  readonly exchange: Http1Exchange;
+  /** The handler may add response headers, with names in lower case. */
+  readonly responseHeaders: Record<string, string>;
+}
+
+export interface Reply {
+  readonly status: number;
+  readonly contentType: string;
+  readonly body: ResponseBody;
+}
+
+export interface Content {
+  readonly description: string;
+  /** Absent if there is no body. */
+  readonly media?: string;
+  readonly schema?: z.ZodMiniType;
+  readonly headers?: readonly (keyof typeof RESPONSE_HEADERS)[];
+}
+
+export interface Route<Parameters extends Fields = Fields, Headers extends Fields = Fields> {
+  readonly operationId: string;
+  /** A GET route also serves HEAD. */
+  readonly method: "GET" | "PUT" | "POST" | "DELETE";
+  /** A final `{key}` matches the rest of the path. */
+  readonly path: string;
+  readonly summary: string;
+  /** The state machine that the route needs. Default: any. */
+  readonly machine?: "keyValue" | "custom";
+  readonly parameters: Parameters;
+  readonly headers: Headers;
+  /** Absent if the request must have no body. */
+  readonly body?: Content;
+  readonly responses: Readonly<Record<number, Content>>;
+  /** The errors in addition to those that every route can return. */
+  readonly problems: readonly ProblemCode[];
+  /** Returns null if the handler has started a streaming response. */
+  handle(call: Call<z.output<Parameters>, z.output<Headers>>): Promise<Reply | null>;
+}
+
+export const READ_PROBLEMS: readonly ProblemCode[] = [
+  "overloaded",
+  "wrong_state_machine",
+  "no_quorum",
+  "too_stale",
+  "refused",
+];
+
+export const WRITE_PROBLEMS: readonly ProblemCode[] = [
+  "request_expired",
+  "answer_forgotten",
+  "too_large",
+  "request_id_reused",
+  "overloaded",
+  "wrong_state_machine",
+  "no_quorum",
+  "unknown_outcome",
+  "refused",
+  "no_space",
+];
+
+/** Infers the handler's types from the schemas. */
+export function route<Parameters extends Fields, Headers extends Fields>(
+  declaration: Route<Parameters, Headers>,
+): Route {
+  return declaration as unknown as Route;
+}
+
+export function jsonReply(document: unknown, status: number = 200): Reply {
+  return { status, contentType: JSON_MEDIA, body: `${JSON.stringify(document)}\n` };
+}
+
+export function bytesReply(body: Uint8Array): Reply {
+  return { status: 200, contentType: BYTES_MEDIA, body };
+}
+
+export function durationOf(
+  text: string,
+  { name, ...range }: QuantityRange & { readonly name: string },
+): number {
+  try {
+    return parseDuration(text, range);
+  } catch (error) {
+    throw invalidRequest(`Invalid parameter "${name}": ${(error as Error).message}`);
+  }
+}
+
+interface FreshnessParameters {
+  readonly consistency?: Consistency | undefined;
+  readonly maxAge?: string | undefined;
+}
+
+export function freshnessOf(
+  { consistency = "linearizable", maxAge }: FreshnessParameters,
+): QueryFreshness {
+  if (maxAge === undefined) return { consistency, maxAgeMs: 0 };
+  if (consistency !== "stale") throw invalidRequest("Cannot use maxAge without consistency=stale");
+  return { consistency, maxAgeMs: durationOf(maxAge, { name: "maxAge", min: 1 }) };
+}
+
+export async function sendQuery(
+  { cluster, parameters, responseHeaders }: Call<FreshnessParameters>,
+  query: Uint8Array,
+): Promise<QueryOutcome> {
+  const outcome = await cluster.query(query, freshnessOf(parameters));
+  if (parameters.consistency === "stale") responseHeaders["raft-age-ms"] = String(outcome.ageMs);
+  return outcome;
+}
+
+export async function sendCommand(
+  call: Call<unknown, { readonly "Idempotency-Key"?: string | undefined }>,
+  command: Uint8Array,
+): Promise<ProposalOutcome> {
+  const key = call.headers["Idempotency-Key"];
+  const outcome = await call.cluster.propose(command, key === undefined ? null : commandIdOf(key));
+  if (outcome.duplicate && key !== undefined) call.responseHeaders["idempotent-replayed"] = "true";
+  return outcome;
+}

@@ -1,0 +1,135 @@
+/**
+ * Finds the route of a request, validates the request, and sends the route's response or a problem.
+ *
+ * @module
+ */
+import { fromByteString } from "../../../core/state_machine/byte_string.ts";
+import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
+import { NO_CUSTOM_MACHINE_FIX } from "./api_advice.ts";
+import { checkNotFromPage, PASSIVE_HEADERS } from "./browser_guard.ts";
+import type { ClusterCalls } from "./cluster_calls.ts";
+import { keyRoutes } from "./key_routes.ts";
+import { machineRoutes } from "./machine_routes.ts";
+import { openApiDocument } from "./openapi.ts";
+import { invalidRequest, Problem, PROBLEM_TYPE, type ProblemCode, problemOf } from "./problems.ts";
+import { percentDecode } from "./request_text.ts";
+import { JSON_MEDIA, jsonReply, type Reply, type Route, route } from "./route.ts";
+import { headers, parameters } from "./schemas.ts";
+import { readHeaders, readParameters } from "./validation.ts";
+import { watchRoutes } from "./watch_routes.ts";
+
+export interface RouterContext {
+  readonly machine: NonNullable<Route["machine"]>;
+  readonly knownHosts: () => readonly string[];
+  /** @throws {Problem} If the node does not serve this client. */
+  readonly cluster: () => ClusterCalls;
+}
+
+let document: Reply | null = null;
+
+const describe = route({
+  operationId: "getOpenApi",
+  method: "GET",
+  path: "/v1/openapi.json",
+  summary: "Read this document",
+  parameters: parameters.none,
+  headers: headers.none,
+  responses: { 200: { description: "The OpenAPI document.", media: JSON_MEDIA } },
+  problems: [],
+  handle: () => Promise.resolve(document ??= jsonReply(openApiDocument(ROUTES))),
+});
+
+const ROUTES: readonly Route[] = [...keyRoutes, ...watchRoutes, ...machineRoutes, describe];
+
+/** The routes of each path. A path that takes a key ends with the slash before the key. */
+const BY_PATH = new Map<string, Route[]>();
+for (const one of ROUTES) {
+  const path = one.path.replace("{key}", "");
+  BY_PATH.set(path, [...BY_PATH.get(path) ?? [], one]);
+}
+
+/** After these errors, an earlier attempt with the same `Idempotency-Key` may still apply. */
+const UNCHECKED: readonly ProblemCode[] = [
+  "denied",
+  "overloaded",
+  "no_quorum",
+  "shutdown",
+  "refused",
+  "no_space",
+];
+
+/** Never rejects. */
+export async function handleRequest(
+  exchange: Http1Exchange,
+  context: RouterContext,
+): Promise<void> {
+  const responseHeaders = { ...PASSIVE_HEADERS };
+  exchange.addHeaders(responseHeaders);
+  try {
+    const cluster = context.cluster();
+    checkNotFromPage(exchange, context.knownHosts);
+    const { found, key } = findRoute(exchange, responseHeaders);
+    if ((found.machine ?? context.machine) !== context.machine) throw wrongMachine(context.machine);
+    const reply = await found.handle({
+      key,
+      parameters: readParameters(found.parameters, exchange.query),
+      headers: readHeaders(found.headers, exchange),
+      body: await readBody(exchange, found),
+      cluster,
+      exchange,
+      responseHeaders,
+    });
+    if (reply !== null) exchange.respond(reply.status, reply.contentType, reply.body);
+  } catch (error) {
+    let problem = problemOf(error);
+    const { method } = exchange;
+    const isKeyed = method !== "GET" && exchange.header("idempotency-key") !== null;
+    if (isKeyed && UNCHECKED.includes(problem.code)) problem = problem.with({ applied: "unknown" });
+    if (problem.status === 429 || problem.status === 503) responseHeaders["retry-after"] = "1";
+    exchange.respond(problem.status, PROBLEM_TYPE, `${problem.toJson()}\n`);
+  }
+}
+
+function findRoute(
+  { method, path }: Http1Exchange,
+  responseHeaders: Record<string, string>,
+): { readonly found: Route; readonly key: Uint8Array } {
+  const keyAt = path.indexOf("/", "/v1/".length) + 1 || path.length;
+  const routes = BY_PATH.get(path.slice(0, keyAt));
+  if (routes === undefined) {
+    throw new Problem("not_found", `There is no route for the path ${path.slice(0, 100)}`, {
+      fix: ["a key has the path /v1/kv/KEY; see /v1/openapi.json for all routes"],
+    });
+  }
+  const found = routes.find((one) => one.method === (method === "HEAD" ? "GET" : method));
+  if (found === undefined) {
+    const allowed = routes.map((one) => one.method === "GET" ? "GET, HEAD" : one.method).join(", ");
+    responseHeaders.allow = allowed;
+    throw new Problem("method_not_allowed", `Cannot use ${method} on ${routes[0]!.path}`, {
+      fix: [`use one of these methods: ${allowed}`],
+    });
+  }
+  if (keyAt === path.length && path.endsWith("/")) {
+    throw invalidRequest(
+      "Cannot use an empty key",
+      "in a script, check for an empty variable; to list the keys: GET /v1/kv?prefix=PREFIX",
+    );
+  }
+  return { found, key: fromByteString(percentDecode(path.slice(keyAt))) };
+}
+
+async function readBody(exchange: Http1Exchange, { body, path }: Route): Promise<Uint8Array> {
+  const bytes = await exchange.body();
+  if (body !== undefined || bytes.length === 0) return bytes;
+  throw invalidRequest(
+    `${exchange.method} ${path} takes no body`,
+    "put the parameters in the query string: see /v1/openapi.json",
+  );
+}
+
+function wrongMachine(machine: RouterContext["machine"]): Problem {
+  const [runs, fix] = machine === "custom"
+    ? ["a custom state machine", "use POST /v1/propose and POST /v1/query"]
+    : ["the key-value store", NO_CUSTOM_MACHINE_FIX];
+  return new Problem("wrong_state_machine", `This cluster runs ${runs}`, { fix: [fix] });
+}

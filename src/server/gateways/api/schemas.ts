@@ -1,0 +1,254 @@
+/**
+ * The zod schemas of the HTTP API. They validate the requests, and openapi.ts generates the OpenAPI
+ * document from them. The `error` of a schema completes the sentence "expected …".
+ *
+ * @module
+ */
+import * as z from "zod/mini";
+import { LIST_ITEMS_MAX, TTL_MS_MAX } from "../../../base/limits.ts";
+import { type ProblemCode, PROBLEMS } from "./problems.ts";
+
+/** The descriptions for the OpenAPI document. A schema with an `id` becomes a named component. */
+export const metadata: z.core.$ZodRegistry<{ id?: string; description?: string }> = z.registry();
+
+function described<Schema extends z.ZodMiniType>(schema: Schema, description: string): Schema {
+  metadata.add(schema, { description });
+  return schema;
+}
+
+function named<Schema extends z.ZodMiniType>(id: string, schema: Schema): Schema {
+  metadata.add(schema, { id });
+  return schema;
+}
+
+function optional<Schema extends z.ZodMiniType>(schema: Schema, description: string) {
+  return z.optional(described(schema, description));
+}
+
+function integer(min: number, max: number = Number.MAX_SAFE_INTEGER) {
+  const error = `an integer from ${min} to ${max}`;
+  return z.int({ error }).check(z.gte(min, { error }), z.lte(max, { error }));
+}
+
+function matching(pattern: RegExp, error: string) {
+  return z.string({ error }).check(z.regex(pattern, { error }));
+}
+
+function oneOf<const Values extends readonly string[]>(...values: Values) {
+  return z.enum(values, { error: values.map((value) => `"${value}"`).join(" or ") });
+}
+
+const flag = () => z.boolean({ error: "true or false" });
+const text = () => z.string({ error: "a string" });
+const duration = () => matching(/^\d[\w.]*[a-z]$/, "a duration with a unit, such as 30s or 5m");
+const list = <Item extends z.ZodMiniType>(item: Item) => z.array(item, { error: "an array" });
+const fields = <Shape extends z.core.$ZodShape>(shape: Shape) =>
+  z.strictObject(shape, { error: "an object" });
+
+const freshness = {
+  consistency: optional(
+    oneOf("linearizable", "lease", "stale"),
+    "The consistency level of a read. Default: linearizable. A stale read needs no quorum.",
+  ),
+  maxAge: optional(duration(), "For a stale read: the maximum age of the node's state."),
+};
+const revision = optional(integer(1), "Reads the state as it was at this revision.");
+const prefix = optional(text(), "Selects the keys that start with these bytes. Default: all keys.");
+const watching = {
+  from: optional(integer(1), "The first revision to send. Default: only future changes."),
+  previous: optional(flag(), "If true, each change includes the previous entry of its key."),
+  ...freshness,
+};
+
+/** The query parameters of each kind of request. */
+export const parameters = {
+  none: fields({}),
+  read: fields(freshness),
+  get: fields({ revision, ...freshness }),
+  put: fields({ ttl: optional(duration(), "The time to live, such as 30s. Default: no expiry.") }),
+  increment: fields({
+    by: optional(integer(Number.MIN_SAFE_INTEGER), "The amount to add. Default: 1."),
+  }),
+  list: fields({
+    prefix,
+    after: optional(text(), "Returns only the keys that follow this key in byte order."),
+    limit: optional(integer(1, LIST_ITEMS_MAX), "The maximum number of keys in the page."),
+    values: optional(flag(), "If false, the items have no values. Default: true."),
+    revision,
+    ...freshness,
+  }),
+  watchKey: fields(watching),
+  watchPrefix: fields({ prefix, ...watching }),
+};
+
+const idempotency = {
+  "Idempotency-Key": optional(
+    matching(/^[\x20-\x7e]{1,128}$/, "1 to 128 ASCII characters, such as a UUID"),
+    "A unique text for this write. Retries with the same text are applied once, within the " +
+      "deduplication window.",
+  ),
+};
+
+/** The request headers of each kind of request. */
+export const headers = {
+  none: fields({}),
+  write: fields(idempotency),
+  conditionalWrite: fields({
+    "If-Match": optional(
+      matching(
+        /^(?:\*|"[1-9]\d{0,15}"|[1-9]\d{0,15})$/,
+        'one ETag such as "12", or *; use If-None-Match: * for a key that must not exist',
+      ),
+      "The ETag that the key must have, or * if the key must exist.",
+    ),
+    "If-None-Match": optional(oneOf("*"), "The key must not exist."),
+    ...idempotency,
+  }),
+  conditionalRead: fields({
+    "If-Match": optional(text(), "The response is 412 unless the key has one of these ETags."),
+    "If-None-Match": optional(text(), "The response is 304 if the key has one of these ETags."),
+  }),
+  watch: fields({
+    "Last-Event-ID": optional(
+      matching(/^(?:\d{1,16}(?:\.[1-9]\d{0,8})?)?$/, "the id of an event, such as 12 or 12.3"),
+      "Resumes after the event with this id. It takes precedence over the parameter from.",
+    ),
+  }),
+};
+
+const keyEncoding = optional(oneOf("base64"), "Present if the key or prefix is base64, not UTF-8.");
+const encoding = optional(oneOf("base64"), "Present if the value is base64, not UTF-8.");
+const returnPrevious = optional(flag(), "If true, the result includes the previous entries.");
+
+const compare = named(
+  "Compare",
+  fields({
+    key: optional(text(), "The key to check."),
+    prefix: optional(text(), "Checks every key with this prefix. Use it instead of key."),
+    keyEncoding,
+    is: optional(oneOf("=", "!=", "<", ">"), "The operator. Default: =."),
+    exists: z.optional(flag()),
+    value: z.optional(text()),
+    encoding,
+    revision: z.optional(integer(0)),
+    createRevision: z.optional(integer(0)),
+    version: z.optional(integer(0)),
+    leaseId: z.optional(integer(0)),
+  }),
+);
+
+const step: z.ZodMiniType = named(
+  "Step",
+  // Unlike `union`, `xor` reports the issues of all alternatives, from which the best is chosen.
+  z.xor([
+    fields({
+      put: text(),
+      keyEncoding,
+      value: z.optional(text()),
+      encoding,
+      ttlMs: z.optional(integer(1, TTL_MS_MAX)),
+      leaseId: z.optional(integer(1)),
+      keepValue: optional(flag(), "Keeps the current value. Use it instead of value."),
+      keepLifetime: optional(flag(), "Keeps the current time to live or lease."),
+      returnPrevious,
+    }),
+    fields({ get: text(), keyEncoding, revision }),
+    fields({
+      list: text(),
+      keyEncoding,
+      limit: z.optional(integer(0)),
+      withValues: z.optional(flag()),
+      order: z.optional(fields({
+        by: oneOf("key", "version", "createRevision", "revision", "value"),
+        descending: z.optional(flag()),
+      })),
+      createRevisionMax: z.optional(integer(0)),
+      revision,
+    }),
+    fields({ delete: text(), keyEncoding, returnPrevious }),
+    fields({ deletePrefix: text(), keyEncoding, returnPrevious }),
+    z.lazy(() => transaction),
+  ], { error: "an object with put, get, list, delete, deletePrefix or then" }),
+);
+
+export const transaction: z.ZodMiniType = named(
+  "Transaction",
+  fields({
+    compare: optional(list(compare), "The conditions. Each has a key and one property to check."),
+    then: optional(list(step), "The steps to run if all conditions are true."),
+    else: optional(list(step), "The steps to run if any condition is false."),
+  }),
+);
+
+const entryFields = {
+  key: text(),
+  keyEncoding,
+  value: z.optional(text()),
+  encoding,
+  revision: integer(0),
+  createRevision: integer(0),
+  version: integer(0),
+};
+const entry = named("Entry", z.object(entryFields));
+
+const stepResult: z.ZodMiniType = named(
+  "StepResult",
+  z.union([
+    z.object({ created: flag(), previous: z.optional(entry) }),
+    entry,
+    described(z.null(), "The result of a get step for a key that does not exist."),
+    z.object({ items: list(entry), more: flag() }),
+    z.object({ deleted: integer(0), previous: z.optional(list(entry)) }),
+    z.object({ succeeded: flag(), results: list(z.lazy(() => stepResult)) }),
+  ]),
+);
+
+/** The JSON responses. They are not validated at run time. */
+export const results = {
+  put: named("PutResult", z.object({ revision: integer(1), created: flag() })),
+  delete: named("DeleteResult", z.object({ revision: integer(0), deleted: integer(0, 1) })),
+  increment: named(
+    "IncrementResult",
+    z.object({ revision: integer(1), value: integer(Number.MIN_SAFE_INTEGER) }),
+  ),
+  list: named(
+    "Page",
+    z.object({
+      revision: described(integer(0), "The revision at which the keys were read."),
+      items: list(entry),
+      more: flag(),
+      next: optional(text(), "The path and query of the next page. Present if more is true."),
+    }),
+  ),
+  transaction: named(
+    "TransactionResult",
+    z.object({ succeeded: flag(), revision: integer(0), results: list(stepResult) }),
+  ),
+  change: named(
+    "Change",
+    z.object({
+      op: oneOf("put", "delete", "expire"),
+      ...entryFields,
+      previous: z.optional(entry),
+    }),
+  ),
+  problem: named(
+    "Problem",
+    z.object({
+      type: text(),
+      title: text(),
+      status: integer(400, 599),
+      detail: text(),
+      code: oneOf(...Object.keys(PROBLEMS) as ProblemCode[]),
+      applied: described(oneOf("no", "yes", "unknown"), "Whether the write took effect."),
+      fix: described(list(text()), "Suggested steps to resolve the error."),
+      why: z.optional(list(text())),
+      revision: optional(integer(0), "For condition_failed: the key's revision, or 0."),
+      keptFrom: optional(integer(0), "For compacted: the oldest available revision."),
+      idempotencyKey: optional(
+        text(),
+        "For a write without an Idempotency-Key whose outcome is unknown: the key for a retry.",
+      ),
+    }),
+  ),
+};

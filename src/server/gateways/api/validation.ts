@@ -1,0 +1,98 @@
+/**
+ * Validates the parts of a request against their schemas, and explains the first fault.
+ *
+ * Unknown parameters and fields are rejected, because ignoring a misspelled one could change the
+ * meaning of a write.
+ *
+ * @module
+ */
+import type * as z from "zod/mini";
+import { nearestMatch } from "../../../core/config/nearest_match.ts";
+import { invalidRequest, type Problem } from "./problems.ts";
+import { parseQueryString } from "./request_text.ts";
+
+export type Fields = z.ZodMiniObject<z.core.$ZodShape, z.core.$strict>;
+
+/** A route that does not support these headers must reject them instead of ignoring them. */
+const CONDITIONS = ["If-Match", "If-None-Match"];
+
+export function readParameters<Schema extends Fields>(
+  schema: Schema,
+  query: string,
+): z.output<Schema> {
+  if (query === "") return {} as z.output<Schema>;
+  const values: Record<string, unknown> = {};
+  for (const [name, text] of parseQueryString(query)) {
+    if (!Object.hasOwn(schema.shape, name)) throw unknownParameter(name, Object.keys(schema.shape));
+    values[name] = typedValue(schema.shape[name]!, text);
+  }
+  return validate(schema, values, "parameter");
+}
+
+export function readHeaders<Schema extends Fields>(
+  schema: Schema,
+  request: { readonly method: string; header(name: string): string | null },
+): z.output<Schema> {
+  let values: Record<string, string> | null = null;
+  for (const name of Object.keys(schema.shape)) {
+    const value = request.header(name.toLowerCase());
+    if (value !== null) (values ??= {})[name] = value;
+  }
+  for (const name of request.method === "POST" ? CONDITIONS : []) {
+    if (request.header(name.toLowerCase()) === null) continue;
+    throw invalidRequest(
+      `This route does not support the header ${name}`,
+      "use a conditional PUT or DELETE, or a transaction with compare",
+    );
+  }
+  return values === null ? {} as z.output<Schema> : validate(schema, values, "header");
+}
+
+/** `kind` is the word for a member of `value` in an error message. */
+export function validate<Schema extends z.ZodMiniType>(
+  schema: Schema,
+  value: unknown,
+  kind: "parameter" | "header" | "field",
+): z.output<Schema> {
+  const result = schema.safeParse(value);
+  if (result.success) return result.data;
+  const issue = innermost(result.error.issues[0]!);
+  const path = issue.path.map(String).join(".");
+  if (issue.code === "unrecognized_keys") {
+    throw invalidRequest(`Unknown ${kind} "${issue.keys[0]}"${path && ` in ${path}`}`);
+  }
+  const what = path === "" ? "body" : `${kind} "${path}"`;
+  throw invalidRequest(`Invalid ${what}: expected ${issue.message}`);
+}
+
+/** For a union, returns the issue of the alternative that knows the most fields of the value. */
+function innermost(issue: z.core.$ZodIssue): z.core.$ZodIssue {
+  if (issue.code !== "invalid_union") return issue;
+  const costOf = (issues: readonly z.core.$ZodIssue[]): number =>
+    issues.reduce(
+      (sum, one) => sum + (one.code === "unrecognized_keys" ? 2 * one.keys.length : 1),
+      0,
+    );
+  const inner = issue.errors.toSorted((one, other) => costOf(one) - costOf(other))[0]?.[0];
+  if (inner === undefined || (inner.code === "invalid_type" && inner.path.length === 0)) {
+    return issue;
+  }
+  return innermost({ ...inner, path: [...issue.path, ...inner.path] });
+}
+
+/** Text that does not have the form of the schema's type is left for the schema to reject. */
+function typedValue(schema: z.core.$ZodType, text: string): unknown {
+  const { type } = (schema as z.ZodMiniOptional).def.innerType._zod.def;
+  if (type === "number" && /^-?\d+$/.test(text)) return Number(text);
+  if (type === "boolean" && (text === "true" || text === "false")) return text === "true";
+  return text;
+}
+
+function unknownParameter(name: string, known: readonly string[]): Problem {
+  const near = name.length > 64 ? undefined : nearestMatch(name, known);
+  const expected = known.length === 0
+    ? 'this route has no parameters; write a "?" in a key as %3F'
+    : `expected one of: ${known.join(", ")}`;
+  const fix = near === undefined ? expected : `did you mean "${near}"?`;
+  return invalidRequest(`Unknown parameter "${name}"`, fix);
+}

@@ -1,0 +1,72 @@
+/**
+ * Tracks the position of a watch, and formats its changes as Server-Sent Events.
+ *
+ * The id of an event is the position after that event. `12` means that all changes up to revision
+ * 12 were sent. `12.3` means that the first three changes of revision 12 were sent, and that more
+ * may follow. Every node has the same history, so a watch can resume from an id on any node.
+ *
+ * @module
+ */
+import type { Index } from "../../../base/types.ts";
+import type { KvChange, KvChanges } from "../../../core/wire/messages/kv_messages.ts";
+import { entryJson } from "./json_forms.ts";
+import { invalidRequest } from "./problems.ts";
+
+export class WatchPosition {
+  /** The revision from which the node must send changes. 0 means only future changes. */
+  readonly from: Index;
+  /** The first revision that was not sent completely, and the count of its changes so far. */
+  #revision: Index;
+  #count = 0;
+  /** The client already has this many changes of the revision `from`. */
+  readonly #skipCount: number;
+
+  /** `lastEventId` is empty or matches its schema. It takes precedence over `from`. */
+  constructor(lastEventId: string, from: Index) {
+    const [revision = 0, count = 0] = lastEventId.split(".").map(Number);
+    const resumed = count === 0 ? revision + 1 : revision;
+    if (!Number.isSafeInteger(resumed) || resumed === 0) {
+      throw invalidRequest(`Invalid header "Last-Event-ID": no event has the id ${lastEventId}`);
+    }
+    this.from = this.#revision = lastEventId === "" ? from : resumed;
+    this.#skipCount = count;
+  }
+
+  /** Returns the events for one notification. The text is never empty. */
+  eventsOf({ changes, revision: complete }: KvChanges): string {
+    let text = "";
+    for (const [at, change] of changes.entries()) {
+      const { revision } = change;
+      this.#count = revision === this.#revision ? this.#count + 1 : 1;
+      this.#revision = revision;
+      if (revision === this.from && this.#count <= this.#skipCount) continue;
+      const isLast = revision <= complete && changes[at + 1]?.revision !== revision;
+      text += eventText(change.op, {
+        id: isLast ? `${revision}` : `${revision}.${this.#count}`,
+        data: changeJson(change),
+      });
+    }
+    if (text !== "") return text;
+    const isWithin = this.#revision > complete &&
+      (this.#count > 0 || (this.#revision === this.from && this.#skipCount > 0));
+    // A progress event would move the client's position back to the start of the revision.
+    if (isWithin) return ":\n\n";
+    return eventText("progress", { id: `${complete}`, data: `{"revision":${complete}}` });
+  }
+}
+
+export function eventText(
+  type: string,
+  { id, data }: { readonly id?: string; readonly data: string },
+): string {
+  return `event: ${type}\n${id === undefined ? "" : `id: ${id}\n`}data: ${data}\n\n`;
+}
+
+function changeJson(change: KvChange): string {
+  const { op, key, previous } = change;
+  return JSON.stringify({
+    op,
+    ...entryJson(change, op === "put"),
+    ...(previous !== null && { previous: entryJson({ ...previous, key }) }),
+  });
+}

@@ -1,0 +1,103 @@
+/**
+ * The routes that stream changes as Server-Sent Events.
+ *
+ * If the node may miss changes, for example after it loses contact with the leader, the stream ends
+ * with a `problem` event. The client then resumes on any node with `Last-Event-ID`.
+ *
+ * @module
+ */
+import type * as z from "zod/mini";
+import { fromByteString } from "../../../core/state_machine/byte_string.ts";
+import { keyRange, prefixRange } from "../../../core/state_machine/key_value/key_range.ts";
+import { decodeKvResult, encodeKvWatch } from "../../../core/wire/messages/kv_codec.ts";
+import type { KvKeys } from "../../../core/wire/messages/kv_messages.ts";
+import { compactedProblem, invalidRequest, type Problem } from "./problems.ts";
+import { type Call, freshnessOf, READ_PROBLEMS, type Route, route } from "./route.ts";
+import { headers, parameters } from "./schemas.ts";
+import { eventText, WatchPosition } from "./watch_position.ts";
+
+const EVENTS_MEDIA = "text/event-stream";
+
+const common = {
+  method: "GET",
+  machine: "keyValue",
+  headers: headers.watch,
+  responses: {
+    200: {
+      description: "Server-Sent Events. The data of put, delete and expire is a Change. A " +
+        "progress event only advances the id. A problem event has a Problem, and ends the stream.",
+      media: EVENTS_MEDIA,
+    },
+  },
+  problems: [...READ_PROBLEMS, "compacted"],
+} as const;
+
+export const watchRoutes: readonly Route[] = [
+  route({
+    ...common,
+    operationId: "watchKey",
+    path: "/v1/watch/{key}",
+    summary: "Stream the changes of a key",
+    parameters: parameters.watchKey,
+    handle: (call) => stream(call, keyRange(call.key)),
+  }),
+  route({
+    ...common,
+    operationId: "watchPrefix",
+    path: "/v1/watch",
+    summary: "Stream the changes of the keys with a prefix",
+    parameters: parameters.watchPrefix,
+    handle: (call) => stream(call, prefixRange(fromByteString(call.parameters.prefix ?? ""))),
+  }),
+];
+
+/** Resolves after the stream has ended. Rejects if the watch fails before the response starts. */
+function stream(
+  call: Call<z.output<typeof parameters.watchKey>, z.output<typeof headers.watch>>,
+  keys: KvKeys,
+): Promise<null> {
+  const { cluster, exchange, parameters: { from = 0, previous = false } } = call;
+  const position = new WatchPosition(call.headers["Last-Event-ID"] ?? "", from);
+  const freshness = freshnessOf(call.parameters);
+  const watch = encodeKvWatch({
+    keys,
+    from: position.from,
+    withPrevious: previous,
+    withoutPuts: false,
+    withoutDeletes: false,
+  });
+  exchange.isEndless = true;
+  // Reverse proxies such as nginx would otherwise delay the events.
+  call.responseHeaders["x-accel-buffering"] = "no";
+  let cancel = (): void => {};
+  return new Promise<null>((resolve, reject) => {
+    const failed = (problem: Problem): void => {
+      if (exchange.state !== "goes on") return reject(problem);
+      exchange.write(eventText("problem", { data: problem.toJson() }));
+      resolve(null);
+    };
+    exchange.listen({ cancelled: () => resolve(null), drained: () => {} });
+    const opened = cluster.watch({ watch, freshness }, {
+      get takesMore(): boolean {
+        return exchange.takesMore;
+      },
+      notify(bytes) {
+        const result = decodeKvResult(bytes);
+        if (result.type === "compacted") return failed(compactedProblem(result.keptFrom));
+        if (result.type === "invalid") return failed(invalidRequest(result.message));
+        if (result.type !== "changes") return;
+        exchange.begin(200, EVENTS_MEDIA);
+        exchange.write(position.eventsOf(result));
+        if (exchange.method === "HEAD") resolve(null);
+      },
+      failed,
+    });
+    cancel = opened.cancel;
+    opened.started.catch(reject);
+  }).finally(() => {
+    // This runs outside the node's callbacks, which must not open or cancel watches. Ending the
+    // response can start a pipelined request.
+    cancel();
+    exchange.end();
+  });
+}
