@@ -1,7 +1,7 @@
 /**
  * The machines on which a scenario of the manual runs. Each has its own address, home directory,
  * `/etc`, `/var/lib` and one long-lived shell. `network.sh` creates them, and `bin/` has stand-ins
- * for `ssh`, `scp`, `sudo` and `systemctl`.
+ * for `ssh`, `scp`, `sudo`, `systemctl` and `docker`.
  *
  * @module
  */

@@ -1,0 +1,32 @@
+# Builds the raft image from the source in this folder. compose.yaml uses this file. To build only
+# the image:
+#   docker build --file Containerfile --tag raft .
+# See docs/guides/docker-compose.md. A release has its own Containerfile, which needs no build step.
+ARG BASE=docker.io/library/debian:bookworm-slim
+
+FROM docker.io/library/node:22-bookworm-slim AS build
+WORKDIR /source
+# The dependencies have their own layer, so that a change of the source does not install them again.
+COPY package.json package-lock.json .npmrc ./
+COPY scripts/package_from_git.mjs scripts/
+RUN npm ci
+COPY . .
+RUN npm run build
+
+FROM ${BASE}
+COPY --from=build /source/dist/raft /usr/bin/raft
+# 65534 is the unprivileged user "nobody". A new volume inherits the owner of its mount point.
+RUN install --directory --owner=65534 --group=65534 --mode=0750 /var/lib/raft
+USER 65534:65534
+WORKDIR /var/lib/raft
+ENV RAFT_DATA=/var/lib/raft RAFT_LISTEN=0.0.0.0:7238
+VOLUME /var/lib/raft
+EXPOSE 7238
+# The check fails only if this node does not respond (exit code 5). A restart would not help if
+# other nodes are down. A node that is still waiting for discovery also passes, because a DNS name
+# may resolve only to healthy containers.
+HEALTHCHECK --start-period=60s \
+  CMD said=$(raft health --json --endpoints "localhost:${RAFT_LISTEN##*:}"); \
+    [ $? -ne 5 ] || echo "$said" | grep -q "has no id yet"
+ENTRYPOINT ["raft"]
+CMD ["start"]

@@ -1,0 +1,60 @@
+# A three-node cluster on one host, built from this folder:
+#   docker compose up --wait
+#   curl -X PUT -d hello http://127.0.0.1:8238/v1/kv/greeting
+# See docs/guides/docker-compose.md.
+name: raft
+
+x-node: &node
+  build:
+    context: .
+    dockerfile: Containerfile
+  restart: unless-stopped
+  # A node counts as healthy if the cluster has a leader. `up --wait` and `depends_on` therefore wait
+  # until requests can succeed. Compose does not restart an unhealthy container.
+  healthcheck:
+    test: [CMD, raft, wait, leader, --timeout, 3s]
+    interval: 5s
+    timeout: 10s
+    retries: 3
+    start_period: 60s
+
+x-environment: &environment # Do not change the name later: a node refuses a volume that was created under another name.
+  RAFT_CLUSTER: compose
+  # The nodes discover each other, and get their ids automatically. A node that has lost its volume
+  # rejoins with a new id.
+  RAFT_FIND: node1:7238,node2:7238,node3:7238
+  RAFT_VOTERS: "3"
+  # A short time is safe here: a stopped node is replaced only if a node with a new id is waiting.
+  RAFT_REPLACE_AFTER: 10s
+  RAFT_API: 0.0.0.0:8238
+  RAFT_HTTP: 0.0.0.0:9238
+
+# The API (8238) and the web page (9238) are published only on loopback, because they have no
+# authentication here.
+services:
+  node1:
+    <<: *node
+    environment:
+      <<: *environment
+      RAFT_ADVERTISE: node1:7238
+    ports: ["127.0.0.1:8238:8238", "127.0.0.1:9238:9238"]
+    volumes: ["node1:/var/lib/raft"]
+  node2:
+    <<: *node
+    environment:
+      <<: *environment
+      RAFT_ADVERTISE: node2:7238
+    ports: ["127.0.0.1:8248:8238", "127.0.0.1:9248:9238"]
+    volumes: ["node2:/var/lib/raft"]
+  node3:
+    <<: *node
+    environment:
+      <<: *environment
+      RAFT_ADVERTISE: node3:7238
+    ports: ["127.0.0.1:8258:8238", "127.0.0.1:9258:9238"]
+    volumes: ["node3:/var/lib/raft"]
+
+volumes:
+  node1:
+  node2:
+  node3:

@@ -1,0 +1,35 @@
+/**
+ * Reads compose.yaml and the Containerfiles of the repository.
+ *
+ * @module
+ */
+import { readFileSync } from "node:fs";
+
+export interface ComposeService {
+  readonly environment: Readonly<Record<string, string>>;
+  /** Each has the form `HOST:PUBLISHED:TARGET`. */
+  readonly ports: readonly string[];
+  /** Each has the form `NAME:PATH`. */
+  readonly volumes: readonly string[];
+  readonly healthcheck: { readonly test: readonly string[] };
+}
+
+interface ComposeFile {
+  readonly name: string;
+  readonly services: Readonly<Record<string, ComposeService>>;
+}
+
+function read(path: string): string {
+  return readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
+}
+
+export function readComposeFile(): ComposeFile {
+  const { Bun } = globalThis as unknown as { Bun: { YAML: { parse(text: string): ComposeFile } } };
+  return Bun.YAML.parse(read("compose.yaml"));
+}
+
+/** Returns the instructions of the last stage, which defines the image. */
+export function imageInstructions(path: string): string[] {
+  const lines = read(path).replaceAll("\\\n", "").split("\n").filter((line) => /^\w/.test(line));
+  return lines.slice(lines.findLastIndex((line) => line.startsWith("FROM ")));
+}

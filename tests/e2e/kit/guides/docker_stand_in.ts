@@ -1,0 +1,131 @@
+/**
+ * A stand-in for `docker compose` that runs the services of compose.yaml without a container engine.
+ *
+ * A service runs on the machine of the same name, as process 1 of a new PID namespace. It has the
+ * command and variables of the Containerfile and of compose.yaml, and its volume is a bind mount.
+ * Its published ports are forwarded from the calling machine. No image is built: `raft` is the
+ * binary of the test suite, and it does not run as the image's user.
+ *
+ * @module
+ */
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
+import { join } from "node:path";
+import process from "node:process";
+import { fileURLToPath } from "node:url";
+import { imageInstructions, readComposeFile } from "../compose_file.ts";
+import { eventually } from "../eventually.ts";
+
+const { name: project, services } = readComposeFile();
+const world = process.env["WORLD"]!;
+const folder = join(world, "docker");
+
+function instruction(name: string): string {
+  const line = imageInstructions("Containerfile").find((one) => one.startsWith(`${name} `));
+  return line!.slice(name.length + 1);
+}
+
+function environmentOf(service: string): Record<string, string | undefined> {
+  const image = Object.fromEntries(instruction("ENV").split(" ").map((pair) => pair.split("=")));
+  return { PATH: process.env["PATH"], ...image, ...services[service]!.environment };
+}
+
+function volumePath(name: string): string {
+  return join(folder, "volumes", name);
+}
+
+function pidFile(service: string): string {
+  return join(folder, `${service}.pid`);
+}
+
+/** Returns the id of the container's process 1, or null if the container is not running. */
+function containerPid(service: string): string | null {
+  try {
+    const pid = readFileSync(pidFile(service), "utf8");
+    return readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ")[0] || null;
+  } catch {
+    return null;
+  }
+}
+
+/** Runs a container and forwards its ports, until the container exits. */
+function runContainer(service: string): void {
+  const { ports, volumes } = services[service]!;
+  for (const [host, published, target] of ports.map((port) => port.split(":"))) {
+    createServer({ allowHalfOpen: true }, (outer) => {
+      const inner = connect({ host: service, port: Number(target), allowHalfOpen: true });
+      outer.on("error", () => inner.destroy()).pipe(inner);
+      inner.on("error", () => outer.destroy()).pipe(outer);
+    }).listen(Number(published), host);
+  }
+  const [name, target] = volumes[0]!.split(":");
+  const volume = volumePath(`${project}_${name}`);
+  mkdirSync(volume, { recursive: true });
+  const machine = readFileSync(join(world, "machines", service, "pid"), "utf8").trim();
+  const script = `mkdir -p ${target}; mount --bind '${volume}' ${target}; ` +
+    `cd ${instruction("WORKDIR")}; exec "$@"`;
+  const container = spawn("nsenter", [
+    ...["--target", machine, "--net", "--mount", "--uts"],
+    ...["unshare", "--pid", "--fork", "--mount-proc", "sh", "-ec", script, "-"],
+    ...JSON.parse(instruction("ENTRYPOINT")),
+    ...JSON.parse(instruction("CMD")),
+  ], { env: environmentOf(service), stdio: "inherit" });
+  writeFileSync(pidFile(service), String(container.pid));
+  container.on("exit", () => {
+    rmSync(pidFile(service));
+    process.exit();
+  });
+}
+
+function execute(service: string, command: readonly string[], stdio: "inherit" | "ignore"): number {
+  const pid = containerPid(service);
+  if (pid === null) return 1;
+  const namespaces = ["--target", pid, "--net", "--mount", "--uts", "--pid"];
+  // The test machine may be busy, so the client timeout of the guide tests applies.
+  const env = { ...environmentOf(service), RAFT_TIMEOUT: process.env["RAFT_TIMEOUT"] };
+  return spawnSync("nsenter", [...namespaces, ...command], { env, stdio }).status ?? 1;
+}
+
+function isHealthy(service: string): boolean {
+  const [form, ...command] = services[service]!.healthcheck.test;
+  assert.equal(form, "CMD");
+  return execute(service, command, "ignore") === 0;
+}
+
+async function up(): Promise<void> {
+  mkdirSync(folder, { recursive: true });
+  const logOf = (service: string): string => join(folder, `${service}.log`);
+  for (const service of Object.keys(services).filter((one) => !existsSync(pidFile(one)))) {
+    const log = openSync(logOf(service), "w");
+    const words = [fileURLToPath(import.meta.url), "run", service];
+    spawn(process.execPath, words, { detached: true, stdio: ["ignore", log, log] }).unref();
+  }
+  for (const service of Object.keys(services)) {
+    await eventually({ what: `${service} to be healthy`, look: () => isHealthy(service) || null })
+      .catch((error) => assert.fail(`${error.message}\n${readFileSync(logOf(service), "utf8")}`));
+  }
+}
+
+async function stop(names: readonly string[]): Promise<void> {
+  for (const pid of names.map(containerPid)) if (pid !== null) process.kill(Number(pid), "SIGTERM");
+  const look = () => names.every((service) => !existsSync(pidFile(service))) || null;
+  await eventually({ what: "the containers to stop", look });
+}
+
+const words = process.argv.slice(2);
+const line = words.join(" ");
+if (words[0] === "run") runContainer(words[1]!);
+else if (line === "compose up --wait") await up();
+else if (line.startsWith("compose exec ")) {
+  process.exitCode = execute(words[2]!, words.slice(3), "inherit");
+} else if (line.startsWith("compose stop ")) await stop(words.slice(2));
+else if (line.startsWith("compose rm --stop --force ")) await stop(words.slice(4));
+else if (line.startsWith("volume rm ")) rmSync(volumePath(words[2]!), { recursive: true });
+else if (line.startsWith("compose ps ")) {
+  console.log(isHealthy(words[2]!) ? "(healthy)" : "(unhealthy)");
+} else if (line === "compose down" || line === "compose down --volumes") {
+  await stop(Object.keys(services));
+  if (words.length > 2) rmSync(volumePath(""), { recursive: true });
+} else assert.fail(`The stand-in does not support: docker ${line}`);
