@@ -541,6 +541,41 @@ struct Activity {
 
   commits @6 :List(Commit);
   # Set by the leader: a sample of the entries that were committed in the last second, oldest first.
+
+  usage @7 :Usage;
+  # Not set by older nodes, or if access rules may apply to the client.
+}
+
+struct Usage {
+  # The storage that a node uses, and its commit latency since it started.
+
+  dataBytes @0 :UInt64;
+  # The size of the log and of the newest snapshot.
+
+  freeBytes @1 :UInt64;
+  # The free space on the disk of the data directory. Valid only if `hasFreeBytes` is true.
+
+  timedCommits @2 :UInt64;
+  # The number of entries whose commit latency the node has measured as leader.
+
+  timedCommitsUs @3 :UInt64;
+  # The sum of those latencies, in microseconds.
+
+  hasFreeBytes @4 :Bool;
+
+  store @5 :StoreUsage;
+  # Not set on a witness, or if the state machine is not the key-value store.
+}
+
+struct StoreUsage {
+  # The size of the key-value store.
+
+  usedBytes @0 :UInt64;
+
+  quotaBytes @1 :UInt64;
+  # 0 if no quota is set.
+
+  keys @2 :UInt64;
 }
 
 struct TermRun {

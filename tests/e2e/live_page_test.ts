@@ -36,18 +36,18 @@ describeInBrowser("the live page of raft demo", (test) => {
 
     // Select the node by id, because on a busy machine the leader may have changed.
     demo.write(`kill ${leader}\n`);
-    await headline(new RegExp(`Node (?!${leader})\\d is the leader, but node ${leader} is down`));
+    await headline(new RegExp(`Degraded: node ${leader} is down`));
     demo.write(`restart ${leader}\n`);
     await headline(healthy);
 
     demo.write(`isolate ${leader}\n`);
-    await headline(new RegExp(`is the leader, but node ${leader} is cut off`));
+    await headline(new RegExp(`Degraded: node ${leader} is cut off`));
     await page.getByText(new RegExp(`voter ${leader} .* has no connection to it`, "i")).waitFor();
     demo.write("heal\n");
     await headline(healthy);
 
     demo.write(`pause ${leader}\n`);
-    await headline(new RegExp(`is the leader, but node ${leader} is unreachable`));
+    await headline(new RegExp(`Degraded: node ${leader} is unreachable`));
     demo.write(`resume ${leader}\n`);
     await headline(healthy);
 

@@ -426,6 +426,10 @@ export class DriverLoop implements Inbox, DriverView, ApplyListener {
     return this.leaderRequests.transfer(target);
   }
 
+  get timedCommits(): Readonly<Backlog["timed"]> {
+    return this.#backlog.timed;
+  }
+
   /** The first call starts the recording, which continues as long as calls keep coming. */
   activity(): NodeActivity {
     const { timers } = this;

@@ -32,6 +32,7 @@ import { MembershipEvents } from "./status/membership_events.ts";
 import type { NodeEmitter } from "./status/node_events.ts";
 import { ReadinessWaiters } from "./status/readiness.ts";
 import { QuotaWatch } from "./status/quota_watch.ts";
+import { UsageMeter } from "./status/usage_meter.ts";
 import { WitnessWatch } from "./status/witness_watch.ts";
 import { storageService } from "./storage/storage_service.ts";
 import type { ThisNode } from "./this_node.ts";
@@ -58,6 +59,7 @@ export class NodeParts {
   readonly peers: PeerService;
   readonly forks: ForkWatch;
   readonly backups: BackupService;
+  readonly usage: UsageMeter;
   /** The node calls the hooks and lists the status notes in this order. */
   readonly services: readonly NodeService[];
   /** The position up to which the state machine was restored at startup. */
@@ -80,6 +82,7 @@ export class NodeParts {
     this.store = this.stateMachine instanceof KeyValueStore ? this.stateMachine : null;
     this.gate = new CommandGate(this.stateMachine);
     const storeQuota = this.store && new QuotaWatch(node, this.store);
+    this.usage = new UsageMeter(node, this.store);
     const members = new Members(node);
     this.members = members;
     this.access = new AccessControl({

@@ -57,7 +57,7 @@ import type {
   WireEvent,
 } from "../../core/wire/messages/client_messages.ts";
 import type { Hello, HelloReply } from "../../core/wire/messages/hello.ts";
-import type { NodeActivity } from "../../core/wire/messages/node_activity.ts";
+import type { NodeActivity, NodeUsage } from "../../core/wire/messages/node_activity.ts";
 import { awaitQuery } from "./awaited_requests.ts";
 import type { ServedNode } from "./clients/client_service.ts";
 import { createEmbeddedClient } from "./clients/embedded_client.ts";
@@ -396,6 +396,10 @@ export class RaftNode implements ServedNode {
   /** Excludes process memory and CPU time, which `options.usage` provides. */
   activity(): NodeActivity {
     return this.#running?.driver.activity() ?? NO_ACTIVITY;
+  }
+
+  usage(): NodeUsage {
+    return this.#parts.usage.read();
   }
 
   readings(): NodeReadings {

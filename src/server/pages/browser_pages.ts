@@ -1,6 +1,6 @@
 /**
  * The browser pages. `/` shows the live cluster, `/learn` is the interactive tutorial, and `/live`
- * returns the JSON that `/` displays.
+ * and `/live/load` return the JSON that `/` displays.
  *
  * The HTML pages contain no secrets. `/live` gives every client the same information as `/status`.
  * It includes events and key changes only for clients that `PageGuard` authorizes.
@@ -17,7 +17,7 @@
 import { unknownVerdict } from "../../client/health/verdict.ts";
 import { JSON_TYPE } from "../gateways/http/calls.ts";
 import type { Clock, PeerCertificate } from "../../base/runtime/runtime.ts";
-import type { LiveView } from "../../core/wire/messages/live_view.ts";
+import type { LiveLoad, LiveView } from "../../core/wire/messages/live_view.ts";
 import { STARTING } from "./node_pages.ts";
 import type { PageGuard } from "./page_guard.ts";
 import type { Page, PageRequest } from "./page_server.ts";
@@ -30,6 +30,7 @@ export interface BrowserPagesOptions {
    * client may see events and keys. Returns null while the node is starting.
    */
   readonly view: (isTrusted: boolean, seen: number) => Promise<LiveView | null>;
+  readonly load: () => LiveLoad;
   /** Returns what the node is waiting for before it can start, or null. */
   readonly waiting?: () => string | null;
   /** Returns true if the certificate may read all keys. Default: no certificate may. */
@@ -66,6 +67,8 @@ export class BrowserPages {
         return html((await import("./generated/learn_page.ts")).page);
       case "/live":
         return await this.#livePage(request);
+      case "/live/load":
+        return json(200, JSON.stringify(this.#options.load()));
       default:
         return null;
     }
@@ -88,8 +91,7 @@ export class BrowserPages {
       : await this.#mayReadKeys(request)
       ? {}
       : { changes: null, refusal: KEYS_REFUSED, takesToken: guard.takesToken };
-    const body = this.#textOf(view, withheld);
-    return { status: 200, contentType: JSON_TYPE, body, headers: HEADERS, isPolled: true };
+    return json(200, this.#textOf(view, withheld));
   }
 
   /** Serializes a view once for all clients that have the same access. */
@@ -113,6 +115,10 @@ export class BrowserPages {
 
 export function html(body: string): Page {
   return { status: 200, contentType: "text/html; charset=utf-8", body, headers: HEADERS };
+}
+
+function json(status: number, body: string): Page {
+  return { status, contentType: JSON_TYPE, body, headers: HEADERS, isPolled: true };
 }
 
 function startingView(atMs: number, note: string): LiveView {

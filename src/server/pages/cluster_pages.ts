@@ -13,6 +13,7 @@ import type { Runtime } from "../../base/runtime/runtime.ts";
 import type { Address } from "../../base/types.ts";
 import { BrowserPages } from "./browser_pages.ts";
 import { ClusterWatcher } from "./feeds/cluster_watcher.ts";
+import { LoadHistory } from "./feeds/load_history.ts";
 import { PageGuard } from "./page_guard.ts";
 import { servePages } from "./page_server.ts";
 
@@ -43,6 +44,7 @@ export async function openClusterPages(
   { client, listen, token }: ClusterPagesOptions,
 ): Promise<ClusterPages> {
   const watcher = new ClusterWatcher({ client, clock, servedBy: null });
+  const history = new LoadHistory(clock);
   const secret = token === undefined ? null : new TextEncoder().encode(token);
   const guard = new PageGuard(secret && (() => Promise.resolve(secret)));
   const fault = await guard.fault();
@@ -51,6 +53,7 @@ export async function openClusterPages(
     guard,
     clock,
     view: (isTrusted, seen) => watcher.view(isTrusted, seen),
+    load: () => history.read(),
   });
   const wanted = parseAddress(listen);
   const server = await servePages(wanted, {
@@ -63,6 +66,7 @@ export async function openClusterPages(
         body: "Not found. Available paths: / (live cluster page), /learn, /live (JSON)\n",
       },
   });
+  history.follow(client);
   const address = joinAddress({ ...wanted, port: server.port });
   const fragment = token === undefined ? "" : `#token=${encodeURIComponent(token)}`;
   return {
@@ -70,6 +74,7 @@ export async function openClusterPages(
     link: `http://${address}/${fragment}`,
     async close() {
       watcher.close();
+      history.pause();
       await server.close();
     },
   };

@@ -22,6 +22,7 @@ import type { WireEvent } from "../../core/wire/messages/client_messages.ts";
 import { NamedListener } from "../node/port/named_listener.ts";
 import { BrowserPages } from "./browser_pages.ts";
 import { ClusterWatcher } from "./feeds/cluster_watcher.ts";
+import { LoadHistory } from "./feeds/load_history.ts";
 import { fetchPage } from "./fetch_handler.ts";
 import { NodePages } from "./node_pages.ts";
 import { cacheFor, PageGuard } from "./page_guard.ts";
@@ -100,12 +101,14 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
     usage,
   });
   let watcher: ClusterWatcher | null = null;
+  const history = new LoadHistory(clock);
   const browserPages = new BrowserPages({
     waiting: () => waiting,
     // Cache the token, because each open browser tab sends several requests per second.
     guard: new PageGuard(readToken && cacheFor(TOKEN_MS, { read: readToken, clock })),
     clock,
     view: async (isTrusted, seen) => await watcher?.view(isTrusted, seen) ?? null,
+    load: () => history.read(),
     mayReadEverything: (certificate) => node?.mayReadEverything(certificate) === true,
   });
   const answer = async (path: string, request: PageRequest): Promise<Page> =>
@@ -123,6 +126,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
     isUninitialized = details?.isUninitialized ?? false;
     watcher?.close();
     watcher = null;
+    history.pause();
   };
   return {
     address: server?.address ?? null,
@@ -132,6 +136,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
       node = started;
       const { client, nodeId } = started;
       watcher = new ClusterWatcher({ client, clock, servedBy: nodeId });
+      history.follow(client);
       const all = (): Address[] => node?.readings().status.members.map((one) => one.address) ?? [];
       if (!isFollowed) void server?.follow({ own: started.address, all });
       isFollowed = true;
@@ -143,6 +148,7 @@ export async function openHttpPages(options: HttpPagesOptions): Promise<HttpPage
     fetch: (request) => fetchPage(request, { answer, basePath }),
     async close() {
       watcher?.close();
+      history.pause();
       await server?.close();
     },
   };

@@ -284,6 +284,13 @@ export const clientMessages: readonly ClientMessage[] = [
       ],
       messageCount: 6,
       commitMs: [0.75, 12],
+      usage: {
+        dataBytes: 2 ** 26,
+        freeBytes: 2 ** 40,
+        timedCommits: 12,
+        timedCommitsMs: 30.5,
+        store: { usedBytes: 4096, quotaBytes: 2 ** 31, keys: 7 },
+      },
     },
   },
   {

@@ -15,6 +15,7 @@ describe("BrowserPages", () => {
     const pages = new BrowserPages({
       guard: new PageGuard(readToken),
       clock: { wallMs: () => 0 } as never,
+      load: () => ({ intervalMs: 1, samples: [] }),
       view: () => Promise.resolve(view),
     });
     const look = async (authorization: string): Promise<LiveView> => {

@@ -10,7 +10,7 @@ describe("the status headline", () => {
   const cases: Record<string, [string, (cluster: MockCluster) => void]> = {
     "names the leader of a healthy cluster": ["Healthy: node 2 is the leader", () => {}],
     "reports an unreachable member": [
-      "Node 2 is the leader, but node 3 is down",
+      "Degraded: node 3 is down",
       (cluster) => cluster.setDown([3]),
     ],
     "reports an election immediately after the leader fails": [
@@ -26,11 +26,11 @@ describe("the status headline", () => {
       (cluster) => cluster.setDown([1, 2]),
     ],
     "reports a partitioned voter": [
-      "Node 2 is the leader, but node 3 is cut off",
+      "Degraded: node 3 is cut off",
       (cluster) => cluster.split([[1, 2], [3]]),
     ],
     "reports a partitioned learner": [
-      "Node 2 is the leader, but node 3 is cut off",
+      "Degraded: node 3 is cut off",
       (cluster) => {
         cluster.split([[1, 2], [3]]);
         const { members } = cluster.view();
@@ -46,7 +46,7 @@ describe("the status headline", () => {
       (cluster) => cluster.extra = { notes: ["a note"] },
     ],
     "reports an alarm": [
-      "Node 2 is the leader, but there is an alarm",
+      "Degraded: there is an alarm",
       (cluster) => cluster.extra = { alarms: ["an alarm"] },
     ],
     "reports that no cluster exists yet": [

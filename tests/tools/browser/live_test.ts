@@ -5,13 +5,15 @@ import { assertAccessible } from "./kit/accessibility.ts";
 import { describeInBrowser, type OpenOptions, openPage } from "./kit/browser.ts";
 import { MockCluster } from "./kit/live_views.ts";
 
+const RAFT = "view=raft";
+
 async function openLive(
   browser: Browser,
   cluster: MockCluster,
   options: OpenOptions = {},
 ): Promise<{ readonly page: Page; readonly close: () => Promise<void> }> {
-  const answers = (path: string) => path === "/live" ? cluster.view() : undefined;
-  const opened = await openPage(browser, "live", { answers, ...options });
+  const answers = (path: string) => cluster.respond(path);
+  const opened = await openPage(browser, "live", { answers, fragment: RAFT, ...options });
   await opened.page.getByRole("heading", { level: 2, name: "The cluster" }).waitFor();
   return opened;
 }
@@ -41,10 +43,10 @@ function* failures(cluster: MockCluster): Generator<RegExp> {
   yield /Election in progress/;
   // Node 3 is at the bottom of the drawing.
   cluster.elect(3);
-  yield /Node.3 is the leader, but node.2 is down/;
+  yield /Degraded: node.2 is down/;
   const isLarge = cluster.ids.length > 3;
   cluster.setDown(isLarge ? [1, 2] : [1]);
-  yield /Node.3 is the leader, but nodes?.1/;
+  yield /Degraded: nodes?.1/;
   cluster.setDown(isLarge ? [1, 2, 4] : [1, 2]);
   cluster.extra = { alarms: ["an alarm"], notes: ["a note"] };
   yield /No quorum/;
@@ -110,7 +112,7 @@ describeInBrowser("the live page", (test) => {
     cluster.elect(null);
     await page.getByRole("heading", { level: 1, name: "Election in progress" }).waitFor();
     cluster.elect(3);
-    await page.getByRole("heading", { name: "Node 3 is the leader, but node 2 is down" }).waitFor();
+    await page.getByRole("heading", { name: "Degraded: node 2 is down" }).waitFor();
     await page.getByRole("button", { name: "Node 3: leader, term 9" }).waitFor();
     await page.getByRole("button", { name: "Copy: raft start --id 2" }).waitFor();
     cluster.setDown([]);
@@ -122,7 +124,7 @@ describeInBrowser("the live page", (test) => {
     const cluster = new MockCluster({ members: 5, leader: 2 });
     const { page, close } = await openLive(browser, cluster);
     cluster.split([[1, 2, 3], [4, 5]]);
-    await page.getByRole("heading", { name: "Node 2 is the leader, but nodes 4 and 5 are cut off" })
+    await page.getByRole("heading", { name: "Degraded: nodes 4 and 5 are cut off" })
       .waitFor();
     for (const id of [4, 5]) {
       await page.getByText(new RegExp(`Voter ${id} .* leader 2 has no connection`)).waitFor();
@@ -150,7 +152,11 @@ describeInBrowser("the live page", (test) => {
     let begin = (): void => {};
     const begun = new Promise<void>((resolve) => begin = resolve);
     const answers = () => begun.then(() => cluster.view());
-    const { page, close } = await openPage(browser, "live", { answers, discardTab: true });
+    const { page, close } = await openPage(browser, "live", {
+      answers,
+      fragment: RAFT,
+      discardTab: true,
+    });
     await page.clock.setFixedTime(0);
     begin();
     await page.getByText(/^\d+ entr(?:y|ies)\/s/).waitFor();
@@ -177,8 +183,9 @@ describeInBrowser("the live page", (test) => {
   test("accepts a token by keyboard, then shows protected data", async (browser) => {
     const cluster = new MockCluster();
     const { page, close } = await openLive(browser, cluster, {
+      fragment: "",
       answers(path, { authorization }) {
-        if (path !== "/live") return undefined;
+        if (path !== "/live") return cluster.respond(path);
         if (authorization === "Bearer open sesame") return cluster.view();
         const refusal = "This page requires the token from --http-token";
         return { ...cluster.view(), events: null, changes: null, refusal, takesToken: true };

@@ -39,8 +39,9 @@ describe("the live page with a witness", () => {
   for (const [tone, but, cluster] of cases) {
     it(`reports that ${but}, and that no failure is tolerated`, () => {
       const { problems: _, ...shown } = situationOf(cluster);
-      const meaning = "Writes are available, but one more failure can stop them.";
-      assert.deepEqual(shown, { tone, headline: `Node 1 is the leader, but ${but}`, meaning });
+      const meaning =
+        "Writes are available, but one more failure can stop them. Node 1 is the leader.";
+      assert.deepEqual(shown, { tone, headline: `Degraded: ${but}`, meaning });
     });
   }
 

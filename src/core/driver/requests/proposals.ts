@@ -217,6 +217,8 @@ export class Proposals {
  * backlog. Commands that are held in the queue can instead be scheduled round-robin across clients.
  */
 export class Backlog {
+  /** The number and the sum of all observed times from appending a command to applying it. */
+  readonly timed: { count: number; totalMs: number } = { count: 0, totalMs: 0 };
   readonly #clock: Clock;
   readonly #proposals: Proposals;
   /** True while queued commands must wait until some commands in the log are applied. */
@@ -244,6 +246,8 @@ export class Backlog {
     if (this.#measured !== null && index >= this.#measured.index) {
       const tookMs = this.#clock.nowMs() - this.#measured.atMs;
       this.#measured = null;
+      this.timed.count += 1;
+      this.timed.totalMs += tookMs;
       this.#commitMs = this.#commitMs === 0 ? tookMs : Math.min(this.#commitMs, tookMs);
     }
     return this.#isHolding && !this.#isFull;

@@ -30,7 +30,7 @@ import type {
   StatusResponse,
   WireEvent,
 } from "../../wire/messages/client_messages.ts";
-import type { NodeActivity } from "../../wire/messages/node_activity.ts";
+import type { NodeActivity, NodeUsage } from "../../wire/messages/node_activity.ts";
 import type { WatchConnection } from "./unread_events.ts";
 
 export interface LeaderHint {
@@ -217,6 +217,7 @@ export interface Requests {
   status(): RaftStatus;
   /** The node records its activity only while this method is called regularly. */
   activity(): NodeActivity;
+  usage?(): NodeUsage;
   /**
    * Reads pages of the flight recorder, starting at the range numbered `fromStretch`. `nextStretch`
    * is the range to request next, or 0 if there are no more.

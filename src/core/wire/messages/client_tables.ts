@@ -58,7 +58,7 @@ import {
   type StatusResponse,
 } from "./client_messages.ts";
 import type { Handshake } from "./hello.ts";
-import type { NodeActivity } from "./node_activity.ts";
+import type { NodeActivity, NodeUsage } from "./node_activity.ts";
 import { reasonCodeField } from "./reason_fields.ts";
 
 /** The values of the `Consistency` enum, in schema order. */
@@ -193,6 +193,26 @@ const agreement: Field<boolean | null> = {
 
 const COMMITS = listOf(2, layouts.clientCommitLayout, { tookMs: fineDuration(0) });
 
+const STORE_USAGE = structOf<NonNullable<NodeUsage["store"]>>(layouts.clientStoreUsageLayout, {
+  usedBytes: integer(0),
+  quotaBytes: integer(8),
+  keys: integer(16),
+});
+
+const USAGE = structOf<NodeUsage>(layouts.clientUsageLayout, {
+  dataBytes: integer(0),
+  freeBytes: {
+    read: (struct) => struct.bool(256) ? struct.integer(8) : null,
+    write: (struct, freeBytes) => {
+      struct.integer(8, freeBytes ?? 0);
+      struct.bool(256, freeBytes !== null);
+    },
+  },
+  timedCommits: integer(16),
+  timedCommitsMs: fineDuration(24),
+  store: nullable(0, STORE_USAGE),
+});
+
 const ACTIVITY = structOf<NodeActivity>(layouts.clientActivityLayout, {
   votedFor: integer(0),
   electionTimer: {
@@ -220,6 +240,7 @@ const ACTIVITY = structOf<NodeActivity>(layouts.clientActivityLayout, {
     read: (struct) => COMMITS.read(struct).map(({ tookMs }) => tookMs),
     write: (struct, times) => COMMITS.write(struct, times.map((tookMs) => ({ tookMs }))),
   },
+  usage: optionalStruct(3, USAGE),
 });
 
 const WAIT_CODES = ["unreachable", "holds_format"] as const;

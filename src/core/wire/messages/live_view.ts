@@ -8,7 +8,7 @@
 import type { Address, Index, NodeId } from "../../../base/types.ts";
 import type { HealthVerdict } from "./health_verdict.ts";
 import type { NodeActivity } from "./node_activity.ts";
-import type { NodeStatus } from "./node_status.ts";
+import type { BackupStatus, NodeStatus } from "./node_status.ts";
 
 const COPIED_FIELDS = [
   "role",
@@ -101,6 +101,8 @@ export interface LiveView {
   readonly members: readonly LiveMember[];
   /** Omitted if the cluster has no witness. */
   readonly witness?: LiveWitness;
+  /** The newest backup that a member knows. Omitted if no member writes scheduled backups. */
+  readonly backup?: BackupStatus;
   readonly health: HealthVerdict;
   /** The leader's id, even if only its followers respond. Null if there is no leader. */
   readonly leaderId: NodeId | null;
@@ -118,4 +120,21 @@ export interface LiveView {
   readonly refusal: string | null;
   /** True if the viewer could get access by providing a token. */
   readonly takesToken: boolean;
+}
+
+/** The write load of the cluster during one sampling interval. */
+export interface LoadSample {
+  /** The time since the end of the interval. */
+  readonly ageMs: number;
+  /** Null if the cluster had no reachable leader at the start or at the end of the interval. */
+  readonly entriesPerSecond: number | null;
+  /** The mean time from appending a command to applying it on the leader. Null without writes. */
+  readonly commitMs: number | null;
+}
+
+/** The JSON response of `/live/load`. */
+export interface LiveLoad {
+  readonly intervalMs: number;
+  /** The samples of the last hour, oldest first. */
+  readonly samples: readonly LoadSample[];
 }

@@ -68,4 +68,29 @@ export interface NodeActivity {
    * last second, newest last. Empty unless the node is the leader.
    */
   readonly commitMs: readonly number[];
+  /**
+   * Reported only over a client connection. Omitted by older nodes, and if access rules may apply to
+   * the client.
+   *
+   * @ignore
+   */
+  readonly usage?: NodeUsage | undefined;
+}
+
+/**
+ * The storage that a node uses, and its commit latency since it started.
+ *
+ * @ignore
+ */
+export interface NodeUsage {
+  /** The size of the log and of the newest snapshot. */
+  readonly dataBytes: number;
+  /** The free space on the disk of the data directory. Null if it is unknown. */
+  readonly freeBytes: number | null;
+  /** The number of entries that the node has timed as leader, from appending to applying. */
+  readonly timedCommits: number;
+  /** The sum of those times. */
+  readonly timedCommitsMs: number;
+  /** Null on a witness and for a custom state machine. `quotaBytes` is 0 if no quota is set. */
+  readonly store: Readonly<Record<"usedBytes" | "quotaBytes" | "keys", number>> | null;
 }

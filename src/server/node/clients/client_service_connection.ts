@@ -90,6 +90,7 @@ import {
   type RetireRequest,
   type RetireResponse,
 } from "../../../core/wire/messages/client_messages.ts";
+import type { NodeActivity } from "../../../core/wire/messages/node_activity.ts";
 import { queryNotice } from "../../../core/wire/messages/query_notice.ts";
 import { describeReceiveFailure } from "../../../core/wire/receive_failure.ts";
 import type { Holder } from "../port/memory_limit.ts";
@@ -464,7 +465,7 @@ export class ClientServiceConnection
       case "activity":
         return this.#send({
           ...this.#node.status(),
-          activity: message.type === "activity" ? this.#node.activity() : null,
+          activity: message.type === "activity" ? this.#activity() : null,
           type: "statusAnswer",
           requestId: message.requestId,
         });
@@ -556,6 +557,12 @@ export class ClientServiceConnection
   /** Each request checks the access rules again, because they may change during a download. */
   #serveBackup(request: { requestId: number }, perform: () => Promise<BackupResponse>): void {
     this.#administer(request.requestId, perform, this.judge?.snapshotError());
+  }
+
+  /** Access rules allow only operators to read the size of the store. */
+  #activity(): NodeActivity {
+    const usage = this.judge?.isByRules ? undefined : this.#node.usage?.();
+    return { ...this.#node.activity(), ...(usage && { usage }) };
   }
 
   #retire(request: RetireRequest): void {

@@ -283,6 +283,8 @@ export class ClusterWatcher {
       statuses.filter(({ role }) => role === "leader").sort((a, b) => b.term - a.term)[0];
     const { witness, alarms } = liveWitnessOf(statuses);
     const state = clusterStateOf(this.#probes);
+    const [backup] = statuses.flatMap(({ backup }) => backup ?? [])
+      .sort((a, b) => (a.ageMs ?? Number.MAX_VALUE) - (b.ageMs ?? Number.MAX_VALUE));
     return {
       look: this.#viewId,
       atMs: clock.wallMs(),
@@ -294,6 +296,7 @@ export class ClusterWatcher {
         lag: leader === undefined ? null : lagOf(member.id, leader),
       })).sort((a, b) => a.id - b.id),
       ...(witness && { witness }),
+      ...(backup && { backup }),
       health: assessCluster(state),
       leaderId: state?.leaderId ?? null,
       alarms: [...alarmMessages(statuses), ...alarms],

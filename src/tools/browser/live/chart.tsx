@@ -1,23 +1,28 @@
 /**
- * A chart that shows the current value of a metric and its history over the last two minutes.
+ * A chart that shows the current value of a metric and its history.
  *
  * @module
  */
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { type Sample, WINDOW_MS } from "./sampler.ts";
 import "./chart.css";
 
-export interface Line {
+interface Timed {
+  readonly atMs: number;
+}
+
+export interface Line<Sample> {
   readonly name: string;
   readonly isMarked: boolean;
   readonly valueOf: (sample: Sample) => number | null;
 }
 
-export interface ChartProps {
+export interface ChartProps<Sample> {
   readonly title: string;
   readonly samples: readonly Sample[];
-  readonly lines: readonly Line[];
+  readonly lines: readonly Line<Sample>[];
+  /** The x axis grows with the data between these limits, so a new chart is not mostly empty. */
+  readonly span: { readonly minMs: number; readonly maxMs: number };
   /** The minimum upper bound of the y axis, so that small values look small. */
   readonly scaleMin: number;
   /** Formats a sample for the caption, such as "12 entries". */
@@ -27,18 +32,16 @@ export interface ChartProps {
 }
 
 const [WIDTH, HEIGHT] = [120, 30];
-/** The x axis grows with the data from this span, so that a new chart is not mostly empty. */
-const WINDOW_MS_MIN = 15_000;
 
-export function Chart(
-  { title, samples, lines, scaleMin, caption, format }: ChartProps,
+export function Chart<Sample extends Timed>(
+  { title, samples, lines, span, scaleMin, caption, format }: ChartProps<Sample>,
 ): JSX.Element {
   const [pointedMs, setPointedMs] = useState<number | null>(null);
   const endMs = samples.at(-1)?.atMs ?? 0;
   const values = samples.flatMap((sample) => lines.map((line) => line.valueOf(sample) ?? 0));
   const top = scaleEnd(Math.max(scaleMin, ...values));
   const knownMs = endMs - (samples[0]?.atMs ?? 0);
-  const windowMs = Math.max(WINDOW_MS_MIN, Math.min(WINDOW_MS, knownMs));
+  const windowMs = Math.max(span.minMs, Math.min(span.maxMs, knownMs));
   const xOf = (atMs: number) => WIDTH * (1 - (endMs - atMs) / windowMs);
   const pointed = pointedMs === null
     ? undefined
@@ -75,30 +78,31 @@ export function Chart(
         <small class="scale">{format(top)}</small>
       </div>
       <p class="axis" aria-hidden="true">
-        <span>{secondsAgo(windowMs)}</span>
+        <span>{timeAgo(windowMs)}</span>
         <span>
-          {pointed === undefined ? "now" : secondsAgo(endMs - pointed.atMs)}
+          {pointed === undefined ? "now" : timeAgo(endMs - pointed.atMs)}
         </span>
       </p>
     </figure>
   );
 }
 
-function secondsAgo(durationMs: number): string {
-  return durationMs === WINDOW_MS ? "2 min ago" : `${Math.round(durationMs / 1000)} s ago`;
+function timeAgo(durationMs: number): string {
+  const seconds = Math.round(durationMs / 1000);
+  return seconds < 120 ? `${seconds} s ago` : `${Math.round(seconds / 60)} min ago`;
 }
 
 /** Returns an SVG path through the points, with a gap for each sample that has no value. */
-function pathOf(
+function pathOf<Sample>(
   samples: readonly Sample[],
   pointOf: (sample: Sample) => readonly [number, number] | null,
 ): string {
   let isBroken = true;
   return samples.map((sample) => {
     const point = pointOf(sample);
-    const step = point === null
-      ? ""
-      : `${isBroken ? "M" : "L"}${point.map(toHundredths).join(" ")}`;
+    const at = point?.map(toHundredths).join(" ");
+    // A line of zero length draws a dot, so that a sample between two gaps is visible.
+    const step = point === null ? "" : isBroken ? `M${at}h0` : `L${at}`;
     isBroken = point === null;
     return step;
   }).join("");

@@ -34,7 +34,7 @@ export function useFeed<T>(token: string, take: (view: LiveView) => T): Feed<T> 
   return feed;
 }
 
-async function untilVisible(): Promise<void> {
+export async function untilVisible(): Promise<void> {
   while (document.hidden) {
     await new Promise((resolve) =>
       document.addEventListener("visibilitychange", resolve, { once: true })

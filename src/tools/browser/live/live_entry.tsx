@@ -4,42 +4,50 @@
  * @module
  */
 import { type JSX, render } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useMemo } from "preact/hooks";
 import type { LiveView } from "../../../core/wire/messages/live_view.ts";
 import { Announcement } from "../parts/announcement.tsx";
-import { Panel } from "../parts/panel.tsx";
-import { Ring } from "../parts/ring.tsx";
+import { timeOf } from "./event_panels.tsx";
 import { useFeed } from "./feed.ts";
-import { Headline, Notes, Problems } from "./headline.tsx";
-import { LiveLogs } from "./live_logs.tsx";
-import { Members } from "./members.tsx";
-import { NodeDetails } from "./node_details.tsx";
-import { Numbers } from "./numbers.tsx";
+import { Headline } from "./headline.tsx";
 import { Observer, type PageState } from "./observer.ts";
-import { atCluster, leaderOf, otherNotes, serverDown } from "./situation.ts";
-import { Changes, Events, timeOf, TokenForm } from "./event_panels.tsx";
+import { Overview } from "./overview.tsx";
+import { RaftView } from "./raft_view.tsx";
+import { linkTo, type Route, useRoute } from "./route.ts";
+import { leaderOf, serverDown } from "./situation.ts";
 import { useTab } from "./tab.ts";
-import { useToken } from "./token.ts";
 import "../parts/theme.css";
 import "./live.css";
 
+/** The title of each view, by its name in the URL. */
+const VIEWS = new Map([["", "Overview"], ["raft", "Raft"]]);
+
 function Page(): JSX.Element {
-  const [token, setToken] = useToken();
+  const [route, setToken] = useRoute();
+  const { token } = route;
   const observer = useMemo(() => new Observer(), []);
   const { newest, isSilent } = useFeed(token, (view) => observer.take(view));
   const headline = isSilent
     ? "The server of this page is unreachable"
     : newest?.situation.headline ?? "Connecting to the cluster";
   useTab(headline, isSilent ? "waiting" : newest?.situation.tone ?? "waiting");
+  const current = VIEWS.has(route.view) ? route.view : "";
   return (
     <>
       <header class="top">
         <b>Raft</b>
         <span>{newest?.view.clusterName}</span>
+        <nav aria-label="Views">
+          {[...VIEWS].map(([view, title]) => (
+            <a key={view} href={linkTo({ token, view })} aria-current={view === current && "page"}>
+              {title}
+            </a>
+          ))}
+        </nav>
         <a href="learn">Learn how it works</a>
       </header>
       <Announcement text={headline} />
-      <main>
+      <main class={`view-${current || "overview"}`}>
         {newest === null
           ? (
             <Headline
@@ -48,7 +56,7 @@ function Page(): JSX.Element {
               meaning="This page retries automatically."
             />
           )
-          : <Cluster seen={newest} {...{ isSilent, token, setToken }} />}
+          : <Cluster seen={newest} {...{ isSilent, route, setToken }} />}
       </main>
     </>
   );
@@ -57,56 +65,23 @@ function Page(): JSX.Element {
 interface ClusterProps {
   readonly seen: PageState;
   readonly isSilent: boolean;
-  readonly token: string;
+  readonly route: Route;
   readonly setToken: (token: string) => void;
 }
 
-function Cluster({ seen, isSilent, token, setToken }: ClusterProps): JSX.Element {
-  const { view, picture, samples, entriesPerBox } = seen;
+function Cluster({ seen, isSilent, route, setToken }: ClusterProps): JSX.Element {
+  const { view } = seen;
   const situation = isSilent
     ? serverDown(view, timeOf(view.atMs))
     : { ...seen.situation, meaning: `${seen.situation.meaning} ${termText(view)}` };
-  const [selected, setSelected] = useState<number | null>(null);
-  const commandFor = (command: string) => atCluster(command, view);
-  const [follow, watch] = [commandFor("raft events --follow"), commandFor("raft watch")];
+  const state = { ...seen, situation };
   return (
     <>
       <Headline {...situation} />
-      <div class={isSilent ? "parts old" : "parts"}>
-        <div class="column">
-          <Panel title="The cluster" command={commandFor("raft status")} class="cluster">
-            <Ring
-              picture={picture}
-              selected={selected}
-              onSelect={(id) => setSelected(id === selected ? null : id)}
-              now={() => performance.now()}
-            />
-            {selected === null
-              ? <p class="hint">Select a node to see its details.</p>
-              : <NodeDetails view={view} id={selected} />}
-          </Panel>
-          <Members view={view} command={commandFor("raft member ls")} />
-        </div>
-        <div class="column">
-          <LiveLogs {...{ view, picture, entriesPerBox }} />
-          <Problems {...situation} />
-          <Notes notes={otherNotes(view)} />
-          <Numbers samples={samples} selected={selected} command={commandFor("raft top")} />
-          <div class="story">
-            {view.events !== null && <Events events={view.events} command={follow} />}
-            {view.changes !== null && <Changes changes={view.changes} command={watch} />}
-            {view.refusal !== null && (
-              <TokenForm
-                title={view.events === null ? "Events and keys" : "Changed keys"}
-                commands={view.events === null ? [follow, watch] : [watch]}
-                refusal={view.refusal}
-                takesToken={view.takesToken}
-                token={token}
-                onToken={setToken}
-              />
-            )}
-          </div>
-        </div>
+      <div class={isSilent ? "content old" : "content"}>
+        {route.view === "raft"
+          ? <RaftView state={state} />
+          : <Overview state={state} token={route.token} setToken={setToken} />}
       </div>
     </>
   );

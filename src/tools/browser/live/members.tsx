@@ -5,29 +5,38 @@
  */
 import type { JSX } from "preact";
 import type { LiveMember, LiveView, LiveWitness } from "../../../core/wire/messages/live_view.ts";
+import { Command } from "../parts/command.tsx";
 import { Panel } from "../parts/panel.tsx";
+import { durationOf, sizeOf } from "./quantities.ts";
 import { countOf } from "./sampler.ts";
+import { failureOf } from "./situation.ts";
 import "./members.css";
 
 export function Members(
-  { view: { members, witness }, command }: { readonly view: LiveView; readonly command: string },
+  { view, command }: { readonly view: LiveView; readonly command: string },
 ): JSX.Element {
+  const { witness } = view;
+  // Failed members come first, so that they are visible without scrolling.
+  const rows = view.members.map((member) => ({ member, failure: failureOf(member, view) }))
+    .sort((a, b) => Number(a.failure === null) - Number(b.failure === null));
   return (
-    <Panel title="Members" command={command} class="members">
+    <Panel title="Members" actions={<Command text={command} />} class="members">
       <table>
         <thead>
           <tr>
             <th scope="col">Node</th>
             <th scope="col">Role</th>
             <th scope="col">Log</th>
+            <th scope="col" class="more">Disk</th>
             <th scope="col" class="more">Uptime</th>
           </tr>
         </thead>
         <tbody>
-          {members.map((member) => (
+          {rows.map(({ member, failure }) => (
             <Row
               key={member.id}
               member={member}
+              failure={failure}
               witness={member.id === witness?.id ? witness : null}
             />
           ))}
@@ -39,35 +48,42 @@ export function Members(
 
 interface RowProps {
   readonly member: LiveMember;
+  readonly failure: string | null;
   /** Null unless this member is the witness. */
   readonly witness: LiveWitness | null;
 }
 
-function Row({ member, witness }: RowProps): JSX.Element {
+function Row({ member, failure, witness }: RowProps): JSX.Element {
   const { id, address, status, isVoter, lag, problem } = member;
+  const usage = member.activity?.usage;
+  const role = witness !== null ? "witness" : member.isSpare ? "spare" : status?.role;
   const isIdle = witness?.isCalled === false;
   return (
-    <tr class={status?.role ?? "silent"}>
+    <tr class={failure === null ? status!.role : "failed"}>
       <th scope="row">
         Node {id}
         <small>{address}</small>
       </th>
       {status === null
         ? (
-          <td colSpan={3}>
-            <b>{witness === null ? "unreachable" : "witness, unreachable"}</b>
+          <td colSpan={4}>
+            <b>{witness === null ? failure : `witness, ${failure}`}</b>
             <small>{problem}</small>
           </td>
         )
         : (
           <>
             <td>
-              <b>{witness !== null ? "witness" : member.isSpare ? "spare" : status.role}</b>
+              <b>{failure ?? role}</b>
               <small>term {status.term}{isVoter ? "" : ", no vote"}</small>
             </td>
             <td>
               {isIdle ? "–" : status.lastIndex.toLocaleString("en")}
               <small>{isIdle ? witness.doing : lagText(member, lag)}</small>
+            </td>
+            <td class="more">
+              {typeof usage?.freeBytes === "number" ? `${sizeOf(usage.freeBytes)} free` : "–"}
+              <small>{usage && `${sizeOf(usage.dataBytes)} used`}</small>
             </td>
             <td class="more">
               {durationOf(status.uptimeMs)}
@@ -82,11 +98,4 @@ function Row({ member, witness }: RowProps): JSX.Element {
 function lagText({ status }: LiveMember, lag: number | null): string {
   if (lag === null || status?.role === "leader") return "";
   return lag === 0 ? "up to date" : `${countOf(lag)} behind`;
-}
-
-/** Formats a duration in a single unit, such as "5 min" or "3 days". */
-function durationOf(durationMs: number): string {
-  const units = [[86_400_000, "days"], [3_600_000, "h"], [60_000, "min"], [1_000, "s"]] as const;
-  const [unitMs, name] = units.find(([unitMs]) => durationMs >= 2 * unitMs) ?? units[3];
-  return `${Math.floor(durationMs / unitMs)} ${name}`;
 }

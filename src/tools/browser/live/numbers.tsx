@@ -6,7 +6,9 @@
 import type { JSX } from "preact";
 import { Panel } from "../parts/panel.tsx";
 import { Chart } from "./chart.tsx";
-import { countOf, rateText, type Sample } from "./sampler.ts";
+import { countOf, latencyText, rateText, type Sample, WINDOW_MS } from "./sampler.ts";
+
+const SPAN = { minMs: 15_000, maxMs: WINDOW_MS };
 
 interface NumbersProps {
   readonly samples: readonly Sample[];
@@ -22,6 +24,7 @@ export function Numbers({ samples, selected, command }: NumbersProps): JSX.Eleme
         <Chart
           title="Committed"
           samples={samples}
+          span={SPAN}
           scaleMin={10}
           lines={[{
             name: "entries",
@@ -34,20 +37,22 @@ export function Numbers({ samples, selected, command }: NumbersProps): JSX.Eleme
         <Chart
           title="Commit latency"
           samples={samples}
+          span={SPAN}
           scaleMin={1}
           lines={[{ name: "time", isMarked: true, valueOf: ({ commitMs }) => commitMs }]}
-          caption={(sample) => sample?.commitMs ? `${sample.commitMs.toFixed(1)} ms` : "–"}
+          caption={(sample) => latencyText(sample?.commitMs)}
           format={(value) => `${value} ms`}
         />
         {followers.length > 0 && (
           <Chart
             title="Follower lag"
             samples={samples}
+            span={SPAN}
             scaleMin={10}
             lines={followers.map((id) => ({
               name: String(id),
               isMarked: id === selected,
-              valueOf: ({ lags }) => lags.get(id) ?? null,
+              valueOf: ({ lags }: Sample) => lags.get(id) ?? null,
             }))}
             caption={lagText}
             format={countOf}

@@ -62,6 +62,10 @@ export function rateText(entriesPerSecond: number | null | undefined): string {
   return `${countOf(entriesPerSecond)} ${plural(Math.round(entriesPerSecond ?? 0), "entry")}/s`;
 }
 
+export function latencyText(durationMs: number | null | undefined): string {
+  return typeof durationMs === "number" ? `${durationMs.toFixed(1)} ms` : "–";
+}
+
 function medianOf(numbers: readonly number[]): number | null {
   return [...numbers].sort((a, b) => a - b)[Math.floor(numbers.length / 2)] ?? null;
 }

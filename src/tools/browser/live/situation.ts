@@ -157,13 +157,13 @@ function summaryOf(view: LiveView): Summary {
       : "Writes are unavailable";
     return { tone: "alarm", headline, meaning: `${capital(cause.message)}.` };
   }
-  const leads = `Node ${leaderId} is the leader`;
   const meaning = toleranceText(health.failuresTolerated);
   if (health.status === "healthy") {
     return { tone: "well", headline: `Healthy: node ${leaderId} is the leader`, meaning };
   }
   const tone = health.findings[0]!.severity === "critical" ? "alarm" : "warning";
-  return { tone, headline: `${leads}, but ${problemText(view)}`, meaning };
+  const headline = `Degraded: ${problemText(view)}`;
+  return { tone, headline, meaning: `${meaning} Node ${leaderId} is the leader.` };
 }
 
 function toleranceText(failures: number | null): string {
@@ -181,6 +181,28 @@ const PREDICATES: readonly (readonly [FindingCode, string, string])[] = [
   ["unreachable_from_client", "is unreachable from here", "are unreachable from here"],
 ];
 
+/** The findings that mean that a member does not do its work, each with the member's label. */
+const FAILURES: ReadonlyMap<FindingCode, string> = new Map([
+  ["member_down", "down"],
+  ["member_unreachable", "unreachable"],
+  ["member_disconnected", "cut off"],
+  ["member_not_following", "not following"],
+  ["state_divergence", "diverged"],
+  ["stuck", "stuck"],
+  ["disk_full", "disk full"],
+  ["disk_stalled", "disk stalled"],
+  ["data_directory_lost", "data directory lost"],
+]);
+
+/** Returns the label of a failed member, or null if the member works. */
+export function failureOf({ id, status }: LiveMember, { health }: LiveView): string | null {
+  const finding = health.findings.find(({ code, nodes }) =>
+    FAILURES.has(code) && nodes.includes(id)
+  );
+  if (finding !== undefined) return FAILURES.get(finding.code)!;
+  return status === null ? "unreachable" : null;
+}
+
 /** Describes the most severe finding of a cluster that still accepts writes. */
 function problemText({ health: { findings }, witness }: LiveView): string {
   const nodesWith = (code: FindingCode): number[] =>
@@ -196,7 +218,7 @@ function problemText({ health: { findings }, witness }: LiveView): string {
   }
   return nodesWith("witness_active").length > 0
     ? "the witness is active"
-    : "the cluster is degraded";
+    : "the cluster needs attention";
 }
 
 function problemOf(finding: HealthFinding, view: LiveView): Problem {

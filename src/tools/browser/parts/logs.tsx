@@ -5,7 +5,7 @@
  */
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
-import { type Cell, type CellState, gridOf } from "./log_grid.ts";
+import { type Cell, type CellState, gridOf, type LogGrid } from "./log_grid.ts";
 import type { DrawnNode, Picture } from "./picture.ts";
 import { roleLabel } from "./sentences.ts";
 import { termClass } from "./term_class.ts";
@@ -26,11 +26,8 @@ export function Logs(
   const [frame, frameWidth] = useWidth<HTMLDivElement>();
   const [table, tableWidth] = useWidth<HTMLTableElement>();
   const isAtEnd = useRef(true);
-  const rows = useMemo(() => <Rows {...{ nodes, columnsMax, entriesPerBox }} />, [
-    nodes.map(logKey).join(" "),
-    columnsMax,
-    entriesPerBox,
-  ]);
+  const grid = useMemo(() => gridOf(nodes, columnsMax), [nodes.map(logKey).join(" "), columnsMax]);
+  const rows = useMemo(() => <Rows {...{ grid, entriesPerBox }} />, [grid, entriesPerBox]);
   const lastIndex = Math.max(0, ...nodes.map((node) => node.lastIndex));
   // If the table is scrolled to the end, keep it there as new entries are appended.
   useLayoutEffect(() => {
@@ -56,7 +53,7 @@ export function Logs(
         <p class="hint">Each box: {entriesPerBox.toLocaleString("en")} entries</p>
       )}
       {scrolls && <p class="hint">Older entries: scroll, or use ← and →</p>}
-      <LogLegend />
+      <LogLegend grid={grid} />
     </div>
   );
 }
@@ -69,13 +66,11 @@ function logKey(node: DrawnNode): string {
 }
 
 interface RowsProps {
-  readonly nodes: readonly DrawnNode[];
-  readonly columnsMax: number;
+  readonly grid: LogGrid;
   readonly entriesPerBox: number;
 }
 
-function Rows({ nodes, columnsMax, entriesPerBox }: RowsProps): JSX.Element {
-  const { indexes, commitIndex, rows } = gridOf(nodes, columnsMax);
+function Rows({ grid: { indexes, commitIndex, rows }, entriesPerBox }: RowsProps): JSX.Element {
   const edge = (index: number) => index === commitIndex ? "edge" : "";
   // Long indexes overflow their column, so label only every fifth column.
   const isNamed = (index: number) =>
@@ -139,10 +134,22 @@ function Entry({ cell: { state, entry } }: { readonly cell: Cell }): JSX.Element
   );
 }
 
-function LogLegend(): JSX.Element {
-  const shown = ["committed", "uncommitted", "different", "missing"] as const;
+/** The legend names only the newest terms, so that it stays short. */
+const TERMS_MAX = 3;
+
+/** The fill of an entry shows its term, and the border shows its state. */
+function LogLegend({ grid: { rows } }: { readonly grid: LogGrid }): JSX.Element {
+  const shown = ["uncommitted", "different", "missing"] as const;
+  const all = rows.flatMap(({ cells }) => cells.flatMap(({ entry }) => entry?.term ?? []));
+  const terms = [...new Set(all)].sort((a, b) => a - b).slice(-TERMS_MAX);
   return (
     <ul class="legend" aria-label="Entries">
+      {terms.map((term) => (
+        <li key={term}>
+          <span class={`entry ${termClass(term)}`} aria-hidden="true" />
+          term {term}
+        </li>
+      ))}
       {shown.map((state) => (
         <li key={state}>
           <span class={`entry ${state}`} aria-hidden="true" />

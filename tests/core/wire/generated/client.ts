@@ -1045,7 +1045,7 @@ export class MachineStatus extends __S {
     override toString(): string { return "MachineStatus_" + super.toString(); }
 }
 export class Activity extends __S {
-    static override readonly _capnp = { displayName: "Activity", id: "d8673643828149df", size: new __O(32, 3) };
+    static override readonly _capnp = { displayName: "Activity", id: "d8673643828149df", size: new __O(32, 4) };
     static _TermRuns: capnp.ListCtor<TermRun>;
     static _Messages: capnp.ListCtor<SentMessage>;
     static _Commits: capnp.ListCtor<Commit>;
@@ -1075,7 +1075,43 @@ export class Activity extends __S {
     hasCommits(): boolean { return !__S.isNull(__S.getPointer(2, this)); }
     initCommits(length: number): capnp.List<Commit> { return __S.initList(2, Activity._Commits, length, this); }
     setCommits(value: capnp.List<Commit>): void { __S.copyFrom(value, __S.getPointer(2, this)); }
+    adoptUsage(value: capnp.Orphan<Usage>): void { __S.adopt(value, __S.getPointer(3, this)); }
+    disownUsage(): capnp.Orphan<Usage> { return __S.disown(this.getUsage()); }
+    getUsage(): Usage { return __S.getStruct(3, Usage, this); }
+    hasUsage(): boolean { return !__S.isNull(__S.getPointer(3, this)); }
+    initUsage(): Usage { return __S.initStructAt(3, Usage, this); }
+    setUsage(value: Usage): void { __S.copyFrom(value, __S.getPointer(3, this)); }
     override toString(): string { return "Activity_" + super.toString(); }
+}
+export class Usage extends __S {
+    static override readonly _capnp = { displayName: "Usage", id: "bdab9b7f4d0f4826", size: new __O(40, 1) };
+    getDataBytes(): bigint { return __S.getUint64(0, this); }
+    setDataBytes(value: bigint): void { __S.setUint64(0, value, this); }
+    getFreeBytes(): bigint { return __S.getUint64(8, this); }
+    setFreeBytes(value: bigint): void { __S.setUint64(8, value, this); }
+    getTimedCommits(): bigint { return __S.getUint64(16, this); }
+    setTimedCommits(value: bigint): void { __S.setUint64(16, value, this); }
+    getTimedCommitsUs(): bigint { return __S.getUint64(24, this); }
+    setTimedCommitsUs(value: bigint): void { __S.setUint64(24, value, this); }
+    getHasFreeBytes(): boolean { return __S.getBit(256, this); }
+    setHasFreeBytes(value: boolean): void { __S.setBit(256, value, this); }
+    adoptStore(value: capnp.Orphan<StoreUsage>): void { __S.adopt(value, __S.getPointer(0, this)); }
+    disownStore(): capnp.Orphan<StoreUsage> { return __S.disown(this.getStore()); }
+    getStore(): StoreUsage { return __S.getStruct(0, StoreUsage, this); }
+    hasStore(): boolean { return !__S.isNull(__S.getPointer(0, this)); }
+    initStore(): StoreUsage { return __S.initStructAt(0, StoreUsage, this); }
+    setStore(value: StoreUsage): void { __S.copyFrom(value, __S.getPointer(0, this)); }
+    override toString(): string { return "Usage_" + super.toString(); }
+}
+export class StoreUsage extends __S {
+    static override readonly _capnp = { displayName: "StoreUsage", id: "a5907d382d8a2783", size: new __O(24, 0) };
+    getUsedBytes(): bigint { return __S.getUint64(0, this); }
+    setUsedBytes(value: bigint): void { __S.setUint64(0, value, this); }
+    getQuotaBytes(): bigint { return __S.getUint64(8, this); }
+    setQuotaBytes(value: bigint): void { __S.setUint64(8, value, this); }
+    getKeys(): bigint { return __S.getUint64(16, this); }
+    setKeys(value: bigint): void { __S.setUint64(16, value, this); }
+    override toString(): string { return "StoreUsage_" + super.toString(); }
 }
 export class TermRun extends __S {
     static override readonly _capnp = { displayName: "TermRun", id: "c0ea2b9401cc6d56", size: new __O(16, 0) };

@@ -8,6 +8,7 @@ import { assessCluster } from "../../../../src/client/health/verdict.ts";
 import { UNKNOWN_WITNESS } from "../../../../src/server/node/status/witness_watch.ts";
 import type {
   LiveEvent,
+  LiveLoad,
   LiveMember,
   LiveView,
   LiveWitness,
@@ -23,6 +24,7 @@ export interface MockOptions {
 
 const REFUSED = "no connection: connection refused";
 const HEARTBEAT_MS = 100;
+const MIB = 2 ** 20;
 const HOUR_MS = 3_600_000;
 
 export class MockCluster {
@@ -94,6 +96,7 @@ export class MockCluster {
       endpoints: this.ids.slice(0, 3).map(addressOf),
       members: this.ids.map((id) => this.#asWitness(this.#member(id))),
       ...(this.#witness && { witness: this.#witness }),
+      backup: { ageMs: HOUR_MS / 5, everyMs: HOUR_MS },
       alarms: [],
       notes: [],
       events: this.#events,
@@ -104,6 +107,24 @@ export class MockCluster {
     };
     const state = clusterStateOf(view.members.map((member) => probeOf(member, view)));
     return { ...view, health: assessCluster(state), leaderId: state?.leaderId ?? null };
+  }
+
+  /** A full hour, with an outage of two minutes in the middle. */
+  load(): LiveLoad {
+    const samples = Array.from({ length: 361 }, (_, at) => {
+      const isOutage = at >= 180 && at < 192;
+      return {
+        ageMs: HOUR_MS - at * 10_000,
+        entriesPerSecond: isOutage ? null : 600 + Math.round(200 * Math.sin(at / 30)),
+        commitMs: isOutage ? null : 2 + at % 7 / 10,
+      };
+    });
+    return { intervalMs: 10_000, samples };
+  }
+
+  /** Returns the JSON response for a path. */
+  respond(path: string): LiveView | LiveLoad | undefined {
+    return path === "/live" ? this.view() : path === "/live/load" ? this.load() : undefined;
   }
 
   #lastIndex(): number {
@@ -164,6 +185,13 @@ export class MockCluster {
         messages,
         messageCount: messages.at(-1)?.number ?? 0,
         commitMs: isLeader ? [1.9, 2.2, 2.4 + (this.#look % 7) / 10, 2.1, 3.1] : [],
+        usage: {
+          dataBytes: 96 * MIB,
+          freeBytes: (50 - id) * 1024 * MIB,
+          timedCommits: 0,
+          timedCommitsMs: 0,
+          store: { usedBytes: 512 * MIB, quotaBytes: 2048 * MIB, keys: 100_000 },
+        },
       },
     };
   }

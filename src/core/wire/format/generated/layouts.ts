@@ -46,10 +46,42 @@ export const clientCommitLayout: StructLayout = {
   },
 };
 
+export const clientStoreUsageLayout: StructLayout = {
+  name: "StoreUsage",
+  dataWords: 3,
+  pointers: 0,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "usedBytes", tag: -1, byte: 0, signed: false },
+      { kind: "integer", name: "quotaBytes", tag: -1, byte: 8, signed: false },
+      { kind: "integer", name: "keys", tag: -1, byte: 16, signed: false },
+    ],
+  },
+};
+
+export const clientUsageLayout: StructLayout = {
+  name: "Usage",
+  dataWords: 5,
+  pointers: 1,
+  body: {
+    tagByte: -1,
+    tagCount: 0,
+    fields: [
+      { kind: "integer", name: "dataBytes", tag: -1, byte: 0, signed: false },
+      { kind: "integer", name: "freeBytes", tag: -1, byte: 8, signed: false },
+      { kind: "integer", name: "timedCommits", tag: -1, byte: 16, signed: false },
+      { kind: "integer", name: "timedCommitsUs", tag: -1, byte: 24, signed: false },
+      { kind: "struct", name: "store", tag: -1, slot: 0, layout: clientStoreUsageLayout },
+    ],
+  },
+};
+
 export const clientActivityLayout: StructLayout = {
   name: "Activity",
   dataWords: 4,
-  pointers: 3,
+  pointers: 4,
   body: {
     tagByte: -1,
     tagCount: 0,
@@ -61,6 +93,7 @@ export const clientActivityLayout: StructLayout = {
       { kind: "structList", name: "messages", tag: -1, slot: 1, layout: clientSentMessageLayout },
       { kind: "integer", name: "messageCount", tag: -1, byte: 24, signed: false },
       { kind: "structList", name: "commits", tag: -1, slot: 2, layout: clientCommitLayout },
+      { kind: "struct", name: "usage", tag: -1, slot: 3, layout: clientUsageLayout },
     ],
   },
 };

@@ -1,0 +1,52 @@
+/**
+ * Reports the storage that a node uses, and its commit latency, for the live page.
+ *
+ * @module
+ */
+import type { KeyValueStore } from "../../../core/state_machine/key_value/key_value_store.ts";
+import type { NodeUsage } from "../../../core/wire/messages/node_activity.ts";
+import type { ThisNode } from "../this_node.ts";
+
+/** The minimum time between two measurements of the free disk space. */
+const MEASURE_MS = 2_000;
+
+export class UsageMeter {
+  readonly #node: ThisNode;
+  readonly #store: KeyValueStore | null;
+  #freeBytes: number | null = null;
+  /** Infinity while a measurement is running, so that a stalled disk gets only one request. */
+  #dueMs = -Infinity;
+
+  constructor(node: ThisNode, store: KeyValueStore | null) {
+    this.#node = node;
+    this.#store = store;
+  }
+
+  /** Does not wait for the disk. The free space is the result of the previous measurement. */
+  read(): NodeUsage {
+    const { clock, identity, running, storage: { log, snapshots } } = this.#node;
+    if (clock.nowMs() >= this.#dueMs) void this.#measure();
+    const store = identity.isWitness === true ? null : this.#store;
+    const timed = running?.driver.timedCommits;
+    return {
+      dataBytes: (log.usage?.bytes ?? 0) + (snapshots.latest?.totalBytes ?? 0),
+      freeBytes: this.#freeBytes,
+      timedCommits: timed?.count ?? 0,
+      timedCommitsMs: timed?.totalMs ?? 0,
+      store: store && {
+        usedBytes: store.quota.usedBytes,
+        quotaBytes: store.quota.quotaBytes,
+        keys: store.keyCount,
+      },
+    };
+  }
+
+  async #measure(): Promise<void> {
+    const { clock, storage } = this.#node;
+    this.#dueMs = Infinity;
+    const freeBytes = await storage.snapshots.freeBytes().catch(() => null);
+    // Some network file systems report more space than the wire format can represent.
+    this.#freeBytes = freeBytes && Math.min(Math.floor(freeBytes), Number.MAX_SAFE_INTEGER);
+    this.#dueMs = clock.nowMs() + MEASURE_MS;
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * Computes the key figures of the overview. Their colours follow the server's health findings, so
+ * the page has no thresholds of its own.
+ *
+ * @module
+ */
+import { counted, plural } from "../../../base/counted.ts";
+import type { FindingCode, HealthFinding } from "../../../core/wire/messages/health_verdict.ts";
+import type { LiveView } from "../../../core/wire/messages/live_view.ts";
+import { durationOf, sizeOf } from "./quantities.ts";
+import { failureOf, leaderOf } from "./situation.ts";
+
+export interface Figure {
+  readonly title: string;
+  readonly value: string;
+  readonly detail: string;
+  /** Null unless the figure needs attention. */
+  readonly tone: "warning" | "alarm" | null;
+  /** The used fraction of a limit. */
+  readonly share?: number;
+}
+
+const UNKNOWN = { value: "Unknown", detail: "No node reports it" };
+
+export function figuresOf(view: LiveView): Figure[] {
+  return [toleranceOf(view), storeOf(view), diskOf(view), backupOf(view)];
+}
+
+function findingOf({ health }: LiveView, codes: readonly FindingCode[]): HealthFinding | undefined {
+  return health.findings.find(({ code }) => codes.includes(code));
+}
+
+function toneOf(finding: HealthFinding | undefined): Figure["tone"] {
+  return finding === undefined ? null : finding.severity === "critical" ? "alarm" : "warning";
+}
+
+function toleranceOf(view: LiveView): Figure {
+  const { failuresTolerated, status } = view.health;
+  const voters = view.members.filter(({ isVoter }) => isVoter);
+  const working = voters.filter((voter) => failureOf(voter, view) === null);
+  const isAtRisk = failuresTolerated === 0 && voters.length > 1;
+  return {
+    title: "Failures tolerated",
+    value: String(failuresTolerated ?? UNKNOWN.value),
+    detail: `${working.length} of ${counted(voters.length, "voter")} working`,
+    tone: status === "no_quorum" ? "alarm" : isAtRisk ? "warning" : null,
+  };
+}
+
+function storeOf(view: LiveView): Figure {
+  const title = "Store size";
+  const tone = toneOf(findingOf(view, ["store_full", "store_nearly_full"]));
+  // Prefer the leader, because a follower can be far behind.
+  const usages = [leaderOf(view), ...view.members].flatMap((member) =>
+    member?.id === view.witness?.id ? [] : member?.activity?.usage ?? []
+  );
+  const store = usages[0]?.store;
+  if (store === undefined) return { title, tone, ...UNKNOWN };
+  if (store === null) return { title, tone, value: "–", detail: "Custom state machine" };
+  const { usedBytes, quotaBytes, keys } = store;
+  const value = sizeOf(usedBytes);
+  const count = `${keys.toLocaleString("en")} ${plural(keys, "key")}`;
+  if (quotaBytes === 0) return { title, tone, value, detail: `No quota, ${count}` };
+  const share = usedBytes / quotaBytes;
+  const detail = `${Math.floor(100 * share)}% of ${sizeOf(quotaBytes)}, ${count}`;
+  return { title, tone, value, detail, share };
+}
+
+function diskOf(view: LiveView): Figure {
+  const title = "Free disk space";
+  const tone = toneOf(findingOf(view, ["disk_full", "disk_stalled", "witness_disk"]));
+  const [lowest] = view.members.flatMap(({ id, activity }) => {
+    const freeBytes = activity?.usage?.freeBytes ?? null;
+    return freeBytes === null ? [] : { id, freeBytes };
+  }).sort((a, b) => a.freeBytes - b.freeBytes);
+  if (lowest === undefined) return { title, tone, ...UNKNOWN };
+  const value = sizeOf(lowest.freeBytes);
+  // Nodes that share a disk differ by a few bytes, which must not make the node id flicker.
+  const { id } = view.members.find(({ activity }) =>
+    sizeOf(activity?.usage?.freeBytes ?? NaN) === value
+  )!;
+  return { title, tone, value, detail: `Lowest, on node ${id}` };
+}
+
+function backupOf(view: LiveView): Figure {
+  const title = "Last backup";
+  const tone = toneOf(findingOf(view, ["backup_late", "backup_conflict"]));
+  const { backup, members } = view;
+  if (members.every(({ status }) => status === null)) return { title, tone, ...UNKNOWN };
+  if (backup === undefined) {
+    return { title, tone, value: "Not scheduled", detail: "Enable with --backup" };
+  }
+  const isLate = findingOf(view, ["backup_late"]) !== undefined;
+  return {
+    title,
+    tone,
+    value: backup.ageMs === null ? "None yet" : `${durationOf(backup.ageMs)} ago`,
+    detail: `${isLate ? "Overdue: due" : "Due"} every ${durationOf(backup.everyMs)}`,
+  };
+}

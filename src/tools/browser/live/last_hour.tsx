@@ -1,0 +1,69 @@
+/**
+ * The charts of the last hour's throughput and latency, which the page's server records.
+ *
+ * @module
+ */
+import type { JSX } from "preact";
+import { useEffect, useMemo, useState } from "preact/hooks";
+import type { LiveLoad } from "../../../core/wire/messages/live_view.ts";
+import { Panel } from "../parts/panel.tsx";
+import { Chart } from "./chart.tsx";
+import { untilVisible } from "./feed.ts";
+import { countOf, latencyText, rateText } from "./sampler.ts";
+
+const POLL_MS = 5_000;
+const SPAN = { minMs: 60_000, maxMs: 3_600_000 };
+
+export function LastHour(): JSX.Element {
+  const load = useLoad();
+  // The page renders several times per second, but these charts change only with a new sample.
+  return useMemo(() => {
+    const samples = load?.samples.map((sample) => ({ ...sample, atMs: -sample.ageMs })) ?? [];
+    return (
+      <Panel title="The last hour" class="hour">
+        <div class="charts">
+          <Chart
+            title="Write throughput"
+            samples={samples}
+            span={SPAN}
+            scaleMin={10}
+            lines={[{ name: "entries", isMarked: true, valueOf: (one) => one.entriesPerSecond }]}
+            caption={(sample) => rateText(sample?.entriesPerSecond)}
+            format={countOf}
+          />
+          <Chart
+            title="Write latency"
+            samples={samples}
+            span={SPAN}
+            scaleMin={1}
+            lines={[{ name: "time", isMarked: true, valueOf: ({ commitMs }) => commitMs }]}
+            caption={(sample) => latencyText(sample?.commitMs)}
+            format={(value) => `${value} ms`}
+          />
+        </div>
+      </Panel>
+    );
+  }, [load]);
+}
+
+function useLoad(): LiveLoad | null {
+  const [load, setLoad] = useState<LiveLoad | null>(null);
+  useEffect(() => {
+    const end = new AbortController();
+    void (async () => {
+      while (!end.signal.aborted) {
+        const signal = AbortSignal.any([end.signal, AbortSignal.timeout(POLL_MS)]);
+        try {
+          const response = await fetch("live/load", { signal, cache: "no-store" });
+          if (response.ok) setLoad(await response.json());
+        } catch {
+          // The headline reports an unreachable server, and the charts keep their last data.
+        }
+        await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+        await untilVisible();
+      }
+    })();
+    return () => end.abort();
+  }, []);
+  return load;
+}

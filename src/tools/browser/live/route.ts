@@ -1,0 +1,37 @@
+/**
+ * Stores the page's state in the URL fragment, so that links, reloads and the back button work.
+ * Browsers never send the fragment to a server, so it can also hold the `--http-token` token.
+ *
+ * @module
+ */
+import { useEffect, useState } from "preact/hooks";
+
+/** A field that the fragment lacks is "". */
+export interface Route {
+  readonly token: string;
+  readonly view: string;
+}
+
+export function useRoute(): [Route, (token: string) => void] {
+  const [route, setRoute] = useState(readRoute);
+  useEffect(() => {
+    const update = () => setRoute(readRoute());
+    addEventListener("hashchange", update);
+    return () => removeEventListener("hashchange", update);
+  }, []);
+  const setToken = (token: string) => {
+    history.replaceState(null, "", linkTo({ ...route, token }));
+    setRoute(readRoute());
+  };
+  return [route, setToken];
+}
+
+export function linkTo(route: Partial<Route> & Pick<Route, "token">): string {
+  return `#${new URLSearchParams(Object.entries(route).filter(([, value]) => value !== ""))}`;
+}
+
+function readRoute(): Route {
+  const fields = new URLSearchParams(location.hash.slice(1));
+  const field = (name: keyof Route) => fields.get(name) ?? "";
+  return { token: field("token"), view: field("view") };
+}

@@ -1,0 +1,112 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import type { Browser, Locator, Page } from "playwright-core";
+import type { LiveView } from "../../../src/core/wire/messages/live_view.ts";
+import { figuresOf } from "../../../src/tools/browser/live/figures.ts";
+import { assertAccessible } from "./kit/accessibility.ts";
+import { describeInBrowser, type OpenedPage, type OpenOptions, openPage } from "./kit/browser.ts";
+import { MockCluster } from "./kit/live_views.ts";
+import { SCREENS, screenshot } from "./kit/screens.ts";
+
+describe("the key figures", () => {
+  const valuesOf = (view: LiveView) => figuresOf(view).map(({ value, tone }) => [value, tone]);
+
+  it("follow the health findings", () => {
+    const view = new MockCluster().view();
+    const findings = ([["store_full", "critical"], ["backup_late", "warning"]] as const)
+      .map(([code, severity]) => ({ code, severity, nodes: [], message: "", actions: [] }));
+    assert.deepEqual(valuesOf({ ...view, health: { ...view.health, findings } }), [
+      ["1", null],
+      ["512 MiB", "alarm"],
+      ["47 GiB", null],
+      ["12 min ago", "warning"],
+    ]);
+  });
+
+  it("are unknown if the nodes are too old to report them", () => {
+    const { backup: _, members, ...view } = new MockCluster().view();
+    const old = members.map((member) => ({ ...member, activity: null }));
+    assert.deepEqual(valuesOf({ ...view, members: old }).map(([value]) => value), [
+      "1",
+      "Unknown",
+      "Unknown",
+      "Not scheduled",
+    ]);
+  });
+});
+
+async function open(
+  browser: Browser,
+  cluster: MockCluster,
+  options: OpenOptions = {},
+): Promise<OpenedPage> {
+  const answers = (path: string) => cluster.respond(path);
+  const opened = await openPage(browser, "live", { answers, ...options });
+  await opened.page.getByRole("heading", { name: "Healthy" }).waitFor();
+  return opened;
+}
+
+async function assertOnScreen(page: Page, part: Locator): Promise<void> {
+  const { x, y, width, height } = (await part.boundingBox())!;
+  const screen = page.viewportSize()!;
+  assert.ok(x >= 0 && x + width <= screen.width && y + height <= screen.height, String(part));
+}
+
+const styleOf = (page: Page, selector: string, property: string): Promise<string> =>
+  page.evaluate(`getComputedStyle(document.querySelector("${selector}")).${property}`);
+
+describeInBrowser("the overview", (test) => {
+  for (const viewport of SCREENS) {
+    test(`shows the figures and a failed node at ${viewport.width} px`, async (browser) => {
+      const cluster = new MockCluster();
+      const { page, close } = await open(browser, cluster, { viewport });
+      const hour = page.getByRole("region", { name: "The last hour" });
+      await hour.getByText("60 min ago").first().waitFor();
+      await screenshot(page, "overview");
+      for (const text of ["3 of 3 voters", "25% of 2 GiB", "Lowest, on node 3", "12 min ago"]) {
+        await assertOnScreen(page, page.getByText(text));
+      }
+      await assertOnScreen(page, page.getByRole("region", { name: "Members" }));
+      if (viewport.width > 1000) await assertOnScreen(page, hour);
+      // The outage interrupts the line.
+      const line = await hour.locator("path").first().getAttribute("d");
+      assert.equal(line!.match(/M/g)!.length, 2);
+
+      cluster.setDown([3]);
+      await page.getByRole("heading", { name: "Degraded: node 3 is down" }).waitFor();
+      await screenshot(page, "overview_degraded");
+      const first = page.locator(".members tbody tr").first();
+      assert.match(await first.innerText(), /Node 3[^]*DOWN/);
+      await assertOnScreen(page, first);
+      const red = await styleOf(page, ".members tbody tr", "backgroundColor");
+      assert.equal(await styleOf(page, ".node.silent .body", "fill"), red);
+      assert.equal(await page.evaluate("document.documentElement.scrollWidth"), viewport.width);
+      await close();
+    });
+  }
+
+  test("marks a node that responds but is cut off, accessibly", async (browser) => {
+    const cluster = new MockCluster({ members: 5 });
+    const { page, close } = await open(browser, cluster);
+    cluster.split([[1, 2, 3, 5], [4]]);
+    await page.getByRole("row", { name: /Node 4.*cut off/ }).waitFor();
+    assert.equal(await page.locator(".members .failed").count(), 1);
+    await assertAccessible(page);
+    await close();
+  });
+
+  test("links to the Raft view, whose legend has the colours of the entries", async (browser) => {
+    const cluster = new MockCluster({ entriesPerSecond: 0 });
+    const { page, close } = await open(browser, cluster);
+    await page.getByRole("link", { name: "Raft", exact: true }).click();
+    await page.getByRole("list", { name: "Entries" }).getByText("term 7").waitFor();
+    await screenshot(page, "raft");
+    assert.equal(
+      await styleOf(page, ".logs .legend .entry", "backgroundColor"),
+      await styleOf(page, ".logs td .entry", "backgroundColor"),
+    );
+    await page.goBack();
+    await page.getByRole("region", { name: "Members" }).waitFor();
+    await close();
+  });
+});
