@@ -1,5 +1,6 @@
 /** Every decoder that handles external input. */
 import type { Target } from "./fuzzer.ts";
+import { apiTargets } from "./api_targets.ts";
 import { certificateTargets } from "./certificate_targets.ts";
 import { gatewayTargets } from "./gateway_targets.ts";
 import { httpTargets } from "./http_targets.ts";
@@ -20,5 +21,6 @@ export const targets: readonly Target[] = [
   ...nodeTargets,
   ...gatewayTargets,
   ...httpTargets,
+  ...apiTargets,
   ...incidentTargets,
 ];

@@ -1,0 +1,159 @@
+import assert from "node:assert/strict";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, describe, it } from "node:test";
+import {
+  detectRuntime,
+  KeyValueClient,
+  Raft,
+  type StartOptions,
+  type TlsOptions,
+} from "../../../../mod.ts";
+import { splitAtPort } from "../../../../src/base/address.ts";
+import { joinBytes } from "../../../../src/base/bytes.ts";
+import { ApiPort } from "../../../../src/server/gateways/api/api_port.ts";
+import { Port } from "../../../../src/server/node/port/port.ts";
+import { TestAuthority } from "../../../e2e/kit/certificates.ts";
+import {
+  type Answer,
+  parseAnswer,
+  parseEvents,
+  requestBytes,
+  type RequestParts,
+} from "./api_messages.ts";
+
+interface SendOptions extends RequestParts {
+  readonly tls?: TlsOptions;
+  /** Called when the first bytes of the response arrive. */
+  readonly started?: () => void;
+}
+
+const runtime = await detectRuntime();
+const LOOPBACK = { host: "127.0.0.1", port: 0 };
+
+async function send(address: string | null, line: string, sent: SendOptions = {}): Promise<Answer> {
+  const { host, port } = splitAtPort(address!)!;
+  const { tls, started } = sent;
+  const stream = await runtime.network.connect({
+    host,
+    port,
+    timeoutMs: 30_000,
+    ...tls && { tls },
+  });
+  const chunks: Uint8Array[] = [];
+  await new Promise((closed) => {
+    const data = (chunk: Uint8Array) => void (chunks.push(chunk.slice()) === 1 && started?.());
+    stream.start({ data, closed });
+    stream.write(requestBytes(line, sent));
+  });
+  return parseAnswer(joinBytes(chunks));
+}
+
+describe("HTTP API port", () => {
+  const folder = mkdtempSync(join(tmpdir(), "raft-api-"));
+  after(() => rmSync(folder, { recursive: true }));
+
+  const optionsOf = (nodeId: number, more: Partial<StartOptions> = {}): StartOptions => ({
+    nodeId,
+    dataPath: join(folder, `${nodeId}`),
+    listen: "127.0.0.1:0",
+    formation: { kind: "bootstrap" },
+    segmentBytes: 64 * 1024,
+    api: LOOPBACK,
+    ...more,
+  });
+
+  async function start(nodeId: number, more: Partial<StartOptions> = {}): Promise<Raft> {
+    const node = await Raft.start(optionsOf(nodeId, more));
+    await node.ready("leader", { timeoutMs: 60_000 });
+    return node;
+  }
+
+  const joining = ({ address }: Raft) =>
+    ({ kind: "join", endpoints: [address], learner: true }) as const;
+
+  it("forwards writes, keeps the leader's error codes, and ends watches at a stop", async () => {
+    await using leader = await start(1);
+    const api = { ...LOOPBACK, allowedHosts: ["kv.example"] };
+    await using other = await start(2, { formation: joining(leader), api });
+    const headers = { host: "kv.example", "idempotency-key": "first" };
+    assert.equal((await send(other.apiAddress, "PUT /v1/kv/a", { headers })).status, 201);
+    assert.equal((await send(leader.apiAddress, "PUT /v1/kv/a", { headers })).status, 403);
+    assert.equal((await send(other.apiAddress, "GET /v1/kv/a")).status, 200);
+    assert.equal((await send(other.apiAddress, "DELETE /v1/kv/a", { headers })).status, 422);
+    await new KeyValueClient(leader).setQuota(1);
+    assert.equal((await send(other.apiAddress, "PUT /v1/kv/b")).json.code, "no_space");
+    const large = await send(other.apiAddress, "PUT /v1/kv/b", {
+      headers: { "content-length": "99999999" },
+    });
+    assert.deepEqual([large.status, large.json.code], [413, "too_large"]);
+    const started = () => void other.stop();
+    const watch = await send(other.apiAddress, "GET /v1/watch", { started });
+    assert.equal(parseEvents(watch.body)[0]!.event, "progress");
+  });
+
+  it("applies certificates and access rules, also to forwarded writes and watches", async () => {
+    const authority = await TestAuthority.create();
+    const ofNode = (id: number) => authority.issue({ name: `node-${id}`, isForServers: true });
+    await using leader = await start(3, { tls: await ofNode(3) });
+    await using other = await start(4, { tls: await ofNode(4), formation: joining(leader) });
+    const store = new KeyValueClient(leader);
+    const rules = [{ name: "alice", may: "write", prefix: "alice/" }] as const;
+    const { revision } = await store.setAccess({ rules, revision: 0 });
+    const tls = await authority.issue({ name: "alice" });
+    // With TLS, the client has verified the host name.
+    const own = { tls, headers: { host: "any.example" } };
+    assert.equal((await send(other.apiAddress, "PUT /v1/kv/alice/a", own)).status, 201);
+    for (const line of ["PUT /v1/kv/b", "GET /v1/kv/b", "GET /v1/kv", "GET /v1/watch"]) {
+      assert.equal((await send(other.apiAddress, line, { tls })).json.code, "denied", line);
+    }
+    const stranger = await (await TestAuthority.create()).issue({ name: "operator" });
+    for (const sent of [{}, { tls: { ...stranger, ca: tls.ca } }]) {
+      assert.equal((await send(other.apiAddress, "GET /v1/kv/alice/a", sent)).json.code, "denied");
+    }
+    const started = () => void store.setAccess({ rules: [{ ...rules[0], name: "bob" }], revision });
+    const watch = await send(other.apiAddress, "GET /v1/watch?prefix=alice/", { tls, started });
+    assert.equal(parseEvents(watch.body).at(-1)!.data.code, "denied");
+    for (const sent of [{}, { tls }]) {
+      assert.match((await send(leader.address, "GET /", sent)).body, /--api/);
+    }
+  });
+
+  it("responds with problems to HTTP on the main port and beyond the connection limit", async () => {
+    await using node = await start(5, { connectionsPerAddress: 1 });
+    const { status, body } = await send(node.address, "PUT /v1/kv/a", { body: "value" });
+    assert.deepEqual([status, body.includes("--api")], [400, true]);
+    await new Promise<void>((resolve, reject) => {
+      const started = () =>
+        send(node.apiAddress, "GET /v1/kv").then(({ json }) => {
+          assert.equal(json.code, "overloaded");
+          return node.stop({ handOver: false });
+        }).then(resolve, reject);
+      send(node.apiAddress, "GET /v1/watch", { started }).catch(reject);
+    });
+  });
+
+  it("responds with 503 while the node is starting", async () => {
+    const port = new Port(runtime, { nodeId: 1, listen: LOOPBACK });
+    const api = await ApiPort.open(port, LOOPBACK);
+    const { status, json } = await send(api.address, "GET /v1/openapi.json");
+    api.stop();
+    await port.close();
+    assert.deepEqual([status, json.code, json.applied], [503, "shutdown", "no"]);
+  });
+
+  it("fails before writing data if the options cannot work", async () => {
+    await using first = await Raft.start(optionsOf(6));
+    const taken = { ...LOOPBACK, port: splitAtPort(first.apiAddress!)!.port };
+    await assert.rejects(Raft.start(optionsOf(7, { api: taken })), { code: "EADDRINUSE" });
+    const wrong: readonly Partial<StartOptions>[] = [
+      { witness: true, formation: { ...joining(first), learner: false } },
+      { api: { ...LOOPBACK, allowedHosts: ["http://kv.example"] } },
+    ];
+    for (const more of wrong) {
+      await assert.rejects(Raft.start(optionsOf(7, more)), { code: "invalid_request" });
+    }
+    assert.equal(existsSync(join(folder, "7")), false);
+  });
+});
