@@ -1,8 +1,13 @@
 import { join } from "node:path";
 import { craftSystem } from "./against/craft_system.ts";
-import { etcdByClientv3System, etcdSystem } from "./against/etcd_system.ts";
+import { etcdByClientv3System, etcdByJsonSystem, etcdSystem } from "./against/etcd_system.ts";
 import { hashicorpSystem } from "./against/hashicorp_system.ts";
-import { raftByClientv3System, raftByEtcdSystem, raftSystem } from "./against/raft_system.ts";
+import {
+  raftByApiSystem,
+  raftByClientv3System,
+  raftByEtcdSystem,
+  raftSystem,
+} from "./against/raft_system.ts";
 import type { System } from "./cluster.ts";
 import { repositoryRoot, toolsPath } from "./repository.ts";
 
@@ -14,10 +19,12 @@ export const systems: readonly System[] = [
   raftSystem("node", ["node", "--import", "tsx", cli]),
   raftSystem("deno", [join(toolsPath, "deno"), "run", "-A", cli]),
   raftSystem("bun", [join(toolsPath, "bun"), cli]),
+  raftByApiSystem,
   raftByEtcdSystem,
   raftByClientv3System,
   etcdSystem,
   etcdByClientv3System,
+  etcdByJsonSystem,
   hashicorpSystem,
   craftSystem,
 ];

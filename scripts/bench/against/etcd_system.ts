@@ -14,6 +14,7 @@ import {
 import type { LoadPlan } from "../load_plan.ts";
 import type { KeyValueConnection } from "../own_load.ts";
 import { probeInTurn } from "../probe_in_turn.ts";
+import { loadProgram } from "../repository.ts";
 import { EtcdClient } from "./etcd_client.ts";
 import { clientv3Command, clientv3Program, etcdLoadCommand } from "./etcd_load.ts";
 import { EtcdWatcher } from "./etcd_watcher.ts";
@@ -132,6 +133,12 @@ class EtcdByClientv3 extends EtcdCluster {
   }
 }
 
+class EtcdByJson extends EtcdCluster {
+  override loadCommand(plan: LoadPlan): readonly string[] {
+    return [...loadProgram, "etcd-json", JSON.stringify(plan)];
+  }
+}
+
 /** The etcd in PATH, for example from the Debian package etcd-server. */
 export const etcdSystem: System = {
   name: "etcd",
@@ -147,6 +154,13 @@ export const etcdSystem: System = {
   hasWatches: true,
   create: async (options) =>
     new EtcdCluster(options, await findFreePorts(3 * nodeCountOf(options))),
+};
+
+export const etcdByJsonSystem: System = {
+  name: "etcd-json",
+  describe: () => `${etcdSystem.describe()}, through its JSON gateway`,
+  missing: () => etcdSystem.missing(),
+  create: async (options) => new EtcdByJson(options, await findFreePorts(3 * nodeCountOf(options))),
 };
 
 /** etcd under load from its official Go client. */

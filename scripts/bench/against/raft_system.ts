@@ -32,12 +32,13 @@ interface RaftClusterParts {
   readonly ports: readonly { readonly port: number; readonly peerPort: number }[];
   readonly client: RaftClient;
   readonly proxies: readonly DelayProxy[];
-  /** Null if the nodes do not serve etcd's API. */
-  readonly etcd: EtcdPort | null;
+  /** Null if the load goes to the main port. */
+  readonly gateway: GatewayPorts | null;
 }
 
-/** Settings for sending the load through the nodes' etcd API. */
-interface EtcdPort {
+/** Settings for sending the load through the nodes' HTTP API or etcd API. */
+interface GatewayPorts {
+  readonly flag: "--api" | "--etcd";
   readonly ports: readonly number[];
   readonly loadCommand: (plan: LoadPlan) => readonly string[];
 }
@@ -53,7 +54,7 @@ class RaftCluster extends Cluster {
   protected override nodeCommand(position: number): readonly string[] {
     const { heartbeatMs, electionTimeoutMs, compaction } = this.options;
     const { address, dataPath } = this.nodes[position]!;
-    const { command, ports, etcd } = this.#parts;
+    const { command, ports, gateway } = this.#parts;
     const peers = ports.map(({ peerPort }, at) => `${at + 1}=127.0.0.1:${peerPort}`).join(",");
     return [
       ...command,
@@ -61,7 +62,7 @@ class RaftCluster extends Cluster {
       ...["--peers", peers, "--cluster", "bench", "--log-format", "text"],
       ...["--heartbeat", `${heartbeatMs}ms`, "--election-timeout", `${electionTimeoutMs}ms`],
       ...(compaction ? [] : SNAPSHOT_NEVER),
-      ...(etcd === null ? [] : ["--etcd", `127.0.0.1:${etcd.ports[position]}`]),
+      ...(gateway === null ? [] : [gateway.flag, `127.0.0.1:${gateway.ports[position]}`]),
     ];
   }
 
@@ -70,11 +71,11 @@ class RaftCluster extends Cluster {
   }
 
   override loadCommand(plan: LoadPlan): readonly string[] {
-    const { etcd } = this.#parts;
-    if (etcd !== null) {
+    const { gateway } = this.#parts;
+    if (gateway !== null) {
       const position = this.nodes.findIndex(({ address }) => address === plan.endpoint);
-      const endpoint = `127.0.0.1:${etcd.ports[position]}`;
-      return etcd.loadCommand({ ...plan, endpoint });
+      const endpoint = `127.0.0.1:${gateway.ports[position]}`;
+      return gateway.loadCommand({ ...plan, endpoint });
     }
     if (plan.boundTo !== undefined || plan.eachKeyOnce === true) {
       return [...loadProgram, "raft", JSON.stringify(plan)];
@@ -148,12 +149,25 @@ export function raftSystem(name: string, command: readonly string[] = [binaryPat
   };
 }
 
+/** This project through its HTTP API, with the same client as etcd's JSON gateway. */
+export const raftByApiSystem: System = {
+  name: "raft-api",
+  describe: () => "raft start --api, through its HTTP API",
+  missing: () => raftSystem("raft").missing(),
+  create: (options) =>
+    createGatewayCluster(options, {
+      flag: "--api",
+      loadCommand: (plan) => [...loadProgram, "raft-api", JSON.stringify(plan)],
+    }),
+};
+
 /** This project through its etcd API, with the same load generator as etcd. */
 export const raftByEtcdSystem: System = {
   name: "raft-etcd",
   describe: () => "raft start --etcd, driven as etcd is",
   missing: () => raftSystem("raft").missing(),
-  create: (options) => createEtcdCluster(options, etcdLoadCommand),
+  create: (options) =>
+    createGatewayCluster(options, { flag: "--etcd", loadCommand: etcdLoadCommand }),
 };
 
 /** This project under load from etcd's official Go client. */
@@ -161,21 +175,22 @@ export const raftByClientv3System: System = {
   name: "raft-clientv3",
   describe: () => "raft start --etcd, driven by etcd's client for Go",
   missing: () => raftSystem("raft").missing() ?? clientv3Program.build(),
-  create: (options) => createEtcdCluster(options, clientv3Command),
+  create: (options) =>
+    createGatewayCluster(options, { flag: "--etcd", loadCommand: clientv3Command }),
 };
 
-async function createEtcdCluster(
+async function createGatewayCluster(
   options: ClusterOptions,
-  loadCommand: EtcdPort["loadCommand"],
+  gateway: Omit<GatewayPorts, "ports">,
 ): Promise<RaftCluster> {
   const ports = await findFreePorts(nodeCountOf(options));
-  return await createCluster(options, [binaryPath], { ports, loadCommand });
+  return await createCluster(options, [binaryPath], { ...gateway, ports });
 }
 
 async function createCluster(
   options: ClusterOptions,
   command: readonly string[],
-  etcd: EtcdPort | null = null,
+  gateway: GatewayPorts | null = null,
 ): Promise<RaftCluster> {
   const { delayMs = 0 } = options;
   const nodeCount = nodeCountOf(options);
@@ -187,5 +202,5 @@ async function createCluster(
   );
   const endpoints = listening.map((port) => `127.0.0.1:${port}`);
   const client = new RaftClient(await detectRuntime(), { endpoints, ...tlsOption });
-  return new RaftCluster(options, { command, ports, client, proxies, etcd });
+  return new RaftCluster(options, { command, ports, client, proxies, gateway });
 }
