@@ -14,14 +14,12 @@ import { HOST_FIX } from "./api_advice.ts";
 import { Problem } from "./problems.ts";
 
 /** A browser never runs, embeds or caches a response with these headers. */
-export const PASSIVE_HEADERS: Readonly<Record<string, string>> = {
-  "cache-control": "no-store",
-  "x-content-type-options": "nosniff",
-  "content-security-policy": "default-src 'none'; frame-ancestors 'none'; sandbox",
-  "cross-origin-resource-policy": "same-origin",
-};
+export const PASSIVE_HEADER_LINES: string = "cache-control: no-store\r\n" +
+  "x-content-type-options: nosniff\r\n" +
+  "content-security-policy: default-src 'none'; frame-ancestors 'none'; sandbox\r\n" +
+  "cross-origin-resource-policy: same-origin\r\n";
 
-const IP_ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+(?:%[\w.-]+)?\])$/;
+const IP_ADDRESS = /^(?:\d{1,3}(?:\.\d{1,3}){3}|\[[\da-f:.]+(?:%[\w.-]+)?\])(?::\d*)?$/i;
 
 /** `knownHosts` is called only if the request uses a host name. */
 export function checkNotFromPage(
@@ -38,8 +36,9 @@ export function checkNotFromPage(
   const header = exchange.header("host");
   // Browsers always send the header, but HTTP/1.0 health checks may omit it.
   if (header === null || exchange.client.certificate !== null) return;
+  if (IP_ADDRESS.test(header)) return;
   const host = normalized(header.replace(/:\d*$/, ""));
-  if (IP_ADDRESS.test(host) || host === "localhost") return;
+  if (host === "localhost") return;
   if (knownHosts().some((known) => normalized(known) === host)) return;
   throw new Problem("denied", `The host name "${host}" is not allowed`, {
     why: ["the node accepts only its known host names, to prevent DNS rebinding"],

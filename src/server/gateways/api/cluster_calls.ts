@@ -11,6 +11,7 @@ import type { RaftError } from "../../../base/errors.ts";
 import { API_REQUEST_MS_MAX } from "../../../base/limits.ts";
 import type { Clock, TimerHandle } from "../../../base/runtime/runtime.ts";
 import type { LogTimeMs } from "../../../base/types.ts";
+import { EarliestTimer } from "../../../client/pending/earliest_timer.ts";
 import type { Authorizer, Requests, WatchSink } from "../../../core/driver/requests/requests.ts";
 import type { WatchConnection } from "../../../core/driver/requests/unread_events.ts";
 import {
@@ -63,9 +64,20 @@ export class ClusterCalls {
   #leaderLogTimeMs: LogTimeMs = 0;
   /** Fails the pending request. A connection has at most one. */
   #abort: (problem: Problem) => void = () => {};
+  #isClosed = false;
+  /** Infinity while no request is pending. */
+  #deadlineMs = Infinity;
+  /** The error of the pending request's last failed attempt. */
+  #last: Problem | null = null;
+  /** One timer serves many requests, because setting a timer for each is slow. */
+  readonly #timer: EarliestTimer;
 
   constructor(options: ClusterCallsOptions) {
     this.#options = options;
+    this.#timer = new EarliestTimer(options.clock, () => {
+      if (options.clock.nowMs() >= this.#deadlineMs) this.#abort(this.#last ?? timedOut());
+      else if (this.#deadlineMs < Infinity) this.#timer.arm(this.#deadlineMs);
+    });
   }
 
   /** `givenId` is the id from the client's `Idempotency-Key`, or null. */
@@ -157,19 +169,23 @@ export class ClusterCalls {
 
   /** Stops retrying the pending request, after the connection has closed. */
   close(): void {
-    this.#abort(new Problem("shutdown", "The connection was closed"));
+    this.#isClosed = true;
+    this.#timer.clear();
+    if (this.#deadlineMs < Infinity) this.#abort(closedProblem());
   }
 
   #retry<Result>(attempt: Attempt<Result>): Promise<Result> {
     const { clock } = this.#options;
+    if (this.#isClosed) return Promise.reject(closedProblem());
     return new Promise((resolve, reject) => {
       let isOver = false;
       let delayMs = RETRY_MS;
-      let last: Problem | null = null;
       let retryTimer: TimerHandle | null = null;
       const end = (): void => {
+        // A late result must not affect the connection's next request.
+        if (isOver) return;
         isOver = true;
-        clock.clearTimer(deadline);
+        this.#deadlineMs = Infinity;
         if (retryTimer !== null) clock.clearTimer(retryTimer);
       };
       const abort = (problem: Problem): void => {
@@ -183,11 +199,13 @@ export class ClusterCalls {
       const fail = (problem: Problem): void => {
         if (isOver) return;
         if (!TEMPORARY.includes(problem.code)) return abort(problem);
-        last = problem;
+        this.#last = problem;
         retryTimer = clock.setTimer(() => attempt(succeed, fail), delayMs);
         delayMs = Math.min(2 * delayMs, RETRY_MS_MAX);
       };
-      const deadline = clock.setTimer(() => abort(last ?? timedOut()), API_REQUEST_MS_MAX);
+      this.#last = null;
+      this.#deadlineMs = clock.nowMs() + API_REQUEST_MS_MAX;
+      this.#timer.arm(this.#deadlineMs);
       this.#abort = abort;
       attempt(succeed, fail);
     });
@@ -204,6 +222,10 @@ export class ClusterCalls {
     const { commandIds, requests } = this.#options;
     return commandIds.next(Math.max(requests.logTimeMs, this.#leaderLogTimeMs));
   }
+}
+
+function closedProblem(): Problem {
+  return new Problem("shutdown", "The connection was closed");
 }
 
 function timedOut(): Problem {

@@ -44,7 +44,7 @@ const TABLE = [
     "use a new Idempotency-Key for each write, such as a UUID",
   ],
   ["overloaded", 429, "Overloaded", "send fewer requests at once, and retry"],
-  ["internal", 500, "Internal error", "see the log of the node"],
+  ["internal", 500, "Internal error", "see the log of the node, and report this response as a bug"],
   ["wrong_state_machine", 501, "The state machine does not support this route", ""],
   ["no_quorum", 503, "No quorum", RETRY],
   ["unknown_outcome", 503, "The outcome is unknown", RETRY],

@@ -6,7 +6,7 @@
 import { fromByteString } from "../../../core/state_machine/byte_string.ts";
 import type { Http1Exchange } from "../http/http1/http1_exchange.ts";
 import { NO_CUSTOM_MACHINE_FIX } from "./api_advice.ts";
-import { checkNotFromPage, PASSIVE_HEADERS } from "./browser_guard.ts";
+import { checkNotFromPage, PASSIVE_HEADER_LINES } from "./browser_guard.ts";
 import type { ClusterCalls } from "./cluster_calls.ts";
 import { keyRoutes } from "./key_routes.ts";
 import { machineRoutes } from "./machine_routes.ts";
@@ -63,8 +63,8 @@ export async function handleRequest(
   exchange: Http1Exchange,
   context: RouterContext,
 ): Promise<void> {
-  const responseHeaders = { ...PASSIVE_HEADERS };
-  exchange.addHeaders(responseHeaders);
+  const responseHeaders: Record<string, string> = {};
+  exchange.addHeaders(responseHeaders, PASSIVE_HEADER_LINES);
   try {
     const cluster = context.cluster();
     checkNotFromPage(exchange, context.knownHosts);
@@ -74,7 +74,7 @@ export async function handleRequest(
       key,
       parameters: readParameters(found.parameters, exchange.query),
       headers: readHeaders(found.headers, exchange),
-      body: await readBody(exchange, found),
+      body: checkBody(await exchange.body(), found),
       cluster,
       exchange,
       responseHeaders,
@@ -118,11 +118,10 @@ function findRoute(
   return { found, key: fromByteString(percentDecode(path.slice(keyAt))) };
 }
 
-async function readBody(exchange: Http1Exchange, { body, path }: Route): Promise<Uint8Array> {
-  const bytes = await exchange.body();
+function checkBody(bytes: Uint8Array, { body, method, path }: Route): Uint8Array {
   if (body !== undefined || bytes.length === 0) return bytes;
   throw invalidRequest(
-    `${exchange.method} ${path} takes no body`,
+    `${method} ${path} takes no body`,
     "put the parameters in the query string: see /v1/openapi.json",
   );
 }

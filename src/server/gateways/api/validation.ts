@@ -34,8 +34,8 @@ export function readHeaders<Schema extends Fields>(
   request: { readonly method: string; header(name: string): string | null },
 ): z.output<Schema> {
   let values: Record<string, string> | null = null;
-  for (const name of Object.keys(schema.shape)) {
-    const value = request.header(name.toLowerCase());
+  for (const [name, lowerCase] of namesOf(schema)) {
+    const value = request.header(lowerCase);
     if (value !== null) (values ??= {})[name] = value;
   }
   for (const name of request.method === "POST" ? CONDITIONS : []) {
@@ -46,6 +46,16 @@ export function readHeaders<Schema extends Fields>(
     );
   }
   return values === null ? {} as z.output<Schema> : validate(schema, values, "header");
+}
+
+const headerNames = new Map<Fields, readonly (readonly [string, string])[]>();
+
+/** Returns each header's name in the schema and in lower case. */
+function namesOf(schema: Fields): readonly (readonly [string, string])[] {
+  const known = headerNames.get(schema);
+  if (known !== undefined) return known;
+  headerNames.set(schema, Object.keys(schema.shape).map((name) => [name, name.toLowerCase()]));
+  return namesOf(schema);
 }
 
 /** `kind` is the word for a member of `value` in an error message. */

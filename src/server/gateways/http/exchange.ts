@@ -8,6 +8,8 @@ import { FRAME_BYTES_MAX } from "../../../base/limits.ts";
 import { ByteBuilder } from "../../../core/wire/format/byte_builder.ts";
 import type { GrpcListener, ResponseBody } from "./calls.ts";
 
+const NO_BYTES = new Uint8Array(0);
+
 export const NO_LISTENER: GrpcListener = {
   message: () => {},
   ended: () => {},
@@ -17,14 +19,16 @@ export const NO_LISTENER: GrpcListener = {
 
 export class RequestBody {
   /** Chunks are copied, because a small view could keep a much larger buffer alive. */
-  readonly #builder = new ByteBuilder();
+  #first: Uint8Array = NO_BYTES;
+  /** Created for the second chunk, because most bodies have at most one. */
+  #builder: ByteBuilder | null = null;
   #outcome: Uint8Array | Error | null = null;
   #settle: (() => void) | null = null;
 
   /** An incomplete body counts twice, because its buffer grows by doubling. */
   get heldBytes(): number {
     const complete = this.#outcome instanceof Uint8Array ? this.#outcome.length : 0;
-    return complete + 2 * this.#builder.length;
+    return complete + this.#first.length + 2 * (this.#builder?.length ?? 0);
   }
 
   read(): Promise<Uint8Array> {
@@ -39,23 +43,31 @@ export class RequestBody {
 
   push(bytes: Uint8Array): void {
     if (this.#outcome !== null) return;
+    if (this.#builder === null && this.#first.length === 0 && bytes.length <= FRAME_BYTES_MAX) {
+      this.#first = bytes.slice();
+      return;
+    }
+    this.#builder ??= new ByteBuilder();
+    this.#builder.append(this.#first);
+    this.#first = NO_BYTES;
     this.#builder.append(bytes);
     if (this.#builder.length <= FRAME_BYTES_MAX) return;
     this.fail(`The request has more than ${FRAME_BYTES_MAX} bytes`);
   }
 
   end(): void {
-    this.#conclude(this.#builder.take());
+    this.#conclude(this.#builder?.take() ?? this.#first);
   }
 
   /** Makes `read` reject, unless the body is already complete. */
   fail(reason: string): void {
-    this.#builder.take();
     this.#conclude(new Error(reason));
   }
 
   #conclude(outcome: Uint8Array | Error): void {
     this.#outcome ??= outcome;
+    this.#first = NO_BYTES;
+    this.#builder = null;
     this.#settle?.();
   }
 }

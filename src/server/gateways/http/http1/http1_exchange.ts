@@ -17,6 +17,7 @@ import type { RequestHead } from "./request_reader.ts";
 
 const encoder = new TextEncoder();
 const LINE_END = encoder.encode("\r\n");
+const scratch = new Uint8Array(2048);
 const LAST_CHUNK = encoder.encode("0\r\n\r\n");
 
 const REASONS: Readonly<Record<number, string>> = {
@@ -70,6 +71,7 @@ export class Http1Exchange implements HttpExchange {
   #state: ResponseState = "waits";
   #endsConnection = false;
   #moreHeaders: Readonly<Record<string, string>> = {};
+  #fixedLines = "";
 
   constructor(owner: ExchangeOwner, head: RequestHead) {
     this.#owner = owner;
@@ -114,8 +116,12 @@ export class Http1Exchange implements HttpExchange {
     this.#body.fail("The request body was discarded");
   }
 
-  /** The names must be in lower case. Call this before the response starts. */
-  addHeaders(headers: Readonly<Record<string, string>>): void {
+  /**
+   * The names must be in lower case. `headers` is read when the response starts. `fixedLines` has
+   * further headers that are already formatted, each with its line end.
+   */
+  addHeaders(headers: Readonly<Record<string, string>>, fixedLines: string = ""): void {
+    this.#fixedLines = fixedLines;
     this.#moreHeaders = headers;
   }
 
@@ -123,7 +129,7 @@ export class Http1Exchange implements HttpExchange {
   respond(status: number, contentType: string, body: ResponseBody): void {
     if (this.#state !== "waits") return;
     const chunks = bodyChunks(body);
-    this.#writeHead(status, contentType, `content-length: ${lengthOf(chunks)}`);
+    this.#appendText(this.#headText(status, contentType, `content-length: ${lengthOf(chunks)}`));
     if (this.method !== "HEAD") {
       for (const [index, chunk] of chunks.entries()) {
         // A body has several chunks only if it is large, so flush between chunks.
@@ -142,7 +148,7 @@ export class Http1Exchange implements HttpExchange {
   begin(status: number, contentType: string): void {
     if (this.#state !== "waits") return;
     this.#state = "goes on";
-    this.#writeHead(status, contentType, "transfer-encoding: chunked");
+    this.#appendText(this.#headText(status, contentType, "transfer-encoding: chunked"));
     this.#owner.flush();
   }
 
@@ -204,21 +210,28 @@ export class Http1Exchange implements HttpExchange {
     if (this.#state !== "is over") this.#listener.drained();
   }
 
-  #writeHead(status: number, contentType: string, length: string): void {
+  #headText(status: number, contentType: string, length: string): string {
     const { isHttp10, isKeptAlive } = this.#head;
-    const lines = [
-      `HTTP/1.1 ${status} ${REASONS[status] ?? ""}`,
-      `content-type: ${contentType}`,
-    ];
+    let head = `HTTP/1.1 ${status} ${REASONS[status] ?? ""}\r\ncontent-type: ${contentType}\r\n`;
     // HTTP/1.0 has no chunked encoding, so a streaming response ends by closing the connection.
     const endsByClosing = isHttp10 && this.#state === "goes on";
     // The length in a 304 response would describe the omitted body.
-    if (!endsByClosing && status !== 304) lines.push(length);
-    for (const [name, value] of Object.entries(this.#moreHeaders)) lines.push(`${name}: ${value}`);
+    if (!endsByClosing && status !== 304) head += `${length}\r\n`;
+    const more = this.#moreHeaders;
+    head += this.#fixedLines;
+    for (const name of Object.keys(more)) head += `${name}: ${more[name]}\r\n`;
     this.#endsConnection = endsByClosing || !isKeptAlive || this.#owner.isStopping;
-    if (this.#endsConnection) lines.push("connection: close");
-    else if (isHttp10 || "keep-alive" in this.#moreHeaders) lines.push("connection: keep-alive");
-    this.#builder.append(encoder.encode(`${lines.join("\r\n")}\r\n\r\n`));
+    if (this.#endsConnection) head += "connection: close\r\n";
+    else if (isHttp10 || "keep-alive" in more) head += "connection: keep-alive\r\n";
+    return `${head}\r\n`;
+  }
+
+  /** Avoids a typed array for each short text, which would cost more than the encoding. */
+  #appendText(text: string): void {
+    const { read, written } = encoder.encodeInto(text, scratch);
+    this.#builder.append(
+      read === text.length ? scratch.subarray(0, written) : encoder.encode(text),
+    );
   }
 
   #finish(): void {
