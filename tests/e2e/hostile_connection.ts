@@ -22,6 +22,7 @@ export function helloBytes(hello: Hello): Uint8Array {
 }
 
 export class HostileConnection {
+  expectsFrames = true;
   /** The local `HOST:PORT`, as it appears in the node's log. */
   readonly localAddress: string;
   /** Resolves when the connection closes. */
@@ -88,6 +89,7 @@ export class HostileConnection {
   }
 
   #receive(chunk: Uint8Array): void {
+    if (!this.expectsFrames) return;
     this.#decoder.push(chunk);
     for (let frame = this.#decoder.next(); frame !== null; frame = this.#decoder.next()) {
       this.#messages.push(decodeClientMessage(frame));

@@ -38,6 +38,7 @@ describeCluster({ name: "a hostile port", nodeCount: 1, isPlain: true }, (cluste
     clusterIt(`trap 55: survives ${name}`, async (cluster) => {
       const node = cluster.node(1);
       const connection = await HostileConnection.open(node.address);
+      connection.expectsFrames = false;
       connection.write(bytes);
       await connection.closed;
       const who = connection.localAddress;

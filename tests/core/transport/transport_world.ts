@@ -109,6 +109,7 @@ export class RawEnd {
   readonly received: (PeerFrame | Handshake | Keepalive)[] = [];
   receivedBytes = 0;
   isClosed = false;
+  expectsFrames = true;
   readonly #decoder = new FrameDecoder();
 
   constructor(stream: ByteStream) {
@@ -116,6 +117,7 @@ export class RawEnd {
     stream.start({
       data: (chunk) => {
         this.receivedBytes += chunk.length;
+        if (!this.expectsFrames) return;
         this.#decoder.push(chunk);
         for (let frame = this.#decoder.next(); frame !== null; frame = this.#decoder.next()) {
           this.received.push(decodePeerFrame(frame));

@@ -176,6 +176,7 @@ describe("Port", () => {
       good.write(HELLO);
       await world.until(() => world.accepted.length === 1);
       const bad = await world.dial();
+      bad.expectsFrames = false;
       bad.write(bytes);
       await world.until(() => bad.isClosed);
       assert.equal(world.rejected.length, 1);
